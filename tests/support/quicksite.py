@@ -22,7 +22,7 @@ from plasmatui.model.operation import OperationRecord
 from plasmatui.sim.rack import Rack, RackOptions
 from tests.support.quickloop import QuickLoop
 from tests.support.rackengine import Engines, Programs, printing
-from tests.support.site import DIRECTORIES, LIMIT, Done, RackThread, Site, know_hardware
+from tests.support.site import DIRECTORIES, LIMIT, Done, RackThread, Site, write_hardware
 
 T = TypeVar("T")
 
@@ -120,5 +120,5 @@ def quick_site(*, hardware: bool = True, **options: Any) -> Iterator[QuickSite]:
     """As `site`."""
     with QuickSite(**{"nodes": 8, "speed": 20.0, "port": 0, **options}) as made:
         if hardware:
-            know_hardware(made)
+            write_hardware(made.rack.rack)
         yield made

@@ -277,8 +277,9 @@ class _Output:
     def write(self, data: Any) -> int:
         takers = _PRINTED.get()
         if takers is None:
-            return int(self._other.write(data if isinstance(data, str) else data.decode(errors="replace")))
-        takers[self._place](data.encode() if isinstance(data, str) else bytes(data))
+            self._other.write(data if isinstance(data, str) else data.decode(errors="replace"))
+        else:
+            takers[self._place](data.encode() if isinstance(data, str) else bytes(data))
         return len(data)
 
     def flush(self) -> None:

@@ -396,13 +396,13 @@ def site(*, hardware: bool = True, **options: Any) -> Iterator[Site]:
     """
     with Site(**{"nodes": 8, "speed": 20.0, **options}) as made:
         if hardware:
-            know_hardware(made)
+            write_hardware(made.rack.rack)
         yield made
 
 
-def know_hardware(made: Site) -> None:
+def write_hardware(rack: Rack) -> None:
     """Write the hardware of all machines to the flake."""
-    for node in made.rack.rack.nodes:
-        file = made.inventory.parent / "flake" / "nodes" / node / "hardware.nix"
+    for node in rack.nodes:
+        file = rack.inventory_path.parent / "flake" / "nodes" / node / "hardware.nix"
         file.parent.mkdir(parents=True, exist_ok=True)
         file.write_text("{ }\n")

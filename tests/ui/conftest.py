@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import AsyncIterator, Callable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -12,18 +14,22 @@ from textual._compositor import Compositor
 from textual.keys import _character_to_key
 from textual.pilot import Pilot
 
+from plasmatui.ui.app import PlasmatuiApp
 from plasmatui.ui.dialogs.act import ActDialog
 from plasmatui.ui.lines import Line
+from plasmatui.ui.options import TuiOptions
 from plasmatui.ui.screens.main import MainScreen
 from tests.support.quickloop import QuickLoop
+from tests.support.rackengine import printing
 from tests.ui import clocks, quick
 from tests.ui.fake import FakeWorld, make_app
+from tests.ui.rack import RackWorld, rack_world
 
 
 class Cockpit:
     """The app under Pilot, with what tests look at."""
 
-    def __init__(self, pilot: Pilot[int], world: FakeWorld) -> None:
+    def __init__(self, pilot: Pilot[int], world: FakeWorld | RackWorld) -> None:
         self.pilot = pilot
         self.world = world
         self.app: Any = pilot.app
@@ -99,7 +105,7 @@ def cockpit(monkeypatch: pytest.MonkeyPatch) -> Callable[..., AbstractAsyncConte
 
     @asynccontextmanager
     async def start(
-        world: FakeWorld | None = None,
+        world: FakeWorld | RackWorld | None = None,
         size: tuple[int, int] = (120, 40),
         *,
         frames: bool = False,
@@ -109,7 +115,10 @@ def cockpit(monkeypatch: pytest.MonkeyPatch) -> Callable[..., AbstractAsyncConte
         if not frames:
             monkeypatch.setattr(Compositor, "render_update", quick.unseen)
         world = world or FakeWorld()
-        app = make_app(world, **options)
+        if isinstance(world, RackWorld):
+            app = PlasmatuiApp(TuiOptions(world.rack.inventory_path, connect=world.connect, **options), clock=time.time)
+        else:
+            app = make_app(world, **options)
         async with app.run_test(size=size, notifications=True) as pilot:
             cockpit = Cockpit(pilot, world)
             await cockpit.settle(
@@ -126,5 +135,25 @@ def cockpit(monkeypatch: pytest.MonkeyPatch) -> Callable[..., AbstractAsyncConte
             yield cockpit
             if cockpit.app.screen_stack and cockpit.main.view_errors:
                 raise cockpit.main.view_errors[0]
+
+    return start
+
+
+@pytest.fixture
+def rack_cockpit(
+    cockpit: Callable[..., AbstractAsyncContextManager[Cockpit]],
+    private_directories: Path,
+    monkeypatch: pytest.MonkeyPatch,
+) -> Callable[..., AbstractAsyncContextManager[Cockpit]]:
+    """Starts the app on the real engine and a simulated rack. `options` are the rack's; `ui.world` is a `RackWorld`."""
+
+    @asynccontextmanager
+    async def start(size: tuple[int, int] = (120, 40), *, grid: bool = False, **options: Any) -> AsyncIterator[Cockpit]:
+        async with (
+            rack_world(private_directories / "rack", monkeypatch, **options) as world,
+            cockpit(world, size, grid=grid) as ui,
+        ):
+            with printing():  # after the app has begun, which takes `sys.stdout` for itself
+                yield ui
 
     return start
