@@ -7,6 +7,7 @@ import hashlib
 import os
 import shutil
 import subprocess
+from collections.abc import Sequence
 from pathlib import Path
 
 HERE = Path(__file__).parent
@@ -19,19 +20,23 @@ def _cache() -> Path:
     return Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "plasmatui-lab"
 
 
-DEBIAN = _cache() / f"node-{hashlib.sha256(b''.join(path.read_bytes() for path in RECIPE)).hexdigest()[:12]}"
-"""Another recipe has another directory. It exists only when it is complete."""
+def cached(name: str, recipe: Sequence[Path]) -> Path:
+    """The directory of a build. Another recipe has another directory. It exists only when it is complete."""
+    return _cache() / f"{name}-{hashlib.sha256(b''.join(path.read_bytes() for path in recipe)).hexdigest()[:12]}"
 
 
-def build() -> None:
-    DEBIAN.parent.mkdir(parents=True, exist_ok=True)
-    with (DEBIAN.parent / "node.lock").open("w") as lock:
+DEBIAN = cached("node", RECIPE)
+
+
+def build(target: Path = DEBIAN, script: Path = RECIPE[0]) -> None:
+    target.parent.mkdir(parents=True, exist_ok=True)
+    with (target.parent / f"{target.name.rpartition('-')[0]}.lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        if DEBIAN.exists():
+        if target.exists():
             return
-        partial = DEBIAN.with_suffix(".partial")
+        partial = target.with_suffix(".partial")
         shutil.rmtree(partial, ignore_errors=True)
         partial.mkdir()
         # In a mount namespace, so that an interrupted build leaves no /dev or /proc mounted in what is removed above.
-        subprocess.run(["unshare", "--mount", "bash", RECIPE[0], partial], check=True, stdin=subprocess.DEVNULL)
-        partial.rename(DEBIAN)
+        subprocess.run(["unshare", "--mount", "bash", script, partial], check=True, stdin=subprocess.DEVNULL)
+        partial.rename(target)

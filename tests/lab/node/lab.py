@@ -71,6 +71,8 @@ class Setup:
 
 
 class Lab:
+    PROGRAM = "tests.lab.node.inside"
+
     def __init__(self, directory: Path) -> None:
         self.directory = directory = directory.resolve()
         self.inventory = directory / "inventory.yaml"
@@ -92,7 +94,7 @@ class Lab:
         (self.directory / "setup.json").write_text(json.dumps(asdict(setup)))
         unshare = ["unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"]
         # The shell is process 1, and reaps orphans such as the engine.
-        inside = ["sh", "-c", '"$@"; exit', "sh", sys.executable, "-m", "tests.lab.node.inside", str(self.directory)]
+        inside = ["sh", "-c", '"$@"; exit', "sh", sys.executable, "-m", self.PROGRAM, str(self.directory)]
         with self._pid.open("w") as pid, (self.directory / "lab.out").open("wb") as log:
             fcntl.flock(pid, fcntl.LOCK_EX)  # held by the lab for as long as it runs
             self._process = subprocess.Popen(

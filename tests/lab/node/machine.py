@@ -44,7 +44,7 @@ _LAN = """\
 name "lab"
 set_working_mc 0x20
 startlan 1
-  addr 127.0.0.1 6230
+  addr {address} {lan_port}
   priv_limit admin
   allowed_auths_admin md5
   guid {guid}
@@ -61,11 +61,14 @@ class Bmc:
     def __init__(self, directory: Path) -> None:
         self.directory = directory
 
-    def create(self, password: str) -> list[str]:
+    def create(self, password: str, address: str = "127.0.0.1", port: int = 6230) -> list[str]:
         """Write the files. Returns the command that runs ipmi_sim."""
         here = self.directory
         (here / "state").mkdir(parents=True)
-        lan = _LAN.format(guid=UUID.replace("-", ""), directory=here, port=SERIAL_PORT, password=password)
+        guid = UUID.replace("-", "")
+        lan = _LAN.format(
+            address=address, lan_port=port, guid=guid, directory=here, port=SERIAL_PORT, password=password
+        )
         files = {"control": _CONTROL, "emulator": _EMULATOR, "lan.conf": lan, "orders": ""}
         for name, text in (files | {"power": "0\n", "boot": "none\n"}).items():
             (here / name).write_text(text)
@@ -131,25 +134,35 @@ class Container:
 
 
 class VirtualMachine:
-    """QEMU with UEFI, without KVM. It ends at each reboot, so that the BMC's boot device counts for the next one."""
+    """QEMU without KVM. It ends at each reboot, so that the BMC's boot device counts for the next one."""
 
     _MONITOR = "/run/qemu-monitor"
 
-    def __init__(self) -> None:
+    def __init__(self, *, uefi: bool = True, macs: Sequence[str] = ("52:54:00:00:00:01",)) -> None:
+        """`macs`: of its cards in the order in which they boot. They are connected to tap0, tap1 and so on."""
+        self._uefi = uefi
+        self._macs = macs
         self._variables = DISK.with_name("variables.fd")
         self._variables.write_bytes(VARIABLES.read_bytes())
 
     def command(self, network_first: bool) -> list[str]:
-        disk, network = (2, 1) if network_first else (1, 2)
+        disk, network = (9, 1) if network_first else (1, 2)
+        uefi = f"""
+            -drive if=pflash,format=raw,readonly=on,file={FIRMWARE} -drive if=pflash,format=raw,file={self._variables}
+            -fw_cfg name=opt/org.tianocore/IPv6PXESupport,string=n
+        """
+        rom = ",romfile=" if self._uefi else ""  # OVMF has a PXE client of its own
+        cards = (
+            f"-netdev tap,id=net{index},ifname=tap{index},script=no,downscript=no "
+            f"-device virtio-net-pci,netdev=net{index},mac={mac}{rom},bootindex={network + index}"
+            for index, mac in enumerate(self._macs)
+        )
         return f"""
             qemu-system-x86_64 -accel tcg -machine q35,smm=off -m 1536 -uuid {UUID} -nodefaults -display none -no-reboot
             -chardev stdio,id=line,signal=off -serial chardev:line -monitor unix:{self._MONITOR},server=on,wait=off
-            -drive if=pflash,format=raw,readonly=on,file={FIRMWARE} -drive if=pflash,format=raw,file={self._variables}
-            -fw_cfg name=opt/org.tianocore/IPv6PXESupport,string=n -device virtio-rng-pci
+            {uefi if self._uefi else "-machine graphics=off"} -device virtio-rng-pci
             -drive if=none,id=disk,format=raw,cache=unsafe,file={DISK}
-            -device virtio-blk-pci,drive=disk,serial=LAB1,bootindex={disk}
-            -netdev tap,id=net,ifname=tap0,script=no,downscript=no
-            -device virtio-net-pci,netdev=net,mac=52:54:00:00:00:01,romfile=,bootindex={network}
+            -device virtio-blk-pci,drive=disk,serial=LAB1,bootindex={disk} {" ".join(cards)}
         """.split()
 
     def press_power_button(self, process: subprocess.Popen[bytes]) -> None:
