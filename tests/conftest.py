@@ -30,19 +30,7 @@ providers._get_local_constants = providers.Constants
 
 REQUIRE_LAB = os.environ.get("PLASMATUI_REQUIRE_LAB") == "1"
 
-
-LONGEST = (
-    "lab/test_cluster_ceph", "lab/test_cluster_kubernetes", "lab/test_cluster_slurm",
-    "lab/test_node_update", "lab/test_node_rollback", "lab/test_node_drain",
-    "lab/test_pxe_boots", "ui/test_snapshots", "ui/test_typing", "sim/test_bad_days", "pty/test_survival",
-    "sim/test_engine_killed_anywhere", "sim/test_engine_killed", "sim/test_etcd", "pty/test_terminals",
-    "sim/test_two_engines", "lab/test_sushy_emulator", "ui/test_keys", "sim/test_provision", "ui/test_operations",
-    "ui/test_system_orders", "ui/test_commandline", "ui/test_nodes", "ui/test_orders", "sim/test_update",
-    "sim/test_backup", "ui/test_travel", "lab/test_pxe_servers", "pty/test_hostile_screen", "sim/test_update_boots",
-    "ui/test_documented_keys", "ui/test_logs", "sim/test_boot_watch", "unit/bmc/test_ipmi", "ui/test_pxe",
-    "ui/test_consoles",
-)  # fmt: skip
-"""Files that take longest. They begin first, so that none is left to a single worker at the end."""
+pytest_plugins = ("tests.support.tiers",)
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -73,8 +61,6 @@ def _is_there(name: str) -> bool:
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    place = {Path(__file__).parent / f"{name}.py": number for number, name in enumerate(LONGEST)}
-    items.sort(key=lambda item: place.get(item.path, len(place)))
     for item in items:
         missing = [name for marker in item.iter_markers("needs") for name in marker.args if not _is_there(name)]
         if missing and not REQUIRE_LAB:

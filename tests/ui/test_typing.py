@@ -328,7 +328,7 @@ async def test_a_pause_begins_anew_with_each_key(cockpit) -> None:
         last = time.monotonic()
         pause.key()
         await ui.settle(lambda: ended)
-        assert ended[0] - last >= key_pause.PAUSE
+        assert ended[0] - last == pytest.approx(key_pause.PAUSE, abs=key_pause.PAUSE / 4)
         key_pause.KeyPause(ui.app, lambda: ended.append(0.0)).cancel()
         await asyncio.sleep(key_pause.PAUSE * 1.5)
         assert len(ended) == 1

@@ -1,0 +1,122 @@
+"""Which tests `tests/run` takes. A test is in the default run unless a mark or a path below leaves it out.
+
+The default run has five minutes on two processors for what protects machines: every order on the simulated rack, the
+guards, survival of a killed engine, the dialogs, and the cheap tests of all packages.
+"""
+
+from __future__ import annotations
+
+import functools
+from pathlib import Path
+from typing import NamedTuple
+
+import pytest
+
+TESTS = Path(__file__).parents[1]
+
+
+class Group(NamedTuple):
+    """Tests that the default run leaves out: those with one of the marks, and those below one of the paths."""
+
+    title: str
+    marks: tuple[str, ...] = ()
+    paths: tuple[Path, ...] = ()
+
+
+def _files(folder: str, names: str) -> tuple[Path, ...]:
+    return tuple(TESTS / folder / f"test_{name}.py" for name in names.split())
+
+
+THIRD_PARTY = Group("real third-party programs and QEMU", ("lab", "vm", "needs"), (TESTS / "lab",))
+
+LEFT_OUT = (
+    THIRD_PARTY,
+    Group("the screen in a real terminal", ("pty",), (TESTS / "pty",)),
+    Group(
+        "the simulated rack with the engine as a process, in real time",
+        paths=_files(
+            "sim",
+            """bad_days bench_end boot_service boot_watch check_online cluster_clients drill engine_killed full_disk
+            health_watch new_rack own_commands past released_answers secrets_hunt tools_as_programs update
+            update_boots update_engine""",
+        ),
+    ),
+    Group("details of backups and of rotating certificates", paths=_files("sim", "backup cert_rotation")),
+    Group(
+        "views of the screen that change no machine",
+        paths=(
+            TESTS / "ui/widgets",
+            *_files(
+                "ui",
+                """boot consoles documented_keys frames health keys large link logs monkey mouse narrowing nodes pxe
+                small snapshots themes timeline toasts tour travel typing view_errors""",
+            ),
+        ),
+    ),
+    Group("the simulator's own tests", paths=(TESTS / "unit/sim",)),
+    Group("fuzzing", paths=(TESTS / "fuzz",)),
+    Group("single tests that are marked as slow", ("slow",)),
+)
+
+RETRIES = 3
+"""Most tests of third-party programs that may run a second time. More failures are no accident."""
+
+LONGEST = (
+    *_files("lab", "cluster_ceph cluster_kubernetes cluster_slurm node_update node_rollback node_drain pxe_boots"),
+    *_files("sim", "engine_killed_anywhere mistakes bad_days two_engines new_rack engine_killed change_system"),
+    *_files("sim", "provision etcd update update_boots boot_watch voters_die"),
+    *_files("pty", "survival terminals hostile_screen"),
+    *_files("lab", "sushy_emulator pxe_servers"),
+    *_files("ui", "system_orders operations"),
+)
+"""Files that begin first, so that none is left to a single worker at the end."""
+
+
+@functools.cache
+def _is_below(path: Path, group: Group) -> bool:
+    return any(path.is_relative_to(each) for each in group.paths)
+
+
+def _belongs(item: pytest.Item, group: Group) -> bool:
+    return any(item.get_closest_marker(mark) for mark in group.marks) or _is_below(item.path, group)
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption(
+        "--tier",
+        choices=("default", "rest", "retry"),
+        help="default: the tests of `tests/run`; rest: all others; "
+        "retry (with --last-failed): fail unless only a few tests of third-party programs are to run",
+    )
+
+
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    if config.option.tier == "default" and any(_is_below(collection_path, group) for group in LEFT_OUT):
+        return True
+    return None
+
+
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    if config.option.tier in ("default", "rest"):
+        tiers: dict[str, list[pytest.Item]] = {"default": [], "rest": []}
+        for item in items:
+            tiers["rest" if any(_belongs(item, group) for group in LEFT_OUT) else "default"].append(item)
+        items[:] = tiers.pop(config.option.tier)
+        config.hook.pytest_deselected(items=tiers.popitem()[1])
+    index = {path: number for number, path in enumerate(LONGEST)}
+    items.sort(key=lambda item: index.get(item.path, len(index)))
+
+
+def pytest_collection_finish(session: pytest.Session) -> None:
+    items = session.items
+    if session.config.option.tier == "retry" and not (
+        0 < len(items) <= RETRIES and all(_belongs(item, THIRD_PARTY) for item in items)
+    ):
+        pytest.exit(f"no second run: that is only for at most {RETRIES} tests of third-party programs", returncode=1)
+
+
+def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: pytest.Config) -> None:
+    if config.option.tier == "default":
+        terminalreporter.section("left out; ./tests/run --all runs these too, and the linters")
+        for group in LEFT_OUT:
+            terminalreporter.line(group.title)
