@@ -166,7 +166,7 @@ def _addresses_in_networks(inventory: Inventory, places: Places, problems: Probl
 def _reservations(inventory: Inventory, places: Places, problems: Problems) -> None:
     inside = Gathered(problems, "error")
     for key, network in [(key, network) for key, home in HOMES for network in _homes(inventory, home)]:
-        if network.pool is None:
+        if network.pool is None or (inventory.pxe.builtin and key == "provisioning_ip"):  # nodes keep their first lease
             continue
         low, high = network.pool
         for name, node in inventory.nodes.items():

@@ -25,7 +25,7 @@ from plasmatui.inventory.windows import Window
 from plasmatui.model.node import Node
 
 __all__ = [  # scripts import all of them from here
-    "DEFAULT_LOADERS", "NO_UNIT", "Access", "BmcConsole", "BmcEntry", "Bond", "Diagnostic", "Inventory",
+    "BUILTIN", "DEFAULT_LOADERS", "NO_UNIT", "Access", "BmcConsole", "BmcEntry", "Bond", "Diagnostic", "Inventory",
     "InventoryError", "Links", "LogSource", "Network", "OwnCommand", "Place", "Policy", "PowerCommands", "Profile",
     "Pxe", "Service", "SharedStore", "Ssh", "SshEntry", "Tftp",
 ]  # fmt: skip
@@ -50,6 +50,9 @@ class Tftp:
 DEFAULT_LOADERS = {"bios": "undionly.kpxe", "efi-ia32": "ipxe-i386.efi", "efi-x64": "ipxe.efi"}
 """iPXE's own file names (ipxe.org, "download")."""
 
+BUILTIN = "builtin"
+"""`Pxe.dhcp` if `plasmatui serve` runs all boot servers."""
+
 
 @dataclass(frozen=True)
 class Pxe:
@@ -62,6 +65,9 @@ class Pxe:
         relayed: names of further networks whose DHCP requests arrive through a relay.
         boot_service: `HOST:PORT` that nginx forwards requests to when no file matches; empty for none.
         deployed: directory on this host that rendered files are deployed to; empty for `/` on the PXE server.
+        authoritative: the DHCP server serves every device of the network, not only nodes and booting machines.
+        proxy: whether the built-in server leaves addresses to another DHCP server; None: a probe decides.
+        directory: of the built-in servers' files; empty without them.
     """
 
     server: IPv4Address | None = None
@@ -76,6 +82,14 @@ class Pxe:
     relayed: tuple[str, ...] = ()
     boot_service: str = ""
     deployed: str = ""
+    authoritative: bool = False
+    proxy: bool | None = None
+    directory: str = ""
+
+    @property
+    def builtin(self) -> bool:
+        """Whether `plasmatui serve` runs DHCP and TFTP, too."""
+        return self.dhcp == BUILTIN
 
 
 @dataclass(frozen=True)

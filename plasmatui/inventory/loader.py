@@ -7,7 +7,7 @@ import stat
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from plasmatui.inventory import fields, values
+from plasmatui.inventory import builtin, fields, values
 from plasmatui.inventory.fields import Problems, Section, describe, text
 from plasmatui.inventory.inventory import Diagnostic, Inventory, InventoryError, Place
 from plasmatui.inventory.ranges import MOST_NODES
@@ -62,7 +62,7 @@ def load(path: Path) -> Inventory:
         cross_check(reading.inventory, reading.places, reading.problems)
     if reading.problems.failed:
         raise InventoryError(reading.problems.diagnostics())
-    return replace(reading.inventory, warnings=reading.problems.diagnostics("warning"))
+    return replace(builtin.with_card(reading.inventory), warnings=reading.problems.diagnostics("warning"))
 
 
 def read_text(path: Path) -> str:
@@ -161,6 +161,7 @@ def _read_inventory(path: Path, root: Node | None, source: Source, complete: boo
         groups=GroupDefaults(defaults, source.directory),
     )
     reader.read(source.section(top, "nodes"))
+    pxe = read_pxe(top, source, path)
     return Inventory(
         path=path,
         cluster=cluster.get("name", fields.as_text(values.label), ""),
@@ -169,8 +170,8 @@ def _read_inventory(path: Path, root: Node | None, source: Source, complete: boo
         nodes=reader.nodes,
         bmcs=reader.bmcs,
         networks=read_networks(top, source),
-        pxe=read_pxe(top, source),
-        logs=read_logs(top, source),
+        pxe=pxe,
+        logs=(*builtin.logs(pxe), *read_logs(top, source)),
         ssh=read_ssh(ssh, source.directory),
         ssh_entries=reader.ssh_entries,
         consoles=reader.consoles,

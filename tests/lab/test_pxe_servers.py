@@ -49,11 +49,12 @@ def offers(
     menus: list[str] | None = None,
     misses: str = "",
     take: bool = False,
+    unanswered: tuple[Client, ...] = (),
 ) -> list[dict[str, Any]]:
     job = {
         "server": server,
         "log": str(directory / "server.log"),
-        "limit": 15,
+        "limit": 3 if unanswered else 15,
         "misses": misses,
         "take": take,
         "clients": [
@@ -78,7 +79,7 @@ def offers(
     assert done.returncode == 0, done.stderr + said
     found = json.loads(done.stdout)
     missing = [client.name for client, answer in zip(clients, found, strict=True) if answer is None]
-    assert not missing, f"no answer for {missing}\n{said}"
+    assert missing == [client.name for client in unanswered], f"no answer for {missing}\n{said}"
     return found
 
 
@@ -186,6 +187,33 @@ def test_dnsmasq_beside_another_server_says_only_what_to_boot(tmp_path: Path) ->
     for client, answer in zip(clients, asked, strict=True):
         assert answer["file"] == client.file, client.name
         assert answer["next_server"] == SERVER, client.name
+
+
+@pytest.mark.needs("kea-dhcp4", "dhcpd", "dnsmasq", "unshare", "ip")
+@pytest.mark.skipif(os.geteuid() != 0, reason="dnsmasq changes its group, which only root may")
+@pytest.mark.parametrize("authoritative", [False, True])
+@pytest.mark.parametrize("engine", ["kea", "dhcpd", "dnsmasq"])
+def test_other_devices_are_left_alone_unless_the_server_is_authoritative(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, engine: str, authoritative: bool
+) -> None:
+    text = INVENTORY.replace(
+        "  interface: eth0\n", f"  interface: eth0\n  authoritative: {str(authoritative).lower()}\n"
+    )
+    rendered = render(request_of(tmp_path, text, engine), ["dhcp"])
+    files = put(rendered, tmp_path, lambda text: text.replace("/etc/dnsmasq-pxe", f"{tmp_path}/dnsmasq-pxe"))
+    (tmp_path / "leases").touch()
+    if engine == "dhcpd":
+        server = ["dhcpd", "-f", "-d", "--no-pid", "-cf", str(files["dhcpd.conf"]), "-lf", f"{tmp_path}/leases", "eth0"]
+    else:
+        server = kea(tmp_path, monkeypatch, text) if engine == "kea" else dnsmasq(tmp_path, files)
+    node = Client("installer of a node without a reservation", {}, None, mac="52:54:00:12:34:61")
+    phone = Client("phone", {}, None, mac="02:00:00:00:00:77")
+    waking = Client("phone with a router's lease", {53: b"\x03", 50: bytes((10, 0, 100, 205))}, None, mac=phone.mac)
+    others = (waking, phone)
+    found = offers(
+        tmp_path, server, (node, *(others[1:] if authoritative else others)), unanswered=() if authoritative else others
+    )
+    assert all(100 <= int(each["address"].rpartition(".")[2]) <= 200 for each in found if each is not None)
 
 
 def dnsmasq(directory: Path, files: dict[str, Path]) -> list[str]:

@@ -84,10 +84,11 @@ def serve(
     log_file: Path | None,
     once: bool,
 ) -> int:
-    """Serve boot scripts and images over HTTP until ctrl-c.
+    """Run the boot servers until ctrl-c.
 
-    As bootcfg or matchbox from a data directory, or from the inventory. The access log goes to standard output unless
-    a file is named.
+    Serves boot scripts and images over HTTP, from the inventory, or as bootcfg or matchbox from a data directory. With
+    `pxe.dhcp: builtin` it also runs DHCP and TFTP, and keeps its own logs. Otherwise the access log goes to standard
+    output unless a file is named.
     """
     settings = context.obj if isinstance(context.obj, Settings) else Settings()
     context.obj = Store(settings, data, images, once)
@@ -99,19 +100,32 @@ def serve(
 def _serve(store: Store, address: str | None, log_file: Path | None) -> int:
     import asyncio
 
+    from plasmatui.inventory import builtin
+    from plasmatui.pxe.builtin.supervisor import Supervisor
+    from plasmatui.pxe.installers.offers import Offers
+    from plasmatui.pxe.service.machines import InventorySource
     from plasmatui.pxe.service.server import BootService, listen, prepare_process
 
+    def log(text: str) -> None:
+        note(clean(f"plasmatui serve: {text}"))
+
     source, files, listening = _open(store)
+    interface, supervisor = "", None
+    if isinstance(source, InventorySource) and (pxe := source.inventory.pxe).builtin:
+        if address or log_file:
+            hint = f"set pxe.interface and pxe.http_port in the inventory; the logs are in {pxe.directory}"
+            raise Failure(USAGE, "--address and --log-file do not go with `pxe.dhcp: builtin`", hint)
+        interface, log_file = pxe.interface, builtin.log_file(pxe, "http")
+        supervisor = Supervisor(source, Offers(_state_path(store)), log).run
     host, port = _address(address or listening)
     states = _states(store) if store.once or store.data is None else None
     try:
-        listener = listen(host, port)
+        listener = listen(host, port, interface)
     except OSError as error:
-        hint = "name another address with --address HOST:PORT, or stop the program that uses this one"
-        if isinstance(error, PermissionError):
-            hint = "ports below 1024 need root, or AmbientCapabilities=CAP_NET_BIND_SERVICE in a systemd unit"
-        raise Failure(FAILED, f"cannot listen on {host}:{port}: {error.strerror or error}", hint) from error
-    if states is not None:
+        raise _cannot_listen(error, host, port, interface) from error
+    if supervisor is not None:
+        log("a node boots from its disk unless an order boots it, or it is pending")
+    elif states is not None:
         left = sum(machine.state == "installed" for machine in states.all().values())
         note(
             f"plasmatui serve: {left} machines are installed and left to their disks; every other one that a rule "
@@ -119,15 +133,32 @@ def _serve(store: Store, address: str | None, log_file: Path | None) -> int:
         )
     bound = listener.getsockname()
     shown = f"[{bound[0]}]:{bound[1]}" if ":" in bound[0] else f"{bound[0]}:{bound[1]}"
-    service = BootService(
-        source, files, states, listener, lambda text: note(clean(f"plasmatui serve: {text}")), log_file
-    )
+    ready = f"HTTP on {interface}, port {port}" if interface else f"http://{shown}/boot.ipxe"
+    service = BootService(source, files, states, listener, log, log_file, beside=supervisor)
     prepare_process()
     try:
-        asyncio.run(service.run(lambda: note(f"plasmatui serve: http://{shown}/boot.ipxe")))
+        asyncio.run(service.run(lambda: log(ready)))
     except OSError as error:
         raise Failure(FAILED, f"{log_file or 'standard output'}: {error.strerror or error}") from error
     return DONE
+
+
+def _cannot_listen(error: OSError, host: str, port: int, interface: str) -> Failure:
+    import errno
+
+    from plasmatui.base.cards import cards
+
+    if error.errno == errno.ENODEV:
+        known = ", ".join(f"{card.name} ({card.address})" for card in cards()) or "none has an address"
+        return Failure(FAILED, f"this host has no network card {interface}", f"correct pxe.interface: {known}")
+    hint = "name another address with --address HOST:PORT, or stop the program that uses this one"
+    if isinstance(error, PermissionError):
+        hint = "ports below 1024 need root, or AmbientCapabilities=CAP_NET_BIND_SERVICE in a systemd unit"
+    elif interface:
+        hint = "plasmatui serve may run already; otherwise set pxe.http_port to a free port"
+    elif error.errno == errno.EADDRINUSE:
+        hint += "; beside nginx, set pxe.boot_service: 127.0.0.1:8082 and render nginx's file again"
+    return Failure(FAILED, f"cannot listen on {interface or host}:{port}: {error.strerror or error}", hint)
 
 
 def _open(store: Store) -> tuple[Source, Images | None, str]:
@@ -162,7 +193,20 @@ def _inventory(store: Store) -> tuple[Source, Path, str]:
     pxe = refuse_wrong_inventory(path).pxe
     assets = store.images or Path(pxe.assets)
     listening = pxe.boot_service or (f"{pxe.server}:{pxe.http_port}" if pxe.server is not None else ADDRESS)
+    if pxe.builtin:
+        listening = f":{pxe.http_port}"  # on the card, whose address may come late or change
+        _make_directories(Path(pxe.directory), assets)
     return InventorySource(path, assets, engine_paths(path).current), assets, listening
+
+
+def _make_directories(private: Path, assets: Path) -> None:
+    from plasmatui.paths import UnsafeDirectoryError, make_directory, make_private
+
+    try:
+        make_private(private)
+        make_directory(assets)
+    except (OSError, UnsafeDirectoryError) as error:
+        raise Failure(FAILED, f"the built-in servers have no directory: {error}") from error
 
 
 def _address(text: str) -> tuple[str, int]:
@@ -260,10 +304,11 @@ def _explain(store: Store, source: Source, files: Images | None, query: Query) -
     steps = list(choice.steps)
     if choice.boot is not None:
         steps += [_about_file(files, path) for path in (choice.boot.kernel, *choice.boot.initrd)]
-    since = _installed_since(store, query.mac)
-    if since:
-        steps.append(f"{query.mac} is installed since {since}: it is left to its disk")
-    script = source.script(query, Terms(installed=since))
+    since = _left_to_disk(store, source, query.mac)
+    if since is not None:
+        why = f"is installed since {units.moment(since)}" if since else "is not pending, and no order boots it"
+        steps.append(f"{query.mac} {why}: it is left to its disk")
+    script = source.script(query, Terms(installed="" if since is None else units.moment(since)))
     return _Explanation(source.kind, choice.rule, tuple(steps), script, tuple(source.problems))
 
 
@@ -282,18 +327,16 @@ def _about_file(files: Images | None, path: str) -> str:
     return f"{path}: {file.size} bytes"
 
 
-def _installed_since(store: Store, mac: str | None) -> str:
-    """See `Terms.installed`."""
-    from plasmatui.pxe.service.once import INSTALLED, BootStates, StateFileError
+def _left_to_disk(store: Store, source: Source, mac: str | None) -> float | None:
+    from plasmatui.pxe.service.once import StateFileError
+    from plasmatui.pxe.service.pending import left_to_disk
 
-    path = _state_path(store)
-    if mac is None or not (store.once or store.data is None) or not path.exists():
-        return ""
+    if mac is None or (store.data is not None and not (store.once and _state_path(store).exists())):
+        return None
     try:
-        machine = BootStates(path).get(mac)
+        return left_to_disk(source, _states(store), mac)
     except StateFileError as error:
         raise Failure(FAILED, str(error)) from error
-    return units.moment(machine.since) if machine is not None and machine.state == INSTALLED else ""
 
 
 @serve.command()

@@ -90,13 +90,16 @@ def _render(
     inventory: Inventory, site: Site, only: tuple[str, ...], images: Path | None, pending: str | None
 ) -> tuple[File, ...]:
     from plasmatui.cli.sets import pick
-    from plasmatui.pxe.render.output import OUTPUTS, Request
+    from plasmatui.pxe.render.output import OF_OWN_SERVERS, OUTPUTS, Request
     from plasmatui.pxe.render.output import render as render_files
     from plasmatui.pxe.render.quoting import RefusedError
 
     unknown = [name for name in only if name not in OUTPUTS]
     if unknown:
         raise Failure(USAGE, f"--only: found {unknown[0]!r}, expected one of: {', '.join(OUTPUTS)}")
+    if inventory.pxe.builtin and (needless := [name for name in only if name in OF_OWN_SERVERS]):
+        hint = "for servers of your own, name their DHCP server with --engine"
+        raise Failure(USAGE, f"--only {needless[0]}: the built-in servers need no such file", hint)
     waiting = frozenset(pick(pending, tuple(inventory.nodes.values()))) if pending else frozenset()
     request = Request(inventory, site, _images(images, site) if images is not None else {}, waiting)
     try:

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-from plasmatui.inventory import catalogue, fields, values
+from pathlib import Path
+
+from plasmatui.inventory import builtin, catalogue, fields, values
 from plasmatui.inventory.fields import Section, text
-from plasmatui.inventory.inventory import LogSource, Network, Pxe, Tftp
+from plasmatui.inventory.inventory import BUILTIN, LogSource, Network, Pxe, Tftp
 from plasmatui.inventory.source import Source
 from plasmatui.knowledge import log_formats
 
@@ -16,7 +18,7 @@ LOG_FORMATS = {
 }
 _PXE_KEYS = (
     "server", "interface", "http_port", "dhcp", "tftp", "assets", "loaders", "menu_timeout", "lease", "relayed",
-    "boot_service", "deployed",
+    "boot_service", "deployed", "authoritative", "proxy",
 )  # fmt: skip
 _LOG_KEYS = ("kind", "format", "file", "journal", "ssh")
 
@@ -44,7 +46,7 @@ def read_networks(top: Section, source: Source) -> dict[str, Network]:
     return networks
 
 
-def read_pxe(top: Section, source: Source) -> Pxe:
+def read_pxe(top: Section, source: Source, path: Path) -> Pxe:
     section = source.section(top, "pxe", _PXE_KEYS)
     tftp = source.section(section, "tftp", ("engine", "root"))
     if "pxe" in top.entries:
@@ -52,7 +54,10 @@ def read_pxe(top: Section, source: Source) -> Pxe:
     for key in _PXE_KEYS:
         source.place(section.at(key), "pxe", key)
     source.place(tftp.at("root"), "pxe", "tftp", "root")
-    default = Pxe()
+    dhcp = section.get("dhcp", fields.one_of((*DHCP_SERVERS, BUILTIN)), Pxe.dhcp)
+    root = tftp.get("root", fields.as_text(values.absolute_path), "")
+    default = builtin.defaults(path, root) if dhcp == BUILTIN else Pxe()
+    _check_builtin(section, tftp, dhcp, source)
     relayed = section.each("relayed", fields.as_text(values.label))
     for name, node in relayed:
         source.place(node, "pxe", "relayed", name)
@@ -60,10 +65,10 @@ def read_pxe(top: Section, source: Source) -> Pxe:
         server=section.get("server", fields.as_text(values.ipv4), None),
         interface=section.get("interface", fields.as_text(values.label), default.interface),
         http_port=section.get("http_port", fields.integer(1, 65535), default.http_port),
-        dhcp=section.get("dhcp", fields.one_of(DHCP_SERVERS), default.dhcp),
+        dhcp=dhcp,
         tftp=Tftp(
             engine=tftp.get("engine", fields.one_of(TFTP_SERVERS), default.tftp.engine),
-            root=tftp.get("root", fields.as_text(values.absolute_path), default.tftp.root),
+            root=root or default.tftp.root,
         ),
         assets=section.get("assets", fields.as_text(values.absolute_path), default.assets),
         loaders=_loaders(section, default.loaders, source),
@@ -72,7 +77,24 @@ def read_pxe(top: Section, source: Source) -> Pxe:
         relayed=tuple(dict.fromkeys(name for name, _ in relayed)),
         boot_service=section.get("boot_service", fields.as_text(values.socket), default.boot_service),
         deployed=section.get("deployed", fields.as_text(values.absolute_path), default.deployed),
+        authoritative=section.get("authoritative", fields.boolean, default.authoritative),
+        proxy=section.get("proxy", fields.boolean, default.proxy),
+        directory=default.directory,
     )
+
+
+def _check_builtin(pxe: Section, tftp: Section, dhcp: str, source: Source) -> None:
+    """Report keys that do not go with the choice between the built-in servers and the site's own."""
+    if dhcp != BUILTIN:
+        if (at := pxe.at("proxy")) is not None:
+            source.problems.error(at, f"pxe.proxy: found dhcp: {dhcp}, expected {BUILTIN}; or use dhcp: dnsmasq-proxy")
+        return
+    if pxe.at("interface") is None:
+        message = "pxe: found no interface, expected the card that machines boot from, such as interface: eth0"
+        source.problems.error(source.places["pxe", "dhcp"], message)
+    for key, at in (("boot_service", pxe.at("boot_service")), ("tftp.engine", tftp.at("engine"))):
+        if at is not None:
+            source.problems.error(at, f"pxe.{key}: found dhcp: {BUILTIN}, which runs all servers, expected no {key}")
 
 
 def _loaders(pxe: Section, default: dict[str, str], source: Source) -> dict[str, str]:

@@ -96,6 +96,11 @@ class Offers:
         except OSError as error:
             raise StateFileError(f"{self._path(node)} cannot be read: {error.strerror or error}") from error
 
+    def waiting(self) -> dict[str, Offer]:
+        """Return the offers that wait for their node's next network boot, by node."""
+        found = {path.stem: self.get(path.stem) for path in self.states.with_suffix(".offers").glob("*.json")}
+        return {node: offer for node, offer in found.items() if offer is not None and offer.waits}
+
     def change(self, node: str, change: Callable[[Offer | None], Offer | None]) -> Offer | None:
         """Replace a node's offer with what `change` makes of it; None removes it. Return the offer from before."""
         path = self._path(node)

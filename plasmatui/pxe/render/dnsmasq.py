@@ -18,6 +18,9 @@ from plasmatui.pxe.render.site import TFTP_PORTS, Loader, Site, Subnet
 HOSTS = "/etc/dnsmasq-pxe.hosts"
 """File of reservations. It is not in /etc/dnsmasq.d, where all files are read as configuration. SIGHUP reloads it."""
 
+BOOTS = "boots"
+"""Tag of firmware and iPXE."""
+
 Lines = list[tuple[str, str]]
 """Keys and values; the value is empty for a flag."""
 
@@ -39,6 +42,7 @@ def hosts(site: Site) -> str:
         for subnet in site.subnets
         for machine in subnet.reserved
     ]
+    lines += [",".join((*each.macs, _host(each.name))) for each in site.unreserved]
     return header(DNSMASQ, site.source, "nodes") + "".join(f"{line}\n" for line in lines)
 
 
@@ -53,16 +57,18 @@ def _host(name: str) -> str:
     return name
 
 
-def full(site: Site) -> Lines:
+def full(site: Site, hosts_file: str = HOSTS) -> Lines:
     """Return the settings as the network's DHCP server."""
     lines: Lines = [
         *_common(site),
-        ("dhcp-authoritative", ""),
+        # An authoritative server answers a device that wants to keep another server's address with a NAK.
+        ("dhcp-authoritative", "") if site.authoritative else ("dhcp-ignore", f"tag:!known,tag:!{BOOTS}"),
+        *boot_tags(),
         # Send the boot file's name in the fixed field: old ROMs do not read it from the options.
         ("dhcp-no-override", ""),
         # Firmware, iPXE and the system send different client ids. Use the MAC address, so that all get the same lease.
         ("dhcp-ignore-clid", ""),
-        ("dhcp-hostsfile", HOSTS),
+        ("dhcp-hostsfile", value(hosts_file)),
         *[line for subnet in site.subnets for line in _subnet(site, subnet)],
         *_ipxe_tags(),
         ("dhcp-vendorclass", f"set:http,{arch.HTTP_CLIENT}"),
@@ -70,10 +76,10 @@ def full(site: Site) -> Lines:
         ("dhcp-match", "set:arch,93"),
     ]
     if site.domain:
-        lines.append(("domain", _value(site.domain)))
+        lines.append(("domain", value(site.domain)))
     for loader in site.loaders:
         lines += _loader(site, loader)
-    lines.append(("dhcp-boot", _value("tag:ipxe", site.script_url, "", str(site.server))))
+    lines.append(("dhcp-boot", value("tag:ipxe", site.script_url, "", str(site.server))))
     lines.append(("dhcp-option", f"tag:ipxe,encap:{arch.ENCAPSULATED},{arch.NO_PXEDHCP},1b"))
     return lines + _tftp(site)
 
@@ -89,14 +95,14 @@ def proxy(site: Site) -> Lines:
     for loader in site.loaders:
         for code in loader.architecture.pxe:
             title = loader.architecture.title
-            lines.append(("pxe-service", _value("tag:!ipxe", str(code), f"iPXE for {title}", loader.file, server)))
-            lines.append(("pxe-service", _value("tag:ipxe", str(code), "boot script", site.script_url, server)))
+            lines.append(("pxe-service", value("tag:!ipxe", str(code), f"iPXE for {title}", loader.file, server)))
+            lines.append(("pxe-service", value("tag:ipxe", str(code), "boot script", site.script_url, server)))
     return lines + _tftp(site)
 
 
 def tftp_only(site: Site) -> Lines:
     """Return the settings as TFTP server beside another DHCP server on the same host."""
-    return [("port", "0"), ("interface", _value(site.interface)), ("bind-dynamic", ""), *_tftp(site)]
+    return [("port", "0"), ("interface", value(site.interface)), ("bind-dynamic", ""), *_tftp(site)]
 
 
 def dnsmasq_tftp(site: Site) -> str:
@@ -106,7 +112,16 @@ def dnsmasq_tftp(site: Site) -> str:
 
 def _common(site: Site) -> Lines:
     """Return the common settings: no DNS, and only this interface, so that other servers can use the others."""
-    return [("port", "0"), ("interface", _value(site.interface)), ("bind-dynamic", ""), ("log-dhcp", "")]
+    return [("port", "0"), ("interface", value(site.interface)), ("bind-dynamic", ""), ("log-dhcp", "")]
+
+
+def boot_tags() -> Lines:
+    """Return the settings for the tag `BOOTS`."""
+    return [("dhcp-vendorclass", f"set:{BOOTS},{name}") for name in (arch.PXE_CLIENT, arch.HTTP_CLIENT)] + [
+        ("dhcp-userclass", f"set:{BOOTS},{arch.IPXE_CLASS}"),
+        ("dhcp-match", f"set:{BOOTS},{arch.ENCAPSULATED}"),
+        ("dhcp-match", f"set:{BOOTS},93"),
+    ]
 
 
 def _ipxe_tags() -> Lines:
@@ -135,15 +150,15 @@ def _loader(site: Site, loader: Loader) -> Lines:
     lines: Lines = []
     for code in loader.architecture.pxe:
         lines.append(("dhcp-match", f"set:{name},93,{code >> 8:02x}:{code & 0xFF:02x}"))
-    lines.append(("dhcp-boot", _value(f"tag:{name}", "tag:!http", "tag:!ipxe", loader.file, "", server)))
+    lines.append(("dhcp-boot", value(f"tag:{name}", "tag:!http", "tag:!ipxe", loader.file, "", server)))
     if loader.architecture == BIOS:  # ROMs older than RFC 4578 do not send their architecture
-        lines.append(("dhcp-boot", _value("tag:pxe", "tag:!arch", "tag:!http", "tag:!ipxe", loader.file, "", server)))
+        lines.append(("dhcp-boot", value("tag:pxe", "tag:!arch", "tag:!http", "tag:!ipxe", loader.file, "", server)))
     for code in loader.architecture.http:
         lines.append(("dhcp-match", f"set:{name}-http,93,{code >> 8:02x}:{code & 0xFF:02x}"))
     if loader.architecture.http:
         tags = (f"tag:{name}-http", "tag:http", "tag:!ipxe")
-        lines.append(("dhcp-boot", _value(*tags, site.loader_url(loader), "", server)))
-        lines.append(("dhcp-option-force", _value(*tags, "60", arch.HTTP_CLIENT)))
+        lines.append(("dhcp-boot", value(*tags, site.loader_url(loader), "", server)))
+        lines.append(("dhcp-option-force", value(*tags, "60", arch.HTTP_CLIENT)))
     return lines
 
 
@@ -152,14 +167,14 @@ def _tftp(site: Site) -> Lines:
         return []
     return [
         ("enable-tftp", ""),
-        ("tftp-root", _value(site.tftp_root)),
+        ("tftp-root", value(site.tftp_root)),
         # Without the directory, dnsmasq would exit, and DHCP would stop.
         ("tftp-no-fail", ""),
         ("tftp-port-range", f"{TFTP_PORTS[0]},{TFTP_PORTS[1]}"),
     ]
 
 
-def _value(*parts: str) -> str:
+def value(*parts: str) -> str:
     """Join parts with commas. A part is quoted if dnsmasq would misread a comma or blank in it."""
     return ",".join(part if not part or BARE.fullmatch(part) or _tag(part) else DNSMASQ.quote(part) for part in parts)
 
@@ -169,5 +184,9 @@ def _tag(part: str) -> bool:
 
 
 def _text(site: Site, lines: Lines, edit: str) -> str:
-    body = "".join(f"{key}={value}\n" if value else f"{key}\n" for key, value in lines)
-    return header(DNSMASQ, site.source, edit) + body
+    return header(DNSMASQ, site.source, edit) + text(lines)
+
+
+def text(lines: Lines) -> str:
+    """Return settings in the form of dnsmasq's file."""
+    return "".join(f"{key}={setting}\n" if setting else f"{key}\n" for key, setting in lines)

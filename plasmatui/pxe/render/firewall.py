@@ -10,6 +10,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from ipaddress import IPv4Network
 
+from plasmatui.inventory.inventory import BUILTIN
 from plasmatui.pxe.render.quoting import IPTABLES, NFT, fill, header
 from plasmatui.pxe.render.site import TFTP_PORTS, Site
 from plasmatui.pxe.render.squid import ACCELERATOR, PROXY
@@ -36,7 +37,7 @@ class Openings:
 
 def openings(site: Site) -> Openings:
     """Return the open ports for the server's services."""
-    proxy = site.dhcp == "dnsmasq-proxy"
+    proxy = site.dhcp in ("dnsmasq-proxy", BUILTIN)
     return Openings(
         broadcast=(67, 4011) if proxy else (67,),
         machines=tuple(subnet.network for subnet in site.subnets),

@@ -43,7 +43,8 @@ def settings(site: Site) -> dict[str, Any]:
         "interfaces-config": {"interfaces": [site.interface], **SOCKETS},
         "lease-database": {"type": "memfile", "persist": True, "name": LEASES, "lfc-interval": 3600},
         **_lifetimes(site.lease),
-        "authoritative": True,
+        # An authoritative server answers a device that wants to keep another server's address with a NAK.
+        "authoritative": site.authoritative,
         # Firmware, iPXE and the system send different client ids. Use the MAC address, so that all get the same lease.
         "match-client-id": False,
         "host-reservation-identifiers": ["hw-address"],
@@ -56,7 +57,7 @@ def settings(site: Site) -> dict[str, Any]:
             {"name": "ipxe", "code": ENCAPSULATED, "space": "dhcp4", "type": "empty", "encapsulate": "ipxe"},
             {"name": "no-pxedhcp", "code": NO_PXEDHCP, "space": "ipxe", "type": "uint8"},
         ],
-        "client-classes": _classes(site) + _cards(site),
+        "client-classes": _classes(site) + _cards(site) + _pool(site),
         "subnet4": [_subnet(site, subnet) for subnet in site.subnets],
     }
     if site.kea_log:
@@ -131,13 +132,22 @@ def _cards(site: Site) -> list[dict[str, Any]]:
     if not any(len(machine.macs) > 1 for subnet in site.subnets for machine in subnet.reserved):
         return []
     ours = f"member('KNOWN') and member('{SEVERAL_CARDS}')"
-    boots = f"(member('ipxe') or member('http') or {_vendor(PXE_CLIENT)})"
     return [
         {"name": SEVERAL_CARDS},
-        {"name": BOOTING, "test": f"{ours} and {boots}", **_lifetime(BOOT_LEASE)},
-        {"name": RUNNING, "test": f"{ours} and not {boots}", **_lifetime(SYSTEM_LEASE)},
-        {"name": POOL, "test": f"not member('{BOOTING}')"},
+        {"name": BOOTING, "test": f"{ours} and {_boots()}", **_lifetime(BOOT_LEASE)},
+        {"name": RUNNING, "test": f"{ours} and not {_boots()}", **_lifetime(SYSTEM_LEASE)},
     ]
+
+
+def _pool(site: Site) -> list[dict[str, Any]]:
+    """Return the class of those who may have an address from the pool, unless everybody may."""
+    tests = [f"not member('{BOOTING}')"] if _cards(site) else []
+    tests += [] if site.authoritative else [f"(member('KNOWN') or option[93].exists or {_boots()})"]
+    return [{"name": POOL, "test": " and ".join(tests)}] if tests else []
+
+
+def _boots() -> str:
+    return f"(member('ipxe') or member('http') or {_vendor(PXE_CLIENT)})"
 
 
 def _lifetime(seconds: int) -> dict[str, int]:
@@ -164,7 +174,7 @@ def _subnet(site: Site, subnet: Subnet) -> dict[str, Any]:
     found: dict[str, Any] = {"id": subnet.number, "subnet": str(subnet.network), "option-data": options}
     if subnet.pool is not None:
         found["pools"] = [{"pool": f"{subnet.pool[0]} - {subnet.pool[1]}"}]
-        if _cards(site):
+        if _pool(site):
             found["pools"][0]["client-class"] = POOL
     found["reservations"] = [
         {
@@ -175,5 +185,8 @@ def _subnet(site: Site, subnet: Subnet) -> dict[str, Any]:
         }
         for machine in subnet.reserved
         for mac in machine.macs
+    ]
+    found["reservations"] += [
+        {"hw-address": mac, "hostname": each.name} for each in site.unreserved for mac in each.macs
     ]
     return found

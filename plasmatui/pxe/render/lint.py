@@ -11,6 +11,7 @@ from collections import Counter
 from collections.abc import Iterator
 from ipaddress import IPv4Address
 
+from plasmatui.inventory.builtin import with_card
 from plasmatui.inventory.checks import Check, Gathered, place_of
 from plasmatui.inventory.fields import Problems
 from plasmatui.inventory.inventory import Inventory, Network
@@ -49,6 +50,10 @@ def lint(inventory: Inventory, places: Places, problems: Problems) -> Site | Non
     except SiteError as error:
         problems.error(places.get(("pxe",), (1, 1)), str(error))
         return None
+    if inventory.pxe.builtin:  # no server's files are rendered
+        _nodes(inventory, places, problems)
+        _node_ports(inventory, places, problems)
+        return site
     pool_networks = [inventory.networks[subnet.name] for subnet in site.subnets]
     for network in pool_networks:
         _pool(inventory, network, places, problems)
@@ -69,8 +74,8 @@ def lint(inventory: Inventory, places: Places, problems: Problems) -> Site | Non
 def _renderable(inventory: Inventory, places: Places, problems: Problems) -> None:
     """Report why the PXE configuration cannot be rendered. It is a warning, since the inventory is usable for
     everything else."""
-    _answers(inventory, places, problems)
-    if inventory.pxe.server is None:
+    _answers(with_card(inventory), places, problems)
+    if inventory.pxe.server is None or inventory.pxe.builtin:
         return
     found = Problems(problems.file)
     lint(inventory, places, found)
@@ -91,7 +96,7 @@ def _answers(inventory: Inventory, places: Places, problems: Problems) -> None:
 RENDERABLE = Check("pxe", "the PXE side can be rendered", _renderable)
 
 
-def _fixed(inventory: Inventory) -> Iterator[tuple[str, IPv4Address]]:
+def fixed_addresses(inventory: Inventory) -> Iterator[tuple[str, IPv4Address]]:
     """Return the addresses in use, by their owner."""
     for network in inventory.networks.values():
         for address in network.dns:
@@ -120,7 +125,7 @@ def _pool(inventory: Inventory, network: Network, places: Places, problems: Prob
     at = place_of(places, "networks", network.name, "pool")
     if cidr.network_address in (low, high) or cidr.broadcast_address in (low, high):
         problems.error(at, f"{label}: the pool {low}-{high} contains the first or last address of {cidr}")
-    for what, address in _fixed(inventory):
+    for what, address in fixed_addresses(inventory):
         if low <= address <= high and not what.startswith("the gateway"):
             problems.error(at, f"{label}: the pool {low}-{high} contains {address}, {what}")
 
@@ -157,8 +162,8 @@ def _reservations(inventory: Inventory, site: Site, places: Places, problems: Pr
         if machine.address in nameservers:
             owner = nameservers[machine.address]
             problems.error(at, f"{machine.name}: provisioning_ip {machine.address} is the name server of {owner}")
-        if machine.address is not None and not machine.macs:
-            without.setdefault(at, []).append(machine.name)
+        if not machine.macs:
+            without.setdefault(at if machine.address else place_of(places, "nodes"), []).append(machine.name)
     for at, names in without.items():
         problems.warning(at, f"{fold(names)}: no MAC address, so no reservation, and no profile at boot")
 

@@ -7,7 +7,7 @@ from collections import defaultdict
 from plasmatui.pxe.render import dnsmasq, firewall, kea, tftp
 from plasmatui.pxe.render.nix import Value, to_nix
 from plasmatui.pxe.render.quoting import NIX, Quoted, fill, header, nix_string, word_of
-from plasmatui.pxe.render.site import HTTP_PREFIX, Site
+from plasmatui.pxe.render.site import HTTP_PREFIX, SCRIPT, Site
 
 _WORD = word_of("a command of a NixOS unit")
 
@@ -20,6 +20,7 @@ def module(site: Site) -> str:
         header=header(NIX, site.source, "pxe, networks and nodes"),
         site=site,
         prefix=HTTP_PREFIX,
+        script=SCRIPT,
         dhcp=_dhcp(site),
         tftp=_tftp(site),
         firewall=_firewall(site),

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field
 
-from plasmatui.inventory.inventory import Inventory
+from plasmatui.inventory.inventory import BUILTIN, Inventory
 from plasmatui.pxe.render import (
     dhcpd,
     dnsmasq,
@@ -161,6 +161,8 @@ OUTPUTS: dict[str, Callable[[Request], Files]] = {
     "flake": _flake,
     "first-boot": _secrets,
 }
+OF_OWN_SERVERS = ("dhcp", "tftp", "nginx", "ipxe", "nixos")
+"""Outputs that the built-in servers make needless."""
 
 
 def render(request: Request, only: Collection[str] = ()) -> tuple[File, ...]:
@@ -169,9 +171,10 @@ def render(request: Request, only: Collection[str] = ()) -> tuple[File, ...]:
     Raises:
         RefusedError: a text of the inventory cannot be written in a file's language.
     """
+    needless = OF_OWN_SERVERS if request.site.dhcp == BUILTIN else ()
     return tuple(
         File(name, place, path, text)
         for name, output in OUTPUTS.items()
-        if not only or name in only
+        if (not only or name in only) and name not in needless
         for place, path, text in output(request)
     )

@@ -7,6 +7,7 @@ from collections.abc import Collection
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from plasmatui.inventory.builtin import with_card
 from plasmatui.inventory.checks import cross_check
 from plasmatui.inventory.inventory import Diagnostic, Inventory, InventoryError
 from plasmatui.inventory.loader import read, read_text
@@ -49,6 +50,8 @@ def prepare(path: Path, dhcp: str = "") -> Prepared:
         inventory = replace(inventory, pxe=replace(inventory.pxe, dhcp=dhcp))
     if reading.complete:
         cross_check(inventory, reading.places, reading.problems)
+        card = with_card(reading.inventory)
+        inventory = replace(card, pxe=replace(card.pxe, dhcp=inventory.pxe.dhcp))
         site = lint(inventory, reading.places, reading.problems)
     if reading.problems.failed or site is None:
         raise InventoryError(reading.problems.diagnostics())

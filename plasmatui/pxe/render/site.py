@@ -16,6 +16,9 @@ IMAGES = "nixos"
 """Directory below the HTTP root with the boot script, and one directory per profile with `bzImage`, `initrd`,
 `netboot.ipxe`."""
 
+FALLBACK_IMAGE = "installer"
+"""Name of the image for nodes without a profile, and for profiles without an image of their own."""
+
 TFTP_PORTS = (31000, 31999)
 """UDP ports that a TFTP server answers from, if it can be configured. The firewall must allow them."""
 
@@ -112,6 +115,17 @@ class Site:
     kea_log: str = ""
     boot_service: str = ""
     networks: tuple[IPv4Network, ...] = ()
+    authoritative: bool = False
+
+    @property
+    def unreserved(self) -> tuple[Machine, ...]:
+        """The known machines that get an address from a pool."""
+        return tuple(machine for machine in self.machines if machine.macs and machine.address is None)
+
+    @property
+    def shares_http_port(self) -> bool:
+        """Whether the boot service has nginx's port, at another address."""
+        return self.boot_service.endswith(f":{self.http_port}")
 
     @property
     def base_url(self) -> str:
@@ -135,6 +149,8 @@ def make_site(inventory: Inventory) -> Site:
         SiteError: it has no server, no interface, or no network `provisioning`.
     """
     pxe = inventory.pxe
+    if pxe.server is None and pxe.builtin:
+        raise SiteError(f"pxe.interface: {pxe.interface} has no IPv4 address on this host")
     if pxe.server is None:
         raise SiteError("pxe.server: the PXE server's address is not given, expected server: ADDRESS")
     if not pxe.interface:
@@ -168,6 +184,7 @@ def make_site(inventory: Inventory) -> Site:
         kea_log=next((log.file for log in inventory.logs if log.format == "kea" and log.file), ""),
         boot_service=pxe.boot_service,
         networks=tuple(network.cidr for network in inventory.networks.values()),
+        authoritative=pxe.authoritative,
     )
 
 

@@ -10,6 +10,7 @@ import time
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
 from email.utils import formatdate
+from pathlib import Path
 from typing import Final
 from urllib.parse import unquote_to_bytes
 
@@ -34,6 +35,7 @@ from plasmatui.pxe.service.meters import Meters
 from plasmatui.pxe.service.neighbours import servers_here
 from plasmatui.pxe.service.once import INSTALLED, BootStates, StateFileError
 from plasmatui.pxe.service.peers import own_address, sender
+from plasmatui.pxe.service.pending import left_to_disk
 from plasmatui.pxe.service.query import Query, make_query, parse_query
 from plasmatui.pxe.service.ranges import Version, plan
 from plasmatui.pxe.service.scripts import grub_menu, pixiecore_json
@@ -84,6 +86,8 @@ class BootApp:
         }
         if source.kind == "inventory":
             plain[f"/boot/{SCRIPT}"] = self.bootstrap  # the name that rendered DHCP configurations contain
+        if isinstance(source, InventorySource) and source.inventory.pxe.builtin:
+            plain["/boot/ipxe/{loader:path}"] = self.loader
         routes = [Route(path, self._guarded(endpoint), methods=_METHODS) for path, endpoint in plain.items()]
         routes += [Route(f"/{root}/{{path:path}}", self._guarded(self.file), methods=_METHODS) for root in _ROOTS]
         routes.append(Route("/installed", self.installed, methods=_METHODS))
@@ -191,6 +195,17 @@ class BootApp:
 
         return FileResponse(file, request.headers, wire.abort if wire is not None else None, broken)
 
+    async def loader(self, request: Request) -> Response:
+        """Return iPXE for UEFI HTTP boot, from the directory of its package."""
+        assert isinstance(self.source, InventorySource)
+        pxe, name = self.source.inventory.pxe, request.path_params["loader"]
+        if name not in pxe.loaders.values():
+            return await self.file(request)
+        try:
+            return Response(await asyncio.to_thread(Path(pxe.tftp.root, name).read_bytes), media_type="application/efi")
+        except OSError:
+            return not_found()
+
     async def installed(self, request: Request) -> Response:
         """Mark a machine as installed. The request must contain the token from the script that the machine booted
         with."""
@@ -249,10 +264,8 @@ class BootApp:
             StateFileError: the states cannot be read. The machine then gets an error instead of an installer.
         """
         assert self.states is not None
-        machine = self.states.get(mac)
-        if machine is None or machine.state != INSTALLED:
-            return ""
-        return units.dated(machine.since, seconds=False)
+        since = left_to_disk(self.source, self.states, mac)
+        return "" if since is None else units.dated(since, seconds=False)
 
     def _terms(self, mac: str | None, request: Request) -> Terms:
         """Return the script options: when the machine was installed, or the URL to report its installation to."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Container, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from ipaddress import AddressValueError, IPv4Address
 from pathlib import Path
@@ -15,7 +15,7 @@ from plasmatui.model.node import Node
 from plasmatui.pxe.installers.answers import missing_files
 from plasmatui.pxe.render.ipxe import CONSOLES, RESCUE, boot_script
 from plasmatui.pxe.render.netboot import Netboot, NetbootError, parse_netboot
-from plasmatui.pxe.render.site import IMAGES, Machine, Site, SiteError, make_site
+from plasmatui.pxe.render.site import FALLBACK_IMAGE, IMAGES, Machine, Site, SiteError, make_site
 from plasmatui.pxe.service.answers import Answer, Boot, Choice, Problem, Terms
 from plasmatui.pxe.service.neighbours import card_of
 from plasmatui.pxe.service.notices import DirectoryNotices
@@ -63,6 +63,16 @@ class InventorySource:
         return (*((state.problem,) if state.problem is not None else ()), *state.warnings)
 
     @property
+    def inventory(self) -> Inventory:
+        """The last one that could be read."""
+        assert self._state.inventory is not None
+        return self._state.inventory
+
+    @property
+    def site(self) -> Site | None:
+        return self._state.site
+
+    @property
     def rules(self) -> int:
         return len(self._state.by_mac)
 
@@ -95,18 +105,22 @@ class InventorySource:
         inventory = self._state.inventory
         return inventory is not None and inventory.installer_of(node.name) is not None
 
+    def image_of(self, node: Node) -> str:
+        """Return the name of the image that a node boots, or "" for none."""
+        return image_name(node, self.inventory, self._state.images)
+
     def boot(self, query: Query) -> Boot | None:
         node = self.node(query)
-        if node is None or not node.profile or self.has_installer(node):
+        if node is None or not (name := self.image_of(node)) or self.has_installer(node):
             return None
-        image = self._state.images.get(node.profile)
+        image = self._state.images.get(name)
         published = image.directory if image is not None else ""
-        base = f"/boot/{published or f'{IMAGES}/{node.profile}'}"
+        base = f"/boot/{published or f'{IMAGES}/{name}'}"
         args = (
             *((f"init={image.init}",) if image is not None else ()),
             "initrd=initrd",
             *(each for each in (image.parameters if image is not None else ()) if each not in CONSOLES),
-            f"plasma.profile={node.profile}",
+            f"plasma.profile={name}",
             f"plasma.hostname={node.name}",
             *CONSOLES,
         )
@@ -118,14 +132,16 @@ class InventorySource:
         An installed machine gets a menu that continues to its disk after a timeout.
         """
         node = self.node(query)
-        if node is None or not node.profile:
+        if node is None or not (name := self.image_of(node)):
             return None
         site = self._state.site
         if site is None:
             return plain_script(self.boot(query), query, terms)
-        machine = Machine(node.name, node.profile, node.macs, None)
-        own = replace(_as_seen_from(site, terms.host), machines=(machine,))
-        return boot_script(own, self._state.images, () if terms.installed else (node.name,), terms.arguments)
+        profiles = (FALLBACK_IMAGE,) if name == FALLBACK_IMAGE else site.profiles
+        machine = Machine(node.name, name, node.macs, None)
+        own = replace(_as_seen_from(site, terms.host), machines=(machine,), profiles=profiles)
+        pending = () if terms.installed else (node.name,)
+        return boot_script(own, self._state.images, pending, terms.arguments)
 
     def macs(self, mac: str) -> tuple[str, ...]:
         node = self._state.by_mac.get(mac)
@@ -152,16 +168,16 @@ class InventorySource:
         if node is None:
             return Choice((f"no node of {self._path} has the MAC {query.mac}: nothing is served",))
         steps = [f"{query.mac} is a MAC of node {node.name}"]
-        if not node.profile:
+        if not (name := self.image_of(node)):
             return Choice((*steps, f"{node.name} has no profile: nothing is served"), f"node {node.name}")
         if self.has_installer(node):
             steps.append(f"profile {node.profile} has an installer with answers, which only plasmatui provision boots")
             return Choice(tuple(steps), f"node {node.name}, profile {node.profile}")
-        image = self._images / IMAGES / node.profile
-        steps.append(f"profile {node.profile}: images in {image}")
-        known = node.profile in self._state.images
+        image = self._images / IMAGES / name
+        steps.append(f"profile {node.profile or 'none'}: images in {image}")
+        known = name in self._state.images
         steps.append(f"{image / 'netboot.ipxe'}: " + ("has init=" if known else "has no init="))
-        return Choice(tuple(steps), f"node {node.name}, profile {node.profile}", self.boot(query))
+        return Choice(tuple(steps), f"node {node.name}, profile {name}", self.boot(query))
 
     def answer(self, endpoint: str, query: Query) -> Answer | None:
         """See `Source`. Only metadata exists."""
@@ -197,23 +213,24 @@ class InventorySource:
 
     def _read(self, inventory: Inventory) -> _State:
         by_mac = {mac: node for node in inventory.nodes.values() for mac in node.macs}
-        profiles = sorted(
-            {node.profile for node in by_mac.values() if node.profile and not inventory.installer_of(node.name)}
-        )
-        folders = {profile: self._images / IMAGES / profile for profile in dict.fromkeys((*profiles, RESCUE))}
+        booted = [node for node in by_mac.values() if not inventory.installer_of(node.name)]
+        profiles = sorted({node.profile for node in booted if node.profile})
+        folders = {
+            profile: self._images / IMAGES / profile for profile in dict.fromkeys((*profiles, RESCUE, FALLBACK_IMAGE))
+        }
         self._notices.watch([self._path.parent, self._images, self._images / IMAGES, *folders.values()])
         images: dict[str, Netboot] = {}
         warnings = []
         for profile, folder in folders.items():
-            missing = [name for name in _FILES if not (folder / name).is_file()]
-            if profile in profiles:
-                warnings += [Problem(str(folder / name), 0, "is missing", warning=True) for name in missing]
             try:
                 images[profile] = parse_netboot((folder / "netboot.ipxe").read_text("utf-8", "replace"))
             except NetbootError as error:
                 warnings.append(Problem(str(folder / "netboot.ipxe"), 0, str(error)))
             except OSError:
                 pass
+        for image in sorted({image_name(node, inventory, images) for node in booted} - {""}):
+            absent = [folders[image] / name for name in _FILES if not (folders[image] / name).is_file()]
+            warnings += [Problem(str(path), 0, "is missing", warning=True) for path in absent]
         for installer in filter(None, (profile.install for profile in inventory.profiles.values())):
             absent = missing_files(installer, self._images)
             warnings += [Problem(str(path), 0, "is missing", warning=True) for path in absent]
@@ -223,6 +240,16 @@ class InventorySource:
             site = None
             warnings.append(Problem(str(self._path), 0, f"{error}; scripts have no menu", warning=True))
         return _State(inventory, by_mac, None, tuple(warnings), images, site)
+
+
+def image_name(node: Node, inventory: Inventory, images: Container[str]) -> str:
+    """Return which image a node boots: that of its profile, or else the general installer. `images`: those that
+    exist."""
+    if node.profile and (node.profile in images or inventory.installer_of(node.name)):
+        return node.profile
+    if FALLBACK_IMAGE in images:
+        return FALLBACK_IMAGE
+    return node.profile or (FALLBACK_IMAGE if inventory.pxe.builtin else "")
 
 
 def _as_seen_from(site: Site, host: str) -> Site:

@@ -10,10 +10,10 @@ import signal
 import socket
 import sys
 import time
-from collections.abc import Callable, Generator
+from collections.abc import Callable, Coroutine, Generator
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 import uvicorn
 
@@ -58,6 +58,7 @@ class BootService:
     Args:
         note: receives lines for the operator.
         log_path: the access log; None for standard output.
+        beside: runs as long as the service does.
     """
 
     source: Source
@@ -67,6 +68,7 @@ class BootService:
     note: Note
     log_path: Path | None = None
     transfer_limit: float = TRANSFER_LIMIT
+    beside: Callable[[], Coroutine[Any, Any, None]] | None = None
     _told: frozenset[Problem] = field(default=frozenset(), init=False)
 
     async def run(self, ready: Callable[[], None] | None = None) -> None:
@@ -89,6 +91,8 @@ class BootService:
                     group.create_task(self._watch(), name="store"),
                     group.create_task(_check(server), name="slow clients"),
                 ]
+                if self.beside is not None:
+                    helpers.append(group.create_task(self.beside(), name="built-in servers"))
                 if ready is not None:
                     helpers.append(group.create_task(_announce(server, ready), name="ready"))
                 with _signals(server, self.note):
@@ -215,8 +219,8 @@ def _quiet_uvicorn(note: Note) -> None:
     logger.propagate = False
 
 
-def listen(host: str, port: int) -> socket.socket:
-    """Return a listening socket.
+def listen(host: str, port: int, interface: str = "") -> socket.socket:
+    """Return a listening socket. With `interface`, it takes connections on that card only.
 
     Raises:
         OSError: the address is in use, or does not belong to this host.
@@ -227,6 +231,8 @@ def listen(host: str, port: int) -> socket.socket:
     )  # asyncio sets TCP_NODELAY only with an explicit protocol
     try:
         listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        if interface:
+            listener.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, interface.encode())
         listener.bind(address)
         listener.listen(2048)
         listener.setblocking(False)

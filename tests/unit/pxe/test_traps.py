@@ -28,7 +28,7 @@ def findings(text: str, engine: str = "") -> list[str]:
 def test_a_right_inventory_has_no_error() -> None:
     found = findings(INVENTORY)
     assert [line for line in found if ": error:" in line] == []
-    assert len(found) == 1, found  # nodes without disks
+    assert len(found) == 2, found  # nodes without disks, and one without a MAC address
 
 
 NODE2 = "provisioning_ip: 10.0.100.51"

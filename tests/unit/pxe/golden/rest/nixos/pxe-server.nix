@@ -24,7 +24,7 @@
       max-valid-lifetime = 7200;
       renew-timer = 1800;
       rebind-timer = 3150;
-      authoritative = true;
+      authoritative = false;
       match-client-id = false;
       host-reservation-identifiers = [
         "hw-address"
@@ -94,6 +94,10 @@
             }
           ];
         }
+        {
+          name = "pool";
+          test = "(member('KNOWN') or option[93].exists or (member('ipxe') or member('http') or substring(option[60].hex,0,9) == 'PXEClient'))";
+        }
       ];
       subnet4 = [
         {
@@ -116,6 +120,7 @@
           pools = [
             {
               pool = "10.0.100.100 - 10.0.100.200";
+              client-class = "pool";
             }
           ];
           reservations = [
@@ -140,13 +145,14 @@
     serviceConfig.RestartSec = 5;
   };
 
-  # It binds the server's address, which must be there.
   systemd.services.nginx.after = [ "network-online.target" ];
   systemd.services.nginx.wants = [ "network-online.target" ];
   services.nginx = {
     enable = true;
     virtualHosts."10.0.100.10" = {
-      listen = [ { addr = "10.0.100.10"; port = 8080; } ];
+      # With an address here, nginx would not start if the card gets that address late.
+      listen = [ { addr = "0.0.0.0"; port = 8080; } ];
+      extraConfig = "if ($server_addr != 10.0.100.10) { return 444; }";
       locations."/boot/" = {
         # Slashes at both ends: without the first one, /boot/../ would leave the directory.
         alias = "/var/lib/pxe-boot/";

@@ -1,0 +1,1 @@
+"""The built-in DHCP and TFTP server: dnsmasq as a child of `plasmatui serve`."""

@@ -1,0 +1,133 @@
+"""dnsmasq as a child process, whose output becomes the logs of DHCP and TFTP."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import ctypes
+import errno
+import os
+import shutil
+import signal
+import socket
+from collections.abc import Callable
+from datetime import datetime
+from pathlib import Path
+from typing import Final
+
+from plasmatui.base.process import TERMINATE_TIMEOUT
+from plasmatui.inventory.inventory import Inventory
+from plasmatui.pxe.builtin.status import Fault, Mode
+from plasmatui.pxe.render.site import Site
+from plasmatui.text import clean_line
+
+_PR_SET_PDEATHSIG: Final = 1  # prctl(2)
+
+NO_PRIVILEGE: Final = Fault(
+    "boot-servers-privilege",
+    "This process may not open the ports of DHCP and TFTP.",
+    "Run plasmatui serve in a systemd unit with AmbientCapabilities=CAP_NET_BIND_SERVICE, as plasmatui setup does.",
+)
+
+
+def missing_programs(inventory: Inventory) -> Fault | None:
+    """Return the fault if dnsmasq or iPXE is not installed."""
+    pxe, missing = inventory.pxe, {}
+    if find_dnsmasq(inventory) is None:
+        missing["dnsmasq-base"] = "dnsmasq is not installed."
+    if not any(os.path.isfile(os.path.join(pxe.tftp.root, file)) for file in pxe.loaders.values()):
+        missing["ipxe"] = f"iPXE is not in {pxe.tftp.root} (pxe.tftp.root)."
+    remedy = f"On Debian and Ubuntu: sudo apt install {' '.join(missing)}"
+    return Fault("boot-servers-program", " ".join(missing.values()), remedy) if missing else None
+
+
+def find_dnsmasq(inventory: Inventory) -> str | None:
+    """Return the program's path. An ordinary user's PATH lacks the directories that it usually lies in."""
+    directories = (inventory.tools, os.environ.get("PATH", ""), "/usr/local/sbin", "/usr/sbin", "/sbin")
+    return shutil.which("dnsmasq", path=os.pathsep.join(filter(None, directories)))
+
+
+def port_fault(site: Site, mode: Mode | None) -> Fault | None:
+    """Try the ports as dnsmasq opens them. dnsmasq itself would go on without TFTP if that port is taken."""
+    ports = [
+        ("DHCP", "", 67),
+        ("TFTP", str(site.server), 69),
+        *([("proxyDHCP", "", 4011)] if mode is Mode.PROXY else []),
+    ]
+    for service, address, port in ports:
+        try:
+            with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
+                sock.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, site.interface.encode())
+                sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, not address)  # DHCP servers share their port
+                sock.bind((address, port))
+        except PermissionError:
+            return NO_PRIVILEGE
+        except OSError as error:
+            if error.errno != errno.EADDRINUSE:
+                cause = f"{site.server} on {site.interface} cannot be used: {error.strerror}."
+                return Fault("boot-servers-card", cause, "Correct pxe.server or pxe.interface; see ip address.")
+            return Fault(
+                "boot-servers-port",
+                f"Another program uses the {service} port, UDP {port}, on {site.interface}.",
+                f"Find it with sudo ss -ulpn 'sport = :{port}', and stop it.",
+            )
+    return None
+
+
+class Dnsmasq:
+    """A running dnsmasq. It ends with this process, even if that is killed.
+
+    Attributes:
+        started: it has opened its ports and handles signals. last_line: of its output.
+    """
+
+    def __init__(self, process: asyncio.subprocess.Process, log: Callable[[str, str], None]) -> None:
+        self._process = process
+        self._log = log
+        self._reader = asyncio.create_task(self._read(), name="output of dnsmasq")
+        self.started = False
+        self.last_line = ""
+
+    @classmethod
+    async def start(cls, program: str, configuration: Path, log: Callable[[str, str], None]) -> Dnsmasq:
+        """Start the program. `log` receives "dhcp" or "tftp", and a line. Raises OSError."""
+        prctl = ctypes.CDLL(None).prctl
+        process = await asyncio.create_subprocess_exec(
+            program,
+            "--keep-in-foreground",
+            f"--conf-file={configuration}",
+            "--pid-file=",
+            "--log-facility=-",
+            stdin=asyncio.subprocess.DEVNULL,
+            stdout=asyncio.subprocess.PIPE,
+            stderr=asyncio.subprocess.STDOUT,
+            env={"LC_ALL": "C"},  # the log readers know its English messages
+            start_new_session=True,  # ctrl-c is for `serve`, which first lets transfers end
+            preexec_fn=lambda: prctl(_PR_SET_PDEATHSIG, signal.SIGTERM),
+        )
+        return cls(process, log)
+
+    @property
+    def exit_code(self) -> int | None:
+        """None until it has ended and all its output is read."""
+        return self._process.returncode if self._reader.done() else None
+
+    def reload_hosts(self) -> None:
+        with contextlib.suppress(ProcessLookupError):
+            self._process.send_signal(signal.SIGHUP)
+
+    async def stop(self) -> None:
+        for stop in (self._process.terminate, self._process.kill):
+            with contextlib.suppress(ProcessLookupError):
+                stop()
+            await asyncio.wait((self._reader,), timeout=TERMINATE_TIMEOUT)
+
+    async def _read(self) -> None:
+        assert self._process.stdout is not None
+        async for data in self._process.stdout:
+            if line := clean_line(data.decode(errors="replace").strip(), 1000):
+                self.last_line = line
+                self.started = self.started or "]: started, version" in line
+                now = datetime.now().astimezone().isoformat(timespec="microseconds")
+                self._log("tftp" if line.startswith("dnsmasq-tftp") else "dhcp", f"{now} {line}")
+        await self._process.wait()

@@ -1,0 +1,30 @@
+"""Decides whether a machine that boots from the network gets its installer or its disk."""
+
+from __future__ import annotations
+
+from plasmatui.pxe.installers.offers import Offers
+from plasmatui.pxe.service.answers import Source
+from plasmatui.pxe.service.machines import InventorySource
+from plasmatui.pxe.service.once import INSTALLED, BootStates
+from plasmatui.pxe.service.query import make_query
+
+
+def left_to_disk(source: Source, states: BootStates, mac: str) -> float | None:
+    """Return since when a machine is left to its disk, in Unix seconds and 0 for always. None: it gets its installer.
+
+    An order counts first, then what a person or the machine has reported. Of a machine that nobody has spoken for, the
+    built-in servers assume that it is in use, and the plain boot service that it is new.
+
+    Raises:
+        StateFileError: the states cannot be read.
+    """
+    state = states.get(mac)
+    if isinstance(source, InventorySource):
+        node = source.node(make_query({"mac": mac}))
+        if node is not None and not source.has_installer(node):
+            offer = Offers(states.path).get(node.name)
+            if offer is not None and offer.waits:
+                return None
+        if state is None and source.inventory.pxe.builtin:
+            return 0.0
+    return state.since if state is not None and state.state == INSTALLED else None
