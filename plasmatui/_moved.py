@@ -221,6 +221,7 @@ _LOOSE = {
 
 
 _ELSEWHERE = {
+    "plasmatui.model.stepids": "plasmatui.journal.released_steps",
     "plasmatui.watch.lines.literals": "plasmatui.knowledge.literals",
     "plasmatui.watch.console.words": "plasmatui.knowledge.words",
     "plasmatui.engine.process.running": "plasmatui.engine.process.main",

@@ -6,6 +6,7 @@ that an operation which this program cannot continue is at least shown, and its 
 
 from __future__ import annotations
 
+import re
 import sqlite3
 from collections.abc import Iterable
 from typing import Any
@@ -13,6 +14,8 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
+from plasmatui import __version__
+from plasmatui.journal.released_steps import known_step, upgraded
 from plasmatui.model.operation import (
     RECORD_FORMAT,
     NodeRecord,
@@ -22,7 +25,6 @@ from plasmatui.model.operation import (
     StepRecord,
     UnknownOrder,
 )
-from plasmatui.model.stepids import known_step
 from plasmatui.model.words import OperationState, StepResult
 
 COLUMNS = "number, begin, ended, record"
@@ -84,7 +86,11 @@ def read_record(number: int, begin: float, ended: int, blob: object) -> Operatio
     except UNREADABLE:
         record, unknown = _outlined(number, begin, data)
     if not unknown:
-        return _with_names_of_today(record)
+        record = _with_names_of_today(record)
+    if record.format < 2:
+        record = replace(record, nodes=tuple(map(upgraded, record.nodes)))
+    if not unknown:
+        return record
     if ended:
         return _with_state(record, OperationState.FAILED, unknown=unknown)
     text = (
@@ -115,6 +121,8 @@ def _unknown(record: OperationRecord) -> str:
         return f"its record has format {record.format}, and this version knows {RECORD_FORMAT}"
     if isinstance(record.order, UnknownOrder):
         return f"it does not know the order {record.order.word}"
+    if record.format == RECORD_FORMAT and _version(record.program) <= _version(__version__):
+        return ""
     for node in record.nodes:
         for step in node.steps:
             if not known_step(step.id):
@@ -122,12 +130,16 @@ def _unknown(record: OperationRecord) -> str:
     return ""
 
 
+def _version(program: str) -> list[int]:
+    return [int(number) for number in re.findall(r"\d{1,9}", program)]
+
+
 def _with_names_of_today(record: OperationRecord) -> OperationRecord:
     """Return the record with the current names of its steps."""
-    if all(known_step(step.id) == step.id for node in record.nodes for step in node.steps):
+    if all(known_step(step.id) in (step.id, "") for node in record.nodes for step in node.steps):
         return record
     nodes = tuple(
-        replace(node, steps=tuple(replace(step, id=known_step(step.id)) for step in node.steps))
+        replace(node, steps=tuple(replace(step, id=known_step(step.id) or step.id) for step in node.steps))
         for node in record.nodes
     )
     return replace(record, nodes=nodes)

@@ -204,6 +204,11 @@ def waivers(name: str, rack: Rack) -> tuple[str, ...]:
 
 def describe(name: str, rack: Rack) -> str:
     """Return for a plan which machine a node is, and how sure that is."""
+    return "; ".join(filter(None, machine_and_proof(name, rack)))
+
+
+def machine_and_proof(name: str, rack: Rack) -> tuple[str, str]:
+    """Return the two parts of `describe`."""
     own = rack.nodes[name]
     read = [each for source in ("bmc", *_HOSTS) if (each := own.reading(source)) is not None]
     serial = next((each.serial for each in read if "serial" in marks_of(each)), "")
@@ -215,7 +220,7 @@ def describe(name: str, rack: Rack) -> str:
         proof = "its system has this name" + ("; its BMC is not confirmed" if own.routes.get("bmc") else "")
     else:
         proof = "identity not confirmed"
-    return f"{machine}; {proof}" if machine else proof
+    return machine, proof
 
 
 def marks_of(reading: Identity | None) -> dict[str, str]:

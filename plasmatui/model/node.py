@@ -176,3 +176,13 @@ class NodeState(msgspec.Struct, frozen=True):
     lock: NodeLock | None = None
     notes: tuple[NodeNote, ...] = ()
     facts: NodeFacts = NodeFacts()
+
+    @property
+    def is_drained(self) -> bool:
+        """Whether a person has drained it. While an operation works on it, that is kept as a flag."""
+        return self.lifecycle is Lifecycle.DRAINED or Lifecycle.DRAINED in self.flags
+
+    @property
+    def is_draining(self) -> bool:
+        """The same for a drain that has not ended well."""
+        return self.lifecycle is Lifecycle.DRAINING or Lifecycle.DRAINING in self.flags

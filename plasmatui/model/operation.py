@@ -2,6 +2,7 @@
 
 import msgspec
 
+from plasmatui.model.consequences import Consequences, GuardVerdict, Loss, Work
 from plasmatui.model.orders import Order as Order
 from plasmatui.model.orders.backup import BackupOrder as BackupOrder
 from plasmatui.model.orders.backup import RecoverClusterOrder as RecoverClusterOrder
@@ -26,8 +27,12 @@ from plasmatui.model.orders.service import UndrainOrder as UndrainOrder
 from plasmatui.model.orders.update import RebootOrder as RebootOrder
 from plasmatui.model.orders.update import RollbackOrder as RollbackOrder
 from plasmatui.model.orders.update import UpdateOrder as UpdateOrder
+from plasmatui.model.step import PhaseRecord
+from plasmatui.model.step import Step as Step
+from plasmatui.model.step import StepRecord as StepRecord
 from plasmatui.model.system import Disk
-from plasmatui.model.words import OperationState, Power, StepResult
+from plasmatui.model.words import OperationState, Power
+from plasmatui.model.words import StepResult as StepResult
 
 
 class UnknownOrder(msgspec.Struct, frozen=True, tag="unknown"):
@@ -59,34 +64,6 @@ class PaceChoice(msgspec.Struct, frozen=True, omit_defaults=True):
     per_rack: int | None = None
 
 
-class Step(msgspec.Struct, frozen=True):
-    """A step of a plan.
-
-    Attributes:
-        id: short word ("power-off", "wait-off").
-        text: what it does, for users.
-        command: the exact command or call ("IPMI chassis control 1 to 10.0.10.50:623").
-        limit: it fails after this many seconds.
-        disruptive: it affects a running system.
-        destroys: it deletes data; it is never repeated without a user's decision.
-        settles: once it is done, a retry continues after it instead of starting again.
-        precondition: what must be true before it, for users.
-        proof: how to see that it is (already) done, for users.
-        delayed: the node may go down only after the step has ended.
-    """
-
-    id: str
-    text: str
-    command: str
-    limit: float
-    disruptive: bool = False
-    destroys: bool = False
-    settles: bool = False
-    precondition: str = ""
-    proof: str = ""
-    delayed: bool = False
-
-
 class Basis(msgspec.Struct, frozen=True, omit_defaults=True):
     """Short digests of what one node's plan rests on. "": unknown, or without meaning for this order.
 
@@ -108,19 +85,28 @@ class Basis(msgspec.Struct, frozen=True, omit_defaults=True):
     answers: str = ""
 
 
-class Summary(msgspec.Struct, frozen=True, omit_defaults=True):
+class Summary(msgspec.Struct, frozen=True):
     """What a person needs to know about a node to confirm that it is disturbed.
 
     Attributes:
         machine: which machine it is and who says so ("Dell R650, serial 7XK2M93; BMC and system agree").
         running: what runs on it ("voter of chainfire", "2 VMs"); empty if nothing is known to.
-        lost: what the order interrupts or destroys, besides the plan's disks.
+        lost: `losses` in words, for programs that read them so.
+        losses: what the order interrupts or destroys, besides the plan's disks.
+        work, votes, services, system: the parts of `running`. `system` is "its installer" or the system's name.
+        agreement: the end of `machine`: who says that it is this machine.
     """
 
     machine: str = ""
     power: Power = Power.UNKNOWN
     running: tuple[str, ...] = ()
     lost: tuple[str, ...] = ()
+    losses: tuple[Loss, ...] = ()
+    work: tuple[Work, ...] = ()
+    votes: tuple[str, ...] = ()
+    services: tuple[str, ...] = ()
+    system: str = ""
+    agreement: str = ""
 
 
 class NodePlan(msgspec.Struct, frozen=True):
@@ -143,6 +129,7 @@ class NodePlan(msgspec.Struct, frozen=True):
     error: str = ""
     basis: Basis = Basis()
     summary: Summary | None = None
+    consequences: Consequences = Consequences()
 
 
 class Plan(msgspec.Struct, frozen=True):
@@ -169,29 +156,7 @@ class Plan(msgspec.Struct, frozen=True):
     notes: tuple[str, ...] = ()
     locked: str = ""
     own_locks: str = ""
-
-
-class StepRecord(msgspec.Struct, frozen=True):
-    """A step that was started. It is written to the journal before it starts and after it ends. Times are Unix
-    seconds.
-
-    Attributes:
-        progress: current activity, and `percent` of the whole, if known.
-        usual: usual duration in seconds, 0 if not known.
-        limit: it fails after this many seconds, 0 if not known.
-    """
-
-    id: str
-    text: str
-    command: str
-    begin: float
-    end: float = 0.0
-    result: StepResult | None = None
-    message: str = ""
-    progress: str = ""
-    percent: float | None = None
-    usual: float = 0.0
-    limit: float = 0.0
+    verdict: GuardVerdict = GuardVerdict()
 
 
 class NodeRecord(msgspec.Struct, frozen=True):
@@ -206,6 +171,9 @@ class NodeRecord(msgspec.Struct, frozen=True):
         evidence: lines that show the error.
         remedy: what to do, if more is known than the catalogue of findings says about `error`.
         basis: what was confirmed for it. None in records of older versions, and once it has ended.
+        phases: those of its plan, in the order in which they end.
+        wave: its turn, from 1; 0: the nodes do not take turns.
+        omitted: number of earlier steps that are left out of `steps`. Always 0 unless a summary was asked for.
     """
 
     node: str
@@ -221,6 +189,14 @@ class NodeRecord(msgspec.Struct, frozen=True):
     evidence: tuple[str, ...] = ()
     remedy: str = ""
     basis: Basis | None = None
+    phases: tuple[PhaseRecord, ...] = ()
+    wave: int = 0
+    omitted: int = 0
+
+    @property
+    def disturbed(self) -> bool:
+        """Whether one of `steps` has begun to disturb the node."""
+        return any(step.effect.disturbs and step.result is not StepResult.SKIPPED for step in self.steps)
 
 
 class Origin(msgspec.Struct, frozen=True):
@@ -238,6 +214,11 @@ class Origin(msgspec.Struct, frozen=True):
     login: str | None = None
 
 
+def without_node(text: str, node: str) -> str:
+    """Return a message for a place that names its node already. Messages begin with the name, for logs and scripts."""
+    return text.removeprefix(f"{node}: ")
+
+
 def login_suffix(login: str) -> str:
     """Return the end of `Origin.client` that names a login. The audit log stores and finds it in this form."""
     return f", login {login}"
@@ -250,7 +231,7 @@ NOWHERE = Origin()
 SHOWN_OUTPUT = 4_000_000
 """Bytes of one node's output in an operation that are kept whole. Of more, this beginning and the end are kept."""
 
-RECORD_FORMAT = 1
+RECORD_FORMAT = 2
 """Increase this if an older program would misread changed records. That program then holds the operations that it
 cannot continue."""
 
@@ -268,8 +249,23 @@ class OperationSummary(msgspec.Struct, frozen=True):
     nodes: int = 0
 
 
+class Tally(msgspec.Struct, frozen=True, omit_defaults=True):
+    """What stands for the nodes of an ended operation in lists.
+
+    Attributes:
+        nodes: their names as a node set. done, failed, cancelled: how many ended so.
+        seconds: by step id, the median duration on the nodes that are done, and on how many it ran.
+    """
+
+    nodes: str = ""
+    done: int = 0
+    failed: int = 0
+    cancelled: int = 0
+    seconds: dict[str, tuple[float, int]] = {}
+
+
 class OperationRecord(msgspec.Struct, frozen=True):
-    """An operation, from plan to end. Replaced as a whole at every change.
+    """An operation, from plan to end: a header, and a row for each node.
 
     Attributes:
         override: the quorum guard was overridden by typing the cluster's name.
@@ -281,6 +277,7 @@ class OperationRecord(msgspec.Struct, frozen=True):
         unknown: parts that this version does not know, so that it cannot continue the operation; empty for its own.
         engine: id of the engine that started it, used in names of units and files on nodes; empty for 0.1.0.
         unattended: see `requests.StartOrder`.
+        tally: set only in a summary of an ended operation, which has no `nodes`.
     """
 
     number: int
@@ -302,6 +299,7 @@ class OperationRecord(msgspec.Struct, frozen=True):
     unknown: str = ""
     engine: str = ""
     unattended: bool = False
+    tally: Tally | None = None
 
     @property
     def mark(self) -> str:

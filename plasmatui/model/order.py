@@ -99,7 +99,7 @@ class About(msgspec.Struct, frozen=True):
         letter, choice: key and label in the dialog of an act that has several orders.
         paced: users may choose how many nodes are worked on at once.
         everywhere: without a node set it applies to all nodes.
-        steps: ids of its steps that no other order has. They are stored in the journal and must never change.
+        steps: ids of its steps in 0.3.0 that no other order has. A new order names none.
     """
 
     words: str

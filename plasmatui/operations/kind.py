@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from plasmatui.model.operation import NodePlan, Order, Step
+from plasmatui.model.step import with_phases
 from plasmatui.operations.runner.ports import Absence
 
 if TYPE_CHECKING:
@@ -65,7 +66,7 @@ def does(order: type[Order], steps: Callable[[Any, str, Site], tuple[Step, ...]]
     """Mark the coroutine that runs one node's part of an order. For `more`, see `Kind`."""
 
     def mark(act: Act) -> Act:
-        KINDS[order] = Kind(act, steps, **more)
+        KINDS[order] = Kind(act, lambda given, node, site: with_phases(steps(given, node, site)), **more)
         return act
 
     return mark

@@ -15,6 +15,7 @@ from plasmatui.model.operation import (
     UnknownOrder,
 )
 from plasmatui.model.orders.own import OwnOrder
+from plasmatui.model.step import Effect
 from plasmatui.model.words import OperationState, Stage, StepResult
 from plasmatui.report import glyphs
 from plasmatui.report.glyphs import Glyphs
@@ -27,9 +28,6 @@ _STAGE = re.compile(rf"(?:^|(?<=^stopped at ))(?:{'|'.join(Stage)})(?=$|,| \d)")
 
 LAST = 4
 """Steps of a working node in a short list."""
-
-_QUEUES = ("wait-turn", "wait-others")
-"""Steps in which a node waits for other nodes of its operation."""
 
 NEAR = 0.25
 """Fraction of its time limit after which a running step shows when it will time out."""
@@ -80,14 +78,16 @@ def running_step(node: NodeRecord) -> StepRecord | None:
 def is_queued(node: NodeRecord) -> bool:
     """Return whether a node waits for its turn or for another operation."""
     step = running_step(node)
-    return node.state in (OperationState.PLANNED, OperationState.WAITING) or (step is not None and step.id in _QUEUES)
+    return node.state in (OperationState.PLANNED, OperationState.WAITING) or (
+        step is not None and step.effect is Effect.QUEUES
+    )
 
 
 def foremost(record: OperationRecord) -> NodeRecord | None:
     """Return the node whose step is shown for the operation: one that works, else one that waits for its turn, else one
     that has not begun."""
     running = [node for node in record.nodes if node.state is OperationState.RUNNING]
-    working = [node for node in running if (step := running_step(node)) is None or step.id not in _QUEUES]
+    working = [node for node in running if (step := running_step(node)) is None or step.effect is not Effect.QUEUES]
     return next(iter(working or running or [node for node in record.nodes if not node.state.ended]), None)
 
 
@@ -164,7 +164,7 @@ def steps(glyph: Glyphs, now: float, node: NodeRecord, indent: int, *, short: bo
         ]
         if step.result is None and (progress := doing(step)):
             parts.append((f"  {progress}", "bold"))
-        if step.message and not step.message.startswith("{"):  # JSON, which only the engine reads again
+        if step.message and step.message != step.value:  # 0.3.0 kept values in messages
             parts.append((f"  {step.message}", f"role-{role}" if role in ("error", "warning") else "role-muted"))
         lines.append(text_line(*parts, hang=indent + 12))
         if step.command.strip("-") and not (short and step.result in (StepResult.DONE, StepResult.SKIPPED)):

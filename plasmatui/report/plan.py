@@ -71,7 +71,7 @@ def summary(plan: Plan, *, alone: bool = False) -> list[TextLine]:
     described = [(node.node, node.summary) for node in plan.nodes if node.summary is not None]
     groups: dict[tuple[tuple[str, str, str], ...], list[str]] = {}
     for name, each in described:
-        machine = each.machine if len(described) <= FEW else each.machine.rpartition("; ")[2]
+        machine = each.machine if len(described) <= FEW else each.agreement
         idle = "nothing; it is off" if each.power is Power.OFF else "nothing that is known"
         rows = (
             ("Machine", machine, ""),
@@ -114,15 +114,6 @@ def _disk(glyph: Glyphs, node: NodePlan, disk: Disk) -> TextLine:
     )
 
 
-CASES = ("the new system is unhealthy", "something above failed", "it needs a reboot")
-"""Preconditions of steps that an ordinary run skips."""
-
-
-def case_of(step: Step) -> str:
-    """Return the case for which a step is planned, "" for a regular step."""
-    return next((case for case in CASES if step.precondition.startswith(case)), "")
-
-
 ALIKE = 4
 """Lines of steps of a node from which on the same steps of several nodes are listed once."""
 
@@ -145,7 +136,7 @@ def steps(node: NodePlan, *, whole: bool = False) -> list[TextLine]:
     lines = [text_line((f"    {_without_name(node, note)}", "role-warning")) for note in node.notes]
     case = ""
     for number, step in enumerate(node.steps, 1):
-        before, case = case, case_of(step)
+        before, case = case, step.case or ""
         if case != before:
             lines.append(text_line((f"    Only if {case}:" if case else "    In any case:", "bold")))
         limit = [(f"  (limit {units.duration(step.limit)})", "role-muted")] if whole else []
@@ -175,7 +166,7 @@ def short_steps(plan: Plan) -> list[TextLine]:
 
 
 def _short(step: Step) -> tuple[Part, ...]:
-    case = case_of(step)
+    case = step.case
     return ((step.text, ""), *_marks(step), *([(f"  only if {case}", "role-muted")] if case else []))
 
 

@@ -11,7 +11,7 @@ from typing import Final
 from plasmatui.inventory.inventory import CLUSTER_KINDS, Inventory
 from plasmatui.model.facts import WorkloadFacts
 from plasmatui.model.node import NodeState
-from plasmatui.model.stepids import drains
+from plasmatui.model.step import Effect, Step
 from plasmatui.model.words import Power
 from plasmatui.workloads.registry import Cluster, Workloads
 from plasmatui.workloads.workload import Blocker, WorkloadError, some
@@ -34,15 +34,17 @@ class Leaving(IntEnum):
     DRAINED = 2
 
 
-def leaving(steps: Iterable[str], inventory: Inventory) -> Leaving:
+_OF_A_SERVICE: Final = (Effect.STOPS_SERVICE, Effect.RELOADS_SERVICE, Effect.LEAVES_GROUP)
+
+
+def leaving(steps: Iterable[Step], inventory: Inventory) -> Leaving:
     """Return how the work leaves a node on which these disruptive steps run."""
 
-    def of(step: str) -> Leaving:
-        verb, _, name = step.partition("-")
-        service = inventory.services.get(name)
-        if verb == "place" or (verb in ("stop", "leave", "take") and service and service.kind not in CLUSTER_KINDS):
+    def of(step: Step) -> Leaving:
+        service = inventory.services.get(step.service)
+        if step.effect in _OF_A_SERVICE and (service is None or service.kind not in CLUSTER_KINDS):
             return Leaving.STAYS
-        return Leaving.DRAINED if drains(step) else Leaving.ABRUPTLY
+        return Leaving.DRAINED if step.effect is Effect.MOVES_WORK else Leaving.ABRUPTLY
 
     return max(map(of, steps), default=Leaving.STAYS)
 

@@ -11,6 +11,7 @@ from plasmatui.inventory import placeholders
 from plasmatui.inventory.inventory import Inventory, OwnCommand
 from plasmatui.model.facts import WorkloadFacts
 from plasmatui.model.operation import Step
+from plasmatui.model.step import Effect, Phase
 from plasmatui.text import clean_line
 from plasmatui.workloads.workload import Blocker, WorkloadError
 
@@ -77,7 +78,17 @@ class Hooks:
         if own is None:
             return None
         command = clean_line(shlex.join(placeholders.filled(own.command, self._nodes[node])))
-        return Step(self._id(hook), _TEXTS[hook], command, own.limit, hook == "drain", proof="it ends with status 0")
+        out = hook == "drain"
+        return Step(
+            self._id(hook),
+            _TEXTS[hook],
+            command,
+            own.limit,
+            proof="it ends with status 0",
+            effect=Effect.MOVES_WORK if out else Effect.HARMLESS,
+            phase=Phase.DRAIN if out else Phase.UNDRAIN,
+            repeatable=True,  # a hook that still runs is attached to
+        )
 
     def _check(self, hook: str, node: str) -> None:
         words = self._hooks[hook].command

@@ -20,6 +20,7 @@ from plasmatui.cluster.vms import SERVICE, Migration, Move, Placement, Vm, VmLis
 from plasmatui.model.command import CommandError
 from plasmatui.model.facts import WorkloadFacts
 from plasmatui.model.operation import Step
+from plasmatui.model.step import Effect, Phase
 from plasmatui.workloads.workload import Blocker, WorkloadError, shown_work, some
 
 if TYPE_CHECKING:
@@ -67,7 +68,17 @@ class PlasmaVmc:
 
     def steps(self, node: str) -> tuple[Step, None]:
         text, call = "Move its VMs to nodes with free capacity", "POST /api/vms/ID/migrate for each"
-        return Step("move-vms", text, call, MOVE_TIMEOUT, disruptive=True, proof="no VM is listed on it"), None
+        return Step(
+            "move-vms",
+            text,
+            call,
+            MOVE_TIMEOUT,
+            proof="no VM is listed on it",
+            effect=Effect.MOVES_WORK,
+            service=self.name,
+            phase=Phase.DRAIN,
+            repeatable=True,
+        ), None
 
     async def status(self, nodes: Collection[str] | None = None) -> Mapping[str, WorkloadFacts]:
         """A node may list only its own VMs, so there is no call for the whole cluster: see `counted` for polls."""
@@ -225,15 +236,24 @@ class FiberLb:
         self._warn = warn
 
     def steps(self, node: str) -> tuple[Step, Step]:
-        def step(wanted: str) -> Step:
+        def step(wanted: str, effect: Effect, phase: Phase) -> Step:
             text, call = (
                 f"Set the node to {wanted} on every FiberLB",
                 f'POST /api/backend/{node} {{"status": "{wanted}"}}',
             )
             proof = "every FiberLB that can be queried confirms it"
-            return Step(f"balancer-{wanted}", text, call, BALANCER_TIMEOUT, wanted == "drain", proof=proof)
+            return Step(
+                f"balancer-{wanted}",
+                text,
+                call,
+                BALANCER_TIMEOUT,
+                proof=proof,
+                effect=effect,
+                phase=phase,
+                repeatable=True,
+            )
 
-        return step("drain"), step("active")
+        return step("drain", Effect.MOVES_WORK, Phase.DRAIN), step("active", Effect.HARMLESS, Phase.UNDRAIN)
 
     async def status(self, nodes: Collection[str] | None = None) -> Mapping[str, WorkloadFacts]:
         """Nothing: open connections are not reported."""

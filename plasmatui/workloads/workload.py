@@ -13,6 +13,7 @@ from typing import Any, Final, Generic, Protocol, TypeVar
 from plasmatui.inventory.inventory import Inventory, Service
 from plasmatui.model.facts import WorkloadFacts
 from plasmatui.model.operation import Step
+from plasmatui.model.step import Effect, Phase
 from plasmatui.text import clean_line
 
 T = TypeVar("T")
@@ -232,6 +233,25 @@ def cluster_steps(service: Service, out: tuple[str, str, str], back: str) -> tup
     """Return the steps of a cluster. `out`: text, command and proof of the drain. `back`: the command back."""
     name, (text, command, proof) = service.name, out
     return (
-        Step(f"drain-{name}", text, command, service.workload.timeout + MARGIN, disruptive=True, proof=proof),
-        Step(f"undrain-{name}", f"Put it back into {name}, unless somebody else took it out", back, RETURN_TIMEOUT),
+        Step(
+            f"drain-{name}",
+            text,
+            command,
+            service.workload.timeout + MARGIN,
+            proof=proof,
+            effect=Effect.MOVES_WORK,
+            service=name,
+            phase=Phase.DRAIN,
+            repeatable=True,
+        ),
+        Step(
+            f"undrain-{name}",
+            f"Put it back into {name}, unless somebody else took it out",
+            back,
+            RETURN_TIMEOUT,
+            effect=Effect.HARMLESS,
+            service=name,
+            phase=Phase.UNDRAIN,
+            repeatable=True,
+        ),
     )

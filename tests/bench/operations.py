@@ -14,6 +14,7 @@ from plasmatui.engine.state.store import Store
 from plasmatui.journal.locks import MemoryLocks
 from plasmatui.journal.sqlite import SqliteJournal
 from plasmatui.model.operation import OperationRecord, Pace, RollbackOrder, Step
+from plasmatui.model.step import Effect
 from plasmatui.model.words import OperationState
 from plasmatui.nix.lines import LineSplitter, shown
 from plasmatui.nix.progress import AnywhereProgress
@@ -132,7 +133,7 @@ async def streams(report: Report) -> None:
         job = JobRun(work, "install", take, stall=60.0, leaves="nothing")
         await work.act("install", lambda: job.start((sys.executable, "-S", "-c", script), {}))
 
-    planned = (Step("install", "install", "a command", 600.0),)
+    planned = (Step("install", "install", "a command", 600.0, effect=Effect.HARMLESS),)
     kind = Kind(act, lambda order, node, site: planned, lambda _: 1, bmc=False)
     with tempfile.TemporaryDirectory(prefix="plasmatui-bench-") as directory:
         async with _Engine(Path(directory), kind) as engine, LagProbe() as probe:

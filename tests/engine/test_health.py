@@ -33,6 +33,7 @@ from plasmatui.model import wire
 from plasmatui.model.event import PowerSeen
 from plasmatui.model.node import NodeState, PowerState, StageState
 from plasmatui.model.operation import DrainOrder, NodeRecord, OperationRecord, Pace, StepRecord
+from plasmatui.model.step import Effect
 from plasmatui.model.words import Health, Lifecycle, OperationState, Power, Severity, Stage
 from tests.engine.conftest import Running, Start, until
 from tests.engine.fakes import rack
@@ -278,14 +279,18 @@ def test_whose_silence_is_wrong(state: NodeState, answered: float | None, wrong:
         (Lifecycle.ACTIVE, None, False),
         (Lifecycle.DRAINED, None, True),
         (Lifecycle.DRAINING, None, False),
-        (Lifecycle.ACTIVE, ("read-system", "build", "copy", "wait-turn"), False),
-        (Lifecycle.ACTIVE, ("check-node", "wait-turn", "stop-chainfire"), True),
+        (Lifecycle.ACTIVE, (Effect.LOOKS, Effect.HARMLESS, Effect.QUEUES), False),
+        (Lifecycle.ACTIVE, (Effect.LOOKS, Effect.STOPS_SERVICE), True),
     ],
 )
-def test_what_is_out_on_purpose_is_no_finding(lifecycle: Lifecycle, steps: tuple[str, ...] | None, out: bool) -> None:
+def test_what_is_out_on_purpose_is_no_finding(
+    lifecycle: Lifecycle, steps: tuple[Effect, ...] | None, out: bool
+) -> None:
     record = None
     if steps is not None:
-        node = NodeRecord("n1", OperationState.RUNNING, tuple(StepRecord(id_, "", "", 1.0) for id_ in steps))
+        node = NodeRecord(
+            "n1", OperationState.RUNNING, tuple(StepRecord("a", "", "", 1.0, effect=each) for each in steps)
+        )
         record = OperationRecord(1, DrainOrder(), "anna", "cli", 1.0, OperationState.RUNNING, (node,), Pace())
     state = NodeState("n1", lifecycle=lifecycle, operation=int(record is not None))
     assert is_out(state, record) is out

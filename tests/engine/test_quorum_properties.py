@@ -33,6 +33,7 @@ from plasmatui.journal.locks import MemoryLocks
 from plasmatui.journal.memory import Memory
 from plasmatui.model.node import Node, NodeState, StageState
 from plasmatui.model.operation import OperationRecord, Pace, RollbackOrder, Step
+from plasmatui.model.step import Effect
 from plasmatui.model.words import Lifecycle, OperationState, Power, Stage
 from plasmatui.operations import kinds
 from plasmatui.operations.kind import Kind
@@ -357,9 +358,8 @@ class RackDrained(Rack):
         return ("move-vms", "stop-chainfire", "stop-flaredb", "see-health")
 
     def _steps(self, order: RollbackOrder, node: str, site: object) -> tuple[Step, ...]:
-        return tuple(
-            Step(name, name, f"{name} {node}", 1e6, disruptive=name.startswith("stop-")) for name in self._names()
-        )
+        stops = {f"stop-{group}": {"effect": Effect.STOPS_SERVICE, "service": group} for group in GROUPS}
+        return tuple(Step(name, name, f"{name} {node}", 1e6, **stops.get(name, {})) for name in self._names())
 
     async def _act(self, work: NodeWork, order: RollbackOrder) -> None:
         try:

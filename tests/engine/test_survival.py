@@ -19,6 +19,7 @@ from plasmatui.journal.locks import MemoryLocks
 from plasmatui.journal.memory import Memory
 from plasmatui.model.node import Node
 from plasmatui.model.operation import NodeRecord, OperationRecord, Pace, RollbackOrder, Step
+from plasmatui.model.step import Effect
 from plasmatui.model.words import OperationState, StepResult
 from plasmatui.operations import kinds
 from plasmatui.operations.kind import Kind
@@ -36,6 +37,7 @@ pytestmark = pytest.mark.simulated_time
 
 DONE, FAILED, HELD = OperationState.DONE, OperationState.FAILED, OperationState.HELD
 ORDER = RollbackOrder()
+EFFECTS = {"wipe": Effect.DESTROYS, "reboot": Effect.STOPS_MACHINE, "copy": Effect.HARMLESS}
 STEPS = ("prepare", "wipe", "copy", "reboot", "check")
 
 
@@ -57,10 +59,7 @@ class World:
     most: int = 0
 
     def steps(self, order: RollbackOrder, node: str, site: object) -> tuple[Step, ...]:
-        return tuple(
-            Step(name, name, f"{name} {node}", 30.0, disruptive=name in ("wipe", "reboot"), destroys=name == "wipe")
-            for name in STEPS
-        )
+        return tuple(Step(name, name, f"{name} {node}", 30.0, effect=EFFECTS.get(name, Effect.LOOKS)) for name in STEPS)
 
     async def act(self, work: NodeWork, order: RollbackOrder) -> None:
         self.running.add(work.node)

@@ -58,7 +58,7 @@ def _json(plan: Plan) -> dict[str, Any]:
                 "disks": [_disk_json(disk) for disk in node.disks],
                 "notes": list(node.notes),
                 "diff": node.diff,
-                "summary": None if node.summary is None else msgspec.structs.asdict(node.summary),
+                "summary": msgspec.to_builtins(node.summary),
                 "error": _error_json(node),
             }
             for node in plan.nodes

@@ -49,7 +49,7 @@ class PowerOrders:
                 continue
             runs = state.power.value is Power.ON
             source = f"operation {record.number}"
-            sent = any(step.id == f"power-{order.action}" and step.result is None for step in each.steps)
+            sent = any(step.effect.changes and step.result is None for step in each.steps)
             if sent and self._powered.get(node) != record.number:
                 self._powered[node] = record.number
                 if runs and order.action is PowerAction.ON:

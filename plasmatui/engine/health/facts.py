@@ -14,7 +14,6 @@ from plasmatui.model.findings import FINDINGS
 from plasmatui.model.health import GroupState, MemberState, NodeServices, ServiceState
 from plasmatui.model.node import Finding, NodeState
 from plasmatui.model.operation import OperationRecord
-from plasmatui.model.stepids import changes_node
 from plasmatui.model.words import Health, Lifecycle, Power, Severity
 from plasmatui.text import clean_line
 
@@ -51,15 +50,14 @@ _AWAY: Final = frozenset(Lifecycle) - {Lifecycle.ACTIVE, Lifecycle.ENROLLED, Lif
 
 
 def is_out(state: NodeState, record: OperationRecord | None) -> bool:
-    """Return whether a node's services are down on purpose: it was drained, or an operation has begun to change it.
+    """Return whether a node's services are down on purpose: it was drained, or an operation has begun to disturb it.
 
     Args:
         record: of the operation that works on the node, None without one.
     """
     if state.lifecycle is Lifecycle.DRAINED:
         return True
-    steps = (step for node in record.nodes if node.node == state.name for step in node.steps) if record else ()
-    return any(changes_node(step.id) for step in steps)
+    return record is not None and any(node.disturbed for node in record.nodes if node.node == state.name)
 
 
 def nodes_out(states: Mapping[str, NodeState], operations: Mapping[int, OperationRecord]) -> set[str]:
@@ -68,7 +66,7 @@ def nodes_out(states: Mapping[str, NodeState], operations: Mapping[int, Operatio
     for number in {state.operation for state in states.values()} & operations.keys():
         for node in operations[number].nodes:
             state = states.get(node.node)
-            if state is not None and state.operation == number and any(changes_node(step.id) for step in node.steps):
+            if state is not None and state.operation == number and node.disturbed:
                 found.add(node.node)
     return found
 

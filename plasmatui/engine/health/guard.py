@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -14,8 +14,9 @@ from plasmatui.engine.health.links import split_without
 from plasmatui.engine.health.undeclared import UndeclaredMembers
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.journal.memory import Memory
+from plasmatui.model.step import Step
 from plasmatui.operations.runner.ports import Absence, Ends, Refusal
-from plasmatui.workloads.guard import WorkloadGuard, leaving
+from plasmatui.workloads.guard import Leaving, WorkloadGuard, leaving
 
 if TYPE_CHECKING:
     from plasmatui.cluster.clients import ClusterClients
@@ -142,16 +143,16 @@ class QuorumGuard:
         return "", tuple(notes)
 
     async def ask_workloads(
-        self, nodes: frozenset[str], steps: frozenset[str], *, together: bool
+        self, nodes: frozenset[str], steps: Collection[Step], *, together: bool
     ) -> tuple[str, tuple[str, ...]]:
         if self._workloads is None:
             return "", ()
         refused, notes = await self._workloads.look(nodes, leaving(steps, self._inventory()), together=together)
         return refused and f"{refused}; {OVERRIDE}", notes
 
-    async def _blocked(self, node: str, step: str, *, override: bool) -> Refusal | None:
+    async def _blocked(self, node: str, step: Step | None, *, override: bool) -> Refusal | None:
         """Ask the workloads about one node, together with all that count as lost."""
-        how = leaving((step,), self._inventory())
+        how = Leaving.ABRUPTLY if step is None else leaving((step,), self._inventory())
         found = self._workloads and await self._workloads.enter(node, self._lost(), how, override=override)
         if not found:
             return None
@@ -174,7 +175,7 @@ class QuorumGuard:
         override: bool,
         absence: Absence = Absence.AWAY,
         restores: bool = False,
-        step: str = "",
+        step: Step | None = None,
     ) -> Refusal | None:
         async def judge() -> Refusal | None:
             here = number in self._away.get(node, ())

@@ -142,8 +142,8 @@ class Survey:
     def contradictions(self, node: str, system: str = "") -> tuple[Contradiction, ...]:
         return self._known.contradictions(node, system)
 
-    def describe(self, node: str) -> str:
-        return identity.describe(node, self._known.rack) if node in self._store.nodes else ""
+    def describe(self, node: str) -> tuple[str, str]:
+        return identity.machine_and_proof(node, self._known.rack) if node in self._store.nodes else ("", "")
 
     def marks(self, node: str) -> tuple[str, str]:
         evidence = self._known.rack.nodes.get(node)

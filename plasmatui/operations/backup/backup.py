@@ -52,8 +52,7 @@ MARGIN: Final = 64 * 1024 * 1024
 @does(BackupOrder, steps, bmc=False, look=look, waves=waves_of)
 async def back_up(work: NodeWork, order: BackupOrder) -> None:
     """Back up the node. On a failure, restore its earlier state and mark the written files as partial."""
-    text = await work.remember("check-node", lambda: _check(work, order))
-    found = msgspec.json.decode(text, type=NodeData)
+    found = await work.remember("check-node", lambda: _check(work, order), NodeData)
     place = await _turn(work, order)
     for service in services_of(order, work.node, work.site):
         data = next(each for each in found.data if each.service == service.name)
@@ -70,14 +69,14 @@ async def back_up(work: NodeWork, order: BackupOrder) -> None:
         )
     else:
         work.skip("stream-configuration", f"the node has no {AT_NIXOS}")
-    await work.act("write-manifest", lambda: _manifest(work, order, found, place), seen=_again)
+    await work.act("write-manifest", lambda: _manifest(work, order, found, place))
     work.update(after=f"{order.directory}/{order.name}/{work.node}")
 
 
-async def _check(work: NodeWork, order: BackupOrder) -> str:
+async def _check(work: NodeWork, order: BackupOrder) -> NodeData:
     found = await node_data(work.site, work.node, services_of(order, work.node, work.site))
     await _room(work, order, found.bytes)
-    return msgspec.json.encode(found).decode()
+    return found
 
 
 async def _room(work: NodeWork, order: BackupOrder, needed: int) -> None:
@@ -135,9 +134,7 @@ async def _service(
     """Copy the data of one service. A service that was running is always started again."""
     name = service.name
     quiesce, quiesced = data.active and not order.live, not (data.active and order.live)
-    raft = msgspec.json.decode(
-        await work.remember(f"read-group-{name}", lambda: _raft(work, order, name)), type=RaftSeen | None
-    )
+    raft = await work.remember(f"read-group-{name}", lambda: _raft(work, order, name), RaftSeen | None)
     argv = create_argv(data.path, found.codec)
     stream = _Stream(work, place, name, data.path, service.unit_name, data.bytes, quiesced, found.codec, argv, raft)
     failure: NodeFailedError | NodeLeftError | None = None
@@ -162,11 +159,11 @@ async def _service(
 async def _snapshot(work: NodeWork, data: ServiceData, service: Service, place: Path) -> None:
     name = service.name
 
-    async def group() -> str:
+    async def group() -> RaftSeen:
         seen = snapshots.seen(work, service) if service.kind == "etcd" else consul.seen(work, name)
-        return msgspec.json.encode(await seen).decode()
+        return await seen
 
-    raft = msgspec.json.decode(await work.remember(f"read-group-{name}", group), type=RaftSeen)
+    raft = await work.remember(f"read-group-{name}", group, RaftSeen)
     stream = _Snapshot(work, place, name, data.path, service.unit_name, data.bytes, True, SNAPSHOT, (), raft)
     await work.act(f"stream-{name}", stream.copying.run, seen=stream.seen, stop=stream.copying.stop)
 
@@ -186,26 +183,25 @@ async def _start_again(work: NodeWork, service: Service, failure: NodeFailedErro
         raise NodeFailedError(failure.id, text, failure.evidence)
 
 
-async def _raft(work: NodeWork, order: BackupOrder, service: str) -> str:
-    """Return what the members of the service's raft group report about this one; null for a service without a group.
+async def _raft(work: NodeWork, order: BackupOrder, service: str) -> RaftSeen | None:
+    """Return what the members of the service's raft group report about this one; None for a service without a group.
     Write a marker key into Chainfire by which a restore can recognise this backup."""
     from plasmatui.cluster.members import read_group
 
     if not work.site.inventory().services[service].raft:
-        return "null"
+        return None
     group = await read_group(work.site.cluster(), service)
     member = group.member(work.node)
     left = ""
     if service == marker.SERVICE:
         left = await marker.leave(work.site.cluster(), group, work.node, order.name)
-    seen = RaftSeen(
+    return RaftSeen(
         clean_line(member.id, 60) if member else "",
         ("leader" if member.id == group.leader else "follower") if member else "",
         clean_line(group.leader, 60),
         tuple(each.node or clean_line(each.id, 60) for each in group.voters),
         left,
     )
-    return msgspec.json.encode(seen).decode()
 
 
 class _Stream:
@@ -327,7 +323,3 @@ def _not_written(work: NodeWork, place: Path, error: OSError) -> NodeFailedError
     full = error.errno in (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
     why = "the disk of this host is full" if full else error.strerror or str(error)
     return NodeFailedError("no-space" if full else "backup-failed", f"{work.node}: {place} cannot be written: {why}")
-
-
-async def _again() -> bool:
-    return False

@@ -18,6 +18,7 @@ from plasmatui.cluster.calls import members_call
 from plasmatui.inventory.inventory import Service
 from plasmatui.model.command import CommandError
 from plasmatui.model.operation import BackupOrder, NodePlan, Order, Step
+from plasmatui.model.step import Effect, Phase
 from plasmatui.operations.backup import consul
 from plasmatui.operations.backup.node_data import AT_NIXOS, NodeData, look_at, usual_directory
 from plasmatui.operations.etcd.snapshots import backup_steps, data_of
@@ -52,8 +53,9 @@ def steps(order: BackupOrder, node: str, site: Site) -> tuple[Step, ...]:
             "Read the location and size of its data, and check that it fits here",
             f"{ssh}realpath, du {data or AT_NIXOS}; free space of {order.directory}",
             LOOK_LIMIT,
+            phase=Phase.PREPARE,
         ),
-        Step("wait-turn", "Wait for its turn: one node at a time, leaders last", "-", TURN_LIMIT),
+        Step("wait-turn", "Wait for its turn: one node at a time, leaders last", "-", TURN_LIMIT, effect=Effect.QUEUES),
     ]
     for service in services:
         if service.kind == "etcd":
@@ -69,6 +71,8 @@ def steps(order: BackupOrder, node: str, site: Site) -> tuple[Step, ...]:
             f"Copy {AT_NIXOS}" + (" with its secrets" if order.secrets else " without its secrets"),
             f"{ssh}tar --create{excluded} {AT_NIXOS} > {place}/{CONFIGURATION}.tar",
             STREAM_LIMIT,
+            effect=Effect.HARMLESS,
+            phase=Phase.BACKUP,
         ),
         Step(
             "write-manifest",
@@ -76,6 +80,9 @@ def steps(order: BackupOrder, node: str, site: Site) -> tuple[Step, ...]:
             f"write {place}/manifest.json",
             FILES_LIMIT,
             precondition="every archive is complete",
+            effect=Effect.HARMLESS,
+            phase=Phase.BACKUP,
+            repeatable=True,
         ),
     ]
     return tuple(found)
@@ -89,6 +96,8 @@ def _service_steps(order: BackupOrder, service: Service, site: Site, ssh: str, p
         f"{ssh}tar --create {service.data} > {place}/{name}.tar",
         STREAM_LIMIT,
         proof=f"{place}/{name}.json names its size and SHA-256",
+        effect=Effect.HARMLESS,
+        phase=Phase.BACKUP,
     )
     if order.live:
         return [_group_step(name, site), stream]
@@ -99,11 +108,20 @@ def _service_steps(order: BackupOrder, service: Service, site: Site, ssh: str, p
             f"Stop {name}, so that its data does not change",
             f"{ssh}systemctl stop {unit}",
             STOP_LIMIT,
-            disruptive=True,
             precondition="it runs; its raft group keeps a majority without this node",
+            effect=Effect.STOPS_SERVICE,
+            service=name,
+            phase=Phase.BACKUP,
         ),
         stream,
-        Step(f"start-{name}", f"Start {name} again", f"{ssh}systemctl start {unit}", START_LIMIT),
+        Step(
+            f"start-{name}",
+            f"Start {name} again",
+            f"{ssh}systemctl start {unit}",
+            START_LIMIT,
+            effect=Effect.STARTS_SERVICE,
+            service=name,
+        ),
         Step(f"see-{name}", f"Wait until {name} and its raft group are healthy", "GET /health, members", SERVICE_LIMIT),
     ]
 

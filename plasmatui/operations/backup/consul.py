@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Final
 
 from plasmatui.backups.manifest import RaftSeen
 from plasmatui.model.operation import Step
+from plasmatui.model.step import Effect, Phase
 from plasmatui.operations.etcd.snapshots import owner_of
 from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.site import Site
@@ -44,13 +45,15 @@ def backup_steps(name: str, place: str, limit: float) -> tuple[Step, ...]:
             f"Take a snapshot of {name}, which runs on",
             f"GET {PATH} > {place}/{name}.snapshot",
             limit,
+            effect=Effect.HARMLESS,
+            phase=Phase.BACKUP,
         ),
     )
 
 
 def load_step(name: str) -> Step:
     text = f"Load the snapshot into {name} once it has a leader; the first voter does that for all"
-    return Step(f"load-{name}", text, f"PUT {PATH}", LOAD_TIMEOUT)
+    return Step(f"load-{name}", text, f"PUT {PATH}", LOAD_TIMEOUT, effect=Effect.HARMLESS, repeatable=True)
 
 
 async def _leader(site: Site, name: str, asked: Iterable[str]) -> str:

@@ -71,7 +71,7 @@ async def _make_empty(work: NodeWork, item: Item) -> None:
         part = read_backup(item.file.parents[1]).nodes[work.node].part(item.part.service)
         return (part and part.raft) or RaftSeen()
 
-    await work.act(f"copy-{item.part.service}", do, seen=_again)
+    await work.act(f"copy-{item.part.service}", do)
 
 
 async def _load(work: NodeWork, item: Item) -> None:
@@ -80,13 +80,9 @@ async def _load(work: NodeWork, item: Item) -> None:
     name = item.part.service
     first = next(node for node in work.site.cluster().nodes_of(name) if node in work.peers)
     if work.node == first:
-        await work.act(f"load-{name}", lambda: consul.load(work, name, item.file), seen=_again)
+        await work.act(f"load-{name}", lambda: consul.load(work, name, item.file))
     else:
         work.skip(f"load-{name}", f"{first} does it")
-
-
-async def _again() -> bool:
-    return False
 
 
 def _begun(work: NodeWork, verb: str, item: Item) -> bool:

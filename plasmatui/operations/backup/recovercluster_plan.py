@@ -19,6 +19,7 @@ from plasmatui.backups.manifest import Backup, BackupError, Part
 from plasmatui.cluster.calls import members_call
 from plasmatui.inventory.inventory import NO_UNIT
 from plasmatui.model.operation import NodePlan, Order, RecoverClusterOrder, Step
+from plasmatui.model.step import Effect, Phase
 from plasmatui.operations.backup import restore_plan
 from plasmatui.operations.backup.node_data import usual_directory
 from plasmatui.operations.runner.rollout import Waves
@@ -56,7 +57,13 @@ def _steps(order: RecoverClusterOrder, node: str, parts: tuple[Part, ...], site:
         *(step for part in parts for step in restore_plan.copy_steps(part, ssh, loaded=loaded[part.service])),
         *(restore_plan.stop_step(part, units[part.service], ssh, guarded=False) for part in reversed(parts)),
         *(restore_plan.place_step(part, ssh) for part in parts),
-        Step("wait-others", "Wait until all voters are ready: they start together", "-", TOGETHER_LIMIT),
+        Step(
+            "wait-others",
+            "Wait until all voters are ready: they start together",
+            "-",
+            TOGETHER_LIMIT,
+            effect=Effect.QUEUES,
+        ),
         *(
             step
             for part in parts
@@ -67,6 +74,7 @@ def _steps(order: RecoverClusterOrder, node: str, parts: tuple[Part, ...], site:
             "Read the key that the backup left, and compare its SHA-256 with the manifest's",
             "GET /v1/kv/plasmatui-backup",
             READ_LIMIT,
+            phase=Phase.CHECK,
         ),
         *(
             msgspec.structs.replace(step, precondition="something failed before the first service was started")

@@ -104,8 +104,8 @@ async def prepare(work: NodeWork, backup: str, services: tuple[str, ...], *, gro
         NodeFailedError: "backup-damaged", "no-space", "data-missing".
     """
     parts, contents = await work.look("verify-backup", lambda: _verify(work, backup, services, group))
-    text = await work.remember("check-node", lambda: _check(work, parts, contents))
-    targets = {target.service: target for target in msgspec.json.decode(text, type=list[Target])}
+    found = await work.remember("check-node", lambda: _check(work, parts, contents), list[Target])
+    targets = {target.service: target for target in found}
     stamp = units.stamp(work.history.begun("check-node"))
     return tuple(
         Item(part, contents[part.service], targets[part.service], stamp, work.mark, file) for file, part in parts
@@ -150,7 +150,7 @@ def _source(backup: str, node: str, part: Part) -> tuple[Path, Part]:
     return Path(backup) / node / part.file, part
 
 
-async def _check(work: NodeWork, parts: tuple[tuple[Path, Part], ...], contents: dict[str, Contents]) -> str:
+async def _check(work: NodeWork, parts: tuple[tuple[Path, Part], ...], contents: dict[str, Contents]) -> list[Target]:
     host = system(work)
     targets = []
     for _, part in parts:
@@ -173,7 +173,7 @@ async def _check(work: NodeWork, parts: tuple[tuple[Path, Part], ...], contents:
             )
             raise NodeFailedError("no-space", f"{text}; nothing was touched")
         targets.append(Target(part.service, path, await is_active(host, service.unit_name)))
-    return msgspec.json.encode(targets).decode()
+    return targets
 
 
 async def _turn(work: NodeWork, items: tuple[Item, ...]) -> None:
@@ -227,7 +227,7 @@ async def bring(work: NodeWork, backup: str, item: Item) -> None:
         work.done_before(f"verify-files-{name}")
         return
     try:
-        await work.act(f"copy-{name}", copying.run, seen=_again, stop=copying.stop)
+        await work.act(f"copy-{name}", copying.run, stop=copying.stop)
         await work.look(f"verify-files-{name}", lambda: _compare(work, item))
     except (NodeFailedError, NodeLeftError):
         await remove_beside(work, item)
@@ -392,7 +392,7 @@ async def move_back(work: NodeWork, item: Item, *, well: bool) -> None:
         return begun and not await _exists(host, item.beside) and await _exists(host, item.target.path)
 
     with work.uncancelled():
-        await work.act(f"put-back-{item.part.service}", do, seen=_again)
+        await work.act(f"put-back-{item.part.service}", do)
     # Only after the step, which uses these names to see how far it got.
     await _remove(work, item.beside, item.failed)
 
@@ -409,7 +409,3 @@ async def _move(host: Host, old: str, new: str) -> None:
 
 async def _nothing() -> None:
     pass
-
-
-async def _again() -> bool:
-    return False

@@ -22,6 +22,7 @@ from plasmatui.backups.manifest import (
 )
 from plasmatui.inventory.inventory import Service
 from plasmatui.model.operation import NodePlan, Order, RestoreOrder, Step
+from plasmatui.model.step import Case, Effect, Phase
 from plasmatui.operations.backup import consul
 from plasmatui.operations.backup.node_data import usual_directory
 from plasmatui.operations.members.service_pause import SERVICE_LIMIT, START_LIMIT, STOP_LIMIT
@@ -72,7 +73,7 @@ def steps(order: RestoreOrder, node: str, site: Site) -> tuple[Step, ...]:
     ssh = f"ssh {node} "
     return (
         *first_steps(order.backup, node),
-        Step("wait-turn", "Wait for its turn: one node at a time", "-", TURN_LIMIT),
+        Step("wait-turn", "Wait for its turn: one node at a time", "-", TURN_LIMIT, effect=Effect.QUEUES),
         *(
             step
             for part in _known(order.backup, node, order.services, site)
@@ -89,6 +90,7 @@ def first_steps(backup: str, node: str) -> tuple[Step, ...]:
             "Read the node's part of the backup: checksums, archives, and where their files would go",
             f"sha256sum, tar --list {backup}/{node}/*.tar.*",
             VERIFY_LIMIT,
+            phase=Phase.PREPARE,
         ),
         Step(
             "check-node",
@@ -118,7 +120,17 @@ def copy_steps(part: Part, ssh: str, *, loaded: bool = False) -> tuple[Step, ...
     name = part.service
     beside = f"{part.path}.restoring-OPERATION"
     if loaded:
-        return (Step(f"copy-{name}", f"Make an empty data directory for {name}", f"{ssh}mkdir {beside}", FILES_LIMIT),)
+        return (
+            Step(
+                f"copy-{name}",
+                f"Make an empty data directory for {name}",
+                f"{ssh}mkdir {beside}",
+                FILES_LIMIT,
+                effect=Effect.HARMLESS,
+                phase=Phase.COPY,
+                repeatable=True,
+            ),
+        )
     return (
         Step(
             f"copy-{name}",
@@ -127,6 +139,9 @@ def copy_steps(part: Part, ssh: str, *, loaded: bool = False) -> tuple[Step, ...
             if part.codec == SNAPSHOT
             else f"{ssh}tar --extract --directory={beside} < {part.file}",
             COPY_LIMIT,
+            effect=Effect.HARMLESS,
+            phase=Phase.COPY,
+            repeatable=True,
         ),
         Step(
             f"verify-files-{name}",
@@ -145,6 +160,8 @@ def place_step(part: Part, ssh: str) -> Step:
         f"{ssh}mv {part.path} {part.path}.before-restore-TIME; mv {part.path}.restoring-OPERATION {part.path}",
         START_LIMIT,
         proof="the restored data is in place, the old data beside it",
+        effect=Effect.HARMLESS,
+        phase=Phase.RESTORE,
     )
 
 
@@ -152,7 +169,14 @@ def start_steps(part: Part, unit: str, ssh: str, *, loaded: bool = False) -> tup
     """Return the steps that start the service with the restored data."""
     name = part.service
     return (
-        Step(f"start-{name}", f"Start {name}", f"{ssh}systemctl start {unit}", START_LIMIT),
+        Step(
+            f"start-{name}",
+            f"Start {name}",
+            f"{ssh}systemctl start {unit}",
+            START_LIMIT,
+            effect=Effect.STARTS_SERVICE,
+            service=name,
+        ),
         *((consul.load_step(name),) if loaded else ()),
         Step(f"see-{name}", f"Wait until {name} and its raft group are healthy", "GET /health, members", SERVICE_LIMIT),
     )
@@ -161,7 +185,16 @@ def start_steps(part: Part, unit: str, ssh: str, *, loaded: bool = False) -> tup
 def stop_step(part: Part, unit: str, ssh: str, *, guarded: bool) -> Step:
     """Return the step that stops the service. `guarded`: its raft group must keep its majority."""
     name = part.service
-    return Step(f"stop-{name}", f"Stop {name}", f"{ssh}systemctl stop {unit}", STOP_LIMIT, disruptive=guarded)
+    return Step(
+        f"stop-{name}",
+        f"Stop {name}",
+        f"{ssh}systemctl stop {unit}",
+        STOP_LIMIT,
+        effect=Effect.STOPS_SERVICE,
+        service=name,
+        phase=Phase.RESTORE,
+        guarded=guarded,
+    )
 
 
 def back_step(part: Part, unit: str, ssh: str) -> Step:
@@ -172,6 +205,10 @@ def back_step(part: Part, unit: str, ssh: str) -> Step:
         f"{ssh}mv {part.path}.before-restore-TIME {part.path}; {ssh}systemctl start {unit}",
         BACK_LIMIT,
         precondition="something above failed",
+        effect=Effect.STARTS_SERVICE,
+        service=part.service,
+        repeatable=True,
+        case=Case.FAILED,
     )
 
 

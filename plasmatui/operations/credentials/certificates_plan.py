@@ -6,6 +6,7 @@ from typing import Final
 
 from plasmatui.inventory.inventory import Service
 from plasmatui.model.operation import CertsRotateOrder, Step
+from plasmatui.model.step import Case, Effect, Phase
 from plasmatui.operations.runner.site import Site
 
 NEXT: Final = "_new"
@@ -39,6 +40,7 @@ def _new_files(node: str, key: str, certificate: str, secrets: str) -> tuple[Ste
             "Check the node's certificate, and that the services which use it are healthy",
             f"ssh {node} stat {key} {certificate}; TLS handshake with each service",
             LOOK_LIMIT,
+            phase=Phase.PREPARE,
         ),
         Step(
             "issue",
@@ -46,26 +48,33 @@ def _new_files(node: str, key: str, certificate: str, secrets: str) -> tuple[Ste
             f"sign {secrets}/{NEXT}/{node}/{node}-cert.pem on this host",
             ISSUE_LIMIT,
             proof="key, chain and names match",
+            effect=Effect.HARMLESS,
         ),
         Step(
             "upload",
             "Upload them beside the old ones, with the same owner",
             f"ssh {node} write {key}.new-OPERATION and {certificate}.new-OPERATION",
             FILES_LIMIT,
+            effect=Effect.HARMLESS,
+            phase=Phase.COPY,
+            repeatable=True,
         ),
         Step(
             "verify-files",
             "Check that the uploaded files are correct, and readable only by their owner",
             f"ssh {node} sha256sum, stat {key}.new-OPERATION {certificate}.new-OPERATION",
             FILES_LIMIT,
+            effect=Effect.HARMLESS,
+            repeatable=True,
         ),
         Step(
             "place",
             "Put them in place; the old ones stay beside them",
             f"ssh {node} mv {key}.new-OPERATION {key}, and the certificate",
-            FILES_LIMIT,
-            disruptive=True,  # so that the guard is asked before anything is changed
+            FILES_LIMIT,  # so that the guard is asked before anything is changed
             proof="both files in place are the new ones",
+            effect=Effect.RELOADS_SERVICE,
+            phase=Phase.SWITCH,
         ),
     )
 
@@ -76,9 +85,11 @@ def _load(node: str, service: str, unit: str) -> Step:
         f"Make {service} load the new certificate",
         f"ssh {node} systemctl reload {unit}, or restart if that is not enough",
         RESTART_LIMIT,
-        disruptive=True,
         precondition="it runs, and presents the node's certificate",
         proof="it is healthy over TLS and shows the new certificate's fingerprint",
+        effect=Effect.RELOADS_SERVICE,
+        service=service,
+        repeatable=True,
     )
 
 
@@ -90,6 +101,7 @@ def _end(node: str, key: str, certificate: str, secrets: str) -> tuple[Step, ...
             "Check that every service is healthy, and presents the right certificate",
             "GET /health of each; TLS handshake with each",
             LOOK_LIMIT,
+            phase=Phase.CHECK,
         ),
         Step(
             "put-back",
@@ -97,18 +109,25 @@ def _end(node: str, key: str, certificate: str, secrets: str) -> tuple[Step, ...
             f"ssh {node} mv {key}.old-OPERATION {key}, and the certificate; systemctl restart",
             PUT_BACK_LIMIT,  # no guard: the node counts as lost since `place`, and this brings it back
             precondition="something above failed",
+            effect=Effect.HARMLESS,
+            repeatable=True,
+            case=Case.FAILED,
         ),
         Step(
             "adopt",
             "Keep them on this host for the next installation; the replaced files are kept in _old",
             f"mv {secrets}/{NEXT}/{node}/* {secrets}/{node}/",
             ISSUE_LIMIT,
+            effect=Effect.HARMLESS,
+            repeatable=True,
         ),
         Step(
             "remove-old",
             "Remove the old files from the node",
             f"ssh {node} rm {key}.old-* {certificate}.old-*",
             FILES_LIMIT,
+            effect=Effect.HARMLESS,
+            repeatable=True,
         ),
     )
 

@@ -91,8 +91,8 @@ async def rotate(work: NodeWork, order: CertsRotateOrder) -> None:
         raise NodeFailedError("secrets", f"{work.node}: what was issued is gone from {inventory.secrets}")
     if pair is not None:
         await _deploy(work, files, found, pair)
-    await work.act("adopt", lambda: _adopt(work), seen=_again)
-    await work.act("remove-old", lambda: certificate_files.remove(system(work), files), seen=_again)
+    await work.act("adopt", lambda: _adopt(work))
+    await work.act("remove-old", lambda: certificate_files.remove(system(work), files))
     pairs.discard(inventory, work.node)
     work.update(after=(await find(work.node, work.site, files)).words)
 
@@ -102,10 +102,8 @@ async def _deploy(work: NodeWork, files: NodeFiles, found: Found, pair: Pair) ->
     host = system(work)
     taken: list[str] = []
     try:
-        await work.act(
-            "upload", lambda: certificate_files.upload(host, files, pair, found.key, found.certificate), seen=_again
-        )
-        await work.act("verify-files", lambda: _verify(work, files, found, pair), seen=_again)
+        await work.act("upload", lambda: certificate_files.upload(host, files, pair, found.key, found.certificate))
+        await work.act("verify-files", lambda: _verify(work, files, found, pair))
         await work.act(
             "place", lambda: _place(work, files, pair), seen=lambda: certificate_files.placed(host, files, pair)
         )
@@ -119,7 +117,7 @@ async def _deploy(work: NodeWork, files: NodeFiles, found: Found, pair: Pair) ->
         if _changed(work):
             await _put_back(work, files, found, error)
         try:
-            await work.act("remove-old", lambda: certificate_files.remove(host, files), seen=_again)
+            await work.act("remove-old", lambda: certificate_files.remove(host, files))
         except NodeFailedError as second:  # the first failure is the cause
             work.log(f"what was laid there could not be removed: {second.message}")
         raise error from None
@@ -146,7 +144,7 @@ async def _one(work: NodeWork, service: str, shows: Shows) -> bool:
     async def do() -> None:
         notes.append(await take(work, service, shows))
 
-    await work.act(f"take-{service}", do, seen=_again)
+    await work.act(f"take-{service}", do)
     if notes and notes[0]:
         work.amend(StepResult.SKIPPED, notes[0])
     return not (notes and notes[0])
@@ -160,7 +158,7 @@ async def _put_back(work: NodeWork, files: NodeFiles, found: Found, error: NodeF
     """
     work.commit()  # a cancel must not leave a service without a certificate that it accepts
     try:
-        await work.act("put-back", lambda: _restore(work, files, found), seen=_again)
+        await work.act("put-back", lambda: _restore(work, files, found))
     except NodeFailedError as second:
         text = f"{error.message}; and it could not all be put back: {second.message}"
         raise NodeFailedError(error.id, text, (*error.evidence, *second.evidence)) from None
@@ -212,8 +210,3 @@ async def _adopt(work: NodeWork) -> None:
         await asyncio.to_thread(pairs.adopt, work.site.inventory(), work.node)
     except IssueError as error:
         raise NodeFailedError("secrets", f"{work.node}: {error}") from None
-
-
-async def _again() -> bool:
-    """Return False: these steps can safely be repeated."""
-    return False

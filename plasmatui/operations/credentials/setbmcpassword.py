@@ -16,6 +16,7 @@ from plasmatui.inventory.secrets import Secret
 from plasmatui.inventory.text.edit import Editor
 from plasmatui.model.operation import NodePlan, Step
 from plasmatui.model.orders.bmc import SetBmcPasswordOrder
+from plasmatui.model.step import Effect, Phase
 from plasmatui.operations.install.inventory_changes import amend, amend_step, previewed
 from plasmatui.operations.kind import does
 from plasmatui.operations.runner.endings import NodeFailedError
@@ -52,8 +53,22 @@ def steps(order: SetBmcPasswordOrder, node: str, site: Site) -> tuple[Step, ...]
     change, login = (site.machines.describe(node, what) if known else "-" for what in ("set-password", "power"))
     return (
         Step("make-password", "Write a random password to a new file", f"write {file}, mode 0600", 60.0),
-        Step("set-password", "Give it to the BMC", change, 2 * ASK_LIMIT, proof="a login with it"),
-        Step("verify-password", "Log in with it; if that fails, put the old one back", login, 3 * ASK_LIMIT),
+        Step(
+            "set-password",
+            "Give it to the BMC",
+            change,
+            2 * ASK_LIMIT,
+            proof="a login with it",
+            effect=Effect.HARMLESS,
+            phase=Phase.CHANGE,
+        ),
+        Step(
+            "verify-password",
+            "Log in with it; if that fails, put the old one back",
+            login,
+            3 * ASK_LIMIT,
+            phase=Phase.CHECK,
+        ),
         amend_step("Name the file in the inventory"),
     )
 
@@ -93,7 +108,9 @@ async def look(
 # It needs no working session of the engine: a new BMC may refuse everything but this.
 @does(SetBmcPasswordOrder, steps, look=look, bmc=False)
 async def set_bmc_password(work: NodeWork, order: SetBmcPasswordOrder) -> None:
-    file = await work.remember("make-password", lambda: asyncio.to_thread(_write, work, _directory(order, work.site)))
+    file = await work.remember(
+        "make-password", lambda: asyncio.to_thread(_write, work, _directory(order, work.site)), str
+    )
     new = Secret(file=file)
     session = work.site.machines.own_session(work.node)
 

@@ -6,6 +6,7 @@ The new key is tested on every node before the old one is removed.
 from __future__ import annotations
 
 from plasmatui.model.operation import SshKeysRotateOrder, Step
+from plasmatui.model.step import Effect, Phase
 from plasmatui.operations.runner.site import Site
 
 LIMIT = 120.0
@@ -22,13 +23,23 @@ def steps(order: SshKeysRotateOrder, node: str, site: Site) -> tuple[Step, ...]:
     old, new = order.old or site.inventory().ssh.key or "OLD", order.new or "NEW"
     ssh = f"ssh {node} "
     return (
-        Step("make-key", "Create the new key, unless it exists", f"ssh-keygen -t ed25519 -f {new}", LIMIT),
+        Step(
+            "make-key",
+            "Create the new key, unless it exists",
+            f"ssh-keygen -t ed25519 -f {new}",
+            LIMIT,
+            effect=Effect.HARMLESS,
+            phase=Phase.COPY,
+            repeatable=True,
+        ),
         Step(
             "add-key",
             "Authorize the new key beside the old one",
             f"{ssh}add {new}.pub to ~/.ssh/authorized_keys",
             LIMIT,
             proof="authorized_keys holds both",
+            effect=Effect.HARMLESS,
+            repeatable=True,
         ),
         Step(
             "verify-new",
@@ -41,6 +52,7 @@ def steps(order: SshKeysRotateOrder, node: str, site: Site) -> tuple[Step, ...]:
             "Wait until every node of the set accepts it; if one does not, nothing is switched and the old key stays",
             "-",
             TOGETHER_LIMIT,
+            effect=Effect.QUEUES,
         ),
         Step(
             "switch-inventory",
@@ -49,6 +61,8 @@ def steps(order: SshKeysRotateOrder, node: str, site: Site) -> tuple[Step, ...]:
             SWITCH_LIMIT,
             precondition="nodes outside the set accept it too; if one does not answer, a person is asked",
             proof="the engine uses it",
+            effect=Effect.EDITS_INVENTORY,
+            phase=Phase.SWITCH,
         ),
         Step(
             "remove-old",
@@ -57,8 +71,12 @@ def steps(order: SshKeysRotateOrder, node: str, site: Site) -> tuple[Step, ...]:
             LIMIT,
             precondition="the inventory names the new key",
             proof="another connection with the new key; otherwise the old one is put back",
+            effect=Effect.HARMLESS,
+            repeatable=True,
         ),
-        Step("verify-removed", "Check that the old key is refused", f"ssh -i {old} {node} true", LIMIT),
+        Step(
+            "verify-removed", "Check that the old key is refused", f"ssh -i {old} {node} true", LIMIT, phase=Phase.CHECK
+        ),
     )
 
 

@@ -119,15 +119,15 @@ async def rotate(work: NodeWork, order: SshKeysRotateOrder) -> None:
     """See `sshkeys.rotate`."""
     if not order.old or not order.new:
         raise NodeFailedError("refused", f"{work.node}: the order names no keys; plan it first")
-    await work.act("make-key", lambda: _make(work, order), seen=_again)
+    await work.act("make-key", lambda: _make(work, order))
     old, new = await asyncio.to_thread(_publics, order)
     if not work.record.before:
         work.update(before=read_key(order.old).fingerprint)
-    await work.act("add-key", lambda: _add(work, order, old, new), seen=_again)
+    await work.act("add-key", lambda: _add(work, order, old, new))
     await work.look("verify-new", lambda: _enter(work, order.new))
     await work.look("wait-others", lambda: _wait(work, order))
     await work.act("switch-inventory", lambda: _switch(work, order), seen=lambda: _is_switched(work, order))
-    await work.act("remove-old", lambda: _remove(work, order, old), seen=_again)
+    await work.act("remove-old", lambda: _remove(work, order, old))
     notes = [await asyncio.to_thread(after_rotation, work.node, work.site.inventory())]
     if await work.look("verify-removed", lambda: tried(work.site, work.node, order.old)):
         notes.insert(0, "the old key is still let in, by the node's configuration: take it out of the flake")
@@ -143,11 +143,6 @@ def _publics(order: SshKeysRotateOrder) -> tuple[str, str]:
 
 def _comment(order: SshKeysRotateOrder) -> str:
     return read_key(order.old).comment or "provisioning"
-
-
-async def _again() -> bool:
-    """Return False: these steps can safely be repeated."""
-    return False
 
 
 async def _make(work: NodeWork, order: SshKeysRotateOrder) -> None:

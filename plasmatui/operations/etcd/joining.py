@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Final
 from plasmatui.cluster.raft import NEVER_STARTED
 from plasmatui.inventory.inventory import NO_UNIT, Service
 from plasmatui.model.operation import Step
+from plasmatui.model.step import Effect, Phase
 from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import system
@@ -42,6 +43,10 @@ def join_steps(node: str, site: Site) -> tuple[Step, ...]:
                 f"POST /v3/cluster/member/add; ssh {node} systemctl restart {service.unit_name}",
                 JOIN_LIMIT,
                 proof=f"{name} lists it as started",
+                effect=Effect.HARMLESS,
+                service=name,
+                phase=Phase.JOIN,
+                repeatable=True,
             )
         )
         found.append(
@@ -51,6 +56,9 @@ def join_steps(node: str, site: Site) -> tuple[Step, ...]:
                 "POST /v3/cluster/member/promote",
                 SYNC_LIMIT,
                 proof=f"{name} lists it as a voter",
+                effect=Effect.HARMLESS,
+                service=name,
+                repeatable=True,
             )
         )
     return tuple(found)
@@ -69,13 +77,8 @@ def services(node: str, site: Site) -> tuple[Service, ...]:
 async def join(work: NodeWork) -> None:
     """Run the steps of `join_steps`."""
     for service in services(work.node, work.site):
-        await work.act(f"join-{service.name}", partial(_join, work, service), seen=_again)
-        await work.act(f"promote-{service.name}", partial(_promote, work, service), seen=_again)
-
-
-async def _again() -> bool:
-    """Return False: both steps check the group's member list first, so they can safely be repeated."""
-    return False
+        await work.act(f"join-{service.name}", partial(_join, work, service))
+        await work.act(f"promote-{service.name}", partial(_promote, work, service))
 
 
 async def _join(work: NodeWork, service: Service) -> None:

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Final
 from plasmatui.backups.manifest import RaftSeen
 from plasmatui.inventory.inventory import Service
 from plasmatui.model.operation import Step
+from plasmatui.model.step import Effect, Phase
 from plasmatui.operations.backup.node_data import ServiceData
 from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.site import Site
@@ -42,6 +43,8 @@ def backup_steps(service: Service, place: str, limit: float) -> tuple[Step, ...]
             f"POST /v3/maintenance/snapshot > {place}/{name}.snapshot",
             limit,
             proof="the SHA-256 behind the snapshot is right",
+            effect=Effect.HARMLESS,
+            phase=Phase.BACKUP,
         ),
     )
 

@@ -6,6 +6,7 @@ import asyncio
 
 from plasmatui.cluster.calls import members_call
 from plasmatui.model.operation import AddOrder, NodePlan, Order, ProvisionOrder, Step
+from plasmatui.model.step import Phase
 from plasmatui.operations.install import provision
 from plasmatui.operations.install.first_boot import join_note
 from plasmatui.operations.kind import does
@@ -21,6 +22,7 @@ def steps(order: AddOrder, node: str, site: Site) -> tuple[Step, ...]:
         "Check that each raft group has a leader, and no member with this name",
         members_call(site.inventory()),
         CHECK_LIMIT,
+        phase=Phase.PREPARE,
     )
     return (check, *provision.provision_steps(ProvisionOrder(order.uefi), node, site))
 

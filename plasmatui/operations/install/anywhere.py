@@ -12,6 +12,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from plasmatui.model.operation import Step
+from plasmatui.model.step import Effect
+from plasmatui.model.step import Phase as StepPhase
 from plasmatui.model.words import Stage
 from plasmatui.nix.anywhere import (
     CACHES_ARGV,
@@ -73,12 +75,18 @@ def call_steps(node: str) -> tuple[Step, ...]:
             "Wipe and format the disks",
             call.format("disko"),
             DISKO_LIMIT,
-            disruptive=True,
-            destroys=True,
             precondition="the disks are those that were confirmed",
             proof="the phase's own result, kept beside it",
+            effect=Effect.DESTROYS,
+            phase=StepPhase.WIPE,
         ),
-        Step("mount", "Mount the new root again, without wiping", call.format("disko (mountScript)"), DISKO_LIMIT),
+        Step(
+            "mount",
+            "Mount the new root again, without wiping",
+            call.format("disko (mountScript)"),
+            DISKO_LIMIT,
+            effect=Effect.HARMLESS,
+        ),
         Step(
             "install",
             "Copy the system and the extra files, install the boot loader",
@@ -86,6 +94,8 @@ def call_steps(node: str) -> tuple[Step, ...]:
             INSTALL_LIMIT,
             precondition="the new root is mounted at /mnt",
             proof="the phase's own result, kept beside it",
+            effect=Effect.HARMLESS,
+            phase=StepPhase.INSTALL,
         ),
         Step(
             "reboot",
@@ -94,6 +104,9 @@ def call_steps(node: str) -> tuple[Step, ...]:
             REBOOT_LIMIT,
             settles=True,
             proof="the installer no longer answers",
+            effect=Effect.STOPS_MACHINE,
+            phase=StepPhase.REBOOT,
+            guarded=False,
         ),
     )
 

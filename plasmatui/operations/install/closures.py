@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.operation import Step
+from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import Stage
 from plasmatui.nix import flake
 from plasmatui.nix.copying import Pace, of_log
@@ -39,6 +40,7 @@ def closure_steps(node: str, site: Site, *, substitute: bool = False) -> tuple[S
             + (f" --store ssh-ng://root@{node}" if there else ""),
             BUILD_LIMIT,
             proof="nix prints its store path",
+            phase=Phase.BUILD,
         ),
         Step(
             "copy",
@@ -46,6 +48,8 @@ def closure_steps(node: str, site: Site, *, substitute: bool = False) -> tuple[S
             f"nix copy {'--substitute-on-destination ' * substitute}--to ssh://root@{node} TOPLEVEL",
             COPY_LIMIT,
             proof="nix copy ends with 0",
+            effect=Effect.HARMLESS,
+            phase=Phase.COPY,
         ),
     )
 
@@ -57,7 +61,7 @@ async def build_closure(work: NodeWork) -> str:
     Raises:
         NodeFailedError: "install-flake-missing", "build-failed" ...
     """
-    return await work.remember("build", lambda: _build(work))
+    return await work.remember("build", lambda: _build(work), str)
 
 
 async def _build(work: NodeWork) -> str:

@@ -10,11 +10,12 @@ from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.text.edit import Editor
 from plasmatui.model.event import LifecycleChanged
 from plasmatui.model.operation import DecommissionOrder, DrainOrder, NodePlan, Order, Step
+from plasmatui.model.step import Effect
 from plasmatui.model.words import Lifecycle, Power
 from plasmatui.operations.install.inventory_changes import amend, amend_step, previewed
 from plasmatui.operations.install.provision import with_note
 from plasmatui.operations.kind import does
-from plasmatui.operations.members import drain, start_again
+from plasmatui.operations.members import drain
 from plasmatui.operations.members.members import leave_groups, leave_steps
 from plasmatui.operations.members.membership import CHECK_LIMIT
 from plasmatui.operations.members.start_again import out_or_running
@@ -35,7 +36,14 @@ def steps(order: DecommissionOrder, node: str, site: Site) -> tuple[Step, ...]:
         *drain.drain_steps(DrainOrder(), node, site),
         *leave_steps(node, site),
         *off_steps(node, site, soft=True),
-        Step("forget-key", "Forget its SSH host key", "the engine's file of host keys", CHECK_LIMIT),
+        Step(
+            "forget-key",
+            "Forget its SSH host key",
+            "the engine's file of host keys",
+            CHECK_LIMIT,
+            effect=Effect.HARMLESS,
+            repeatable=True,
+        ),
         Step("see-leftovers", "List what remains of it elsewhere: DNS, monitoring, certificates", "-", CHECK_LIMIT),
         last,
     )
@@ -103,8 +111,8 @@ async def decommission(work: NodeWork, order: DecommissionOrder) -> None:
                 await drain.take_out(work)
                 await leave_groups(work)
         await switch_off(work, soft=True)
-        await work.act("forget-key", lambda: site.hosts().keys.remove(node), seen=_may_be_repeated)
-        await work.remember("see-leftovers", lambda: _leftovers(work))
+        await work.act("forget-key", lambda: site.hosts().keys.remove(node))
+        await work.remember("see-leftovers", lambda: _leftovers(work), str)
         work.tell(LifecycleChanged(Lifecycle.RETIRED))
     await amend(work, _removal(node))
     seen = work.history.last("see-leftovers")
@@ -132,9 +140,5 @@ async def _is_off(work: NodeWork) -> bool:
 
 def _skip_drain(work: NodeWork) -> None:
     for step in drain.drain_steps(DrainOrder(), work.node, work.site):
-        if step.id != start_again.STEP:
+        if step.effect is not Effect.STARTS_SERVICE:
             work.skip(step.id, "the machine is off")
-
-
-async def _may_be_repeated() -> bool:
-    return False

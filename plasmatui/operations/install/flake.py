@@ -10,6 +10,7 @@ from typing import Protocol, TypeVar
 
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.operation import Step
+from plasmatui.model.step import Phase
 from plasmatui.nix import flake
 from plasmatui.nix.anywhere import JSON_LOG_SINCE, Features, parse_help
 from plasmatui.nix.configuration import Configuration, configuration_argv, parse_configuration
@@ -64,6 +65,7 @@ def check_steps(node: str, site: Site) -> tuple[Step, ...]:
             "Check that the flake has the node, and which disks it would wipe",
             f"nix eval {at}",
             EVAL_LIMIT,
+            phase=Phase.BUILD,
         ),
         Step(
             "build",

@@ -14,6 +14,7 @@ import msgspec
 from plasmatui.model.command import CommandError
 from plasmatui.model.event import LifecycleChanged
 from plasmatui.model.operation import InstallOrder, NodeDisks, NodePlan, Order, Step
+from plasmatui.model.step import Phase
 from plasmatui.model.system import Disk
 from plasmatui.model.words import Lifecycle
 from plasmatui.nix.configuration import Configuration
@@ -71,6 +72,7 @@ def install_steps(node: str, site: Site) -> tuple[Step, ...]:
             f"ssh {node} (installer) cat /etc/os-release",
             LOOK_LIMIT,
             proof="it says VARIANT_ID=installer; another live system is refused",
+            phase=Phase.PREPARE,
         ),
         Step(
             "check-disks",

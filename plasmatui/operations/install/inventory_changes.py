@@ -9,6 +9,7 @@ import msgspec
 
 from plasmatui.inventory.text.edit import EditError, Editor
 from plasmatui.model.operation import NodePlan, Step
+from plasmatui.model.step import Effect
 from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.site import Change, Site
 from plasmatui.operations.runner.work import NodeWork
@@ -20,7 +21,15 @@ STEP = "edit-inventory"
 
 def amend_step(text: str) -> Step:
     """Return the step that writes the change."""
-    return Step(STEP, text, "the inventory file, comments kept; the engine reads it again", LIMIT, proof="the file")
+    return Step(
+        STEP,
+        text,
+        "the inventory file, comments kept; the engine reads it again",
+        LIMIT,
+        proof="the file",
+        effect=Effect.EDITS_INVENTORY,
+        repeatable=True,
+    )
 
 
 async def previewed(plan: NodePlan, change: Change, site: Site) -> NodePlan:
@@ -45,11 +54,7 @@ async def amend(work: NodeWork, change: Change) -> None:
     Raises:
         NodeFailedError: "inventory".
     """
-    await work.act(STEP, lambda: _amend(work, change), seen=_may_be_repeated)
-
-
-async def _may_be_repeated() -> bool:
-    return False
+    await work.act(STEP, lambda: _amend(work, change))
 
 
 async def _amend(work: NodeWork, change: Change) -> None:

@@ -10,6 +10,7 @@ from plasmatui.cluster.calls import members_call
 from plasmatui.model.command import CommandError
 from plasmatui.model.event import LifecycleChanged
 from plasmatui.model.operation import Step
+from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import Lifecycle, Stage
 from plasmatui.operations.etcd import joining as etcd
 from plasmatui.operations.members import health
@@ -49,13 +50,39 @@ def join_steps(node: str, site: Site) -> tuple[Step, ...]:
     units = " ".join(UNITS[group] for group in joins)
     if joins:
         text = "Restart join units that failed before"
-        found.append(Step("start-join", text, f"ssh {node} systemctl restart {units}", READ_LIMIT))
+        found.append(
+            Step(
+                "start-join",
+                text,
+                f"ssh {node} systemctl restart {units}",
+                READ_LIMIT,
+                effect=Effect.HARMLESS,
+                phase=Phase.JOIN,
+                repeatable=True,
+            )
+        )
     if _with_unit(groups):
         text = "Watch the join units of the first boot"
-        found.append(Step("wait-first-boot", text, f"ssh {node} journalctl -o json -u ... ({units})", FIRST_BOOT_LIMIT))
+        found.append(
+            Step(
+                "wait-first-boot",
+                text,
+                f"ssh {node} journalctl -o json -u ... ({units})",
+                FIRST_BOOT_LIMIT,
+                phase=Phase.JOIN,
+            )
+        )
     found += etcd.join_steps(node, site)
     if services:
-        found.append(Step("see-health", "Wait until its services are healthy", "GET /health of each", health.LIMIT))
+        found.append(
+            Step(
+                "see-health",
+                "Wait until its services are healthy",
+                "GET /health of each",
+                health.LIMIT,
+                phase=Phase.JOIN,
+            )
+        )
     if groups:
         text = f"Wait until it is a healthy voter of {' and '.join(groups)}"
         found.append(Step("see-joined", text, members_call(site.inventory(), groups), JOIN_LIMIT))
@@ -80,7 +107,7 @@ async def see_join(work: NodeWork) -> None:
     joins = units or (_with_unit(groups_in(work.site)) if services else ())
     work.tell(LifecycleChanged(Lifecycle.JOINING))
     if joins and work.again:
-        await work.act("start-join", lambda: _start_again(work, joins), seen=_may_be_repeated)
+        await work.act("start-join", lambda: _start_again(work, joins))
     elif joins:
         work.skip("start-join", "it is their first start")
     if units:
@@ -103,10 +130,6 @@ async def see_join(work: NodeWork) -> None:
         boots.stage(node, Stage.JOINING, "done", text)
     boots.stage(node, Stage.HEALTHY, "done", "in service")
     work.tell(LifecycleChanged(Lifecycle.ACTIVE))
-
-
-async def _may_be_repeated() -> bool:
-    return False
 
 
 async def _start_again(work: NodeWork, groups: tuple[str, ...]) -> None:

@@ -12,6 +12,8 @@ import msgspec
 
 from plasmatui.model.command import CommandError
 from plasmatui.model.operation import NodePlan, Step
+from plasmatui.model.step import Effect
+from plasmatui.model.step import Phase as StepPhase
 from plasmatui.model.words import Stage
 from plasmatui.nix.anywhere import INSTALLER_ARGV, Installation, Phase, parse_installer, phase_argv
 from plasmatui.nix.failures import explain
@@ -46,14 +48,15 @@ def kexec_steps(node: str) -> tuple[Step, ...]:
             "Check that the running system can start an installer that keeps its host key",
             f"ssh {node} cat /etc/ssh/ssh_host_TYPE_key.pub",
             ASK_LIMIT,
+            phase=StepPhase.BOOT,
         ),
         Step(
             "kexec",
             "Replace the running system by the installer, in memory",
             f"nixos-anywhere --store-paths DISKO TOPLEVEL --phases kexec --target-host {node}",
             KEXEC_LIMIT,
-            disruptive=True,
             proof="the installer answers with the host key of the old system",
+            effect=Effect.STOPS_MACHINE,
         ),
     )
 
@@ -94,7 +97,7 @@ async def _host_key(host: Host) -> str:
 
 async def start_installer(work: NodeWork, tools: Tools, built: Built) -> None:
     """Run the steps of `kexec_steps`."""
-    await work.remember("check-running", lambda: _host_key(system(work)))
+    await work.remember("check-running", lambda: _host_key(system(work)), str)
     lines = LineSplitter()
 
     def listen(data: bytes) -> None:

@@ -8,8 +8,10 @@ from collections.abc import Iterable, Sequence
 
 import msgspec
 
+from plasmatui.inventory.inventory import CLUSTER_KINDS
 from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.operation import DrainOrder, NodePlan, Order, ProvisionOrder, ReprovisionOrder, Step
+from plasmatui.model.step import Effect
 from plasmatui.model.system import Disk
 from plasmatui.operations.install import install, unattended
 from plasmatui.operations.install.disks import running_disks
@@ -97,11 +99,16 @@ async def _checked(plans: Sequence[NodePlan], site: Site) -> tuple[NodePlan, ...
     return tuple(found[plan.node] for plan in plans)
 
 
+def _moves_vms(step: Step, site: Site) -> bool:
+    service = site.inventory().services.get(step.service)
+    return step.effect is Effect.MOVES_WORK and service is not None and service.kind not in CLUSTER_KINDS
+
+
 async def look_again(
     order: ReprovisionOrder, plans: tuple[NodePlan, ...], site: Site
 ) -> tuple[Order, tuple[NodePlan, ...]]:
     """Same as `look`, and add where the VMs would move."""
-    off = await is_off([plan.node for plan in plans if any(step.id == "move-vms" for step in plan.steps)], site)
+    off = await is_off([plan.node for plan in plans if any(_moves_vms(step, site) for step in plan.steps)], site)
     plans = await with_vms(plans, site)
     disks = await asyncio.gather(*(running_disks(plan.node, site) for plan in plans))
     plans = await _checked([with_disks(*each, site) for each in zip(plans, disks, strict=True)], site)

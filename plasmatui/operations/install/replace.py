@@ -16,6 +16,7 @@ from plasmatui.bmc.controller import BmcError
 from plasmatui.cluster.calls import members_call
 from plasmatui.inventory.text.edit import Editor
 from plasmatui.model.operation import NodePlan, Order, ProvisionOrder, ReplaceOrder, Step
+from plasmatui.model.step import Effect
 from plasmatui.operations.install import provision
 from plasmatui.operations.install.first_boot import join_note
 from plasmatui.operations.install.inventory_changes import amend, amend_step, previewed
@@ -56,7 +57,14 @@ def steps(order: ReplaceOrder, node: str, site: Site) -> tuple[Step, ...]:
         *off_steps(node, site, soft=False),
         *leave_steps(node, site),
         *([amend_step("Write the new machine's addresses into the inventory")] if _changes(order) else []),
-        Step("forget-key", "Forget its SSH host key", "the engine's file of host keys", CHECK_LIMIT),
+        Step(
+            "forget-key",
+            "Forget its SSH host key",
+            "the engine's file of host keys",
+            CHECK_LIMIT,
+            effect=Effect.HARMLESS,
+            repeatable=True,
+        ),
         *(_to_new_bmc(step, order, node, site) for step in new),
     )
 
@@ -115,7 +123,7 @@ async def replace(work: NodeWork, order: ReplaceOrder) -> None:
     await leave_groups(work)
     if _changes(order):
         await amend(work, _change(order, work.node))
-    await work.act("forget-key", lambda: work.site.hosts().keys.remove(work.node), seen=_may_be_repeated)
+    await work.act("forget-key", lambda: work.site.hosts().keys.remove(work.node))
     await work.look("see-bmc", lambda: _see_bmc(work))
     await provision.provision_machine(work, ProvisionOrder(order.uefi), prepared)
     work.update(after="replaced: voter" if groups_of(work.node, work.site) else "replaced")
@@ -133,10 +141,6 @@ def _change(order: ReplaceOrder, node: str) -> Change:
             editor.set_bmc_address(node, order.bmc)
 
     return change
-
-
-async def _may_be_repeated() -> bool:
-    return False
 
 
 async def _see_bmc(work: NodeWork) -> None:

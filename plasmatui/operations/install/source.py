@@ -8,7 +8,6 @@ import shutil
 from pathlib import Path
 from urllib.parse import quote
 
-from plasmatui.model.words import StepResult
 from plasmatui.nix.hardware import MARK
 from plasmatui.operations.install.hardware import FILE
 from plasmatui.operations.runner.endings import NodeFailedError
@@ -68,11 +67,9 @@ def _read(path: Path) -> str:
 def installed_system(work: NodeWork, built: str) -> str:
     """Return and record the system that the step `install` has put on the disk. An earlier engine or an earlier try
     may have built another one than `built`."""
-    step = work.record.steps[-1]
-    if step.message.startswith("/"):
-        return step.message
+    if (recorded := work.recall("install", str)) is not None:
+        return recorded
     argv = last_argv(work, "install")
     system = argv[argv.index("--store-paths") + 2] if "--store-paths" in argv[:-2] else built
-    if step.id == "install" and step.result is StepResult.DONE:
-        work.amend(StepResult.DONE, system)
+    work.keep("install", system, message=system)
     return system

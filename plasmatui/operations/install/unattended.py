@@ -24,6 +24,8 @@ from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.event import LifecycleChanged
 from plasmatui.model.node import Node
 from plasmatui.model.operation import NodePlan, Step
+from plasmatui.model.step import Effect
+from plasmatui.model.step import Phase as StepPhase
 from plasmatui.model.words import Lifecycle, Stage
 from plasmatui.operations.install.following import Follower
 from plasmatui.operations.install.system import BACK_LIMIT
@@ -69,7 +71,11 @@ class Filled:
 
 def check_steps(installer: Installer) -> tuple[Step, ...]:
     """Return the step that fills the answers."""
-    return (Step("check-answers", "Fill the answer files", " ".join(installer.answers), CHECK_LIMIT),)
+    return (
+        Step(
+            "check-answers", "Fill the answer files", " ".join(installer.answers), CHECK_LIMIT, phase=StepPhase.PREPARE
+        ),
+    )
 
 
 def machine_steps(installer: Installer, uefi: bool | None, node: str, site: Site) -> tuple[Step, ...]:
@@ -82,17 +88,18 @@ def machine_steps(installer: Installer, uefi: bool | None, node: str, site: Site
             "Release installer and answers, and wait for its report",
             f"boot {installer.kernel} {installer.args}",
             installer.timeout,
-            disruptive=True,
-            destroys=True,
             settles=True,
             precondition="the node that was switched on asks for its boot script",
             proof="the installer's report",
+            effect=Effect.DESTROYS,
+            phase=StepPhase.INSTALL,
         ),
         Step(
             "wait-system",
             "Wait until the new system answers on SSH with the host key of the report",
             f"ssh {node} cat /proc/sys/kernel/random/boot_id",
             BACK_LIMIT,
+            phase=StepPhase.REBOOT,
         ),
     )
 

@@ -6,6 +6,7 @@ from msgspec.structs import replace
 
 from plasmatui.model.operation import NodePlan, Order, Step
 from plasmatui.model.orders.members import AcceptOrder
+from plasmatui.model.step import Effect, Phase
 from plasmatui.operations.kind import does
 from plasmatui.operations.runner.ports import Depth
 from plasmatui.operations.runner.site import Site
@@ -18,7 +19,9 @@ TIMEOUT = 120.0
 def steps(order: AcceptOrder, node: str, site: Site) -> tuple[Step, ...]:
     """Return the one step."""
     text = "Read its BMC and its system again, and remember them as this node"
-    return (Step("accept", text, f"accept the identity of {node}", TIMEOUT),)
+    return (
+        Step("accept", text, f"accept the identity of {node}", TIMEOUT, effect=Effect.HARMLESS, phase=Phase.CHANGE),
+    )
 
 
 async def look(order: AcceptOrder, plans: tuple[NodePlan, ...], site: Site) -> tuple[Order, tuple[NodePlan, ...]]:
@@ -29,7 +32,7 @@ async def look(order: AcceptOrder, plans: tuple[NodePlan, ...], site: Site) -> t
 
 def _notes(node: str, site: Site) -> tuple[str, ...]:
     waived = (f"{node}: accepted although {each.text}" for each in site.identities.contradictions(node))
-    return (f"{node}: {site.identities.describe(node)}", *waived)
+    return (f"{node}: {_machine(node, site)}", *waived)
 
 
 @does(AcceptOrder, steps, bmc=False, resumes=False, look=look)
@@ -38,4 +41,8 @@ async def accept(work: NodeWork, order: AcceptOrder) -> None:
     identities = work.site.identities
     work.update(before="; ".join(each.text for each in identities.contradictions(work.node)) or "no contradiction")
     await work.act("accept", lambda: identities.accept(work.node))
-    work.update(after=f"accepted: {identities.describe(work.node)}")
+    work.update(after=f"accepted: {_machine(work.node, work.site)}")
+
+
+def _machine(node: str, site: Site) -> str:
+    return "; ".join(filter(None, site.identities.describe(node)))

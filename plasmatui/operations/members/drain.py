@@ -13,6 +13,7 @@ from plasmatui.model.command import CommandError, CommandFailedError
 from plasmatui.model.event import LifecycleChanged
 from plasmatui.model.facts import WorkloadFacts
 from plasmatui.model.operation import DrainOrder, NodePlan, Order, Step, UndrainOrder
+from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import Lifecycle
 from plasmatui.operations.kind import does
 from plasmatui.operations.members.start_again import again_step, out_or_running
@@ -59,7 +60,7 @@ def steps(order: DrainOrder, node: str, site: Site) -> tuple[Step, ...]:
 
     units = " ".join(step.unit for step in stop_steps(services_of(node, site), site.inventory()))
     look = f"ssh {node} systemctl is-active {units}" if units else "-"
-    first = Step("see-drained", "Check whether it is already out of service", look, LOOK_LIMIT)
+    first = Step("see-drained", "Check whether it is already out of service", look, LOOK_LIMIT, phase=Phase.DRAIN)
     return (first, *drain_steps(order, node, site))
 
 
@@ -81,7 +82,7 @@ def stop_service_steps(node: str, site: Site) -> tuple[Step, ...]:
     from plasmatui.cluster.services import stop_steps
 
     stops = stop_steps(services_of(node, site), site.inventory())
-    return tuple(_service_step(step, node, "stop", disruptive=True) for step in stops)
+    return tuple(_service_step(step, node, "stop", Effect.STOPS_SERVICE, Phase.DRAIN) for step in stops)
 
 
 def undrain_steps(order: UndrainOrder, node: str, site: Site) -> tuple[Step, ...]:
@@ -89,18 +90,21 @@ def undrain_steps(order: UndrainOrder, node: str, site: Site) -> tuple[Step, ...
     from plasmatui.cluster.services import start_steps
 
     starts = start_steps(services_of(node, site), site.inventory())
-    found = [_service_step(step, node, "start", disruptive=False) for step in starts]
+    found = [_service_step(step, node, "start", Effect.STARTS_SERVICE, Phase.UNDRAIN) for step in starts]
     return (*found, *uncordon_steps(node, site))
 
 
-def _service_step(step: ServiceStep, node: str, verb: str, *, disruptive: bool) -> Step:
+def _service_step(step: ServiceStep, node: str, verb: str, effect: Effect, phase: Phase) -> Step:
     return Step(
         f"{verb}-{step.service}",
         f"{verb.capitalize()} {step.service}",
         f"ssh {node} systemctl {verb} {step.unit}",
         SERVICE_LIMIT,
-        disruptive,
         proof=step.then,
+        effect=effect,
+        service=step.service,
+        phase=phase,
+        repeatable=True,
     )
 
 
@@ -157,7 +161,7 @@ def _seen_empty(node: str, facts: tuple[WorkloadFacts, ...], site: Site) -> bool
 async def drain(work: NodeWork, order: DrainOrder) -> None:
     """Take the node out of service."""
     if work.history.unmet():
-        work.skip("see-drained", "done before the engine was restarted")
+        work.done_before("see-drained")
     elif await work.look("see-drained", lambda: is_drained(work.node, work.site)):
         if _seen_empty(work.node, (await work.site.workloads.facts_of((work.node,)))[work.node], work.site):
             work.update(message="already drained")
@@ -175,7 +179,7 @@ async def is_drained(node: str, site: Site) -> bool:
     from plasmatui.cluster.services import stop_steps
 
     units = [step.unit for step in stop_steps(services_of(node, site), site.inventory())]
-    if Lifecycle.DRAINED not in site.ledger.standing(node).split():
+    if not site.state(node).is_drained:
         return False
     if not units:
         return True
@@ -199,7 +203,7 @@ async def stop_services(work: NodeWork, *, restores: bool = False) -> None:
     from plasmatui.cluster.services import stop_steps
 
     for step in stop_steps(services_of(work.node, work.site), work.site.inventory()):
-        await work.act(f"stop-{step.service}", partial(_stop, work, step), seen=_again, restores=restores)
+        await work.act(f"stop-{step.service}", partial(_stop, work, step), restores=restores)
 
 
 @does(UndrainOrder, switch_on.first(undrain_steps), bmc=False, look=switch_on.look)
@@ -209,15 +213,10 @@ async def undrain(work: NodeWork, order: UndrainOrder) -> None:
 
     await switch_on.if_off(work, order)
     for step in start_steps(services_of(work.node, work.site), work.site.inventory()):
-        await work.act(f"start-{step.service}", partial(_start, work, step), seen=_again)
+        await work.act(f"start-{step.service}", partial(_start, work, step))
     await put_back(work, everywhere=True)
     work.update(after="active")
     work.tell(LifecycleChanged(Lifecycle.ACTIVE))
-
-
-async def _again() -> bool:
-    """Return False: these calls can safely be repeated."""
-    return False
 
 
 async def _stop(work: NodeWork, step: ServiceStep) -> None:

@@ -14,6 +14,7 @@ from plasmatui.cluster.calls import members_calls
 from plasmatui.inventory.inventory import NO_UNIT
 from plasmatui.model.command import CommandError
 from plasmatui.model.operation import Step
+from plasmatui.model.step import Case, Phase
 from plasmatui.operations.members.own import health_hooks, healthy
 from plasmatui.operations.members.verdict import NodeHealth, Problem, Sample, ailments, baseline, problems, restarted
 from plasmatui.operations.runner.endings import NodeFailedError
@@ -56,7 +57,7 @@ def before_step() -> Step:
     return Step("see-before", "Record its health", command, QUERY_TIMEOUT * BASELINE_SAMPLES + CHECK_TIMEOUT)
 
 
-def gate_step(id_: str, site: Site, settle: int, soak: int, *, precondition: str = "") -> Step:
+def gate_step(id_: str, site: Site, settle: int, soak: int, *, case: Case | None = None) -> Step:
     """Return a step that runs `wait_healthy`."""
     stays = f"; a canary stays so for {soak} s" if soak else ""
     return Step(
@@ -64,7 +65,9 @@ def gate_step(id_: str, site: Site, settle: int, soak: int, *, precondition: str
         f"Check its health: boot finished, services run, no unit crashes{stays}",
         "; ".join(("systemctl is-system-running; GET /health of each", *members_calls(site.inventory()))),
         BOOT_TIMEOUT + settle + max(soak, SOAK) + 2 * QUERY_TIMEOUT + CHECK_TIMEOUT,
-        precondition=precondition,
+        precondition=case or "",
+        phase=None if case is Case.UNHEALTHY else Phase.CHECK,
+        case=case,
     )
 
 
@@ -100,7 +103,7 @@ async def remember_health(work: NodeWork) -> NodeHealth:
         checked = bool(inventory.policy.check or health_hooks(work)) and not await _own_check(work)
         return _words(msgspec.structs.replace(baseline(samples), checks=("passed",) if checked else ()))
 
-    return _parse_words(await work.remember("see-before", read))
+    return _parse_words(await work.remember("see-before", read, str))
 
 
 def _has_restarts(units: Units) -> bool:

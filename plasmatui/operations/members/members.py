@@ -9,6 +9,7 @@ import msgspec
 
 from plasmatui.cluster.calls import remove_call
 from plasmatui.model.operation import Step
+from plasmatui.model.step import Effect, Phase
 from plasmatui.operations.install.joining import left_by
 from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.site import Site
@@ -27,8 +28,10 @@ def leave_steps(node: str, site: Site) -> tuple[Step, ...]:
             f"Remove it from the members of {group}",
             f"{remove_call(site.inventory(), group, node)} at the leader of {group}",
             LEAVE_LIMIT,
-            disruptive=True,
             proof=f"{group} does not list it",
+            effect=Effect.LEAVES_GROUP,
+            service=group,
+            phase=Phase.LEAVE,
         )
         for group in left_by(node, site)
     )

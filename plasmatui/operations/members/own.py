@@ -12,6 +12,7 @@ from plasmatui.inventory import placeholders
 from plasmatui.inventory.inventory import Inventory, OwnCommand
 from plasmatui.model.operation import NodePlan, Order, Step
 from plasmatui.model.orders.own import OwnOrder
+from plasmatui.model.step import Effect, Phase
 from plasmatui.nix.lines import LineSplitter, shown
 from plasmatui.operations.kind import does
 from plasmatui.operations.runner.endings import NodeFailedError
@@ -38,7 +39,9 @@ def installed_steps(node: str, site: Site) -> tuple[Step, ...]:
 
 def _step(id_: str, text: str, own: OwnCommand, node: str, site: Site, *, disruptive: bool) -> Step:
     command = clean_line(shlex.join(words_for(own, node, site.inventory())))
-    return Step(id_, text, command, own.limit, disruptive, proof="it ends with status 0", delayed=id_ == "run")
+    effect = Effect.INTERRUPTS if disruptive else Effect.HARMLESS
+    proof = "it ends with status 0"
+    return Step(id_, text, command, own.limit, proof=proof, delayed=disruptive, effect=effect, phase=Phase.RUN)
 
 
 def words_for(own: OwnCommand, node: str, inventory: Inventory) -> tuple[str, ...]:

@@ -12,6 +12,7 @@ from plasmatui.bmc.controller import BmcError
 from plasmatui.cluster.calls import members_calls
 from plasmatui.model.command import CommandError
 from plasmatui.model.operation import NodePlan, Order, RecoverOrder, Step
+from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import Lifecycle, PowerAction, RebootRule
 from plasmatui.operations.install.provision import with_note
 from plasmatui.operations.kind import does
@@ -59,12 +60,21 @@ def steps(order: RecoverOrder, node: str, site: Site) -> tuple[Step, ...]:
     units = "those that do not run"
     on, cycle = (_described(node, site, action) for action in (PowerAction.ON, PowerAction.CYCLE))
     power_on = (
-        Step("power-on", "Switch it on", on, ASK_LIMIT, precondition="it is off"),
+        Step(
+            "power-on",
+            "Switch it on",
+            on,
+            ASK_LIMIT,
+            precondition="it is off",
+            effect=Effect.POWERS_ON,
+            phase=Phase.POWER,
+            repeatable=True,
+        ),
         _see("see-power-on", "Wait until it is up, and check its health", BACK_LIMIT + SETTLE),
     )
     by_bmc = ", else by the power button; the power is cut only if it is dead" if cycle else ""
     own = (
-        Step("diagnose", "Check what is wrong with it", looks, DIAGNOSE_LIMIT),
+        Step("diagnose", "Check what is wrong with it", looks, DIAGNOSE_LIMIT, phase=Phase.PREPARE),
         *(power_on if on else ()),
         Step(
             "restart-units",
@@ -72,6 +82,9 @@ def steps(order: RecoverOrder, node: str, site: Site) -> tuple[Step, ...]:
             f"{ssh}systemctl restart UNITS ({units})",
             RESTART_LIMIT,
             precondition="SSH answers, and some do not run",
+            effect=Effect.STARTS_SERVICE,
+            phase=Phase.RUN,
+            repeatable=True,
         ),
         _see("see-restart-units", "Check its health", SETTLE),
         Step(
@@ -88,8 +101,9 @@ def steps(order: RecoverOrder, node: str, site: Site) -> tuple[Step, ...]:
             f"Reboot it by its system{by_bmc}",
             ", or ".join(filter(None, (f"{ssh}systemctl reboot", cycle))),
             RESTART_TIMEOUT,
-            disruptive=True,
             precondition="it does not do its work, and starting its units has not helped",
+            effect=Effect.STOPS_MACHINE,
+            phase=Phase.REBOOT,
         ),
         _see("see-reboot", "Wait until it is up, and check its health", BACK_LIMIT + SETTLE),
     )
@@ -195,9 +209,9 @@ async def _repaired(work: NodeWork, repair: Repair, now: Condition) -> Condition
     if repair is Repair.REBOOT:
         return await _reboot(work, now)
     if repair is Repair.POWER_ON:
-        await work.act("power-on", lambda: _power_on(work), seen=_again)
+        await work.act("power-on", lambda: _power_on(work))
     elif repair is Repair.RESTART:
-        await work.act("restart-units", lambda: _restart(work, now.units), seen=_again)
+        await work.act("restart-units", lambda: _restart(work, now.units))
     else:
         await _try_previous(work)
     return await _see_result(work, repair, "" if repair is Repair.POWER_ON else None)
@@ -228,7 +242,7 @@ async def _reboot(work: NodeWork, now: Condition) -> Condition:
             await work.act("reboot", lambda: restart_by_bmc(work, signs))
         return await _see_result(work, Repair.REBOOT, "")
     async with in_maintenance(work, _METHOD, insist=False):
-        boot = await work.remember("read-boot", lambda: system(work).boot_id())
+        boot = await work.remember("read-boot", lambda: system(work).boot_id(), str)
         await work.act("reboot", lambda: reboot(work), seen=lambda: rebooted(work, boot))
         now = await _see_result(work, Repair.REBOOT, boot)
     work.uncommit()
@@ -257,10 +271,6 @@ async def _try_previous(work: NodeWork) -> None:
             raise
         work.log(error.message)
     work.uncommit()
-
-
-async def _again() -> bool:
-    return False
 
 
 async def _restart(work: NodeWork, units: tuple[str, ...]) -> None:

@@ -8,6 +8,7 @@ from collections.abc import AsyncIterator, Iterable
 from typing import Final
 
 from plasmatui.model.operation import Step
+from plasmatui.model.step import Effect
 from plasmatui.operations.runner.endings import NodeFailedError, NodeLeftError
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
@@ -28,6 +29,8 @@ def again_step(node: str, units: Iterable[str]) -> Step:
         f"ssh {node} systemctl start {' '.join(units)}",
         WELL_LIMIT + SYSTEMCTL_LIMIT * 3,
         precondition="a step failed or was cancelled, or a raft group is unhealthy without the node",
+        effect=Effect.STARTS_SERVICE,
+        repeatable=True,
     )
 
 
@@ -60,7 +63,7 @@ async def _back(work: NodeWork) -> str:
     if stopped:
         with work.uncancelled():
             try:
-                await work.act(STEP, lambda: _start(work, stopped), seen=_again)
+                await work.act(STEP, lambda: _start(work, stopped))
                 text = f"{' and '.join(stopped)} were started again"
             except NodeFailedError as error:
                 text = f"{' and '.join(stopped)} may still be stopped ({error.message})"
@@ -68,10 +71,6 @@ async def _back(work: NodeWork) -> str:
     open_ = [each.service for each in facts if each.kind in ("kubernetes", "slurm") and not each.cordoned]
     gets = f"may still get new work from {' and '.join(open_)}" if open_ else "gets no new work"
     return f"; {text}, and it {gets}: plasmatui undrain {work.node} brings it back into service"
-
-
-async def _again() -> bool:
-    return False
 
 
 async def _start(work: NodeWork, services: tuple[str, ...]) -> None:

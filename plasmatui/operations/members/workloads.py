@@ -8,10 +8,13 @@ from collections.abc import Awaitable, Callable, Iterable
 from functools import partial
 from typing import Final, TypeVar
 
+import msgspec
+
 from plasmatui import units
 from plasmatui.inventory.inventory import OwnCommand
 from plasmatui.model.facts import WorkloadFacts
 from plasmatui.model.operation import Step
+from plasmatui.model.step import Effect
 from plasmatui.model.words import StepResult
 from plasmatui.operations.members.own import OwnJob
 from plasmatui.operations.runner.endings import NodeFailedError, NodeLeftError
@@ -29,8 +32,11 @@ MAX_INTERVAL: Final = 15.0
 OUTAGE: Final = 300.0
 """Seconds for which a cluster may fail to answer: its only API server may be the node that reboots."""
 
-_REBOOTS: Final = ("reboot", "reboot-back", "power-cycle", "power-reset")
-_WAS_READY: Final = "empty; it was ready"
+
+class WasReady(msgspec.Struct):
+    """A drain found the node empty and ready. `boot`: as in `WorkloadFacts`."""
+
+    boot: str
 
 
 def cordon_steps(node: str, site: Site, *, again: bool = False) -> tuple[Step, ...]:
@@ -68,9 +74,9 @@ async def empty(
     loop = _Loop(work, together)
     for workload in work.site.workloads.of(work.node, loop.drain, again=again):
         if (step := workload.steps(work.node)[0]) is not None:
-            await work.act(step.id, partial(loop.empty, workload, step, begin), seen=_again, stop=loop.stop)
+            await work.act(step.id, partial(loop.empty, workload, step, begin), stop=loop.stop)
             if loop.seen is not None and loop.seen.ready:
-                work.amend(StepResult.DONE, f"{_WAS_READY} {loop.seen.boot and f'(boot {loop.seen.boot})'}".strip())
+                work.keep(step.id, WasReady(loop.seen.boot), message="empty; it was ready")
             loop.seen = None
 
 
@@ -80,12 +86,7 @@ async def put_back(work: NodeWork, *, everywhere: bool = False) -> None:
     for workload in reversed(work.site.workloads.of(work.node, loop.drain)):
         out, back = workload.steps(work.node)
         if back is not None and (everywhere or (out is not None and work.history.begun(out.id))):
-            await work.act(back.id, partial(loop.put_back, workload, out, back), seen=_again, stop=loop.stop)
-
-
-async def _again() -> bool:
-    """Return False: `cordon` and `uncordon` may be repeated, and a hook is attached to."""
-    return False
+            await work.act(back.id, partial(loop.put_back, workload, out, back), stop=loop.stop)
 
 
 class _Loop:
@@ -126,12 +127,12 @@ class _Loop:
 
     async def put_back(self, workload: Workload, out: Step | None, back: Step) -> None:
         work = self._work
-        drained = work.history.last(out.id) if out is not None else None
-        rebooted = any((each := work.history.last(id_)) and each.result is StepResult.DONE for id_ in _REBOOTS)
+        drained = work.recall(out.id, WasReady) if out is not None else None
+        rebooted = any(each.result is StepResult.DONE for each in work.history.having(Effect.STOPS_MACHINE))
         cluster, end = workload in work.site.workloads.clusters(), self._now() + back.limit - MARGIN
-        if rebooted and drained is not None and drained.message.startswith(_WAS_READY):
-            await self._until_registered(workload, drained.message, end)
-        elif cluster and work.history.begun(f"start-{workload.name}"):
+        if rebooted and drained is not None:
+            await self._until_registered(workload, drained.boot, end)
+        elif cluster and any(each.service == workload.name for each in work.history.having(Effect.STARTS_SERVICE)):
             await self._until_registered(workload, "", end)
         facts = await self._change(workload if cluster else None, workload.uncordon)
         if facts is not None and facts.cordoned:
@@ -141,7 +142,7 @@ class _Loop:
         """Wait until the cluster has seen the new boot. Until then its "ready" is that of the old one, and Slurm would
         set a node DOWN that was resumed before it registered."""
         while (facts := await self._status(workload)) is not None:
-            if facts.ready and f"(boot {facts.boot})" not in before:
+            if facts.ready and not (before and facts.boot == before):
                 return
             waiting = f"{workload.name} has not seen it ready again: {facts.status}"
             self._work.progress(waiting)

@@ -11,6 +11,7 @@ from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.boot import BootTimeline
 from plasmatui.model.command import CommandError
 from plasmatui.model.operation import BootOrder, NodePlan, Order, Step
+from plasmatui.model.step import Effect
 from plasmatui.model.words import Power, PowerAction, Severity, Stage, StepResult
 from plasmatui.operations.kind import does
 from plasmatui.operations.power.boot_after import boot_after
@@ -82,10 +83,10 @@ def power_steps(boot: BootDevice, node: str, site: Site) -> tuple[Step, ...]:
             "Switch the power on, or off and on again where it is on",
             f"{describe(node, PowerAction.ON)}, or {describe(node, PowerAction.CYCLE)}",
             CYCLE_LIMIT,
-            disruptive=True,
             delayed=True,
             precondition="the BMC reports the boot device as set, or cannot report it",
             proof="a boot that began after it",
+            effect=Effect.STOPS_MACHINE,
         ),
         Step("wait-on", "Wait until the BMC says on", describe(node, "power"), ON_LIMIT),
     )

@@ -13,6 +13,7 @@ from plasmatui.model.event import BootDeviceSeen, FindingCleared, FindingRaised
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.node import Finding
 from plasmatui.model.operation import BootDeviceOrder, Step
+from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import StepResult
 from plasmatui.operations.kind import does
 from plasmatui.operations.runner.endings import NodeFailedError
@@ -40,8 +41,8 @@ def override_steps(boot: BootDevice, node: str, site: Site) -> tuple[Step, ...]:
     limit = ASK_LIMIT if boot.image is None else 2 * ASK_LIMIT  # BMCs read from an image before they accept it
     set_ = f"Set the boot device to {_plan_text(boot)}"
     return (
-        Step("read-boot", "Read the boot device", read, ASK_LIMIT),
-        Step("set-boot", set_, site.machines.describe(node, boot), limit),
+        Step("read-boot", "Read the boot device", read, ASK_LIMIT, phase=Phase.BOOT),
+        Step("set-boot", set_, site.machines.describe(node, boot), limit, effect=Effect.HARMLESS, repeatable=True),
         Step("verify-boot", "Read it back and compare", read, ASK_LIMIT),
     )
 
@@ -106,7 +107,7 @@ async def override(work: NodeWork, wanted: BootDevice, tell: Callable[..., None]
                 raise
             in_post = True
 
-    await work.act("set-boot", set_it, seen=_again)
+    await work.act("set-boot", set_it)
     if in_post:
         work.amend(StepResult.SKIPPED, IN_POST)
         work.skip("verify-boot", IN_POST)
@@ -135,11 +136,6 @@ async def override(work: NodeWork, wanted: BootDevice, tell: Callable[..., None]
     kind = FINDINGS["override-reverted"]
     work.tell(FindingRaised(Finding(kind.id, kind.severity, kind.cause, kind.remedy, time.time(), (message,))))
     raise NodeFailedError(kind.id, f"{message}. {kind.remedy}")
-
-
-async def _again() -> bool:
-    """Return False: an override can safely be set again."""
-    return False
 
 
 def _about_mode(chosen: bool | None, seen: BootDevice) -> str:

@@ -6,6 +6,7 @@ import asyncio
 
 from plasmatui.model.event import IdentifySeen
 from plasmatui.model.operation import IdentifyOrder, OperationRecord, Step
+from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import OperationState
 from plasmatui.operations.kind import does
 from plasmatui.operations.runner.limits import ASK_LIMIT
@@ -19,7 +20,16 @@ def steps(order: IdentifyOrder, node: str, site: Site) -> tuple[Step, ...]:
     text = {0: "Switch the identify light off", -1: "Switch the identify light on"}.get(
         order.seconds, f"Switch the identify light on for {order.seconds} s"
     )
-    return (Step("identify", text, site.machines.describe(node, "identify"), ASK_LIMIT),)
+    return (
+        Step(
+            "identify",
+            text,
+            site.machines.describe(node, "identify"),
+            ASK_LIMIT,
+            effect=Effect.HARMLESS,
+            phase=Phase.CHANGE,
+        ),
+    )
 
 
 @does(IdentifyOrder, steps, resumes=False)

@@ -9,6 +9,7 @@ from plasmatui.bmc.controller import BmcError, InPostError
 from plasmatui.bmc.powering import off_and_on
 from plasmatui.model.bmc import BootDevice
 from plasmatui.model.operation import PowerOrder, Step
+from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import Power, PowerAction, StepResult
 from plasmatui.operations.kind import does
 from plasmatui.operations.power.boot_after import remember_boot
@@ -59,7 +60,9 @@ def steps(order: PowerOrder, node: str, site: Site) -> tuple[Step, ...]:
     describe = site.machines.describe
     ask = describe(node, "power")
     limit = CYCLE_LIMIT if action in (PowerAction.CYCLE, PowerAction.RESET) else ASK_LIMIT
-    act = Step(f"power-{action}", _TEXT[action], describe(node, action), limit, action in _DISRUPTIVE, delayed=True)
+    effect = Effect.STOPS_MACHINE if action in _DISRUPTIVE else Effect.POWERS_ON
+    command = describe(node, action)
+    act = Step(f"power-{action}", _TEXT[action], command, limit, delayed=True, effect=effect, phase=Phase.POWER)
     waits = {
         PowerAction.ON: (Step("wait-on", "Wait until the BMC says on", ask, ON_LIMIT),),
         PowerAction.OFF: (Step("wait-off", "Wait until the BMC says off", ask, OFF_LIMIT),),

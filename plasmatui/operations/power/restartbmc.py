@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from plasmatui.bmc.controller import BmcError
 from plasmatui.model.operation import RestartBmcOrder, Step
+from plasmatui.model.step import Effect, Phase
 from plasmatui.operations.kind import does
 from plasmatui.operations.runner.limits import ASK_LIMIT
 from plasmatui.operations.runner.site import Site
@@ -24,7 +25,14 @@ FIRST_LOOK = 5.0
 def steps(order: RestartBmcOrder, node: str, site: Site) -> tuple[Step, ...]:
     """Return the steps: restart the BMC, and wait until it answers."""
     return (
-        Step("restart-bmc", "Restart the BMC, not the machine", site.machines.describe(node, "restart"), ASK_LIMIT),
+        Step(
+            "restart-bmc",
+            "Restart the BMC, not the machine",
+            site.machines.describe(node, "restart"),
+            ASK_LIMIT,
+            effect=Effect.HARMLESS,
+            phase=Phase.REBOOT,
+        ),
         Step("wait-bmc", "Wait until the BMC answers again", site.machines.describe(node, "power"), BACK_LIMIT),
     )
 

@@ -11,6 +11,7 @@ from plasmatui.bmc.controller import BmcError
 from plasmatui.model.bios import Bios
 from plasmatui.model.operation import NodePlan, Step
 from plasmatui.model.orders.bmc import SetBiosOrder
+from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import StepResult
 from plasmatui.operations.kind import does
 from plasmatui.operations.runner.endings import NodeFailedError
@@ -38,8 +39,15 @@ def steps(order: SetBiosOrder, node: str, site: Site) -> tuple[Step, ...]:
     read, change = (site.machines.describe(node, what) for what in ("bios", "set-bios"))
     return (
         Step("read-bios", "Read the BIOS settings", read, 2 * ASK_LIMIT),
-        Step("set-bios", "Store those that differ", f"{change}: {_listed(_wanted(order, node, site))}", ASK_LIMIT),
-        Step("verify-bios", "Read them back and compare", read, 2 * ASK_LIMIT),
+        Step(
+            "set-bios",
+            "Store those that differ",
+            f"{change}: {_listed(_wanted(order, node, site))}",
+            ASK_LIMIT,
+            effect=Effect.HARMLESS,
+            phase=Phase.CHANGE,
+        ),
+        Step("verify-bios", "Read them back and compare", read, 2 * ASK_LIMIT, phase=Phase.CHECK),
     )
 
 

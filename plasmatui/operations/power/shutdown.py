@@ -7,6 +7,7 @@ from collections.abc import Callable
 
 from plasmatui.bmc.controller import BmcError
 from plasmatui.model.operation import Step
+from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import Power, PowerAction, StepResult
 from plasmatui.operations.power.power import OFF_LIMIT, SOFT_LIMIT
 from plasmatui.operations.runner.endings import STOP, NodeLeftError
@@ -31,8 +32,9 @@ def off_steps(node: str, site: Site, *, soft: bool) -> tuple[Step, ...]:
             "Switch the machine off" + (", after asking its operating system to shut down" if soft else ""),
             f"{first}{_described(node, site, PowerAction.OFF)}",
             (SOFT_LIMIT if soft else 0.0) + OFF_LIMIT + SLACK,
-            disruptive=True,
             proof="the BMC says off",
+            effect=Effect.STOPS_MACHINE,
+            phase=Phase.POWER,
         ),
         Step(
             "see-off",

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from plasmatui.bmc.controller import BmcError
 from plasmatui.model.operation import NodePlan, Order, Step, UndrainOrder
+from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import Power, PowerAction
 from plasmatui.operations.kinds import kind_of
 from plasmatui.operations.power.boot import BOOT_LIMIT
@@ -28,7 +29,14 @@ def first(then: Steps) -> Steps:
         if node not in order.off:
             return then(order, node, site)
         return (
-            Step("power-on", "Switch it on: it is off", site.machines.describe(node, PowerAction.ON), ASK_LIMIT),
+            Step(
+                "power-on",
+                "Switch it on: it is off",
+                site.machines.describe(node, PowerAction.ON),
+                ASK_LIMIT,
+                effect=Effect.POWERS_ON,
+                phase=Phase.POWER,
+            ),
             Step("wait-ssh", "Wait until its system answers", f"ssh {node} true", BOOT_LIMIT),
             *then(order, node, site),
         )

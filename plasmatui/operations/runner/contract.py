@@ -117,7 +117,7 @@ class Contract:
         bmc, system = (mark and _digest(mark) for mark in (site.identities.marks(node) if same else ("", "")))
         return Basis(
             entry=_digest(_entry((site.latest or site.inventory)(), node)),
-            commands=_digest([(step.id, step.command) for step in self._steps_of(node)]),
+            commands=_digest([(step.id, step.command) for step in self.steps_of(node)]),
             answers=_answers((site.latest or site.inventory)(), node) if self._destroys(node) else "",
             data=_digest(site.memory.get(WIPED + node)) if self._destroys(node) else "",
             bmc=bmc,
@@ -148,7 +148,7 @@ class Contract:
 
     def _use_word(self, node: str) -> str:
         """Return IDLE or BUSY, "" if that is unknown or the order moves work away first."""
-        if not self._disturbs(node) or drains(self._steps_of(node)):
+        if not self._disturbs(node) or drains(self.steps_of(node)):
             return ""
         use = self._use(node)
         if node in self._uses:
@@ -156,12 +156,12 @@ class Contract:
         return "" if not use.counted or self._destroys(node) else BUSY if use.work else IDLE
 
     def _disturbs(self, node: str) -> bool:
-        return any(step.disruptive or step.destroys for step in self._steps_of(node))
+        return any(step.disruptive or step.destroys for step in self.steps_of(node))
 
     def _destroys(self, node: str) -> bool:
-        return any(step.destroys for step in self._steps_of(node))
+        return any(step.destroys for step in self.steps_of(node))
 
-    def _steps_of(self, node: str) -> tuple[Step, ...]:
+    def steps_of(self, node: str) -> tuple[Step, ...]:
         """Return the node's steps as far as order and inventory decide them."""
         inventory, known = self._site.inventory(), self._steps.get(node)
         if known is None or known[0] is not self.order or known[1] is not inventory:

@@ -11,6 +11,7 @@ import contextlib
 from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Final
 
+from plasmatui.model.step import Step
 from plasmatui.operations.runner.context import OperationContext
 from plasmatui.operations.runner.ports import Ends, Guard
 
@@ -92,7 +93,7 @@ class GuardCheck:
                 say(risk)
                 shown = risk
 
-    async def ask(self, patience: float, *, restores: bool = False, step: str = "") -> str:
+    async def ask(self, patience: float, *, restores: bool = False, step: Step | None = None) -> str:
         """Wait until the node may be disturbed. Return "", or the reason for a refusal. For the rest, see
         `Guard.enter`."""
         loop = asyncio.get_running_loop()

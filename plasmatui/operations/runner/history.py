@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
-from typing import Final
 
 from plasmatui.model.operation import StepRecord
-from plasmatui.model.stepids import drains
+from plasmatui.model.step import Effect
 from plasmatui.model.words import StepResult
 
 
@@ -15,13 +14,9 @@ def last_of_each(steps: Iterable[StepRecord]) -> dict[str, StepRecord]:
     return {step.id: step for step in steps}
 
 
-DONE_BEFORE: Final = "done before the engine was restarted"
-_OLD_WORDS: Final = (DONE_BEFORE, "done before", "its turn had come before the engine was restarted")
-"""Messages by which version 0.1.0 marked a step as skipped although it had been done."""
-
-
 def _is_begun(step: StepRecord) -> bool:
-    return step.result is not StepResult.SKIPPED or step.message.startswith(_OLD_WORDS)
+    """A skipped step with a value stands for one that an earlier engine has done."""
+    return step.result is not StepResult.SKIPPED or bool(step.value)
 
 
 class History:
@@ -59,7 +54,12 @@ class History:
 
     def drained(self) -> bool:
         """Whether this run or an earlier one began to take work off the node."""
-        return any(drains(id_) and self.begun(id_) for id_ in (*self._prior, *(step.id for step in self._now())))
+        return any(map(_is_begun, self.having(Effect.MOVES_WORK)))
+
+    def having(self, *effects: Effect) -> tuple[StepRecord, ...]:
+        """Return the last record of each step with one of these effects, from this run or an earlier one."""
+        own = last_of_each(step for step in self._now() if step.begin >= self._since)
+        return tuple(step for step in {**self._prior, **own}.values() if step.effect in effects)
 
     def was_done(self, id_: str) -> bool:
         """Whether an earlier run finished the step."""
@@ -78,16 +78,13 @@ class History:
     def stopped(self) -> tuple[str, ...]:
         """Return services that this run or an earlier one stopped and did not start again, and whose raft group
         still has the node as a member."""
-        ids = dict.fromkeys((*self._prior, *(step.id for step in self._now())))
-        return tuple(id_.removeprefix("stop-") for id_ in ids if id_.startswith("stop-") and self._is_missed(id_))
-
-    def _is_missed(self, id_: str) -> bool:
-        stop = self.last(id_)
-        if stop is None or stop.result is StepResult.SKIPPED:
-            return False
-        name = id_.removeprefix("stop-")
-        ends = (self.last(each) for each in (f"start-{name}", f"put-back-{name}", f"leave-{name}", "start-again"))
-        return not any(end is not None and end.result is StepResult.DONE and end.begin >= stop.begin for end in ends)
+        stops = (step for step in self.having(Effect.STOPS_SERVICE) if step.result is not StepResult.SKIPPED)
+        ends = [end for end in self.having(Effect.STARTS_SERVICE, Effect.LEAVES_GROUP) if end.result is StepResult.DONE]
+        return tuple(
+            stop.service
+            for stop in stops
+            if not any(end.service in (stop.service, "") and end.begin >= stop.begin for end in ends)
+        )
 
     def forget(self, *ids: str) -> None:
         """Ignore what an earlier run did in these steps, so that they are run again."""

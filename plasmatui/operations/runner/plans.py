@@ -73,12 +73,12 @@ async def _plan(order: Order, nodes: tuple[str, ...], pace: Pace, site: Site, lo
         refused, notes = await kind.judge(site)
     elif disturbed:
         refused, notes = await site.guard.look(disturbed, kind.absence)
-        steps = frozenset(step.id for plan in plans for step in plan.steps if step.disruptive)
+        steps = [step for plan in plans for step in plan.steps if step.disruptive]
         blocked, seen = await site.guard.ask_workloads(disturbed, steps, together=kind.waves is None)
         refused, notes = refused or blocked, (*notes, *seen)
     if (disturbed or kind.powers) and (other := site.other_engine()):
         notes = (other, *notes)
-    if any(step.id in ("wait-installer", "disko") for plan in plans for step in plan.steps):
+    if (kind.downloads or kind.vacant) and any(plan.steps for plan in plans):
         from plasmatui.operations.power.netboot import out_of_reach
 
         notes += tuple(filter(None, [out_of_reach(site.inventory())]))

@@ -14,6 +14,7 @@ from plasmatui.model.boot import BootTimeline
 from plasmatui.model.event import Payload
 from plasmatui.model.identity import Contradiction
 from plasmatui.model.operation import OperationRecord, Origin
+from plasmatui.model.step import Step
 from plasmatui.model.wire import Problem
 from plasmatui.model.words import Power, PowerAction, Stage
 
@@ -161,8 +162,8 @@ class Identities(Protocol):
     def contradictions(self, node: str, system: str = "") -> tuple[Contradiction, ...]:
         """See `identity.contradictions`."""
 
-    def describe(self, node: str) -> str:
-        """See `identity.describe`."""
+    def describe(self, node: str) -> tuple[str, str]:
+        """See `identity.machine_and_proof`."""
 
     def marks(self, node: str) -> tuple[str, str]:
         """Return the UUIDs that the node's BMC and system report, "" if unknown."""
@@ -183,8 +184,8 @@ class NoIdentities:
     def contradictions(self, node: str, system: str = "") -> tuple[Contradiction, ...]:
         return ()
 
-    def describe(self, node: str) -> str:
-        return ""
+    def describe(self, node: str) -> tuple[str, str]:
+        return "", ""
 
     def marks(self, node: str) -> tuple[str, str]:
         return "", ""
@@ -239,9 +240,9 @@ class Guard(Protocol):
     """Refuses steps that would take a raft group below its majority, or that a workload cannot bear."""
 
     async def ask_workloads(
-        self, nodes: frozenset[str], steps: frozenset[str], *, together: bool
+        self, nodes: frozenset[str], steps: Collection[Step], *, together: bool
     ) -> tuple[str, tuple[str, ...]]:
-        """Same as `look`, for Kubernetes, Slurm and Ceph. `steps`: the ids of the disruptive ones. `together`: the
+        """Same as `look`, for Kubernetes, Slurm and Ceph. `steps`: the disruptive ones. `together`: the
         nodes do not take turns."""
 
     async def look(self, nodes: frozenset[str], absence: Absence = Absence.AWAY) -> tuple[str, tuple[str, ...]]:
@@ -256,7 +257,7 @@ class Guard(Protocol):
         override: bool,
         absence: Absence = Absence.AWAY,
         restores: bool = False,
-        step: str = "",
+        step: Step | None = None,
     ) -> Refusal | None:
         """Check a node right before it is disturbed. Return why it must not be, or None. After None, the node counts as
         lost until `leave`.
@@ -266,7 +267,7 @@ class Guard(Protocol):
         Args:
             restores: the step restores the node's earlier state. It is refused only if it breaks a majority that exists
                 now.
-            step: its id, which says whether the node's work is moved away or ends.
+            step: says whether the node's work is moved away or ends.
         """
 
     def act_begins(self, node: str, *, delayed: bool) -> None:

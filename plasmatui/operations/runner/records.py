@@ -14,11 +14,9 @@ from pathlib import Path
 from plasmatui.inventory.text.edit import EditError
 from plasmatui.inventory.text.replacing import check_writable
 from plasmatui.model.operation import Step
+from plasmatui.model.step import Effect
 from plasmatui.model.wire import Problem
 from plasmatui.operations.runner.site import Site
-
-EDITS = frozenset(("edit-inventory", "switch-inventory"))
-"""Ids of the steps that change the inventory."""
 
 ROOM = 1 << 20
 """Bytes that must be free for the records of an installation."""
@@ -32,7 +30,7 @@ async def unwritable(steps: Iterable[Step], site: Site) -> Problem | None:
         if why:
             text = f"{why}; nothing that destroys data is begun without it: plasmatui engine status names the place"
             return Problem("journal", text)
-    if any(step.id in EDITS for step in steps):
+    if any(step.effect is Effect.EDITS_INVENTORY for step in steps):
         try:
             await asyncio.to_thread(check_writable, site.inventory().path)
         except EditError as error:

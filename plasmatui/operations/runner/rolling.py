@@ -15,6 +15,7 @@ from plasmatui.inventory.windows import may_disturb
 from plasmatui.model.event import LifecycleChanged
 from plasmatui.model.facts import WorkloadFacts
 from plasmatui.model.operation import NodePlan, RebootOrder, RollbackOrder, Step, UpdateOrder
+from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import Lifecycle, StepResult
 from plasmatui.operations.members.drain import CORDONED, move_leader, services_of, stop_service_steps, stop_services
 from plasmatui.operations.members.workloads import cordon_steps, drain_notes, empty, put_back, uncordon_steps
@@ -77,11 +78,11 @@ def is_canary(work: NodeWork) -> bool:
 
 def was_drained(node: str, site: Site) -> bool:
     """Whether a person has drained the node. Only `undrain` ends that."""
-    return DRAINED in site.ledger.standing(node).split()
+    return site.state(node).is_drained
 
 
 def _was_draining(node: str, site: Site) -> bool:
-    return DRAINING in site.ledger.standing(node).split()
+    return site.state(node).is_draining
 
 
 def _etcds(node: str, site: Site) -> list[str]:
@@ -137,7 +138,7 @@ def turn_step(order: Rolling, site: Site, ready: str) -> Step:
     """Return the step that waits for the node's turn. `ready`: what must be done on all nodes first."""
     only = _window_open(order, site)
     text = f"Wait for its turn: {ready}, the nodes before it healthy"
-    return Step("wait-turn", text, "-", TURN_LIMIT, precondition=only)
+    return Step("wait-turn", text, "-", TURN_LIMIT, precondition=only, effect=Effect.QUEUES)
 
 
 def out_steps(order: Rolling, node: str, site: Site) -> tuple[Step, ...]:
@@ -145,11 +146,27 @@ def out_steps(order: Rolling, node: str, site: Site) -> tuple[Step, ...]:
     found = list(cordon_steps(node, site, again=was_drained(node, site)) if order.drain else ())
     if found and (only := _window_open(order, site)):
         found.append(
-            Step("wait-window", "Check the window again: a drain may take long", "-", TURN_LIMIT, precondition=only)
+            Step(
+                "wait-window",
+                "Check the window again: a drain may take long",
+                "-",
+                TURN_LIMIT,
+                precondition=only,
+                effect=Effect.QUEUES,
+            )
         )
     call = "POST /v3/maintenance/transfer-leadership"
     found += [
-        Step(f"move-leader-{name}", f"If it leads {name}, hand that over", call, HANDOVER_LIMIT)
+        Step(
+            f"move-leader-{name}",
+            f"If it leads {name}, hand that over",
+            call,
+            HANDOVER_LIMIT,
+            effect=Effect.HARMLESS,
+            service=name,
+            phase=Phase.DRAIN,
+            repeatable=True,
+        )
         for name in _etcds(node, site)
     ]
     return tuple(found)
@@ -257,7 +274,7 @@ async def out_of_service(work: NodeWork, order: Rolling) -> None:
     ):
         raise NodeLeftError(f"{stopped}; it was not disturbed")
     for name in _etcds(work.node, work.site):
-        await work.act(f"move-leader-{name}", partial(move_leader, work, name), seen=_again)
+        await work.act(f"move-leader-{name}", partial(move_leader, work, name))
 
 
 async def into_service(work: NodeWork) -> None:
@@ -274,7 +291,3 @@ async def into_service(work: NodeWork) -> None:
         return
     await put_back(work)
     work.tell(LifecycleChanged(Lifecycle.ACTIVE))
-
-
-async def _again() -> bool:
-    return False

@@ -13,6 +13,7 @@ import msgspec
 from plasmatui.bmc.controller import BmcError
 from plasmatui.model.event import OperationTouched
 from plasmatui.model.operation import NodeRecord, OperationRecord, Pace, Step
+from plasmatui.model.phases import ended
 from plasmatui.model.words import OperationState
 from plasmatui.operations.kinds import kind_of, order_of, word_of
 from plasmatui.operations.runner.context import OperationContext
@@ -64,6 +65,14 @@ class Run:
         racks = {node.name: node.rack for node in site.inventory().nodes.values()}
         waves = self._kind.waves(self._order, tuple(self._index), site) if self._kind.waves is not None else ()
         self._turns = Turns(waves)
+        turn = {node: number for number, wave in enumerate(waves, 1) for node in wave}
+        self.record = msgspec.structs.replace(
+            record,
+            nodes=tuple(
+                node if node.wave else msgspec.structs.replace(node, wave=turn.get(node.node, 0))
+                for node in record.nodes
+            ),
+        )
         pace = Pace(len(record.nodes)) if waves else record.pace  # nodes that take turns are all started at once
         self._starts = Starts(pace, racks)
         self._works: dict[str, NodeWork] = {}
@@ -353,12 +362,12 @@ class Run:
 
     def _end(self, node: NodeRecord) -> None:
         self._site.guard.leave(node.node, self.record.number)
-        if any(step.id == "check-answers" for step in node.steps):  # here, since a node may end without running again
+        if self._kind.downloads and node.steps:  # here, since a node may end without running again
             from plasmatui.operations.power.netboot import withdraw
 
             if problem := withdraw(self._site.inventory(), node.node, self.record.mark):
                 node = msgspec.structs.replace(node, message=f"{node.message}; {problem}".removeprefix("; "))
-        node = msgspec.structs.replace(node, basis=None)
+        node = msgspec.structs.replace(node, basis=None, phases=ended(node.phases))
         self._keep(node)
         self._audit_end(node)
         self._turns.ended(node)

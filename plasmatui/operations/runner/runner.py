@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import dataclasses
+import functools
 import math
 import time
 from collections.abc import Callable, Collection, Mapping
@@ -28,10 +29,11 @@ from plasmatui.model.operation import (
     Step,
     StepRecord,
 )
+from plasmatui.model.phases import Phases
 from plasmatui.model.retries import failed_nodes
 from plasmatui.model.system import flake_of
 from plasmatui.model.words import OperationState, StepResult
-from plasmatui.operations.kinds import kind_of, order_of
+from plasmatui.operations.kinds import kind_of, order_of, word_of
 from plasmatui.operations.power.identify import Lights
 from plasmatui.operations.runner.contract import Contract
 from plasmatui.operations.runner.history import last_of_each
@@ -386,7 +388,9 @@ class Runner:
         if confirmed is None:
             text = f"{node} was left out of the plan that was confirmed; give the order again for it"
             return NodeRecord(node, OperationState.FAILED, error="refused", message=text)
-        return NodeRecord(node, OperationState.WAITING, basis=contract.completed(node, confirmed))
+        phases = Phases(contract.steps_of(node), functools.partial(self._site.ledger.usual, word_of(order)))
+        state = OperationState.WAITING
+        return NodeRecord(node, state, basis=contract.completed(node, confirmed), phases=phases.of((), state))
 
     def _admit_again(
         self, order: Order, node: NodeRecord, contract: Contract, bases: Mapping[str, Basis] | None

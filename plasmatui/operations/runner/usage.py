@@ -8,10 +8,11 @@ from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
-from plasmatui.model import stepids
+from plasmatui.model.consequences import Loss, LossKind, Work
 from plasmatui.model.facts import SystemKind
 from plasmatui.model.health import ANSWERED
 from plasmatui.model.operation import NodePlan, Step, Summary
+from plasmatui.model.step import Effect
 from plasmatui.model.words import Health, Lifecycle, Power
 from plasmatui.operations.runner.ports import Absence
 from plasmatui.operations.runner.roles import left_by
@@ -51,13 +52,13 @@ class Use:
     Attributes:
         services: those that answer.
         listed: raft groups that list it. votes: those of them in which it is a healthy voter.
-        work: "2 VMs", "14 pods". counted: something counts its work, so none means none.
+        work: its VMs, pods and jobs. counted: something counts its work, so none means none.
     """
 
     services: tuple[str, ...] = ()
     listed: tuple[str, ...] = ()
     votes: tuple[str, ...] = ()
-    work: tuple[str, ...] = ()
+    work: tuple[Work, ...] = ()
     counted: bool = False
 
     @property
@@ -65,7 +66,7 @@ class Use:
         """All of it in words, the most valuable first."""
         votes = [f"voter of {', '.join(self.votes)}"] if self.votes else []
         services = ", ".join(self.services) if len(self.services) <= NAMED else f"{len(self.services)} services"
-        return (*self.work, *votes, *filter(None, [services]))
+        return (*map(str, self.work), *votes, *filter(None, [services]))
 
 
 async def answering(clients: ClusterClients, node: str) -> tuple[str, ...]:
@@ -152,7 +153,7 @@ def _is_installed(node: str, site: Site) -> bool:
 
 def drains(steps: Iterable[Step]) -> bool:
     """Whether the steps move a node's work away."""
-    return any(stepids.drains(step.id) for step in steps)
+    return any(step.effect is Effect.MOVES_WORK for step in steps)
 
 
 def summarize(plan: NodePlan, use: Use, site: Site, absence: Absence) -> Summary:
@@ -161,27 +162,35 @@ def summarize(plan: NodePlan, use: Use, site: Site, absence: Absence) -> Summary
     ssh, off = state.facts.identity("ssh"), _is_off(plan.node, site)
     system = state.facts.system if ssh is not None and ssh.at else None  # otherwise it was read at another address
     installer = not off and state.stage is not None and state.stage.outcome == "installer-up"
-    running = list(use.running)
-    if installer:
-        running.append("its installer")
-    elif not off and system is not None and system.at >= state.power.since - RECENT and system.name:
-        running.append(system.name)
-    lost = [f"{work}, stopped without a drain" for work in use.work if _cuts(plan) and not drains(plan.steps)]
+    fresh = not off and system is not None and system.at >= state.power.since - RECENT
+    name = "its installer" if installer else system.name if fresh and system is not None else ""
+    running = (*use.running, *filter(None, [name]))
+    effects = {step.effect for step in plan.steps if step.disruptive and not step.on_failure}
+    cuts = not effects.isdisjoint((Effect.STOPS_MACHINE, Effect.DESTROYS))
+    stopped = {step.service for step in plan.steps if step.effect is Effect.STOPS_SERVICE}
+    losses = [Loss(LossKind.WORK, work) for work in use.work if cuts and not drains(plan.steps)]
     if absence is not Absence.AWAY and use.listed:
-        until = "for good" if absence is Absence.RETIRES else "until it has joined again"
-        lost.append(f"its membership of {', '.join(use.listed)}, {until}")
-    elif use.votes and _cuts(plan):
-        lost.append(f"its vote in {', '.join(use.votes)}, until it is back")
+        kind = LossKind.RETIREMENT if absence is Absence.RETIRES else LossKind.MEMBERSHIP
+        losses.append(Loss(kind, groups=use.listed))
+    elif votes := tuple(group for group in use.votes if cuts or group in stopped):
+        losses.append(Loss(LossKind.VOTE, groups=votes))
     if plan.disks and (_is_installed(plan.node, site) or (running and not installer)):
-        lost.append("the installed system and its data")
+        losses.append(Loss(LossKind.SYSTEM))
     elif plan.disks and use.listed:
-        lost.append(f"its system and data, if it was installed before: {', '.join(use.listed)} lists it")
-    return Summary(site.identities.describe(plan.node), state.power.value, tuple(running), tuple(lost))
-
-
-def _cuts(plan: NodePlan) -> bool:
-    """Whether the plan may end what runs on the node."""
-    return any(step.id.startswith(("power-", "disko")) or step.id == "reboot" for step in plan.steps if step.disruptive)
+        losses.append(Loss(LossKind.POSSIBLE_SYSTEM, groups=use.listed))
+    machine, agreement = site.identities.describe(plan.node)
+    return Summary(
+        "; ".join(filter(None, (machine, agreement))),
+        state.power.value,
+        running,
+        tuple(map(str, losses)),
+        tuple(losses),
+        use.work,
+        use.votes,
+        use.services,
+        name,
+        agreement,
+    )
 
 
 def _use(node: str, services: tuple[str, ...], members: list[tuple[str, str, bool]], site: Site) -> Use:
@@ -189,7 +198,7 @@ def _use(node: str, services: tuple[str, ...], members: list[tuple[str, str, boo
     listed = tuple(group for group, name, _ in members if name == node)
     votes = tuple(group for group, name, votes in members if name == node and votes and not off)
     workloads = site.state(node).facts.workloads
-    work = () if off else tuple(each.load for each in workloads if each.load)
+    work = () if off else tuple(Work(each.count, each.noun) for each in workloads if each.count)
     return Use(services, listed, votes, work, any(each.count is not None for each in workloads))
 
 

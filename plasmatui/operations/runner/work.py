@@ -11,7 +11,7 @@ import functools
 import time
 from collections import deque
 from collections.abc import Awaitable, Callable, Iterator
-from typing import Final, TypeVar
+from typing import Final, TypeVar, cast
 
 import msgspec
 
@@ -19,7 +19,8 @@ from plasmatui.bmc.controller import BmcError, Controller
 from plasmatui.model.command import CommandError
 from plasmatui.model.event import Payload
 from plasmatui.model.operation import Basis, NodeRecord, Step, StepRecord
-from plasmatui.model.stepids import changes_node
+from plasmatui.model.phases import Phases
+from plasmatui.model.step import record_of
 from plasmatui.model.system import flake_of
 from plasmatui.model.words import OperationState, StepResult
 from plasmatui.operations.runner.context import OperationContext
@@ -33,7 +34,7 @@ from plasmatui.operations.runner.endings import (
     unfinished,
 )
 from plasmatui.operations.runner.guard import LONG, PATIENCE, STOPPED_PATIENCE, GuardCheck
-from plasmatui.operations.runner.history import DONE_BEFORE, History, last_of_each
+from plasmatui.operations.runner.history import History, last_of_each
 from plasmatui.operations.runner.records import unwritable
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.turn_check import TurnCheck
@@ -47,6 +48,10 @@ PROGRESS_PACE: Final = 0.5
 
 _QUOTING: Final = frozenset({"message", "evidence", "question"})
 """Fields of a record that may quote the output of a program."""
+
+
+async def _not_done() -> bool:
+    return False
 
 
 class NodeWork:
@@ -80,6 +85,7 @@ class NodeWork:
         self.history = History(last_of_each(record.steps), lambda: self.record.steps)
         self._steps = {step.id: step for step in steps}
         self._context = context
+        self._phases = Phases(steps, functools.partial(site.ledger.usual, context.word))
         self._before_waiting: str | None = None
         self._reported = 0.0
         self._said = self._risk = self._attempt = ""
@@ -124,6 +130,7 @@ class NodeWork:
             NodeFailedError: the machine or service refused, cannot be reached, or did not answer in time.
             NodeLeftError: the operation was cancelled.
         """
+        assert not self._steps[id_].effect.changes, f"the step {id_} changes the node, so it needs `act`"
         while True:
             started = await self._begin(self._steps[id_])
             try:
@@ -148,9 +155,9 @@ class NodeWork:
         guard is asked right before it, each time. Before the first such step the node is compared with the plan.
 
         Args:
-            seen: checks whether an interrupted step took effect. True: it did. False: it certainly did nothing, or may
-                be repeated. None: unknown, so a person is asked. The check may take as long as the step itself, if the
-                work still runs elsewhere.
+            seen: checks whether an interrupted step took effect. True: it did. False: it certainly did nothing. None:
+                unknown, so a person is asked. The check may take as long as the step itself, if the work still runs
+                elsewhere. A step that is `repeatable` needs none.
             stop: asks a long step to end when the operation is cancelled. `do` then raises `NodeLeftError` and says
                 what it leaves behind. Without `stop`, a cancel waits until the step ends.
             restores: the step restores the node's earlier state, which is allowed even without a majority.
@@ -158,6 +165,9 @@ class NodeWork:
         Raises: as `look`.
         """
         step = self._steps[id_]
+        assert step.effect.changes, f"the step {id_} declares no effect"
+        if seen is None and step.repeatable:
+            seen = _not_done
         self._stop = stop
         prior = None if id_ in self._met else self.history.before(id_)
         self._met.add(id_)
@@ -165,7 +175,7 @@ class NodeWork:
             do = self._confirmed(step, do)
         if prior is None and step.destroys and self.history.went_beyond(id_, tuple(self._steps)):
             # The step must have run, but its record is lost or has an unknown name: a person decides.
-            prior, seen = StepRecord(step.id, step.text, step.command, time.time()), None
+            prior, seen = record_of(step, time.time()), None
         if prior is not None and prior.result in (StepResult.DONE, StepResult.SKIPPED):
             self.update(steps=(*self.record.steps, prior))
             return
@@ -266,15 +276,31 @@ class NodeWork:
         if not self._guard.taken and (problem := await unwritable(self._steps.values(), self.site)) is not None:
             raise NodeFailedError(problem.id, f"{self.node}: {problem.message}")
 
-    async def remember(self, id_: str, do: Callable[[], Awaitable[str]]) -> str:
-        """Same as `look`, for a value that stays valid until the node's part ends, also after a restart. The text
-        that `do` returns is saved as the step's message."""
-        if (earlier := self.history.last(id_)) is not None and earlier.result is StepResult.DONE:
+    async def remember(self, id_: str, do: Callable[[], Awaitable[T]], kind: object) -> T:
+        """Same as `look`, for a value that stays valid until the node's part ends, also after a restart. `kind` is its
+        type, which must fit into JSON. A text, or a value that has a `__str__`, is shown as the step's message."""
+        if (earlier := self.history.last(id_)) is not None and earlier.result is StepResult.DONE and earlier.value:
             self.update(steps=(*self.record.steps, earlier))
-            return earlier.message
-        found = clean_value(await self.look(id_, do), 4000)
-        self.amend(StepResult.DONE, found)
+            return cast(T, msgspec.json.decode(earlier.value, type=kind))
+        found = await self.look(id_, do)
+        if isinstance(found, str):
+            found = cast(T, clean_value(found, 4000))
+        self.keep(id_, found, message="" if type(found).__str__ is object.__str__ else str(found))
         return found
+
+    def keep(self, id_: str, value: object, *, message: str = "") -> None:
+        """Store a value with the last record of a step of this run, for `recall`. `message` is for users."""
+        steps = list(self.record.steps)
+        index = max(index for index, step in enumerate(steps) if step.id == id_)
+        encoded = msgspec.json.encode(value).decode()
+        steps[index] = msgspec.structs.replace(steps[index], value=encoded, message=clean_text(message))
+        self.update(steps=tuple(steps))
+
+    def recall(self, id_: str, kind: type[T]) -> T | None:
+        """Return the value of a step that this run or an earlier one has done, None if there is none."""
+        step = self.history.last(id_)
+        done = step is not None and step.result is StepResult.DONE and step.value
+        return msgspec.json.decode(step.value, type=kind) if step is not None and done else None
 
     @property
     def overridden(self) -> bool:
@@ -344,7 +370,7 @@ class NodeWork:
     async def _begin(self, step: Step, begin: float = 0.0) -> StepRecord:
         await self._open_gate()
         usual = self.site.ledger.usual(self._context.word, step.id)
-        started = StepRecord(step.id, step.text, step.command, begin or time.time(), usual=usual, limit=step.limit)
+        started = record_of(step, begin or time.time(), usual)
         self._reported = 0.0
         self._said = self._risk = ""
         self._printed.clear()
@@ -424,7 +450,7 @@ class NodeWork:
             NodeLeftError: the operation was cancelled.
         """
         try:
-            refusal = await self._guard.ask(self._patience(), restores=restores, step=step.id)
+            refusal = await self._guard.ask(self._patience(), restores=restores, step=step)
         except asyncio.CancelledError:
             if not self._is_left():
                 raise
@@ -590,7 +616,7 @@ class NodeWork:
         current.uncancel()
 
     def _left(self) -> str:
-        acted = [step for step in self.record.steps if step.result is StepResult.DONE and changes_node(step.id)]
+        acted = [step for step in self.record.steps if step.result is StepResult.DONE and step.effect.changes]
         if not acted:
             return f"{self._leave}; nothing had been changed"
         return f'{self._leave} after "{acted[-1].text}"; its effect was not waited for'
@@ -609,14 +635,17 @@ class NodeWork:
     def whole(self) -> NodeRecord:
         """The record to save. It keeps the steps of an earlier run until this run reaches them: if the engine
         restarts, the next one must know that a disk was wiped."""
-        return msgspec.structs.replace(self.record, steps=(*self.history.unmet(), *self.record.steps))
+        steps = (*self.history.unmet(), *self.record.steps)
+        return msgspec.structs.replace(self.record, steps=steps, phases=self._phases.of(steps, self.record.state))
 
-    def skip(self, id_: str, message: str) -> None:
+    def skip(self, id_: str, message: str, value: str = "") -> None:
         """Record that a planned step is not needed."""
         step, prior = self._steps[id_], self.history.before(id_)
         now = time.time()
         command = prior.command if prior is not None else step.command  # the node's BMC may have changed since
-        record = StepRecord(step.id, step.text, command, now, now, StepResult.SKIPPED, message)
+        record = msgspec.structs.replace(
+            record_of(step, now), command=command, end=now, result=StepResult.SKIPPED, message=message, value=value
+        )
         self.update(steps=(*self.record.steps, record))
 
     def done_before(self, id_: str) -> None:
@@ -625,7 +654,7 @@ class NodeWork:
         if earlier is not None and earlier.result is StepResult.DONE:
             self.update(steps=(*self.record.steps, earlier))
         else:
-            self.skip(id_, DONE_BEFORE)
+            self.skip(id_, "done before the engine was restarted", value="true")
 
     def is_planned(self, id_: str) -> bool:
         """Whether a step is one of this node's."""
@@ -638,9 +667,7 @@ class NodeWork:
     def amend(self, result: StepResult, message: str) -> None:
         """Correct the result of the last step: it ran, but found something that changes the result."""
         *others, last = self.record.steps
-        if result is not StepResult.DONE:  # else it is a value that `remember` returns after a restart
-            message = clean_text(message)
-        self.update(steps=(*others, msgspec.structs.replace(last, result=result, message=message)))
+        self.update(steps=(*others, msgspec.structs.replace(last, result=result, message=clean_text(message))))
 
     def progress(self, text: str, percent: float | None = None) -> None:
         """Show what the running step does now. Sent at most twice a second."""

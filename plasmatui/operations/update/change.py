@@ -12,6 +12,7 @@ from collections.abc import AsyncIterator
 
 from plasmatui.model.command import CommandError
 from plasmatui.model.operation import Step
+from plasmatui.model.step import Effect, Phase
 from plasmatui.model.system import Mark
 from plasmatui.model.words import RebootRule, StepResult
 from plasmatui.nix import generations, history, trials
@@ -37,7 +38,14 @@ _DISTURBING = ("arm", "boot-once", "switch")
 def pin_step(node: str) -> Step:
     """Return the step of `pinned`."""
     command = f"ssh {node} {' '.join(history.pin_argv('TOPLEVEL', 'new'))}"
-    return Step("pin", "Keep the new system from garbage collection until the end", command, LIMIT)
+    return Step(
+        "pin",
+        "Keep the new system from garbage collection until the end",
+        command,
+        LIMIT,
+        effect=Effect.HARMLESS,
+        repeatable=True,
+    )
 
 
 def change_steps(method: Method, node: str, site: Site) -> tuple[Step, ...]:
@@ -55,6 +63,9 @@ def change_steps(method: Method, node: str, site: Site) -> tuple[Step, ...]:
             f"{ssh}nix-env -p {PROFILE} --set TOPLEVEL; {ssh}TOPLEVEL/bin/switch-to-configuration {action}",
             3.0 * trials.TRIAL_LIMIT,
             proof="the boot loader's default is read back",
+            effect=Effect.HARMLESS,
+            phase=Phase.SWITCH,
+            repeatable=True,
         ),
         Step("verify-system", "Read back what runs and what boots next", f"{ssh}realpath /run/current-system", LIMIT),
     )
@@ -70,13 +81,16 @@ def change_steps(method: Method, node: str, site: Site) -> tuple[Step, ...]:
             "Keep the running system from garbage collection, and mark it as good if it is healthy",
             f"{ssh}{' '.join(history.pin_argv('OLD', 'old'))}",
             3 * LIMIT,
+            effect=Effect.HARMLESS,
+            phase=Phase.SWITCH,
+            repeatable=True,
         ),
         *((*trial_steps(method, node), gate_step("see-health", site, method.settle, method.soak)) if live else ()),
         *reboot_steps(method, node),
         *(
             ()
             if method.reboot is RebootRule.NEVER
-            else (gate_step("see-health-again", site, method.settle, method.soak, precondition=only_if(method)),)
+            else (gate_step("see-health-again", site, method.settle, method.soak, case=only_if(method)),)
         ),
         *permanent,
         *back_steps(method, node, site),
@@ -90,7 +104,7 @@ def _delete_step(node: str, site: Site) -> tuple[Step, ...]:
     keep = site.inventory().policy.keep_generations
     text = f"Delete old generations: the newest {keep} stay, and whatever runs or ran before"
     call = f"ssh {node} nix-env -p {PROFILE} --delete-generations OLD..."
-    return (Step("delete-old", text, call, LIMIT),) if keep else ()
+    return (Step("delete-old", text, call, LIMIT, effect=Effect.HARMLESS, repeatable=True),) if keep else ()
 
 
 def has_begun(work: NodeWork) -> bool:
@@ -106,7 +120,7 @@ async def pinned(work: NodeWork, target: Target) -> AsyncIterator[None]:
         await system(work).run(history.pin_argv(target.system, "new"), limit=LIMIT, check=True)
 
     if work.history.was_done("pin") or not has_begun(work):  # else version 0.2.0 began it, and it may not answer now
-        await work.act("pin", pin, seen=_again)
+        await work.act("pin", pin)
     try:
         yield
     except (NodeFailedError, NodeLeftError):
@@ -166,7 +180,7 @@ async def _remember_running(work: NodeWork, target: Target) -> tuple[WayBack, st
         runs = await _with_specialisation(work, target.system, facts.specialisation)
         return f"{runs} {WayBack(number, default, facts.running, facts.specialisation)}"
 
-    runs, _, way_back = (await work.remember("read-running", read)).partition(" ")
+    runs, _, way_back = (await work.remember("read-running", read, str)).partition(" ")
     return WayBack.parse(way_back), runs
 
 
@@ -187,7 +201,7 @@ async def _try(work: NodeWork, change: Change) -> str:
     """Try the new system live, by a reboot, or both. Return what is still wrong on a node that is being rescued."""
     method = change.method
     if work.history.was_done("pin-old") or not work.committed:
-        await work.act("pin-old", lambda: _keep_old(work, change), seen=_again)
+        await work.act("pin-old", lambda: _keep_old(work, change))
     unhealthy = ""
     if method.reboot is not RebootRule.INSTEAD:
         await try_new(work, change)
@@ -266,8 +280,8 @@ async def _after_failure(work: NodeWork, change: Change, error: NodeFailedError)
 async def _make_permanent(work: NodeWork, change: Change, *, live: bool) -> None:
     """Make the new system the profile's and the boot default. `live`: it runs, and has passed the gate."""
     if keep := work.site.inventory().policy.keep_generations:
-        await work.act("delete-old", lambda: _delete_old(work, change, keep), seen=_again)
-    await work.act("switch", lambda: _switch(work, change, live=live), seen=_again)
+        await work.act("delete-old", lambda: _delete_old(work, change, keep))
+    await work.act("switch", lambda: _switch(work, change, live=live))
     await work.look("verify-system", lambda: _verify(work, change, live=live))
 
 
@@ -321,7 +335,3 @@ async def _verify(work: NodeWork, change: Change, *, live: bool) -> None:
     elif live and facts.reboot_needed:
         work.update(message="reboot to use its kernel")
     work.update(after=f"generation {facts.generation}{'' if live else ' at the next boot'}")
-
-
-async def _again() -> bool:
-    return False

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from plasmatui.bmc.controller import BmcError
 from plasmatui.model.operation import Step
+from plasmatui.model.step import Case, Effect
 from plasmatui.model.system import Mark
 from plasmatui.model.words import PowerAction, StepResult
 from plasmatui.nix import trials
@@ -54,32 +55,54 @@ def back_steps(method: Method, node: str, site: Site) -> tuple[Step, ...]:
     boot_id = f"{ssh}cat /proc/sys/kernel/random/boot_id"
     booted = f"{ONLY}, and was booted"
     return (
-        Step("check-why", "Record why it was rolled back", "journal", LIMIT, precondition=ONLY),
-        Step("read-answers", "Check whether it lives", boot_id, SILENCE + silence(method) + LIMIT, precondition=ONLY),
+        Step("check-why", "Record why it was rolled back", "journal", LIMIT, precondition=ONLY, case=Case.UNHEALTHY),
+        Step(
+            "read-answers",
+            "Check whether it lives",
+            boot_id,
+            SILENCE + silence(method) + LIMIT,
+            precondition=ONLY,
+            case=Case.UNHEALTHY,
+        ),
         *_bmc_steps(node, site, boot_id),
         Step(
             "go-back",
             "Activate the old system, restore profile and boot loader, and mark the new one as rejected",
             f"{ssh}nix-env -p {PROFILE} --switch-generation OLD; {ssh}OLD/bin/switch-to-configuration test",
             2.0 * trials.TRIAL_LIMIT,
-            disruptive=True,
             precondition=ONLY,
             proof="it runs, and boots next",
+            effect=Effect.INTERRUPTS,
+            repeatable=True,
+            case=Case.UNHEALTHY,
         ),
         Step(
-            "check-back", "Check whether the old system needs a reboot", f"{ssh}realpath ...", LIMIT, precondition=ONLY
+            "check-back",
+            "Check whether the old system needs a reboot",
+            f"{ssh}realpath ...",
+            LIMIT,
+            precondition=ONLY,
+            case=Case.UNHEALTHY,
         ),
         Step(
             "reboot-back",
             "Reboot into the old system",
             f"{ssh}systemctl reboot",
             LIMIT,
-            disruptive=True,
             precondition=booted,
             proof="another boot id",
+            effect=Effect.STOPS_MACHINE,
+            case=Case.UNHEALTHY,
         ),
-        Step("wait-old", "Wait until the old system answers", boot_id, BACK_LIMIT, precondition=booted),
-        gate_step("see-back", site, method.settle, 0, precondition=ONLY),
+        Step(
+            "wait-old",
+            "Wait until the old system answers",
+            boot_id,
+            BACK_LIMIT,
+            precondition=booted,
+            case=Case.UNHEALTHY,
+        ),
+        gate_step("see-back", site, method.settle, 0, case=Case.UNHEALTHY),
     )
 
 
@@ -95,10 +118,11 @@ def _bmc_steps(node: str, site: Site, boot_id: str) -> tuple[Step, ...]:
             "Boot the old system by the BMC: by the power button, or by cutting the power if it is dead",
             ", or ".join(calls),
             RESTART_TIMEOUT,
-            disruptive=True,
             precondition=silent,
+            effect=Effect.STOPS_MACHINE,
+            case=Case.UNHEALTHY,
         ),
-        Step("wait-back", "Wait until it answers", boot_id, BACK_LIMIT, precondition=silent),
+        Step("wait-back", "Wait until it answers", boot_id, BACK_LIMIT, precondition=silent, case=Case.UNHEALTHY),
     )
 
 
@@ -109,7 +133,7 @@ async def go_back(work: NodeWork, change: Change, why: NodeFailedError | None) -
     Args:
         why: the reason; None after a restart of the engine, which reads it from the journal.
     """
-    reason = await work.remember("check-why", lambda: _why(why))
+    reason = await work.remember("check-why", lambda: _why(why), str)
     id_, _, text = reason.partition(" ")
     evidence = why.evidence if why is not None else work.record.evidence
     remedy = why.remedy if why is not None else work.record.remedy
@@ -120,8 +144,8 @@ async def go_back(work: NodeWork, change: Change, why: NodeFailedError | None) -
     try:
         if not work.history.was_begun("reboot-back"):
             await _reach(work, change.method)
-        await work.act("go-back", lambda: _restore(work, change, rejected=rejected), seen=_again, restores=True)
-        if boot := await work.remember("check-back", lambda: _boot_to_end(work, change)):
+        await work.act("go-back", lambda: _restore(work, change, rejected=rejected), restores=True)
+        if boot := await work.remember("check-back", lambda: _boot_to_end(work, change), str):
             await work.act("reboot-back", lambda: reboot(work), seen=lambda: rebooted(work, boot), restores=True)
             await work.look("wait-old", lambda: back_up(work, boot, "reboot-back"))
         work.log(await work.look("see-back", lambda: _see_back(work, change)))
@@ -135,10 +159,6 @@ async def go_back(work: NodeWork, change: Change, why: NodeFailedError | None) -
 
 async def _why(why: NodeFailedError | None) -> str:
     return f"{why.id} {why.message}" if why is not None else "uncertain the engine was restarted while it went back"
-
-
-async def _again() -> bool:
-    return False
 
 
 async def _reach(work: NodeWork, method: Method) -> None:

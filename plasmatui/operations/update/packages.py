@@ -57,7 +57,7 @@ async def see_changes(work: NodeWork, order: UpdateOrder, toplevel: str) -> None
             work.log(str(change))
         return str(found)
 
-    await work.remember("see-changes", see)
+    await work.remember("see-changes", see, str)
 
 
 async def with_changes(order: UpdateOrder, plans: tuple[NodePlan, ...], site: Site) -> tuple[NodePlan, ...]:

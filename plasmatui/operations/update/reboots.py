@@ -7,6 +7,7 @@ import asyncio
 from plasmatui.model.boot import BootTimeline
 from plasmatui.model.command import CommandError
 from plasmatui.model.operation import Step
+from plasmatui.model.step import Case, Effect, Phase
 from plasmatui.model.words import RebootRule, Stage
 from plasmatui.nix import trials
 from plasmatui.operations.install.system import answers_while
@@ -33,9 +34,9 @@ GRACE = 15.0
 NONE = "nothing that a reboot changes"
 
 
-def only_if(method: Method) -> str:
-    """Return the precondition of the steps of a reboot, "" if they always run."""
-    return "it needs a reboot" if method.reboot is RebootRule.AUTO else ""
+def only_if(method: Method) -> Case | None:
+    """Return the case in which the steps of a reboot run, None if they always do."""
+    return Case.REBOOT if method.reboot is RebootRule.AUTO else None
 
 
 def reboot_steps(method: Method, node: str) -> tuple[Step, ...]:
@@ -43,7 +44,8 @@ def reboot_steps(method: Method, node: str) -> tuple[Step, ...]:
     if method.reboot is RebootRule.NEVER:
         return ()
     ssh = f"ssh {node} "
-    only = only_if(method)
+    case = only_if(method)
+    only = case or ""
     return (
         Step(
             "check-reboot",
@@ -58,6 +60,10 @@ def reboot_steps(method: Method, node: str) -> tuple[Step, ...]:
             2.0 * trials.TRIAL_LIMIT,
             precondition=only,
             proof="the boot loader has entries for both",
+            effect=Effect.HARMLESS,
+            phase=Phase.REBOOT,
+            repeatable=True,
+            case=case,
         ),
         Step(
             "read-boot",
@@ -65,15 +71,17 @@ def reboot_steps(method: Method, node: str) -> tuple[Step, ...]:
             f"{ssh}cat /proc/sys/kernel/random/boot_id",
             LIMIT,
             precondition=only,
+            case=case,
         ),
         Step(
             "reboot",
             "Reboot",
             f"{ssh}systemctl reboot",
             LIMIT,
-            disruptive=True,
             precondition=", and ".join(filter(None, (only, "the quorum guard, asked again, allows it"))),
             proof="another boot id",
+            effect=Effect.STOPS_MACHINE,
+            case=case,
         ),
         Step(
             "wait-system",
@@ -81,6 +89,7 @@ def reboot_steps(method: Method, node: str) -> tuple[Step, ...]:
             f"{ssh}cat /proc/sys/kernel/random/boot_id",
             BACK_LIMIT,
             precondition=only,
+            case=case,
         ),
         Step(
             "check-system",
@@ -88,6 +97,7 @@ def reboot_steps(method: Method, node: str) -> tuple[Step, ...]:
             f"{ssh}realpath /run/booted-system",
             trials.TRIAL_LIMIT,
             precondition=only,
+            case=case,
         ),
     )
 
@@ -108,21 +118,17 @@ async def boot_new(work: NodeWork, change: Change) -> bool:
         work.commit()
         await boot_once(work, change)
 
-    if await work.remember("check-reboot", check) == NONE:
+    if await work.remember("check-reboot", check, str) == NONE:
         for id_ in ("boot-once", "read-boot", "reboot", "wait-system", "check-system"):
             work.skip(id_, NONE)
         return False
-    await work.act("boot-once", choose, seen=_again)
-    before = await work.remember("read-boot", lambda: system(work).boot_id())
+    await work.act("boot-once", choose)
+    before = await work.remember("read-boot", lambda: system(work).boot_id(), str)
     await work.act("reboot", lambda: reboot(work), seen=lambda: rebooted(work, before))
     await work.look("wait-system", lambda: back_up(work, before, "reboot"))
     await work.look("check-system", lambda: _check(work, change))
     work.site.boots.stage(work.node, Stage.DISK_BOOT, "done", "the new system answers on SSH")
     return True
-
-
-async def _again() -> bool:
-    return False
 
 
 async def needs_reboot(work: NodeWork, change: Change) -> str:

@@ -9,6 +9,7 @@ import msgspec
 from plasmatui.model.command import CommandError
 from plasmatui.model.facts import SystemKind
 from plasmatui.model.operation import NodePlan, Order, RebootOrder, Step
+from plasmatui.model.step import Effect, Phase
 from plasmatui.model.system import Mark
 from plasmatui.model.words import Stage
 from plasmatui.nix.generations import PROFILE
@@ -40,12 +41,12 @@ def steps(order: RebootOrder, node: str, site: Site) -> tuple[Step, ...]:
     ssh = f"ssh {node} "
     boot_id = f"{ssh}cat /proc/sys/kernel/random/boot_id"
     return (
-        Step("read-system", "Read what it runs and boots next", f"{ssh}realpath {PROFILE}", LIMIT),
+        Step("read-system", "Read what it runs and boots next", f"{ssh}realpath {PROFILE}", LIMIT, phase=Phase.PREPARE),
         turn_step(order, site, "every node answers"),
         before_step(),
         *out_steps(order, node, site),
-        Step("read-boot", "Read which boot it is in", boot_id, LIMIT),
-        Step("reboot", "Reboot", f"{ssh}systemctl reboot", LIMIT, disruptive=True, proof="another boot id"),
+        Step("read-boot", "Read which boot it is in", boot_id, LIMIT, phase=Phase.REBOOT),
+        Step("reboot", "Reboot", f"{ssh}systemctl reboot", LIMIT, proof="another boot id", effect=Effect.STOPS_MACHINE),
         Step("wait-system", "Watch the boot until it answers on SSH", boot_id, BACK_LIMIT),
         Step("check-system", "Check that it booted the expected system", f"{ssh}realpath /run/booted-system", LIMIT),
         gate_step("see-health-again", site, order.settle, soak_of(order.soak, order.settle)),
@@ -73,7 +74,7 @@ async def _look(plan: NodePlan, site: Site) -> NodePlan:
 @does(RebootOrder, steps, bmc=False, look=look, waves=waves_of)
 async def restart(work: NodeWork, order: RebootOrder) -> None:
     """Reboot the node when its turn comes."""
-    await work.remember("read-system", lambda: _read(work))
+    await work.remember("read-system", lambda: _read(work), str)
     had_turn = work.history.drained() or work.history.was_begun("reboot")
     await wait_turn(work, order, "nothing was changed on it", had_turn=had_turn)
     if work.history.was_begun("reboot"):
@@ -92,7 +93,7 @@ async def restart(work: NodeWork, order: RebootOrder) -> None:
 
 
 async def _reboot(work: NodeWork, order: RebootOrder, before: NodeHealth, soak: int) -> None:
-    boot = await work.remember("read-boot", lambda: system(work).boot_id())
+    boot = await work.remember("read-boot", lambda: system(work).boot_id(), str)
     try:
         await work.act("reboot", lambda: reboot(work), seen=lambda: rebooted(work, boot))
         await work.look("wait-system", lambda: back_up(work, boot, "reboot"))

@@ -9,6 +9,7 @@ import msgspec
 from plasmatui.model.command import CommandError
 from plasmatui.model.facts import SystemFacts
 from plasmatui.model.operation import NodePlan, Order, RollbackOrder, Step
+from plasmatui.model.step import Phase
 from plasmatui.model.system import Mark
 from plasmatui.model.words import Lifecycle, RebootRule
 from plasmatui.nix import history
@@ -58,7 +59,7 @@ def _only_next_boot(order: RollbackOrder) -> bool:
 def target_step(node: str) -> Step:
     """Return the step of `remember_target`."""
     command = f"ssh {node} find {history.PROFILES} {history.MARKS}"
-    return Step("read-generations", "Choose the generation", command, BACK_LIMIT + LIMIT)
+    return Step("read-generations", "Choose the generation", command, BACK_LIMIT + LIMIT, phase=Phase.PREPARE)
 
 
 def steps(order: RollbackOrder, node: str, site: Site) -> tuple[Step, ...]:
@@ -134,7 +135,7 @@ async def remember_target(work: NodeWork, number: int = 0) -> tuple[Target, bool
 
     if (earlier := work.history.before("read-generations")) is not None and not earlier.message:
         work.history.forget("read-generations", "activate", "check-reboot", "read-boot", "reboot", "verify-system")
-    chosen, path, *marked = (await work.remember("read-generations", choose)).split()
+    chosen, path, *marked = (await work.remember("read-generations", choose, str)).split()
     return Target(path, int(chosen)), marked == [Mark.GOOD]
 
 

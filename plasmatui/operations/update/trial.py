@@ -8,6 +8,7 @@ import time
 from plasmatui.model.command import CommandError
 from plasmatui.model.facts import SystemFacts
 from plasmatui.model.operation import Step
+from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import StepResult
 from plasmatui.nix import generations, trials
 from plasmatui.operations.runner.endings import NodeFailedError
@@ -56,17 +57,19 @@ def trial_steps(method: Method, node: str) -> tuple[Step, ...]:
             "after the new one is active",
             f"{ssh}systemd-run --unit={back} --on-active={trials.ARM_DELAY} --property=After={trial} "
             f"--property='ExecStartPre=sleep {method.confirm}' OLD/bin/switch-to-configuration test",
-            LIMIT,
-            disruptive=True,  # so that the guard is asked before anything is changed
+            LIMIT,  # so that the guard is asked before anything is changed
             precondition="every node's system is built and copied, and the nodes before it are done",
+            effect=Effect.INTERRUPTS,
+            phase=Phase.SWITCH,
+            repeatable=True,
         ),
         Step(
             "test",
             "Activate the new system for now: a reboot would return to the old one",
             f"{ssh}systemd-run --unit={trial} TOPLEVEL/bin/switch-to-configuration test",
             trials.TRIAL_LIMIT + silence(method),
-            disruptive=True,
             proof="the unit's result on the node",
+            effect=Effect.INTERRUPTS,
         ),
         Step(
             "see-ssh",
@@ -74,7 +77,14 @@ def trial_steps(method: Method, node: str) -> tuple[Step, ...]:
             f"{ssh}realpath /run/current-system",
             silence(method) + LIMIT,
         ),
-        Step("disarm", "Cancel automatic rollback", f"{ssh}systemctl stop {back}.timer {back}.service", LIMIT),
+        Step(
+            "disarm",
+            "Cancel automatic rollback",
+            f"{ssh}systemctl stop {back}.timer {back}.service",
+            LIMIT,
+            effect=Effect.HARMLESS,
+            repeatable=True,
+        ),
     )
 
 
@@ -99,7 +109,7 @@ async def try_new(work: NodeWork, change: Change) -> None:
 async def _try_once(work: NodeWork, change: Change, begin: float) -> None:
     """Arm the rollback timer, activate, and disarm the timer when the node answers. `begin`: now. Raises: as
     `try_new`."""
-    await work.act("arm", lambda: _arm(work, change), seen=_again)
+    await work.act("arm", lambda: _arm(work, change))
     notes: list[str] = []
     await work.act("test", lambda: _test(work, change, notes, begin), seen=lambda: _tested(work, change, notes))
     if notes:
@@ -110,7 +120,7 @@ async def _try_once(work: NodeWork, change: Change, begin: float) -> None:
         work.done_before("see-ssh")
     else:
         await work.look("see-ssh", lambda: _answers(work, change))
-    await work.act("disarm", lambda: _disarm(work), seen=_again)
+    await work.act("disarm", lambda: _disarm(work))
 
 
 async def _went_back(work: NodeWork, change: Change) -> bool:
@@ -120,11 +130,6 @@ async def _went_back(work: NodeWork, change: Change) -> bool:
             return (await _settled(work)).running == change.old.running
     except (CommandError, TimeoutError):
         return False
-
-
-async def _again() -> bool:
-    """Return False: these steps can safely be repeated."""
-    return False
 
 
 async def _void(work: NodeWork, change: Change) -> None:

@@ -74,7 +74,7 @@ async def update(work: NodeWork, order: UpdateOrder) -> None:
     """Update the node to its new system, or leave it as it was."""
     if order.ssh_port:
         system(work).other_port = order.ssh_port
-    number = WayBack.parse(await work.remember("read-system", lambda: _read(work))).number
+    number = WayBack.parse(await work.remember("read-system", lambda: _read(work), str)).number
     work.update(before=f"generation {number}")
     _leave_if_stopped(work)
     try:

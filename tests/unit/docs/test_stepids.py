@@ -1,4 +1,4 @@
-"""Every step of every operation is in the table of step ids, and a step that was renamed is known by its old name."""
+"""No released step loses its id in silence, and a step that was renamed is known by its old name."""
 
 from __future__ import annotations
 
@@ -9,11 +9,13 @@ from pathlib import Path
 
 import pytest
 
-import plasmatui.operations
-from plasmatui.model import stepids
-from plasmatui.model.stepids import STEPS, known_step
+import plasmatui
+from plasmatui.journal import released_steps as stepids
+from plasmatui.journal.released_steps import STEPS, known_step
 
-HERE = Path(plasmatui.operations.__file__).parent
+SOURCES = [
+    path for name in ("operations", "workloads") for path in (Path(plasmatui.__file__).parent / name).rglob("*.py")
+]
 
 
 def ids_in(tree: ast.Module) -> Iterator[str]:
@@ -37,15 +39,14 @@ def ids_in(tree: ast.Module) -> Iterator[str]:
             yield constants[id_.id]
 
 
-def test_every_step_is_in_the_table() -> None:
-    used = {id_ for path in sorted(HERE.rglob("*.py")) for id_ in ids_in(ast.parse(path.read_text()))}
-    assert len(used) > 70
-    patterns = {id_ for id_ in used if "*" in id_}
-    unknown = used - patterns - STEPS.keys()
-    unknown |= {each for each in patterns if not any(re.fullmatch(each.replace("*", ".+"), id_) for id_ in STEPS)}
-    assert not unknown, (
-        f"add {sorted(unknown)} to STEPS in plasmatui/model/stepids.py. If a step was renamed, write its old name "
-        "beside the new one; else an engine that is updated during an operation does it again, or holds it"
+def test_every_released_step_still_has_its_id() -> None:
+    used = {id_ for path in SOURCES for id_ in ids_in(ast.parse(path.read_text()))}
+    patterns = [each.replace("*", ".+") for each in used if each != "*-*"]
+    known = [id_ for id_ in STEPS if "*" not in id_ and not id_.startswith("hook-")]
+    gone = [id_ for id_ in known if not any(re.fullmatch(each, id_) for each in patterns)]
+    assert set(gone) <= {"activate", "choose"}, (  # no order has needed these since 0.2.0
+        f"{gone}: write the old name of a renamed step beside the new one in plasmatui/journal/released_steps.py; "
+        "else an engine that is updated during an operation does it again"
     )
 
 

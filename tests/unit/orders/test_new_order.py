@@ -44,7 +44,7 @@ def test_three_files_make_an_order(tmp_path: Path) -> None:
     shutil.copytree(ROOT / "plasmatui", tmp_path / "plasmatui")
     for name in (".blink.py.swp", "blink.py~", ".#blink.py", "notes.txt"):  # what an editor leaves
         (tmp_path / "plasmatui" / "model" / "orders" / name).write_text("x")
-    for name in ("__init__.py", "conftest.py", "engine", "unit/orders", "unit/docs/test_stepids.py"):
+    for name in ("__init__.py", "conftest.py", "engine", "unit/orders"):
         there = tmp_path / "tests" / name
         there.parent.mkdir(parents=True, exist_ok=True)
         (shutil.copytree if (ROOT / "tests" / name).is_dir() else shutil.copy)(ROOT / "tests" / name, there)
@@ -54,8 +54,7 @@ def test_three_files_make_an_order(tmp_path: Path) -> None:
         assert not (tmp_path / name).exists()
         (tmp_path / name).write_text(textwrap.dedent(text))
     (tmp_path / "tests/unit/orders/test_seen.py").write_text(SEEN)
-    tests = ("engine/test_blink.py", "unit/orders/test_declarations.py", "unit/orders/test_seen.py",
-             "unit/docs/test_stepids.py")  # fmt: skip
+    tests = ("engine/test_blink.py", "unit/orders/test_declarations.py", "unit/orders/test_seen.py")
     command = (sys.executable, "-m", "pytest", "-q", "-c", str(ROOT / "pyproject.toml"), "--rootdir=.",
                "-p", "pytest_asyncio.plugin", "-p", "pytest_timeout", *(f"tests/{each}" for each in tests))  # fmt: skip
     environment = os.environ | {

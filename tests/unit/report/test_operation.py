@@ -5,20 +5,21 @@ from __future__ import annotations
 import pytest
 
 from plasmatui.model.operation import DrainOrder, NodeRecord, OperationRecord, Pace, StepRecord
+from plasmatui.model.step import Effect
 from plasmatui.model.words import OperationState
 from plasmatui.report.operation import foremost
 from plasmatui.report.usual import slow
 
 
-def at(node: str, step: str) -> NodeRecord:
-    return NodeRecord(node, OperationState.RUNNING, (StepRecord(step, step, "-", 1.0),))
+def at(node: str, effect: Effect) -> NodeRecord:
+    return NodeRecord(node, OperationState.RUNNING, (StepRecord("a", "a", "-", 1.0, effect=effect),))
 
 
 @pytest.mark.parametrize(
     ("nodes", "shown"),
     [
-        ((at("n1", "wait-turn"), at("n2", "see-health")), "n2"),
-        ((at("n1", "wait-turn"), at("n2", "wait-turn")), "n1"),
+        ((at("n1", Effect.QUEUES), at("n2", Effect.LOOKS)), "n2"),
+        ((at("n1", Effect.QUEUES), at("n2", Effect.QUEUES)), "n1"),
         ((NodeRecord("n1", OperationState.DONE), NodeRecord("n2")), "n2"),
         ((NodeRecord("n1", OperationState.DONE),), None),
     ],

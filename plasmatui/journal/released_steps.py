@@ -1,0 +1,266 @@
+"""Reads the steps of records in format 1 (up to 0.3.0), in which id and message said what are fields now.
+
+This is the only code that takes the id or the message of a step apart.
+"""
+
+from __future__ import annotations
+
+import json
+from typing import Final
+
+from msgspec.structs import replace
+
+from plasmatui.model.operation import NodeRecord
+from plasmatui.model.orders import ORDERS
+from plasmatui.model.phases import Phases
+from plasmatui.model.step import Effect, Phase, StepRecord
+from plasmatui.model.words import StepResult
+
+STEPS: Final[dict[str, tuple[str, ...]]] = {
+    "activate": (),
+    "add-key": (),
+    "adopt": (),
+    "arm": (),
+    "balancer-active": (),
+    "balancer-drain": (),
+    "boot-once": (),
+    "build": (),
+    "check-answers": (),
+    "check-back": (),
+    "check-cluster": (),
+    "check-disks": (),
+    "check-flake": (),
+    "check-hardware": (),
+    "check-installer": (),
+    "check-join": (),
+    "check-node": (),
+    "check-reboot": (),
+    "check-running": (),
+    "check-secrets": (),
+    "check-system": (),
+    "check-why": (),
+    "choose": (),
+    "copy": (),
+    "copy-*": (),
+    "delete-old": (),
+    "diagnose": (),
+    "disarm": (),
+    "disko": (),
+    "drain-*": (),
+    "edit-inventory": (),
+    "forget-key": (),
+    "go-back": (),
+    "hook-installed": (),
+    "identify": (),
+    "install": (),
+    "issue": (),
+    "join-*": (),
+    "kexec": (),
+    "leave-*": (),
+    "load-*": (),
+    "make-key": (),
+    "mount": (),
+    "move-leader-*": (),
+    "move-vms": (),
+    "pin": (),
+    "pin-old": (),
+    "place": (),
+    "place-*": (),
+    "power-cycle": (),
+    "power-off": (),
+    "power-on": (),
+    "power-reset": (),
+    "power-soft": (),
+    "power-up": (),
+    "promote-*": (),
+    "put-back": (),
+    "put-back-*": (),
+    "read-answers": (),
+    "read-back": (),
+    "read-boot": (),
+    "read-generations": (),
+    "read-group-*": (),
+    "read-power": (),
+    "read-running": (),
+    "read-system": (),
+    "reboot": (),
+    "reboot-back": (),
+    "remove-old": (),
+    "restart-bmc": (),
+    "restart-units": (),
+    "run-installer": (),
+    "see-*": (),
+    "see-back": (),
+    "see-before": (),
+    "see-bmc": (),
+    "see-certificates": (),
+    "see-drained": (),
+    "see-changes": (),
+    "see-health": (),
+    "see-health-again": (),
+    "see-joined": (),
+    "see-leftovers": (),
+    "see-listed": (),
+    "see-off": (),
+    "see-out": (),
+    "see-power-on": (),
+    "see-reboot": (),
+    "see-restart-units": (),
+    "see-rollback": (),
+    "see-ssh": (),
+    "see-state": (),
+    "set-boot": (),
+    "start-*": (),
+    "start-again": (),
+    "start-join": (),
+    "stop-*": (),
+    "stream-*": (),
+    "stream-configuration": (),
+    "switch": (),
+    "switch-inventory": (),
+    "take-*": (),
+    "test": (),
+    "undrain-*": (),
+    "upload": (),
+    "verify-backup": (),
+    "verify-boot": (),
+    "verify-files": (),
+    "verify-files-*": (),
+    "verify-new": (),
+    "verify-removed": (),
+    "verify-system": (),
+    "wait-back": (),
+    "wait-bmc": (),
+    "wait-first-boot": (),
+    "wait-installer": (),
+    "wait-login": (),
+    "wait-off": (),
+    "wait-old": (),
+    "wait-on": (),
+    "wait-others": (),
+    "wait-request": (),
+    "wait-silence": (),
+    "wait-ssh": (),
+    "wait-system": (),
+    "wait-turn": (),
+    "wait-window": (),
+    "write-manifest": (),
+    **{step: () for about in ORDERS.values() for step in about.steps},
+}
+"""The steps of the releases, each with its earlier names; `*` stands for a service or the subject of a check. A new
+step needs no entry.
+
+A renamed step keeps its old name here permanently, and no other step may use that: otherwise an engine that is updated
+during an operation would do it again.
+"""
+
+_LOOKS: Final = ("read-", "wait-", "verify-", "check-", "see-", "build", "copy", "pin")
+"""Prefixes of steps that do not change the node."""
+
+
+def changes_node(id_: str) -> bool:
+    """Whether a step changes something on the node."""
+    return not id_.startswith(_LOOKS)
+
+
+def drains(id_: str) -> bool:
+    """Whether a step takes work off the node."""
+    return id_ == "move-vms" or id_.startswith("drain-") or id_.endswith("-drain")
+
+
+_NOW: Final = {each: now for now, former in STEPS.items() for each in (now, *former)}
+_BEGINNINGS: Final = sorted((each[:-1] for each in _NOW if each.endswith("*")), key=len, reverse=True)
+
+
+def known_step(id_: str) -> str:
+    """Return the present name of a step, or "" if this program does not know it."""
+    if (now := _NOW.get(id_)) is not None:
+        return now
+    for beginning in _BEGINNINGS:
+        if id_.startswith(beginning):
+            return _NOW[f"{beginning}*"][:-1] + id_.removeprefix(beginning)
+    return ""
+
+
+_EFFECTS: Final = {
+    Effect.QUEUES: "wait-turn wait-window wait-others",
+    Effect.EDITS_INVENTORY: "edit-inventory switch-inventory",
+    Effect.POWERS_ON: "power-on",
+    Effect.HARMLESS: "start-join put-back",
+    Effect.STARTS_SERVICE: "start-again restart-units start-* put-back-*",
+    Effect.RELOADS_SERVICE: "place take-*",
+    Effect.STOPS_SERVICE: "stop-*",
+    Effect.LEAVES_GROUP: "leave-*",
+    Effect.MOVES_WORK: "drain-*",
+    Effect.INTERRUPTS: "arm test go-back",
+    Effect.STOPS_MACHINE: "reboot reboot-back kexec power-up power-off power-soft power-cycle power-reset",
+    Effect.DESTROYS: "disko run-installer",
+}
+
+_PHASES: Final = {
+    Phase.BUILD: "build check-flake",
+    Phase.COPY: "copy copy-* upload make-key",
+    Phase.DRAIN: "see-drained move-vms balancer-drain hook-drain drain-* move-leader-*",
+    Phase.LEAVE: "leave-*",
+    Phase.POWER: "power-on power-off power-soft power-reset",
+    Phase.BOOT: "set-boot power-up kexec",
+    Phase.WIPE: "disko",
+    Phase.INSTALL: "install run-installer",
+    Phase.SWITCH: "pin-old arm switch place switch-inventory",
+    Phase.REBOOT: "boot-once reboot restart-bmc",
+    Phase.JOIN: "start-join wait-first-boot join-*",
+    Phase.BACKUP: "stream-* write-manifest",
+    Phase.RESTORE: "place-*",
+    Phase.CHANGE: "accept identify set-bios set-password",
+    Phase.RUN: "run",
+    Phase.CHECK: "see-health see-health-again see-certificates read-back",
+    Phase.UNDRAIN: "balancer-active hook-undrain undrain-*",
+    Phase.GO_BACK: "check-why put-back put-back-*",
+}
+"""The steps with which a phase begins."""
+
+_EFFECT: Final = {id_: effect for effect, ids in _EFFECTS.items() for id_ in ids.split()}
+_PHASE: Final = {id_: phase for phase, ids in _PHASES.items() for id_ in ids.split()}
+
+_DONE_BEFORE: Final = ("done before", "its turn had come before the engine was restarted")
+"""Messages that marked a step as skipped although an earlier engine had done it."""
+
+_WAS_READY: Final = "empty; it was ready"
+
+
+def upgraded(node: NodeRecord) -> NodeRecord:
+    """Return a node's record of format 1 with the fields of today."""
+    steps: list[StepRecord] = []
+    for step in node.steps:
+        pattern, service = _pattern(step.id)
+        otherwise = Effect.MOVES_WORK if drains(step.id) else Effect.HARMLESS if changes_node(step.id) else Effect.LOOKS
+        effect = _EFFECT.get(pattern, otherwise)
+        phase = _PHASE.get(pattern, steps[-1].phase if steps else Phase.PREPARE)
+        steps.append(replace(step, effect=effect, service=service, phase=phase, value=_value(step, effect)))
+    return replace(node, steps=tuple(steps), phases=Phases().of(steps, node.state))
+
+
+def _pattern(id_: str) -> tuple[str, str]:
+    """Return a step's name in the tables, and the service that its id names."""
+    if id_ not in _NOW:
+        for beginning in _BEGINNINGS:
+            if id_.startswith(beginning):
+                return f"{beginning}*", id_.removeprefix(beginning)
+    return id_, ""
+
+
+def _value(step: StepRecord, effect: Effect) -> str:
+    """Return as JSON what a step kept in its message for a restart."""
+    message = step.message
+    if step.result is StepResult.SKIPPED:
+        return "true" if message.startswith(_DONE_BEFORE) else ""
+    if step.result is not StepResult.DONE:
+        return ""
+    if effect is Effect.MOVES_WORK:
+        boot = message.removeprefix(_WAS_READY).strip().removeprefix("(boot ").removesuffix(")")
+        return json.dumps({"boot": boot}) if message.startswith(_WAS_READY) else ""
+    if step.id == "install":
+        return json.dumps(message) if message.startswith("/") else ""
+    if step.id == "check-node" or step.id.startswith("read-group-"):
+        return message
+    return json.dumps(message)

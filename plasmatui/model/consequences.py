@@ -1,0 +1,143 @@
+"""What a plan means for its nodes, as values."""
+
+from enum import StrEnum
+
+import msgspec
+
+
+class Work(msgspec.Struct, frozen=True, omit_defaults=True):
+    """Items of work on a node. `noun`: "VM", "pod" or "job". `to`: the nodes that a drain moves them to, if known."""
+
+    count: int
+    noun: str
+    to: tuple[str, ...] = ()
+
+    def __str__(self) -> str:
+        return f"{self.count} {self.noun}{'s' * (self.count != 1)}"
+
+
+class LossKind(StrEnum):
+    WORK = "work"
+    """Work that is stopped without a drain."""
+
+    VOTE = "vote"
+    """The vote in raft groups, until the node is back."""
+
+    MEMBERSHIP = "membership"
+    """The membership of raft groups, until the node has joined again."""
+
+    RETIREMENT = "retirement"
+    """The same for good."""
+
+    SYSTEM = "system"
+    POSSIBLE_SYSTEM = "possible-system"
+    """Raft groups list the node, but nobody has seen a system on it."""
+
+
+class Loss(msgspec.Struct, frozen=True, omit_defaults=True):
+    """Something that an order interrupts or destroys on a node."""
+
+    kind: LossKind
+    work: Work | None = None
+    groups: tuple[str, ...] = ()
+
+    def __str__(self) -> str:
+        return _LOSSES[self.kind].format(work=self.work, groups=", ".join(self.groups))
+
+
+_LOSSES = {
+    LossKind.WORK: "{work}, stopped without a drain",
+    LossKind.VOTE: "its vote in {groups}, until it is back",
+    LossKind.MEMBERSHIP: "its membership of {groups}, until it has joined again",
+    LossKind.RETIREMENT: "its membership of {groups}, for good",
+    LossKind.SYSTEM: "the installed system and its data",
+    LossKind.POSSIBLE_SYSTEM: "its system and data, if it was installed before: {groups} lists it",
+}
+"""The words stand here and not in `report`, because the engine sends them too (`Summary.lost`)."""
+
+
+class Reboot(StrEnum):
+    """`unknown`: it is decided on the node, when the new system is there."""
+
+    NO = "no"
+    YES = "yes"
+    UNKNOWN = "unknown"
+
+
+class WayBack(StrEnum):
+    """How a node returns if its new system is bad."""
+
+    NOT_NEEDED = "not-needed"
+    """The order changes no system."""
+
+    TIMER = "timer"
+    """A timer on the node activates the old system."""
+
+    ONE_TIME_BOOT = "one-time-boot"
+    """The new system boots once, and the old one stays the default."""
+
+    NONE = "none"
+    UNKNOWN = "unknown"
+
+
+class Change(msgspec.Struct, frozen=True):
+    """A part of a system that differs: `Change("Linux", "6.12.41", "6.12.58")`. The versions may be empty."""
+
+    part: str
+    old: str = ""
+    new: str = ""
+
+
+class Consequences(msgspec.Struct, frozen=True, omit_defaults=True):
+    """What will happen to a node. What is erased stands in `NodePlan.disks`.
+
+    Attributes:
+        boot_changes: what differs in the parts that only a boot loads. Without a reboot the running ones stay.
+        moves: work that a drain takes off the node.
+        restarts: units that are restarted or stopped; None: not known beforehand.
+        packages: number of packages that change; None: not known beforehand. growth: of the system, in bytes.
+        generation: the one that runs now, to which the way back leads; 0: not known.
+        no_way_back: why `way_back` is `NONE`.
+        wave: its turn, from 1, of `waves`; 0: the nodes do not take turns. canary: it goes first, and alone.
+        phases: usual seconds of each phase at this site; 0 where none is known yet.
+    """
+
+    reboots: Reboot = Reboot.NO
+    boot_changes: tuple[Change, ...] = ()
+    moves: tuple[Work, ...] = ()
+    restarts: tuple[str, ...] | None = None
+    packages: int | None = None
+    growth: int = 0
+    way_back: WayBack = WayBack.NOT_NEEDED
+    generation: int = 0
+    no_way_back: str = ""
+    wave: int = 0
+    waves: int = 0
+    canary: bool = False
+    phases: dict[str, float] = {}
+
+
+class GuardName(StrEnum):
+    """`quorum`: raft groups keep their majority. `workloads`: Kubernetes, Slurm and Ceph can spare the node."""
+
+    QUORUM = "quorum"
+    WORKLOADS = "workloads"
+
+
+class GuardRefusal(msgspec.Struct, frozen=True):
+    """Why a guard refuses one node. `reason` names neither the node first nor an option."""
+
+    guard: GuardName
+    reason: str
+
+
+class GuardVerdict(msgspec.Struct, frozen=True, omit_defaults=True):
+    """What the guards say of a plan. It is safe only if `refused` is empty.
+
+    Attributes:
+        refused: the nodes that would be refused at their turn. `Plan.refused` is set only if none could go.
+        voters_take_turns: the voters cannot be out together, so each waits for the one before.
+    """
+
+    refused: dict[str, GuardRefusal] = {}
+    voters_take_turns: bool = False

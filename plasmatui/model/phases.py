@@ -1,0 +1,78 @@
+"""Adds the steps of a node up to its phases."""
+
+from collections.abc import Callable, Sequence
+
+from msgspec.structs import replace
+
+from plasmatui.model.step import Effect, Phase, PhaseRecord, PhaseState, Step, StepRecord
+from plasmatui.model.words import OperationState, StepResult
+
+
+class Phases:
+    """The phases of one node's plan, in the order in which they end.
+
+    Args:
+        planned: the steps, each with its phase (`with_phases`).
+        usual: returns the usual seconds of a step by its id, 0 if they are not known.
+    """
+
+    def __init__(self, planned: Sequence[Step] = (), usual: Callable[[str], float] = lambda _: 0.0) -> None:
+        ordinary = [step for step in planned if not step.on_failure and step.effect is not Effect.QUEUES]
+        self._index = {step.id: index for index, step in enumerate(planned) if not step.on_failure}
+        self._last: dict[Phase, int] = {}
+        self._usual: dict[Phase, float] = {}
+        for step in ordinary:
+            phase = step.phase or Phase.PREPARE
+            self._last.pop(phase, None)
+            self._last[phase] = self._index[step.id]
+            self._usual[phase] = self._usual.get(phase, 0.0) + usual(step.id)
+
+    def of(self, steps: Sequence[StepRecord], state: OperationState) -> tuple[PhaseRecord, ...]:
+        """Return the phases of a node that has begun `steps`. Those that no ordinary run has come last."""
+        by_phase: dict[Phase, list[StepRecord]] = {phase: [] for phase in self._last}
+        for step in steps:
+            if step.effect is not Effect.QUEUES and step.result is not StepResult.SKIPPED:
+                by_phase.setdefault(step.phase, []).append(step)
+        reached = max((self._index.get(step.id, -1) for step in steps), default=-1)
+        failed = _failed_phase(steps) if state in (OperationState.FAILED, OperationState.CANCELLED) else None
+        if state is OperationState.CANCELLED and all(step.result is not StepResult.UNCERTAIN for step in steps):
+            failed = None
+        elif Phase.GO_BACK in by_phase:
+            failed = _failed_phase(steps)
+        found = []
+        for phase, own in by_phase.items():
+            last = own[-1] if own else None
+            running = last is not None and last is steps[-1] and last.result is None and not state.ended
+            passed = state is OperationState.DONE or reached >= self._last.get(phase, -1)
+            if running:
+                now = PhaseState.RUNNING
+            elif phase is failed or (phase is Phase.GO_BACK and last is not None and last.result in _BAD):
+                now = PhaseState.FAILED
+            elif passed:
+                now = PhaseState.DONE if own else PhaseState.SKIPPED
+            else:
+                now = PhaseState.SKIPPED if state.ended or failed else PhaseState.PENDING
+            seconds = sum(max(0.0, step.end - step.begin) for step in own if step.result is not None)
+            since = last.begin if running and last is not None else 0.0
+            found.append(PhaseRecord(phase, now, seconds, since, self._usual.get(phase, 0.0)))
+        return tuple(found)
+
+
+def ended(phases: Sequence[PhaseRecord]) -> tuple[PhaseRecord, ...]:
+    """Return the phases of a node that has ended, perhaps without having begun."""
+    to_come = (PhaseState.PENDING, PhaseState.RUNNING)
+    return tuple(
+        replace(each, state=PhaseState.SKIPPED, since=0.0) if each.state in to_come else each for each in phases
+    )
+
+
+_BAD = (StepResult.FAILED, StepResult.UNCERTAIN)
+
+
+def _failed_phase(steps: Sequence[StepRecord]) -> Phase | None:
+    """Return the phase of the step that failed. A node can also fail between two steps: then the last one counts."""
+    last = {step.id: step for step in steps if step.effect is not Effect.QUEUES}
+    forward = [step for step in last.values() if step.phase is not Phase.GO_BACK]
+    bad = next((step for step in forward if step.result in _BAD), None)
+    before = [step for step in forward if step.phase is not Phase.UNDRAIN and step.result is not StepResult.SKIPPED]
+    return bad.phase if bad is not None else before[-1].phase if before else None
