@@ -21,7 +21,16 @@ from plasmatui.model.boot import SourceState
 from plasmatui.model.command import CommandError
 from plasmatui.nix import flake as flakes
 from plasmatui.nix.evaluation import Finder
-from plasmatui.nix.tools import NIX_OLDEST, OutputError, find_tool, nix_environment, parse_version, tool_path
+from plasmatui.nix.tools import (
+    HINTS,
+    NIX_FOR_NIXPKGS,
+    NIX_OLDEST,
+    OutputError,
+    find_tool,
+    nix_environment,
+    parse_version,
+    tool_path,
+)
 from plasmatui.text import clean_line
 
 VERSION_LIMIT = 20.0
@@ -107,7 +116,9 @@ async def tools(context: Context) -> Found:
             return Found(UNKNOWN, f"{path} reports no version: {clean_line(str(error), 80)}", "nix --version")
         versions.append(f"nix {'.'.join(map(str, version))}")
         if version < parse_version(NIX_OLDEST):
-            return Found(FAILED, f"{versions[0]} is too old", f"install Nix {NIX_OLDEST} or newer")
+            return Found(FAILED, f"{versions[0]} is too old", HINTS["nix"])
+        if version < parse_version(NIX_FOR_NIXPKGS):
+            return Found(WARNING, f"{versions[0]} is too old for NixOS 25.11 and newer", HINTS["nix"])
         return Found(OK)
 
     result = await context.each(wanted, one)

@@ -45,6 +45,8 @@ _CLAN: Final = "clan.core.networking.targetHost"
 _ADDRESSES: Final = (
     "networking.interfaces.*.ipv4.addresses.*.address",
     "systemd.network.networks.*.address",
+    "systemd.network.networks.*.addresses.*.Address",
+    "systemd.network.networks.*.addresses.*.addressConfig.Address",  # the form before NixOS 24.11
     "systemd.network.networks.*.networkConfig.Address",
 )
 _SYSTEM: Final = (

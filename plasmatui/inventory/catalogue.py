@@ -40,6 +40,7 @@ KINDS: dict[str, Service] = {
         "",
         8500,
         raft_port=8300,
+        gossip_port=8301,
         health_port=8500,
         data="/opt/consul",
         unit="consul.service",

@@ -5,12 +5,12 @@ Evaluated on this host, in one call. NixOS: nixos/modules/services/networking/ss
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable
 from typing import Any, Final
 
 import msgspec
 
+from plasmatui.inventory.catalogue import SERVICES
 from plasmatui.nix import keyplaces
 from plasmatui.nix.disks import layout
 from plasmatui.nix.disks.diskscript import asks, keys_in
@@ -113,8 +113,9 @@ class Configuration(msgspec.Struct, frozen=True):
 
 
 def configuration_argv(nix: str, at: Location, services: Iterable[str]) -> tuple[str, ...]:
-    """Evaluate the configuration. `services` are the names of the cluster's services whose settings are read."""
-    names = " ".join(f'"{name}"' for name in services if re.fullmatch(r"[A-Za-z0-9_-]+", name))
+    """Evaluate the configuration. Of `services`, only the platform's own have their settings read: in a module of
+    NixOS with the same name, `settings` may be a renamed option, and reading that aborts the evaluation."""
+    names = " ".join(f'"{name}"' for name in services if name in SERVICES)
     apply = _APPLY.replace("LAYOUT", layout.APPLY).replace("NAMES", names)
     apply = apply.replace("OPTIONS", options_function(keyplaces.OPTIONS))
     return apply_argv(nix, at, apply)

@@ -16,8 +16,11 @@ from plasmatui.text import clean_line
 NIX_OLDEST: Final = "2.8"
 """The oldest version that is tested: Debian 12's, with which the lab builds, copies and installs."""
 
+NIX_FOR_NIXPKGS: Final = "2.18"
+"""What nixpkgs needs from 25.11 on (its `lib/minfeatures.nix`). Older releases evaluate with an older nix."""
+
 HINTS: Final = {
-    "nix": f"install Nix {NIX_OLDEST} or newer: https://nixos.org/download",
+    "nix": f"install Nix {NIX_FOR_NIXPKGS} or newer: https://nixos.org/download",
     "nixos-anywhere": "install it: nix profile install nixpkgs#nixos-anywhere",
 }
 

@@ -51,6 +51,7 @@ def test_computed_configurations_with_addresses_and_disks(imported):
           };
           web1.systemd.network.networks.lan.address = [ "192.0.2.1/24" "2001:db8::1/64" ];
           web1-mgmt = { };
+          web2.systemd.network.networks.lan.addresses = [ { Address = "192.0.2.2/24"; } ];
           "cache.example.org" = { };
           iso.system.nixos.variant_id = "installer";
         };""",
@@ -67,6 +68,7 @@ def test_computed_configurations_with_addresses_and_disks(imported):
         "known": {},
         "web1": {"production_ip": "192.0.2.1"},
         "web1-mgmt": {},
+        "web2": {"production_ip": "192.0.2.2"},
     }
     assert "make `ssh web1-mgmt` work" in notes
 

@@ -105,6 +105,26 @@ def test_every_layout_is_a_system_that_finds_its_disk_and_shows_its_menu(tmp_pat
         assert "swraid" in node["boot"] or layout != "raid1"
 
 
+def test_only_modules_of_the_platform_are_set_and_read(tmp_path: Path) -> None:
+    """NixOS has modules called etcd, consul, ceph and redis, with other options. Reading some of those aborts."""
+    names = ["etcd", "consul", "ceph", "redis", "iam"]
+    services = "services: {etcd: {kind: etcd}, consul: {kind: consul}, redis: {port: 6379}}\n"
+    flake = put(tmp_path, inventory(services).replace("p-single: {", f"p-single: {{services: {names}, "))
+    options = "".join(f"options.services.{name} = {{ }}; " for name in names)
+    lib = "lib = { mkMerge = x: x; optionalAttrs = is: x: if is then x else { }; };"
+    parts = f"builtins.tail (import ./nodes/single/configuration.nix {{ {lib} {options} }}).config"
+    (part,) = filter(None, evaluate(flake, parts))
+    assert list(part["services"]) == ["iam"]
+    text = (flake / "nodes/single/configuration.nix").read_text()
+    assert "#   etcd: the unit etcd.service, listening on port 2379" in text
+    assert "#   ceph: services.ceph, and its ports in the firewall" in text
+    assert "udp dport { 8301 }" in text
+
+    query = configuration_argv("nix", Location("x", ()), names)[-1]
+    config = 'services = { redis.settings = abort "renamed"; iam.settings.key = "/key"; }; disko.devices = { };'
+    assert evaluate(flake, f"({query}) {{ {config} }}")["reads"] == ["/key"]
+
+
 def test_bonds_and_vlans_are_units_of_networkd(tmp_path: Path) -> None:
     text = inventory()
     head, _, _ = text.partition("nodes:\n")

@@ -63,6 +63,8 @@ def render(
         print_json(_json(output, files, written, warnings, checked, lines if diff is not None else None))
     else:
         _print(output, written, warnings, checked, lines)
+    if any(file.name == "flake" for file in files):
+        _print_left_to_the_site(inventory)
     return FAILED if lines or any(each.ok is False for each in checked) else DONE
 
 
@@ -169,6 +171,15 @@ def _print(
         note(clean(f"{each.program} {each.file}: {verdict}{': ' + each.message if each.ok is None else ''}"))
         if each.ok is False:
             note(each.message)
+
+
+def _print_left_to_the_site(inventory: Inventory) -> None:
+    from plasmatui.pxe.render.node_configs import left_to_the_site
+
+    if needs := left_to_the_site(inventory):
+        note("The flake does not set up these services. Its modules/ or each node's local.nix must bring:")
+        for each in needs:
+            note(f"  {each}")
 
 
 def _json(

@@ -82,6 +82,12 @@ rules:
     text: systemd
     example: Welcome to NixOS 25.11 (Initrd)!
 
+  # From NixOS 26.05 on, this greeting of systemd is the first line of a boot.
+  - signal: initrd
+    match: '^Booting initrd of '
+    text: systemd
+    example: Booting initrd of NixOS 26.11 (Zokor) (Initrd).
+
   - signal: initrd
     match: '^:: running (?:early )?hook \['
     text: mkinitcpio

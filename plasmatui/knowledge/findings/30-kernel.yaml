@@ -218,11 +218,14 @@ findings:
           - /init does not exist
           - can't execute '/sbin/init'
           - no proper rootfs layout
+          - No init= parameter on (?:the )?kernel
+          - Failed to verify init \S+ is inside a NixOS toplevel
         cause: >-
           The system's root file system has no init: {line}
         remedy: *same-build
         example:
           - 'initrd-find-nixos-closure[201]: /sysroot/nix/store/0a1b-nixos-system/init does not exist'
+          - No init= parameter on the kernel command line
       - code: device
         rank: 320
         essential: true
@@ -237,6 +240,7 @@ findings:
           - 'Warning: \S*/dev/\S+ does not exist'
           - Unable to find a medium
           - Not all disks have been found
+          - ^/dev/\S+ is unavailable$
           - no disks? (?:matched|found matching)
           - '[Cc]ouldn''t find disk'
           - system disk not found
@@ -258,6 +262,7 @@ findings:
           live image needs its URL and a network.
         example:
           - 'Mounting boot media: failed.'
+          - /dev/disk/by-uuid/0a1b is unavailable
 
   - id: filesystem-damaged
     severity: error
@@ -275,11 +280,13 @@ findings:
           - UNEXPECTED INCONSISTENCY
           - requires a manual fsck
           - unrepaired errors, please fix
+          - ^fsck on \S+ failed\.
           - fsck (?:failed|exited) with (?:exit status|error code|status code) (?:4|8|12)\b
           - Failed to start .{0,80}File System Check on
           - Structure needs cleaning
         example:
           - The root filesystem on /dev/sda2 requires a manual fsck
+          - fsck on /dev/sda2 failed.
       - by: kernel
         rank: 135
         match:
@@ -328,12 +335,15 @@ findings:
           - Failed to start .{0,80}Cryptography Setup for
           - 'cryptsetup: ERROR: '
           - Failed to unseal secret using TPM2
+          - ^Key File \S+ failed!
+          - ^Maximum authentication errors reached
         cause: 'An encrypted disk cannot be unlocked: {line}'
         remedy: >-
           Enter its passphrase on the console (`plasmatui console NODE`). Check its key file; a key in the TPM must be
           enrolled again after firmware or Secure Boot keys have changed.
         example:
           - No key available with this passphrase.
+          - Key File /dev/sdb failed!
       - rank: 298
         match:
           - unknown filesystem type '[^']+'

@@ -1,6 +1,14 @@
 # Errors of the evaluation on this host. Texts: nix 2.8 to 2.34 (libexpr), nixpkgs' lib and modules.
 rules:
   - id: build-failed
+    match: '(?:`builtins\.nixVersion` reports at least|This version of Nixpkgs requires Nix >=) (?P<version>\d+(?:\.\d+)+)'
+    cause: 'nix on this host is too old: the flake''s nixpkgs needs nix {version} or newer'
+    remedy: >-
+      Install a newer nix (https://nixos.org/download; Debian 12 has only 2.8, Debian 13 has 2.26). If it is not first
+      in PATH, name its directory as `tools` in the inventory.
+    example: '- `builtins.nixVersion` reports at least 2.18'
+
+  - id: build-failed
     match: 'Failed assertions:'
     follow: '^\s*- '
     say_next: true

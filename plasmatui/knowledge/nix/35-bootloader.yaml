@@ -164,6 +164,48 @@ rules:
     example: Died at /nix/store/0-install-grub.pl line 586.
 
   - id: bootloader-failed
+    match: (?:Failed to get blkid info \(returned \d+\) for \S+ on|Couldn't find a --(?:fs-uuid|label) for) (?P<path>/\S+)
+    cause: GRUB cannot identify the file system on {path}
+    remedy: >-
+      Compare `fileSystems` with `blkid` on the node. `boot.loader.grub.fsIdentifier` must name something that this file
+      system has.
+    example: Failed to get blkid info (returned 512) for /boot on /dev/sda1 at /nix/store/0-install-grub.pl line 213.
+
+  - id: bootloader-failed
+    match: GRUB user '(?P<name>[^']+)' (?:has no password|is not valid)!
+    cause: the GRUB user {name} has no valid password
+    remedy: Give `boot.loader.grub.users.{name}` a password, or a hash from `grub-mkpasswd-pbkdf2`.
+    example: GRUB user 'root' has no password! at /nix/store/0-install-grub.pl line 293.
+
+  - id: bootloader-failed
+    match: Can't read file '(?P<path>/[^']+)'! at \S*install-grub
+    cause: 'the file with GRUB''s password is missing on the node: {path}'
+    remedy: Add it to the node's extra files (`secrets` in the inventory), or correct `boot.loader.grub.users`.
+    example: Can't read file '/etc/grub-password'! at /nix/store/0-install-grub.pl line 271.
+
+  - id: bootloader-failed
+    match: (?:retrieve subvolume info for|a path for the subvolume at|Failed to find(?= \S+ subvolume id)) (?P<path>/\S*)
+    cause: GRUB cannot tell which Btrfs subvolume is mounted at {path}
+    remedy: Mount a subvolume there (`btrfs subvolume show {path}`), or give /boot a partition of its own.
+    example: Failed to retrieve subvolume info for /boot
+
+  - id: bootloader-failed
+    match:
+      - 'cannot (?:create|write to|close|rename) /(?:boot|efi)\b.*: Read-only file system'
+      - 'Read-only file system: ''/(?:boot|efi)\b'
+    cause: the boot partition is mounted read-only
+    remedy: >-
+      Linux does that after errors of a FAT file system: see `dmesg` on the node. Unmount the partition, repair it with
+      `fsck.vfat`, and mount it again.
+    example: 'cannot create /boot/grub/grub.cfg.tmp: Read-only file system'
+
+  - id: bootloader-failed
+    match: no system generations found in /nix/var/nix/profiles
+    cause: the system profile has no generation, so systemd-boot would have no entry
+    remedy: 'Add the running system on the node: `nix-env -p /nix/var/nix/profiles/system --set /run/current-system`.'
+    example: 'error: no system generations found in /nix/var/nix/profiles, refusing to remove all boot loader entries'
+
+  - id: bootloader-failed
     match: 'switch-to-configuration: No such file or directory'
     cause: the new system has no switch-to-configuration, so that no boot loader was installed
     remedy: >-

@@ -150,6 +150,15 @@ rules:
     example: 'Failed to start nginx.service: Unit nginx.service has a bad unit file setting.'
 
   - id: activation-failed
+    match: '^Failed to (?P<job>start|restart|reload) (?P<unit>\S+\.\w+)$'
+    places: [switch]
+    cause: '{unit} did not {job}'
+    remedy: >-
+      Read `journalctl -u {unit}` on the node. A unit that is inactive, and not failed, waited in vain for a device, an
+      interface or another unit.
+    example: Failed to start nginx.service
+
+  - id: activation-failed
     match: switching to system configuration \S+ failed \(status (?P<code>\d+)\)
     cause: the switch to the new system ended with status {code}
     remedy: 'Read the reason on the node: `journalctl -u nixos-rebuild-switch-to-configuration`.'

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from plasmatui.inventory.catalogue import ARCHITECTURES, DEFAULT_SSH_PORT
-from plasmatui.inventory.inventory import Inventory, SshEntry
+from plasmatui.inventory.catalogue import ARCHITECTURES, DEFAULT_SSH_PORT, SERVICES
+from plasmatui.inventory.inventory import NO_UNIT, Inventory, Service, SshEntry
 from plasmatui.model.node import Node
 from plasmatui.pxe.render.deployed import Deployed, look
 from plasmatui.pxe.render.ipxe import CONSOLES, RESCUE
@@ -18,6 +18,7 @@ from plasmatui.pxe.render.nix import Value, to_nix
 from plasmatui.pxe.render.node_networks import networkd
 from plasmatui.pxe.render.quoting import NIX, Quoted, fill, header
 from plasmatui.pxe.render.site import Site
+from plasmatui.text import clean_line
 
 SECRETS = "/etc/nixos/secrets"
 IMAGES = ("control-plane", "worker", "all-in-one", RESCUE)
@@ -69,6 +70,7 @@ def flake(inventory: Inventory, site: Site) -> dict[str, str]:
         header=marked,
         port=inventory.ssh.port or DEFAULT_SSH_PORT,
         consoles=to_nix(list(CONSOLES), 6),
+        release=deployed.release_of(""),
     )
     for profile in profiles:
         template = f"netboot/{profile}.nix" if profile in IMAGES else "netboot/other.nix"
@@ -105,6 +107,7 @@ def _configuration(inventory: Inventory, site: Site, node: Node, deployed: Deplo
     user = own.user or inventory.ssh.user
     sudo = inventory.ssh.sudo or bool(own.user) if own.sudo is None else own.sudo
     netdevs, networks = networkd(inventory, node)
+    services = _services(inventory, node)
     return fill(
         NIX,
         "configuration.nix.j2",
@@ -113,7 +116,8 @@ def _configuration(inventory: Inventory, site: Site, node: Node, deployed: Deplo
         domain=inventory.domain,
         netdevs=to_nix(netdevs, 6) if netdevs else "",
         networks=to_nix(networks, 6),
-        services=[(name, to_nix(_service(inventory, node, name), 6)) for name in _services(inventory, node)],
+        services=[(name, to_nix(_service(inventory, node, name), 6)) for name in services if name in SERVICES],
+        others=[Quoted(_needs(inventory.services[name])) for name in services if name not in SERVICES],
         rules=_rules(inventory, node),
         host_id=host_id(node.name) if layout == "zfs" else "",
         mirrored=layout == "raid1" or _mirrors_boot(inventory, node, deployed),
@@ -129,11 +133,27 @@ def _configuration(inventory: Inventory, site: Site, node: Node, deployed: Deplo
 
 def _services(inventory: Inventory, node: Node) -> tuple[str, ...]:
     profile = inventory.profiles.get(node.profile)
-    return () if profile is None else tuple(name for name in profile.services if name in inventory.services)
+    known = (name for name in (profile.services if profile else ()) if name in inventory.services)
+    return tuple(name for name in known if inventory.services[name].kind != "hooks")  # hooks run on this host
+
+
+def left_to_the_site(inventory: Inventory) -> list[str]:
+    """Return what the site's modules must bring, for each service of a rendered node that is not the platform's."""
+    names = dict.fromkeys(name for node in nodes_of(inventory) for name in _services(inventory, node))
+    return [_needs(inventory.services[name]) for name in names if name not in SERVICES]
+
+
+def _needs(service: Service) -> str:
+    if service.kind in ("kubernetes", "slurm", "ceph"):
+        needs = f"services.{service.kind}, and its ports in the firewall"
+    else:
+        needs = "the service" if service.unit == NO_UNIT else f"the unit {service.unit_name}"
+        needs += f", listening on port {service.port}" if service.port else ""
+    return clean_line(f"{service.name}: {needs}")
 
 
 def _service(inventory: Inventory, node: Node, name: str) -> dict[str, Value]:
-    """Return the options of a service's module."""
+    """Return the options of the module of one of the platform's services. NixOS's own modules have other options."""
     service = inventory.services[name]
     own = f"{node.name}.{inventory.domain}" if inventory.domain else node.name
     settings: dict[str, Value] = {

@@ -108,7 +108,7 @@ async def test_script_of_the_boot_service_needs_no_mac_addresses(tmp_path: Path)
         server.server_close()
 
 
-@pytest.mark.parametrize(("version", "state"), [("2.3.16", FAILED), ("2.8.0", OK), ("2.34.8", OK)])
+@pytest.mark.parametrize(("version", "state"), [("2.3.16", FAILED), ("2.8.0", WARNING), ("2.18.1", OK)])
 async def test_tools_are_nix_from_2_8_and_no_local_nixos_rebuild(
     context: Context, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, version: str, state: object
 ) -> None:
