@@ -10,8 +10,11 @@ import tomllib
 from importlib.metadata import version
 from pathlib import Path
 
+import pyte
 import pytest
-from rich.cells import cell_len
+from hypothesis import given, settings
+from hypothesis import strategies as st
+from rich.cells import cell_len, set_cell_size
 from rich.color import ColorSystem
 from rich.segment import Segment
 from rich.style import Style
@@ -26,7 +29,7 @@ from tests.ui.test_cockpit import MISSING, STOPPED, fleet
 
 ROOT = Path(__file__).resolve().parents[2]
 STYLES = [None, *map(Style.parse, ("bold", "red on blue", "bold dim green", "reverse", "underline #102030 on #405060"))]
-WIDTH, HEIGHT = 40, 6
+SIZE = WIDTH, HEIGHT = 40, 6
 
 
 def random_row(chance: random.Random) -> list[Segment]:
@@ -50,7 +53,7 @@ def looks(vt: Vt) -> list[list[tuple[object, ...]]]:
 
 @pytest.mark.parametrize("seed", range(5))
 def test_differences_give_the_same_picture_as_drawing_everything(seed: int) -> None:
-    chance, frames, terminal = random.Random(seed), Frames(ColorSystem.TRUECOLOR), Vt(WIDTH, HEIGHT)
+    chance, frames, terminal = random.Random(seed), Frames(ColorSystem.TRUECOLOR, SIZE), Vt(WIDTH, HEIGHT)
     rows = [random_row(chance) for _ in range(HEIGHT)]
     for _ in range(60):
         y = chance.randrange(HEIGHT)
@@ -63,8 +66,61 @@ def test_differences_give_the_same_picture_as_drawing_everything(seed: int) -> N
         assert looks(terminal) == looks(whole)
 
 
+SIZES = st.tuples(st.integers(2, 12), st.integers(1, 4))
+TEXTS = st.lists(st.text("ab 日●", max_size=12), min_size=4, max_size=4)
+
+
+@settings(max_examples=150, derandomize=True, deadline=None)
+@given(SIZES, st.lists(st.tuples(SIZES, TEXTS, TEXTS, TEXTS), min_size=1, max_size=4))
+def test_no_cell_is_wrong_after_a_resize_in_the_middle_of_a_frame(size, resizes) -> None:
+    """The terminal changes first. One frame is on its way, and one more is drawn before the layout has followed."""
+    frames, terminal = Frames(ColorSystem.TRUECOLOR, size), pyte.Screen(*size)
+    stream = pyte.Stream(terminal)
+    stream.feed("\x1b[?7l")  # as Textual does
+
+    def draw(texts: list[str], width: int, height: int) -> list[str]:
+        rows = [set_cell_size(text, width) for text in texts[:height]]
+        stream.feed(frames.update((0, y, [Segment(row)]) for y, row in enumerate(rows)))
+        return rows
+
+    for new, on_its_way, old_layout, texts in resizes:
+        terminal.resize(new[1], new[0])
+        draw(on_its_way, *size)
+        frames.resize(new)
+        draw(old_layout, *size)
+        size = new
+        rows = draw([old[:2] + text for old, text in zip(old_layout, texts, strict=True)], *size)
+        assert ["".join(terminal.buffer[y][x].data for x in range(size[0])) for y in range(size[1])] == rows
+
+
+def test_a_piece_that_covers_half_of_a_wide_character_blanks_the_other_half() -> None:
+    frames = Frames(ColorSystem.TRUECOLOR, SIZE)
+    frames.update([(0, 0, [Segment("日本")])])
+    assert frames.update([(1, 0, [Segment("ab")])]) == "\x1b[1;1H ab "
+
+
+@pytest.mark.parametrize("before", [(), ("P",)])
+async def test_ctrl_l_sends_every_cell_again(cockpit, monkeypatch, before) -> None:
+    terminal = Vt(120, 40)
+
+    def display(app: internals.HookedApp, _screen: object, update: object) -> None:
+        if isinstance(update, LayoutUpdate | ChopsUpdate):
+            terminal.feed(app.frames.update(internals._pieces(update)).encode())
+
+    def shown() -> str:
+        return "\n".join(terminal.line_text(terminal.top_line + y) for y in range(40))
+
+    monkeypatch.setattr(internals.HookedApp, "_display", display)
+    async with cockpit(frames=True) as ui:
+        await ui.press(*before)
+        terminal.feed(b"\x1b[20;1HBroadcast message")
+        assert "Broadcast" in shown()
+        await ui.press("ctrl+l")
+        await ui.settle(lambda: "Broadcast" not in shown())
+
+
 def test_only_changed_cells_are_sent_until_the_terminal_is_forgotten() -> None:
-    frames = Frames(ColorSystem.EIGHT_BIT)
+    frames = Frames(ColorSystem.EIGHT_BIT, SIZE)
     assert frames.update([(3, 1, [Segment("node01 healthy")])]) == "\x1b[2;4Hnode01 healthy"
     assert frames.update([(3, 1, [Segment("node01 healthy")])]) == ""
     assert frames.update([(3, 1, [Segment("node02 healthy")])]) == "\x1b[2;4Hnode02"
@@ -76,7 +132,7 @@ def test_only_changed_cells_are_sent_until_the_terminal_is_forgotten() -> None:
 
 def test_a_colour_of_the_palette_is_sent_by_its_number() -> None:
     row = [Segment("a", Style(color="#ff5f5f")), Segment("b", Style(color="#ff5f60"))]
-    sent = Frames(ColorSystem.TRUECOLOR).update([(0, 0, row)])
+    sent = Frames(ColorSystem.TRUECOLOR, SIZE).update([(0, 0, row)])
     assert sent == "\x1b[1;1H\x1b[38;5;203ma\x1b[38;2;255;95;96mb\x1b[0m"
 
 
@@ -107,7 +163,7 @@ def test_private_names_of_textual_are_used_in_one_module() -> None:
 async def test_frames_of_changed_regions_add_up_to_the_whole_screen(cockpit, monkeypatch) -> None:
     """With toasts, the prompt and dialogs in front of what changes."""
     monkeypatch.setenv("COLORTERM", "truecolor")
-    world, frames, terminal = fleet(200), Frames(ColorSystem.TRUECOLOR), Vt(120, 40)
+    world, frames, terminal = fleet(200), Frames(ColorSystem.TRUECOLOR, (120, 40)), Vt(120, 40)
 
     def display(_app: object, _screen: object, update: object) -> None:
         if isinstance(update, LayoutUpdate | ChopsUpdate):

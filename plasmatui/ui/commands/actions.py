@@ -72,6 +72,7 @@ ACTIONS: tuple[Action, ...] = (
        help="Everywhere, in commands as well; kept for the next start."),
     _a("global.mouse", "f2", "Mouse on, off", "mouse",
        help="Off, the terminal selects text again. On, whatever shows a key is a button."),
+    _a("global.redraw", "ctrl+l", "Draw the screen again", "redraw", help="Also in dialogs."),
     _a("global.zoom", "+", "Zoom the pane", "zoom"),
     _a("global.unzoom", "_", "Zoom back", "unzoom"),
     _a("nodes.open", "enter", "Open the node", "open", footer="open"),

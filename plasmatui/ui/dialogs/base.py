@@ -18,7 +18,7 @@ from textual.widgets import Input, Static
 from plasmatui.report.lines import Part, TextLine, text_line
 from plasmatui.text import clean_line
 from plasmatui.ui.commands.keymap import typed
-from plasmatui.ui.context import Context, context_of
+from plasmatui.ui.context import Context, app_of, context_of
 from plasmatui.ui.lines import Line, LinesPane
 from plasmatui.ui.paragraph import Paragraph
 from plasmatui.ui.terminal.internals import TypedInput
@@ -97,6 +97,10 @@ class Dialog(PacedScreen[Answer], ModalScreen[Answer]):
             event.stop()
             event.prevent_default()
             self.run_worker(self._open_outside(action.id), name=action.id)
+            return
+        if action is not None and action.id == "global.redraw":
+            event.stop()
+            app_of(self).redraw()
             return
         if isinstance(self.focused, Input) and event.key not in self.INPUT_KEYS:
             return

@@ -54,24 +54,39 @@ Piece = tuple[int, int, Iterable[Segment]]
 class Frames:
     """Remembers what the terminal shows. Contains no I/O."""
 
-    def __init__(self, colours: ColorSystem) -> None:
+    def __init__(self, colours: ColorSystem, size: tuple[int, int]) -> None:
         self._colours = colours
+        self._width, self._height = size
         self._rows: dict[int, list[Cell]] = {}
         self._pens: dict[Style | None, tuple[Pen, Cell]] = {}
 
     def forget(self) -> None:
-        """Assume nothing about the terminal: after a resize, or after another program has used it."""
+        """Assume nothing about the terminal, as after another program has used it."""
         self._rows.clear()
 
+    def resize(self, size: tuple[int, int]) -> None:
+        """Take the terminal's new size. It has rearranged or dropped its text, and frames for the old size may have
+        reached it since."""
+        self._width, self._height = size
+        self.forget()
+
     def update(self, pieces: Iterable[Piece]) -> str:
-        """Return the output that makes the terminal show these pieces, "" if it does already."""
+        """Return the output that makes the terminal show these pieces, "" if it does already.
+
+        What lies outside is left out. Textual draws for the old size until it has a new layout, and a terminal would
+        put those cells into its last column and row.
+        """
         wanted: dict[int, list[Cell]] = {}
         for x, y, segments in pieces:
+            if x >= self._width or y >= self._height:
+                continue
             if y not in wanted:
                 wanted[y] = list(self._rows.get(y, ()))
             row, cells = wanted[y], self._cells(segments)
             row += [_UNKNOWN] * (x - len(row))
-            row[x : x + len(cells)] = cells
+            _put(row, x, cells)
+            _put(row, self._width, [])
+            del row[self._width :]
         output: list[str] = []
         pen = _PLAIN
         for y, row in wanted.items():
@@ -116,6 +131,14 @@ class Frames:
         if colour.triplet in _PALETTE:
             colour = Color.from_ansi(_PALETTE[colour.triplet])
         return ";".join(colour.get_ansi_codes(foreground=foreground))
+
+
+def _put(row: list[Cell], x: int, cells: list[Cell]) -> None:
+    """Replace the cells from `x` on. The other half of a wide character that is cut becomes a blank."""
+    for edge in (x, x + len(cells)):
+        if 0 < edge < len(row) and not row[edge][0]:
+            row[edge - 1] = row[edge] = (" ", Pen(background=row[edge][1].background))
+    row[x : x + len(cells)] = cells
 
 
 def _differences(old: list[Cell], new: list[Cell]) -> list[tuple[int, int]]:

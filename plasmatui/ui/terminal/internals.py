@@ -100,7 +100,7 @@ class HookedApp(App[ReturnType]):
 
     @cached_property
     def frames(self) -> Frames:
-        return Frames(COLOR_SYSTEMS.get(self.console.color_system or "", ColorSystem.TRUECOLOR))
+        return Frames(COLOR_SYSTEMS.get(self.console.color_system or "", ColorSystem.TRUECOLOR), self.size)
 
     @property
     def terminal(self) -> Driver | None:
@@ -112,11 +112,16 @@ class HookedApp(App[ReturnType]):
         return self._exit
 
     async def on_event(self, event: events.Event) -> None:
-        if isinstance(event, events.Resize):  # terminals rearrange or drop their text
-            self.frames.forget()
-            if self.screen_stack:
-                self.screen.refresh()
+        if isinstance(event, events.Resize):
+            self.frames.resize(event.size)
+            self.redraw()
         await super().on_event(event)
+
+    def redraw(self) -> None:
+        """Send every cell again."""
+        self.frames.forget()
+        if self.screen_stack:
+            self.screen.refresh()
 
     def _display(self, screen: Screen[object], renderable: RenderableType | None) -> None:
         if self.away:
