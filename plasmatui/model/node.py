@@ -176,6 +176,7 @@ class NodeState(msgspec.Struct, frozen=True):
     lock: NodeLock | None = None
     notes: tuple[NodeNote, ...] = ()
     facts: NodeFacts = NodeFacts()
+    last_event_kind: str = ""  # `Event.kind` of `last_event`
 
     @property
     def is_drained(self) -> bool:

@@ -113,7 +113,8 @@ class NodePlan(msgspec.Struct, frozen=True):
     """The steps for one node, or the reason why it is skipped (no BMC, refused).
 
     Attributes:
-        notes: what to know before confirming (it waits for another operation; VMs and where they move).
+        notes: what to know before confirming (it waits for another operation; a disk's name may change).
+        details: what `consequences` sums up, and what else decides nothing (each package, each VM). Shown on request.
         disks: disks that would be wiped, as far as they are known.
         diff: change to the inventory file; empty if there is none.
         error: id of the reason for skipping ("bmc-auth", "no-bmc"), if it has one.
@@ -130,6 +131,7 @@ class NodePlan(msgspec.Struct, frozen=True):
     basis: Basis = Basis()
     summary: Summary | None = None
     consequences: Consequences = Consequences()
+    details: tuple[str, ...] = ()
 
 
 class Plan(msgspec.Struct, frozen=True):

@@ -16,15 +16,13 @@ from plasmatui.model.operation import (
 )
 from plasmatui.model.orders.own import OwnOrder
 from plasmatui.model.step import Effect
-from plasmatui.model.words import OperationState, Stage, StepResult
+from plasmatui.model.words import OperationState, StepResult
 from plasmatui.report import glyphs
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import Part, TextLine, text_line
 from plasmatui.report.usual import SLOW, slow
 
 _STORE_PATH = re.compile(r"'?/nix/store/[0-9a-z]{32}-([^'\s]+)'?")
-_STAGE = re.compile(rf"(?:^|(?<=^stopped at ))(?:{'|'.join(Stage)})(?=$|,| \d)")
-"""How the progress of a step that watches a boot names the stage."""
 
 LAST = 4
 """Steps of a working node in a short list."""
@@ -182,9 +180,8 @@ def doing(step: StepRecord) -> str:
 
 
 def activity(step: StepRecord) -> str:
-    """Return what a step is doing, with words for a stage, and names instead of nix's store paths:
-    `building disko.drv (buildPhase)`."""
-    return without_store_paths(_STAGE.sub(lambda found: Stage(found[0]).words, step.progress))
+    """Return what a step is doing, with names instead of nix's store paths: `building disko.drv (buildPhase)`."""
+    return without_store_paths(step.progress)
 
 
 def without_store_paths(text: str) -> str:

@@ -134,6 +134,7 @@ def steps(node: NodePlan, *, whole: bool = False) -> list[TextLine]:
     """Return notes on a node, then its steps with the exact commands. `whole`: add the condition and the
     verification of each."""
     lines = [text_line((f"    {_without_name(node, note)}", "role-warning")) for note in node.notes]
+    lines += [text_line((f"    {_without_name(node, detail)}", "")) for detail in node.details]
     case = ""
     for number, step in enumerate(node.steps, 1):
         before, case = case, step.case or ""

@@ -134,7 +134,7 @@ def test_rebuilt_states_are_those_that_were(told: list[tuple[str, Any]], recalle
             assert found == were
 
 
-FLEETING = {"name", "last_event", "last_event_at"}
+FLEETING = {"name", "last_event", "last_event_at", "last_event_kind"}
 """Fields of a state that the journal does not keep as such."""
 
 

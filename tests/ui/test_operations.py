@@ -24,7 +24,6 @@ from plasmatui.model.operation import (
     UpdateOrder,
 )
 from plasmatui.model.words import OperationState, PowerAction, StepResult
-from plasmatui.report.operation import activity
 from plasmatui.ui.commands.operations import way_back
 from plasmatui.ui.dialogs import base
 from plasmatui.ui.dialogs.commandlog import CommandLogDialog
@@ -509,15 +508,3 @@ def test_progress_is_counted_in_steps_while_no_usual_time_is_known() -> None:
     assert node_fraction(node, NOW, 0.0) == 0.25
     assert node_fraction(node, NOW, 18.0) == 0.5
     assert node_fraction(NodeRecord("node01", OperationState.RUNNING, steps, planned=6), NOW, 0.0) is None
-
-
-@pytest.mark.parametrize(
-    ("progress", "words"),
-    [
-        ("http-kernel, usually 3 s", "loading kernel, usually 3 s"),
-        ("stopped at override-set, fails in 3 s", "stopped at boot device set, fails in 3 s"),
-        ("disko: partition 1", "disko: partition 1"),
-    ],
-)
-def test_a_stage_is_said_in_words(progress: str, words: str) -> None:
-    assert activity(StepRecord("wait", "", "", NOW, progress=progress)) == words

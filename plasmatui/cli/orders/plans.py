@@ -56,7 +56,7 @@ def _json(plan: Plan) -> dict[str, Any]:
                 "ok": not node.skipped,
                 "steps": [_step_json(step) for step in node.steps],
                 "disks": [_disk_json(disk) for disk in node.disks],
-                "notes": list(node.notes),
+                "notes": [*node.notes, *node.details],
                 "diff": node.diff,
                 "summary": msgspec.to_builtins(node.summary),
                 "error": _error_json(node),

@@ -47,7 +47,7 @@ def reduce(state: NodeState, event: Event) -> NodeState:
     text = describe(state, event)
     if not text or (text in ROUTINE and state.last_event and not state.last_event.startswith(_OF_ROUTINE)):
         return after
-    return msgspec.structs.replace(after, last_event=text, last_event_at=event.wall)
+    return msgspec.structs.replace(after, last_event=text, last_event_at=event.wall, last_event_kind=event.kind)
 
 
 def lasting(state: NodeState) -> tuple[object, ...]:

@@ -114,7 +114,9 @@ class Store:
             self.events.append(line)
             state = self.states.get(line.node)
             if state is not None and line.text not in ROUTINE:
-                self.states[line.node] = replace(state, last_event=line.text, last_event_at=line.wall)
+                self.states[line.node] = replace(
+                    state, last_event=line.text, last_event_at=line.wall, last_event_kind=line.kind
+                )
         self.operations.update((record.number, record) for record in operations)
 
     def recall_boot(self, node: str, stage: StageState | None, findings: Iterable[Finding]) -> None:

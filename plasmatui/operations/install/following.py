@@ -67,7 +67,8 @@ class Follower:
         """
         work = self._work
         span = boot.stages[-1] if boot is not None and boot.stages else None
-        work.progress("; ".join(filter(None, (doing, str(span.stage) if span else ""))), span.percent if span else None)
+        stage = span.stage.words if span else ""
+        work.progress("; ".join(filter(None, (doing, stage))), span.percent if span else None)
         if self._dialogs and time.monotonic() - self._read >= INTERVAL:
             await self._read_console()
         if self._screen.title and not self._asked and time.monotonic() - self._moved >= STILL:

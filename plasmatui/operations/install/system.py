@@ -82,7 +82,7 @@ def _look_at_boot(work: NodeWork) -> None:
     if boot is None:
         return
     if boot.stages:
-        work.progress(str(boot.stages[-1].stage), boot.stages[-1].percent)
+        work.progress(boot.stages[-1].stage.words, boot.stages[-1].percent)
     if boot.outcome == "installer-up":
         raise NodeFailedError(
             "rebooted-to-network",

@@ -196,7 +196,7 @@ async def watch(work: NodeWork, goal: str) -> None:
             elif (left := stopped + _grace(boot) - time.monotonic()) <= 0:
                 raise why_stopped(work, boot)
             else:
-                work.progress(f"stopped at {boot.stages[-1].stage}, fails in {left:.0f} s unless it goes on")
+                work.progress(f"stopped at {boot.stages[-1].stage.words}, fails in {left:.0f} s unless it goes on")
             await work.site.boots.news(work.node, 1.0)
     finally:
         probe.cancel()
@@ -237,7 +237,7 @@ def _report(work: NodeWork, boot: BootTimeline) -> None:
     if boot.stages:
         span = boot.stages[-1]
         usual = f", usually {span.usual:.0f} s" if span.usual else ""
-        work.progress(f"{span.stage}{usual}", span.percent)
+        work.progress(f"{span.stage.words}{usual}", span.percent)
 
 
 def why_stopped(work: NodeWork, boot: BootTimeline) -> NodeFailedError:

@@ -194,7 +194,7 @@ async def back_up(work: NodeWork, before: str, ordered: str) -> None:
         boot = boot_after(work, ordered)
         if boot is not None:
             if boot.stages:
-                work.progress(str(boot.stages[-1].stage), boot.stages[-1].percent)
+                work.progress(boot.stages[-1].stage.words, boot.stages[-1].percent)
             if boot.outcome == "installer-up":
                 text = f"{work.node} came up in the installer instead of its system"
                 raise NodeFailedError("rebooted-to-network", text)
