@@ -18,6 +18,7 @@ from plasmatui.model.boot import BootTimeline, Evidence, StageSpan
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.node import Finding
 from plasmatui.model.words import Severity, Stage
+from plasmatui.nix.ending import is_finished
 from plasmatui.nix.failures import LAST_LINES, find, find_ignored, find_unfinished
 from plasmatui.nix.fleet import Fleet
 from plasmatui.nix.lines import is_noise, shown
@@ -39,6 +40,14 @@ class _Installation:
     progress: AnywhereProgress = field(default_factory=AnywhereProgress)
     places: dict[Stage, list[Evidence]] = field(default_factory=dict)
     last: deque[tuple[int, str]] = field(default_factory=lambda: deque(maxlen=LAST_LINES))
+
+    @property
+    def lines(self) -> list[str]:
+        return [line for _, line in self.last]
+
+    @property
+    def finished(self) -> bool:
+        return self.progress.state.done or is_finished(self.lines)
 
 
 def replay_all(directory: Path, warn: Warn) -> dict[str, tuple[BootTimeline, ...]]:
@@ -108,7 +117,8 @@ def _joined(boot: BootTimeline, installation: _Installation, name: str) -> BootT
     """Return a boot with the installation that ran in it."""
     state = installation.progress.state
     finding = _finding(installation, name)
-    well = state.done and finding is None
+    finished = installation.finished and finding is None
+    well = state.done and finished
     failed = None if finding is None else Stage.BOOTLOADER if state.done else state.stage
     stages = [span for span in boot.stages if span.stage not in installation.places]
     for stage, places in installation.places.items():
@@ -119,10 +129,15 @@ def _joined(boot: BootTimeline, installation: _Installation, name: str) -> BootT
     last = None if well else failed or state.stage
     done = [stage for stage in installation.places if last is None or _ORDER[stage] < _ORDER[last]]
     reached = max((s for s in (boot.reached, *done) if s is not None), key=_ORDER.__getitem__, default=None)
-    shown = finding or (None if state.done or boot.findings else _finding(installation, name, unfinished=True))
+    shown = finding or (None if finished or boot.findings else _finding(installation, name, unfinished=True))
     findings = (*boot.findings, shown) if shown is not None else boot.findings
     return msgspec.structs.replace(
-        boot, reached=reached, outcome=_outcome(boot, well, finding), stages=tuple(stages), findings=findings
+        boot,
+        reached=reached,
+        outcome=_outcome(boot, well, finding),
+        stages=tuple(stages),
+        findings=findings,
+        finished=finished,
     )
 
 
@@ -138,8 +153,10 @@ def _finding(installation: _Installation, name: str, *, unfinished: bool = False
     """Return the reason for the end of the output, or None if it may continue, or was successful. `unfinished`: return
     its most suspicious lines instead."""
     state = installation.progress.state
-    lines = [line for _, line in installation.last]
+    lines = installation.lines
     failure = find_ignored(lines) if state.done else (find_unfinished if unfinished else find)(lines, state.stage)
+    if failure is None and lines and lines[-1].strip() == "installation finished!":  # nixos-install alone
+        failure = find_ignored(lines)
     if failure is None:
         return None
     kind = FINDINGS[failure.id]

@@ -5,7 +5,6 @@ from __future__ import annotations
 import gc
 import re
 import sys
-import time
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -83,20 +82,22 @@ def replay(
     if as_json:
         print_json({"nodes": {node: as_data(timelines[-1]) for node, timelines in boots.items()}})
     else:
-        now, write = time.time(), coloured if sys.stdout.isatty() else plain
-        texts = [_as_text(boot, now, write) for timelines in boots.values() for boot in timelines]
+        write = coloured if sys.stdout.isatty() else plain
+        texts = [
+            _as_text(boot, write, last=boot is timelines[-1]) for timelines in boots.values() for boot in timelines
+        ]
         result("\n\n".join(texts) or "Nothing seen.")
     return DONE
 
 
-def _as_text(boot: BootTimeline, now: float, write: Callable[[Iterable[TextLine]], str]) -> str:
+def _as_text(boot: BootTimeline, write: Callable[[Iterable[TextLine]], str], *, last: bool) -> str:
     """Return a boot with all its evidence: there is no other view that would show the rest."""
-    lines = [text_line(*report.head(boot))]
+    lines = [text_line(*report.recorded_head(boot, last=last))]
     for finding in boot.findings:
         width = column((f"{finding.id}:", *(gist(line)[0] for line in finding.evidence[:SHOWN])))
         first = finding_lines(PLAIN, finding)
         lines += [*first, *(line for line in proofs(finding.evidence[SHOWN:], width) if line not in first)]
-    return f"{clean(boot.node)}{write([*lines, *report.stages(PLAIN, now, boot, evidence=False)])}"
+    return f"{clean(boot.node)}{write([*lines, *report.stages(PLAIN, None, boot, evidence=False)])}"
 
 
 class _Wait:
@@ -135,6 +136,7 @@ def as_data(boot: BootTimeline) -> dict[str, Any]:
     return {
         "reached": boot.reached,
         "outcome": boot.outcome,
+        "finished": boot.finished,
         "boot": boot.number,
         "stages": [_stage_data(span) for span in boot.stages],
         "findings": [_finding_data(finding) for finding in boot.findings],

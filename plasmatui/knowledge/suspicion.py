@@ -49,7 +49,7 @@ _LACKS: Final = re.compile(r"\W*(?:[\w.-]+: )?no \w")
 _HARMLESS: Final = (
     r"(?:panic|errors?|timeout|fail)\w{0,20}=\S{0,80}|\b(?:0|no|without) (?:errors?|failures?)\b|\b0 failed"
     r"|fail-?(?:over|safe)|errors?: 0\b|timeout: \d|report a bug|bug report|firmware bug|async abort|\d out of \d"
-    r"|\bto abort"
+    r"|\bto abort|\bpassed, no\b"
 )
 """Alarming words that report nothing: options and counts."""
 _FRAME: Final = (
@@ -70,8 +70,8 @@ _NAMED: Final = re.compile(r"/nix/store/[^\s/'\"]+|(?<![\w@.-])[\w@.-]+(\.(?:ser
 """The name of a package or unit says nothing about what went wrong with it."""
 
 _POINTS: Final = {FATAL: 2.5, ERROR: 2.0, ODD: 1.0}
-_REASON, _SUBJECT, _EFFECT, _SURVIVED = 1.0, 0.5, -1.0, -1.75
-"""Added to the points of a line that says why, that says what failed, that only follows, and that does no harm."""
+_REASON, _EFFECT, _SURVIVED = 1.0, -1.0, -1.75
+"""Added to the points of a line that says why, that only follows, and that does no harm."""
 _CLOSE: Final = 12
 """Lines that are this close together count as one report."""
 
@@ -82,15 +82,14 @@ class Kind(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     Attributes:
         cause: a sentence without its full stop. match: a pattern in lower case, or a list of alternatives.
         example: a line of this kind. It is its test.
-        reason: such a line says why, and not only what failed. weak: it says neither.
+        reason: such a line says why, and not only what failed.
     """
 
     cause: str
     match: str | tuple[str, ...]
     remedy: str
     example: str
-    reason: bool = False
-    weak: bool = False
+    reason: bool = True
 
 
 class Candidate(NamedTuple):
@@ -177,9 +176,7 @@ def _judged(line: str) -> tuple[Kind | None, float]:
     other = next(guesses.others.matching(words), None)
     if kind is not None and kind.reason and other != _SURVIVED:
         return kind, _REASON
-    if other is not None:
-        return kind, other
-    return kind, 0.0 if kind is None or kind.weak else _SUBJECT
+    return kind, other or 0.0
 
 
 def _unnamed(quoted: re.Match[str]) -> str:
@@ -211,15 +208,20 @@ def suspicious(lines: Iterable[tuple[int, str]]) -> list[tuple[int, str]]:
     return [(found[index].number, found[index].text) for index in by_likelihood(found)]
 
 
+def is_survived(text: str) -> bool:
+    """Whether a line says that the program went on, or healthy machines are known to print it."""
+    return _judged(_plain(text))[1] == _SURVIVED
+
+
 def is_accusable(text: str, points: int) -> bool:
     """Whether a line of this weight may be named as a cause: it reports an error, or gives a reason."""
     kind, more = _judged(_plain(text))
     return more != _SURVIVED and (points >= ERROR or (kind is not None and kind.reason))
 
 
-def guess(text: str, otherwise: str = "The most suspicious line") -> tuple[str, str]:
+def guess(text: str) -> tuple[str, str]:
     """Return a sentence that names a line as the cause, marked as a guess, and what to check ("" if its kind is not
-    known). `otherwise` begins the sentence for such a line."""
+    known)."""
     kind = kind_of(text)
     quoted = message(text).rstrip(".,:!? ")
-    return f"{kind.cause if kind else otherwise} (a guess): {quoted}.", kind.remedy if kind else ""
+    return f"{kind.cause if kind else 'The most suspicious line'} (a guess): {quoted}.", kind.remedy if kind else ""

@@ -152,6 +152,7 @@ class BootTimeline(msgspec.Struct, frozen=True):
         reached: the last stage that succeeded, or None.
         outcome: "installer-up", "healthy", "stopped" or "running".
         halted: its last sign is a panic or an emergency shell, whichever finding names the cause.
+        finished: in a replay, the program that installs or updates the machine reported its end, and nothing failed.
     """
 
     node: str
@@ -162,6 +163,7 @@ class BootTimeline(msgspec.Struct, frozen=True):
     stages: tuple[StageSpan, ...]
     findings: tuple[Finding, ...] = ()
     halted: bool = False
+    finished: bool = False
 
 
 class UnknownClient(msgspec.Struct, frozen=True):

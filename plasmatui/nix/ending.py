@@ -21,6 +21,11 @@ _MARK: Final = re.compile(
     r"|^Success activating.*done!"
 )
 """Lines that show that all earlier steps were successful: a new phase of nixos-anywhere, or the end of an update."""
+_FINISHED: Final = re.compile(
+    r"^(?:### Done! ###$|Done\. The new configuration is|Activation successful|All done!|Deployment confirmed"
+    r"|installation finished!)"
+)
+"""Last messages of nixos-anywhere, nixos-rebuild, colmena, deploy-rs and nixos-install in a successful run."""
 _NEVER_RAN: Final = re.compile(r"switch-to-configuration.*cannot execute")
 """colmena reports success even after this line."""
 _NO_INSTALLER: Final = re.compile(r"Failed to kexec into")
@@ -47,7 +52,9 @@ _KERNEL: Final = re.compile(r"^\[ *\d+\.\d+\] ")
 _BUILDER: Final = re.compile(r"^(?:\s+|[\w.+-]+)> ")
 
 _WARNING: Final = re.compile(
-    r"^(?:evaluation |trace: )*warning: (?!the following (?:user )?units failed|error\(s\) occurred)", re.IGNORECASE
+    r"^(?:evaluation |trace: )*warning: (?!the following (?:user )?units failed|error\(s\) occurred"
+    r"|do not know how to make this configuration bootable)",
+    re.IGNORECASE,
 )
 _FENCE: Final = re.compile(r"^\s*(?:```.*|\.\.\.|\[\.\.\.\]|\[SNIP\])$")
 """Quotes and separators that people add around pasted lines."""
@@ -82,8 +89,8 @@ _FOLLOWS: Final = re.compile(
     )
 )
 WENT_ON: Final = re.compile(
-    r"^(?:\+ |copying |building '|these \d+ |Number of key|kexec/|machine will boot|installing the boot"
-    r"|setting up /etc|"
+    r"^(?:\+ |copying |building (?:'|Nix|the system)|these \d+ |Number of key|kexec/|machine will boot"
+    r"|installing the boot|setting up /etc|"
     r"activating the|updating |restarting |reloading |starting the|the following new units|Done\. |Copied |Created |"
     r"[Ii]nstallation finished|umount: /mnt: not mounted|Downloading |evaluating )"
 )
@@ -192,6 +199,16 @@ def read(lines: Sequence[str], where: Stage | Place | None) -> Ending:
         telling = tuple(at for at in _telling(lines, begin) if command is None or at > command)
         return Ending(lines, begin, place, telling, command)
     return Ending(lines, begin, place, _telling(lines, begin))
+
+
+def is_finished(lines: Sequence[str]) -> bool:
+    """Whether the program reported its end, and no further step or run began."""
+    for line in map(str.strip, reversed(lines)):
+        if _FINISHED.match(line):
+            return True
+        if _MARK.match(line) or WENT_ON.match(line):
+            return False
+    return False
 
 
 def _without_indentation(lines: Sequence[str]) -> Sequence[str]:

@@ -53,7 +53,7 @@ _PLACES: Final = {
 }
 _GAVE_UP: Final = re.compile(
     r"grub-install: error|installation of GRUB .*failed|install-grub\.pl line|Failed to install bootloader"
-    r"|^(?:subprocess\.)?\w*(?:Error|Exception): "
+    r"|^(?:subprocess\.)?\w*(?:Error|Exception): |do not know how to make this configuration bootable"
 )
 """Last messages of boot loaders' installers. Older systems then continue, and nixos-anywhere reports success."""
 _JOURNAL: Final = re.compile(rf"^{STAMP}(?!systemd\[)[\w@.-]+\[\d+\]: ")
@@ -127,6 +127,7 @@ def find_unfinished(lines: Sequence[str], stage: Stage | None) -> Failure | None
     if not places:
         return None
     sentence, check = guess(lines[places[0]])
+    places = tuple(sorted(places))
     return Failure(
         "cause-unknown",
         f"The output ends here, and no rule knows why. {sentence}",
@@ -183,7 +184,7 @@ def _guessed(end: Ending, failure: Failure) -> Failure:
     failure = msgspec.structs.replace(failure, evidence=tuple(end.lines[at] for at in places), places=places)
     kind = kind_of(end.lines[suspects[0]]) if suspects else None
     # Options and source code may be named after anything, so there only a reason counts.
-    if kind is None or kind.weak or (end.place in _BUILDS and not kind.reason):
+    if kind is None or (end.place in _BUILDS and not kind.reason):
         return failure
     words = _words(end, suspects[0])
     quoted = "" if words[-40:] in failure.message else f": {words}"

@@ -35,14 +35,27 @@ def head(boot: BootTimeline, *, why: bool = True, words: bool = False) -> list[P
             (f"{reached}{found}", "")]  # fmt: skip
 
 
+def recorded_head(boot: BootTimeline, *, last: bool) -> list[Part]:
+    """Summarise a boot from files, where nothing runs any more. `last`: no other boot follows it."""
+    parts = head(boot)
+    if boot.outcome == "stopped" or not (boot.finished or boot.outcome == "running"):
+        return parts
+    found = "".join(f", {finding.id}" for finding in boot.findings)
+    if boot.finished:
+        return [*parts[:2], ("  finished", "role-ok"), (found, "")]
+    where = f" at {boot.stages[-1].stage}" if boot.stages else ""
+    return [*parts[:2], (f"  {'the log ends' if last else 'restarted'}{where}", "role-warning"), (found, "")]
+
+
 def findings(glyph: Glyphs, boot: BootTimeline, *, evidence: bool) -> list[TextLine]:
     """Return why a boot stopped and what to do. With `evidence`, add all log lines that prove it and a link to the
     explanation."""
     return [line for finding in boot.findings for line in finding_lines(glyph, finding, whole=evidence)]
 
 
-def stages(glyph: Glyphs, now: float, boot: BootTimeline, *, evidence: bool) -> list[TextLine]:
-    """Return the stages of a boot. With `evidence`, add all log and console lines that prove them."""
+def stages(glyph: Glyphs, now: float | None, boot: BootTimeline, *, evidence: bool) -> list[TextLine]:
+    """Return the stages of a boot. With `evidence`, add all log and console lines that prove them. `now`:
+    None for a boot from files, whose open stages have no duration."""
     lines = []
     for span in boot.stages:
         if span.inferred and span.begin is None:
@@ -72,12 +85,13 @@ def _place(item: Evidence) -> str:
     return f"{item.file}:{item.line}" if item.line else item.file
 
 
-def _stage(glyph: Glyphs, now: float, span: StageSpan) -> list[Part]:
+def _stage(glyph: Glyphs, now: float | None, span: StageSpan) -> list[Part]:
     end = span.end if span.end is not None else now if span.state == "running" else None
     seconds = end - span.begin if end is not None and span.begin is not None else None
     begin = units.clock(span.begin) if span.begin is not None else ""
     took = "" if seconds is None else units.duration(seconds)
-    parts = [*_names(glyph, span.stage, span.state), (begin.ljust(9), "role-muted"), (took.rjust(7), "")]
+    state = "begun" if now is None and span.state == "running" else span.state
+    parts = [*_names(glyph, span.stage, state), (begin.ljust(9), "role-muted"), (took.rjust(7), "")]
     return parts + notes(span, slow(seconds, span.usual))
 
 

@@ -221,6 +221,8 @@ class BootFacts:
         self.console = 0  # progress according to the console: 1 PXE or iPXE, 2 kernel, 3 userspace
         self.console_wall: float | None = None
         self.beside_logs = False  # there are signals from the console or plasmatui itself, not only from servers' logs
+        self._attempt = (0, "")  # order and kind of the firmware's current attempt to boot from the network
+        self.named_attempt = (0, "")  # the same of the last one that got a boot file in a new way
         self.ended = False  # its console showed a reboot, power-off or panic
         self.leaving = False  # one of our operations has ordered its reboot
         self.off_wall: float | None = None  # time of the power-off
@@ -354,6 +356,10 @@ class BootFacts:
         if level >= self.console and level:
             self.console = level
             self.console_wall = signal.wall
+        if signal.kind is SignalKind.PXE_START:
+            self._attempt = self.order, signal.text
+        elif signal.kind is SignalKind.PXE_FILE and self._attempt[1] != self.named_attempt[1]:
+            self.named_attempt = self._attempt
         if signal.kind is SignalKind.HOST_KEY and len(self.host_keys) < HOST_KEYS_KEPT:
             self.host_keys.add(signal.text)
         if signal.kind in (SignalKind.REBOOT, SignalKind.POWER_OFF, SignalKind.PANIC):

@@ -31,7 +31,9 @@ _SCRIPT = re.compile(
 )
 _LOADER = re.compile(r"\.(efi(\.signed)?|kk?k?pxe|pxe|0|n12|usb|exe)$", re.I)
 _BESIDE = re.compile(r"\.(png|jpe?g|gif|txt|json|ya?ml|sig|asc|pem|crt|cfg|lst)$", re.I)
-_OPTIONAL = re.compile(r"\.lst$|^(bootsig\.bin|revocations?(_\w+)?\.efi|autoexec\.ipxe|fw_update\.\w+)$", re.I)
+_OPTIONAL = re.compile(
+    r"\.lst$|^(bootsig\.bin|(revocations?|shim_certificate)(_\w+)?\.efi|autoexec\.ipxe|fw_update\.\w+)$", re.I
+)
 _URL_SIGNS = re.compile(r"[%?#;\[\]\s\x00-\x1f]|^//")
 _QUERY = re.compile(r"(^|[&?])(mac|uuid|hostname)=", re.I)
 _STAGES = {"ipxe": Role.SCRIPT, "kernel": Role.KERNEL, "kmods": Role.INITRD}

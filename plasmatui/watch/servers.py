@@ -12,6 +12,7 @@ SERVICES = ("dhcp", "tftp", "http")
 LINES_KEPT = 3
 """Most lines kept per failure. A daemon gives the reason first and repeats it when it ends."""
 TROUBLES_KEPT = 16
+ADDRESSES_KEPT = 256
 
 K = SignalKind
 _SERVICE = {kind: name if (name := kind.partition("-")[0]) in SERVICES else "" for kind in K}
@@ -20,10 +21,12 @@ _GIVES = frozenset({K.DHCP_OFFER, K.DHCP_PROXY, K.DHCP_ACK, K.TFTP_REQUEST, K.TF
 
 class Servers:
     """Collects the state of the servers from the signals of all nodes. `sizes` has the sizes of files that they
-    sent."""
+    sent, `addresses` those of the DHCP servers whose logs these are."""
 
     def __init__(self) -> None:
         self.sizes = Sizes()
+        self.addresses: set[str] = set()
+        self._request: Signal | None = None
         self._heard: set[str] = set()
         self._last = 0.0  # time of the latest line of any server
         self._down: dict[str, list[Signal]] = {}
@@ -39,6 +42,10 @@ class Servers:
             self._heard.add(service)
             if kind is K.HTTP_REQUEST:
                 self.sizes.note(signal)
+            elif kind is K.DHCP_REQUEST:
+                self._request = signal
+            elif kind is K.DHCP_ACK:
+                self._learn_address(signal)
             if self._down and kind in _GIVES:
                 self._down.pop(service, None)  # it answers, so it is running
             if self._troubles:
@@ -62,6 +69,13 @@ class Servers:
         else:
             return
         self._heard.update(_services(signal))
+
+    def _learn_address(self, ack: Signal) -> None:
+        """Most logs do not name their own server. The request that it acknowledges does."""
+        request = self._request
+        address = ack.server or (request.server if request is not None and request.mac == ack.mac else "")
+        if address and len(self.addresses) < ADDRESSES_KEPT:
+            self.addresses.add(address)
 
     def _forget(self, service: str, about: str) -> None:
         """Remove problems of one kind that a server had reported."""

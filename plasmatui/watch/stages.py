@@ -28,6 +28,7 @@ _FROM_NETWORK = (
     *(SignalKind.PXE_ADDRESS, SignalKind.PXE_FILE, SignalKind.PXE_LOADED, SignalKind.IPXE_ADDRESS),
     *(SignalKind.IPXE_FETCHED, SignalKind.TFTP_DONE, *FETCHES),
 )
+_OF_ATTEMPT = (SignalKind.PXE_ERROR, SignalKind.TFTP_REQUEST, SignalKind.TFTP_ERROR)
 _UP = (SignalKind.LOGIN, SignalKind.SSH_UP, SignalKind.BOOT_ID)
 _BY_USERLAND = (SignalKind.TROUBLE, SignalKind.EMERGENCY)
 _BY_KERNEL = (*_BY_USERLAND, SignalKind.PANIC, SignalKind.UNIT_FAILED)
@@ -124,8 +125,10 @@ class Reading:
         return self.roles.get(file) or role_of(file)
 
     def overcome(self, mark: Mark, stage: Stage) -> bool:
-        """Whether the boot recovered from a failure: a later stage succeeded, or this one did afterwards."""
-        if self.position() > ORDER[stage]:
+        """Whether the boot recovered from a failure: a later stage succeeded, or this one did afterwards. An
+        attempt of the firmware is also over once it gets a boot file in another way, such as HTTP after PXE."""
+        left = mark.kind in _OF_ATTEMPT and mark.last_order < self.facts.named_attempt[0]
+        if left or self.position() > ORDER[stage]:
             return True
         span = self.spans.get(stage)
         return span is not None and span.done and (span.proof or 0) > mark.last_order

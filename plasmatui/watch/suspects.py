@@ -6,7 +6,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Final
 
-from plasmatui.knowledge.suspicion import ODD, Candidate, by_likelihood, shape
+from plasmatui.knowledge.suspicion import ODD, Candidate, by_likelihood, is_survived, shape
 from plasmatui.model.boot import Signal, SignalKind
 
 K = SignalKind
@@ -14,6 +14,9 @@ K = SignalKind
 LAST: Final = "last"
 """Code of the line after which a console fell silent. It says where the boot hangs, so it counts even if good boots
 have it."""
+
+BEFORE_PROMPT: Final = "before-prompt"
+"""Code of the lines right before a prompt. They are shown with it, and are never ranked."""
 
 SHAPES_KEPT: Final = 8192
 _ENDS: Final = frozenset({K.REBOOT, K.POWER_OFF, K.PANIC, K.EMERGENCY})
@@ -53,12 +56,16 @@ class NormalLines:
 
 
 def ranked(suspects: Sequence[tuple[int, Signal]], progress: int, normal: NormalLines) -> list[Signal]:
-    """Return the lines that good boots do not have, the most suspicious first.
+    """Return the lines that good boots do not have and that are not known to be harmless, the most suspicious first.
 
     Args:
         suspects: each with the order of the last signal before it. progress: order of the last sign of progress.
     """
-    unusual = [(order, line) for order, line in suspects if line.code == LAST or line not in normal]
+    unusual = [
+        (order, line)
+        for order, line in suspects
+        if line.code == LAST or not (line.code == BEFORE_PROMPT or line in normal or is_survived(line.evidence.text))
+    ]
     # The records of an event log have numbers of their own, and count as near the end.
     console = unusual[0][1].evidence.file if unusual else ""
     end = max((line.evidence.line for _, line in unusual if line.evidence.file == console), default=0)

@@ -146,6 +146,13 @@ rules:
     match: 'BdsDxe: (?:loading|starting|failed to (?:load|start)) Boot[0-9A-F]{4}(?:.*?\bMAC[(:](?P<mac>[0-9A-F]{12})\b)?'
     example: 'BdsDxe: failed to load Boot0001 "UEFI PXEv4 (MAC:0200000000BB)" from PciRoot(0x0): Not Found'
 
+  # A loader on a disk may show nothing on the serial line.
+  - match: ^(?:Booting from|Attempting Boot From) (?!PXE|HTTP|ROM|NIC)
+    phases: [before-kernel]
+    text: hands over
+    more: true
+    example: Booting from Hard Disk...
+
   - signal: firmware
     match: ^Booting from (?:ROM|Hard Disk|DVD/CD|Floppy)\b
     phases: [before-kernel]

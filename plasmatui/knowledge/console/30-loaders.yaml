@@ -228,3 +228,12 @@ rules:
       - '^Boot failed: press a key'
     phases: [firmware, loader]
     example: 'error: you need to load the kernel first.'
+
+  # The last lines of firmware and loaders before a kernel.
+  - match:
+      - ^ *Booting (?:[`']|a command list)
+      - ^Loading (?:Linux|initial ramdisk)\b
+      - ^Probing EDD
+    phases: [before-kernel]
+    text: hands over
+    example: Loading initial ramdisk ...

@@ -115,6 +115,15 @@ findings:
         example:
           - '[   65.2] nvme nvme0: Device not ready; aborting reset'
           - '[    9.4] I/O error, dev sda, sector 2048 op 0x0:(READ) flags 0x0'
+      - by: kernel
+        rank: 36
+        match: (?:EEPROM|NVM) Checksum Is Not Valid
+        cause: 'The driver refuses a network card, because the checksum of its settings is wrong: {line}'
+        remedy: >-
+          Remove the machine's power for a minute. If the message stays, write the card's firmware again with the vendor's
+          tool, or replace the card.
+        example:
+          - '[    2.1] igb 0000:01:00.0: The NVM Checksum Is Not Valid'
       - by: bmc
         rank: 10
         match:

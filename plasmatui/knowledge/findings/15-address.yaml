@@ -91,8 +91,8 @@ findings:
     severity: error
     cause: Another DHCP server answers on the provisioning network.
     remedy: >-
-      Find the server by its address on the switch and turn it off, or turn on DHCP snooping. The network must have only
-      one DHCP server.
+      Check first that the address is not that of your own server, its failover partner or a relay. If it is another's,
+      find that server on the switch and turn it off, or turn on DHCP snooping.
     seen: >-
       The machine has an address that our server did not give, or requests an offer of another server. Or the logs of
       two servers show different offers.

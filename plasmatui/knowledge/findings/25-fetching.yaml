@@ -44,10 +44,10 @@ findings:
           - 'GET result: (?:Not Found|Forbidden|Unauthorized)'
           - \breceived 4\d\d\b
           - 'Error retrieving \S{1,300}: 4\d\d'
-        cause: 'The server does not have a file that the system needs: {line}'
+        cause: 'The server does not have a file that the system requests, or refuses it: {line}'
         remedy: >-
           Publish the file under the URL in the kernel's arguments or the system's configuration, or correct the URL.
-          Try `curl -I URL` from the provisioning network.
+          Try `curl -I URL` from the provisioning network: 404 is a missing file, 401 and 403 are refusals.
         example:
           - '[    5.2] dracut-initqueue[777]: curl: (22) The requested URL returned error: 404'
       - code: name
@@ -65,8 +65,8 @@ findings:
         cause: >-
           The system cannot resolve the server's name: {line}
         remedy: >-
-          Use the server's address instead of its name, or configure a DNS server that knows the name (option 6). The
-          web server was not contacted yet.
+          Check that the machine has an address by then, and a DNS server that knows the name (option 6). Or use the
+          server's address instead of its name.
         example:
           - 'curl: (6) Could not resolve host: images.example.org'
       - code: nfs
@@ -93,10 +93,7 @@ findings:
         match:
           - 'curl: \((?:5|7|18|28|35|52|55|56|78)\)'
           - 'wget: (?:can''t connect|download timed out|error getting response|connection closed|server returned)'
-          - '[Cc]onnection (?:refused|timed out|reset by peer)'
-          - '[Nn]o route to host'
-          - i/o timeout
-          - context deadline exceeded
+          - (?:https?://|wget|curl|[Dd]ownload|[Ff]etch|GET).*(?:[Cc]onnection (?:refused|timed out|reset)|[Nn]o route to host|i/o timeout|deadline exceeded)
           - Client\.Timeout exceeded
           - 'requested URL returned error: 5\d\d'
           - (?:[Cc]an't|[Cc]annot|[Cc]ould not|[Uu]nable to) (?:fetch|download)\b
@@ -115,6 +112,19 @@ findings:
           provisioning network. If a loader could reach it, compare the system's address and VLAN with the loader's.
         example:
           - Bad archive mirror
+      - rank: 262
+        common: true
+        essential: true
+        match:
+          - '[Cc]onnection (?:refused|timed out|reset by peer)'
+          - '[Nn]o route to host'
+          - i/o timeout
+        cause: 'A program of the system does not get a connection: {line}'
+        remedy: >-
+          If the line names another host, check that its server runs and that the machine can reach the port (address,
+          gateway, firewall). If it names a socket or the machine itself, a local service has not started.
+        example:
+          - 'connect: Connection refused'
       - code: packages
         rank: 270
         by: installer
@@ -228,7 +238,7 @@ findings:
           - 'squashfs: .*(?:error|corrupt)'
           - 'EROFS(?:-fs)? ?(?:error|\([^)]*\): .*[Cc]orrupt)'
           - 'dm-verity: .*corrupt'
-        cause: 'The system''s image is damaged: {line}'
+        cause: 'The system cannot read its image, which is damaged or on a failing medium: {line}'
         remedy: >-
           Compare the image's size and checksum with the original, check for a full disk on the server, and publish the
           image again.
@@ -238,11 +248,8 @@ findings:
         rank: 140
         common: true
         match:
-          - Can not mount /dev/loop
           - files are corrupted
           - did NOT match
-          - '(?:squashfs|/nix/\.ro-store) failed: Invalid argument'
-          - 'mount: /(?:sysroot|mnt-root|new_?root|root)\S*: (?:wrong fs type|can''t read superblock)'
           - '[Cc]hecksum (?:mismatch|verification failed|error)'
           - '[Hh]ash mismatch(?!, wanted)'
           - sha\d+ (?:mismatch|verification failed)
@@ -250,9 +257,19 @@ findings:
           - 'gzip: (?:invalid magic|crc error)'
           - unexpected end of (?:file|archive)
         cause: >-
-          The system's image or file system is damaged: {line}
+          A file is damaged, or is not the one that was expected: {line}
         remedy: >-
-          Compare the image's size and checksum with the original, check for a full disk on the server, and publish the
-          image again. For an installed system, run `fsck` from a rescue system.
+          Compare the file's size and checksum with the original. If they differ, check for a full disk on the server, and
+          publish it again. If not, correct the checksum in the configuration.
         example:
           - 'ERROR: one or more files are corrupted'
+      - rank: 141
+        match:
+          - Can not mount /dev/loop
+          - '(?:squashfs|/nix/\.ro-store) failed: Invalid argument'
+        cause: 'The system cannot mount its image, which is damaged or does not fit the kernel: {line}'
+        remedy: >-
+          Compare the image's size and checksum with the original, and publish it again if they differ. If not, use kernel
+          and initrd of the same build: this kernel may lack the image's file system or compression.
+        example:
+          - 'mount: mounting /dev/loop0 on /mnt-root/nix/.ro-store failed: Invalid argument'

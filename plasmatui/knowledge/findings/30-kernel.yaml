@@ -15,7 +15,7 @@ findings:
     severity: error
     cause: The kernel crashed or hangs.
     remedy: >-
-      The trace after that line names the driver. Boot another kernel, or block that module (`modprobe.blacklist=`). If
+      The trace after that line usually names a driver. Boot another kernel, or block that module (`modprobe.blacklist=`). If
       other machines run this kernel well, test the memory and read `plasmatui sel NODE`.
     seen: The kernel reports an oops, a bug or a lockup, and the boot does not go on.
     example:
@@ -72,24 +72,54 @@ findings:
         rank: 130
         common: true
         match:
-          - 'curl: \(23\)'
-          - 'wget: (?:short write|write error)'
-          - No space left on device
           - '[Cc]annot allocate memory'
           - Ran out of memory when unpacking
           - '[Nn]ot enough (?:free )?(?:memory|RAM)'
+        cause: 'The system does not get the memory that it needs: {line}'
+        example:
+          - 'tar: write error: Cannot allocate memory'
+      - rank: 131
+        common: true
+        match:
+          - 'curl: \(23\)'
+          - 'wget: (?:short write|write error)'
           - Failure writing output
-        cause: >-
-          The system's image does not fit into the machine's memory: {line}
+        cause: 'The system cannot store a download, probably because it does not fit into memory: {line}'
+        remedy: >-
+          Run `df -h` on the console (`plasmatui console NODE`). If a tmpfs or rootfs is full, use a smaller image or add
+          memory. If not, the lines before name the file and the reason.
         example:
           - 'curl: (23) Failure writing output to destination'
+
+  - id: write-failed
+    severity: error
+    cause: The system cannot write a file.
+    remedy: >-
+      Run `df -h` on the console (`plasmatui console NODE`). If a tmpfs or rootfs is full, use a smaller image or add
+      memory (RAM). If a disk is full, enlarge its partition. If nothing is full, correct the file's name or path.
+    seen: A program cannot create a file or has no space for it, and the boot does not go on.
+    example:
+      - 'cp: error writing ''/run/root.img'': No space left on device'
+    console:
+      - rank: 128
+        common: true
+        match:
+          - Failed to (?:create|open) the file (?!.*No space left)
+          - ': File ?name too long'
+        example:
+          - 'Warning: Failed to create the file /tmp/a/b: No such file or directory'
+      - rank: 132
+        common: true
+        match: (?:[Ww]rit|[Cc]reat|[Cc]opy|\bcp:|mkdir|[Ee]xtract|[Uu]npack|Errno 28).*No space left on device
+        example:
+          - 'cp: error writing ''/run/root.img'': No space left on device'
 
   - id: emergency-shell
     severity: error
     cause: The system stopped in emergency mode.
     remedy: >-
-      Open the console (`plasmatui console NODE`) and read `journalctl -xb` and the failed unit. If the system was
-      changed, select the one before in the boot menu.
+      Open the console (`plasmatui console NODE`) and read `journalctl -xb` and the failed unit. If root is locked, boot
+      with `systemd.journald.forward_to_console=1`. If the system was changed, select the one before in the boot menu.
     seen: >-
       After a unit failed, the console shows `You are in emergency mode`, or the shell prompt of the initial RAM disk.
     example:
@@ -101,7 +131,7 @@ findings:
         rank: 170
         common: true
         match:
-          - error at (?:line \d+|\$\.)
+          - error at (?:line \d+,? col|\$\.)
           - following (?:error|problem) occurred (?:while parsing|on line)
           - '[Ee]rror parsing kickstart'
           - '^\d+ \| .+ : \S'
@@ -121,15 +151,11 @@ findings:
           - '[Cc]ouldn''t parse config'
           - unsupported config version
           - not a config \(
-          - config provider was not online
           - failed to validate \S*config
-          - No rootfs image found
           - Unsupported scheme for image
           - inst\.(?:stage2|repo|ks)='?\S+'? (?:is|has)
-          - can't find installer main image
           - unknown network \w+ URL
           - Malformed autoinstall
-          - installation was stopped due to
         cause: 'The system rejects its configuration: {line}'
         remedy: *configuration
         example:
@@ -139,6 +165,7 @@ findings:
         vague: true
         match:
           - 'Ignition failed: '
+          - config provider was not online
           - 'ignition\[\d+\]: (?:failed to (?:fetch|acquire) config|invalid value)'
         cause: >-
           The system's setup at its first start failed: {line}
@@ -149,16 +176,24 @@ findings:
         rank: 200
         match:
           - No kernel modules were found\. This
-          - and no support found
           - hash mismatch, wanted
           - Found initramfs version \S+ but rootfs version
           - rootfs version matches the initramfs
           - version magic '
-          - 'modprobe: FATAL: Module \S+ not found in directory /lib/modules'
         cause: 'Parts of the system are from different builds: {line}'
-        remedy: &same-build >-
+        remedy: >-
           Publish kernel, initrd and root image of the same build, and a script with the `init=` of that build. On an
           installed machine, select the previous generation in the boot menu.
+        example:
+          - No kernel modules were found. This probably is due to a mismatch
+      - rank: 201
+        match:
+          - and no support found
+          - 'modprobe: FATAL: Module \S+ not found in directory /lib/modules'
+        cause: 'The system lacks a kernel module: {line}'
+        remedy: >-
+          Compare `uname -r` with `ls /lib/modules` on the console. If they differ, publish kernel and initrd of the same
+          build. If not, add the module to the initrd.
         example:
           - /cow format specified as 'overlay' and no support found
       - code: processor
@@ -185,6 +220,8 @@ findings:
           - Empty root= argument
           - "ERROR: device '' not found"
           - missing inst\.stage2 or inst\.repo
+          - No rootfs image found
+          - can't find installer main image
           - Trying to download and mount +\.\.\.
         cause: >-
           The system finds no image with the kernel's arguments: {line}
@@ -222,10 +259,21 @@ findings:
           - Failed to verify init \S+ is inside a NixOS toplevel
         cause: >-
           The system's root file system has no init: {line}
-        remedy: *same-build
+        remedy: >-
+          Check that `root=` names the right file system, and that `init=` is a path in it. Kernel, initrd, root image and
+          script must be of the same build. On an installed machine, select the previous generation in the boot menu.
         example:
           - 'initrd-find-nixos-closure[201]: /sysroot/nix/store/0a1b-nixos-system/init does not exist'
           - No init= parameter on the kernel command line
+      - rank: 311
+        essential: true
+        match: Failed to start .{0,80}Find NixOS closure
+        cause: 'Stage 1 does not find the NixOS system to start: {line}'
+        remedy: >-
+          Check that the kernel's arguments have `init=/nix/store/...-nixos-system-.../init` of the same build as the
+          initrd. If they do, check that the file system with /nix is mounted in stage 1 (`neededForBoot`).
+        example:
+          - '[FAILED] Failed to start Find NixOS closure.'
       - code: device
         rank: 320
         essential: true
@@ -252,7 +300,7 @@ findings:
           - Mounting from \S{1,300} failed with error
           - no device with valid ISO found
           - no cdrom found
-          - '[Ee]rror: opening /dev/\S+'
+          - '[Ee]rror: opening /dev/\S+ No such'
           - A start job is running for (?:dev-|/dev/)\S{1,200} \(\d+min
           - 'Mounting (?:root|boot media)(?: file ?system)?:? failed'
         cause: 'The system does not find a disk or image that it needs: {line}'
@@ -281,8 +329,7 @@ findings:
           - requires a manual fsck
           - unrepaired errors, please fix
           - ^fsck on \S+ failed\.
-          - fsck (?:failed|exited) with (?:exit status|error code|status code) (?:4|8|12)\b
-          - Failed to start .{0,80}File System Check on
+          - fsck (?:failed|exited) with (?:exit status|error code|status code) (?:4|12)\b
           - Structure needs cleaning
         example:
           - The root filesystem on /dev/sda2 requires a manual fsck
@@ -291,7 +338,6 @@ findings:
         rank: 135
         match:
           - '(?:EXT4|XFS|BTRFS|F2FS)(?:-fs)? ?(?:error|critical|\([^)]*\): .*(?:[Cc]orrupt|recovery failed|xfs_repair))'
-          - open_ctree failed
         example:
           - '[    4.2] XFS (dm-0): Metadata corruption detected at xfs_agf_verify, xfs_agf block 0x1'
 
@@ -322,10 +368,10 @@ findings:
           - Refusing activation of partial LV
           - 'mdadm: .*(?:not enough to start the array|failed to (?:RUN_ARRAY|start array))'
           - cannot start dirty degraded array
-        cause: 'A RAID array or LVM volume lacks disks: {line}'
+        cause: 'A RAID array or LVM volume is incomplete or not found: {line}'
         remedy: >-
-          See which disks the machine finds (`cat /proc/mdstat`, `lvm pvs`), and that the initrd has the driver of their
-          controller and the current RAID, LVM and encryption settings.
+          See which disks and names the machine finds (`cat /proc/mdstat`, `lvm pvs`), and that the initrd has the driver of
+          their controller and the current RAID, LVM and encryption settings.
         example:
           - Volume group "vg0" not found
       - rank: 292
@@ -352,6 +398,20 @@ findings:
         remedy: Add the file system's module to the initrd, and check that kernel and modules are of the same build.
         example:
           - 'mount: /sysroot: unknown filesystem type ''xfs''.'
+      - rank: 299
+        essential: true
+        match:
+          - 'mount: /(?:sysroot|mnt-root|new_?root|root)\S*: (?:wrong fs type|can''t read superblock)'
+          - fsck (?:failed|exited) with (?:exit status|error code|status code) 8\b
+          - Failed to start .{0,80}File System Check on
+          - open_ctree failed
+        vague: true
+        cause: 'A file system cannot be checked or mounted: {line}'
+        remedy: >-
+          The lines before it and `dmesg` say why: a wrong device, type or option (compare `lsblk -f`), a missing disk, or
+          damage. Run `fsck` from a rescue system only for damage; a damaged image must be published again.
+        example:
+          - '[FAILED] Failed to start File System Check on /dev/sda2.'
 
   - id: init-failed
     severity: error
@@ -455,11 +515,11 @@ findings:
           - '[Ff]ailed to configure [Nn]etwork'
           - 'SIOCSIFADDR: No such device'
           - Setting IP \(\S+\)\S* *failed
-        cause: 'The initial RAM disk has no network: {line}'
+        cause: 'The system has no network, or no route to the server: {line}'
         remedy: >-
-          Add `ip=dhcp` to the kernel's arguments (dracut also needs `rd.neednet=1`), and the card with the cable
-          (`BOOTIF=`). Check that the image has the card's driver and firmware, and that portfast is on at the switch
-          port.
+          Run `ip address` on its console. No card: the image lacks its driver or firmware. No address: add `ip=dhcp` to
+          the kernel's arguments (dracut also needs `rd.neednet=1`) and the card with the cable (`BOOTIF=`), and check
+          that portfast is on at the switch port. Otherwise check the gateway.
         example:
           - Network autoconfiguration failed
       - code: driver

@@ -124,6 +124,16 @@ findings:
       system.
     example:
       - efiSysMountPoint = '/boot' is not a mounted partition. Is the path configured correctly?
+    console:
+      - rank: 125
+        by: installer
+        match: (?:EFI (?:Boot )?variable|[Bb]oot variable|EFI boot entry|efivarfs|set_variable).*No space left on device
+        cause: 'The firmware has no room for another EFI boot entry: {line}'
+        remedy: >-
+          No disk is full. List the entries in the installer's shell (`efibootmgr`), delete old ones (`efibootmgr -b NUMBER
+          -B`) and /sys/firmware/efi/efivars/dump-*, then install again.
+        example:
+          - 'Could not prepare Boot variable: No space left on device'
 
   - id: answers-unusable
     severity: error
@@ -184,6 +194,7 @@ findings:
           - An unknown error has occ?urr?ed, look
           - Unable to install GRUB
           - Debootstrap Error
+          - installation was stopped due to
           - The following error occurred while installing
           - '[Nn]ot enough (?:free )?(?:disk )?space (?:on|in) (?:selected )?(?:disks|file ?systems)'
           - No root file system is defined

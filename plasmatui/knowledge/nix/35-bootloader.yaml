@@ -23,6 +23,15 @@ rules:
     example: '[Errno 28] No space left on device: ''/nix/store/x/initrd'' -> ''/boot/efi/nixos/x.efi'''
 
   - id: bootloader-failed
+    match: do not know how to make this configuration bootable
+    places: [install]
+    cause: the configuration enables no boot loader, so the installed disk will not boot
+    remedy: >-
+      Set `boot.loader.systemd-boot.enable = true;` (UEFI) or `boot.loader.grub` (BIOS), and install again. If something
+      else boots this machine on purpose, say so with `boot.loader.external`.
+    example: 'Warning: do not know how to make this configuration bootable; please enable a boot loader.'
+
+  - id: bootloader-failed
     match: cannot copy \S+ to (?P<path>/\S*(?:boot|efi)\S*)
     cause: a kernel cannot be copied to the boot partition, which is probably full
     remedy: >-

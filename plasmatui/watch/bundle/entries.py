@@ -144,7 +144,10 @@ def _columns(heading: str) -> tuple[int, int] | None:
     """Return the columns of message and time in a table with this heading."""
     if "," not in heading or len(heading) > 1000:
         return None
-    names = [name.strip().lower() for name in next(csv.reader([heading]), [])]
+    try:
+        names = [name.strip().lower() for name in next(csv.reader([heading]), [])]
+    except csv.Error:  # a console that redraws its line with a carriage return
+        return None
     message = next((names.index(name) for name in _MESSAGES if name in names), None)
     when = next((names.index(name) for name in _TIMES if name in names), None)
     return None if message is None or when is None else (message, when)

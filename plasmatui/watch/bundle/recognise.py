@@ -194,7 +194,7 @@ def _clients(signals: Iterable[Signal]) -> list[str]:
             leased[signal.ip] = signal.mac
         if signal.mac and signal.kind in DHCP:
             boots = bool(signal.file or signal.ipxe or signal.arch is not None or signal.vendor.startswith("PXEClient"))
-            asked[signal.mac] = asked.get(signal.mac, False) or boots
+            asked[signal.mac] = asked.get(signal.mac, False) or boots or signal.code == "declined"
             if signal.kind is _K.DHCP_ACK:
                 served.add(signal.mac)
         elif signal.kind in _FETCHES and signal.ip and is_boot_client(signal):

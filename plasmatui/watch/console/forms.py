@@ -14,6 +14,8 @@ COMMAND: Final = re.compile(rb"(?:[#$]|:[~/]\S{0,200}>|^\(initramfs\)) +[a-z./]|
 """A command or a name that was typed at a prompt."""
 OF_SYSTEM: Final = re.compile(rb"\[ *(?:\d+\.\d+|OK|FAILED|DEPEND|\*+) *\]")
 """Beginning of most lines that a kernel or systemd writes."""
+OF_LOADER: Final = re.compile(rb"^(?:error: |Loading )|//ipxe\.org/")
+"""Forms of the errors of GRUB, SYSLINUX and iPXE, whose texts are those of a system's programs."""
 
 
 def without_clock(raw: bytes) -> bytes:

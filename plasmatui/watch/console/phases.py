@@ -9,6 +9,7 @@ from typing import Any, Final
 
 from plasmatui.model.boot import SignalKind
 from plasmatui.watch.console.rule import Rule
+from plasmatui.watch.names import Role, role_of
 from plasmatui.watch.rules.ipxe_errors import TEXTS
 
 K = SignalKind
@@ -28,11 +29,14 @@ UNLOADABLE: Final = "unloadable"
 """Text of a refusal that only counts if the loader was transferred completely."""
 ELSEWHERE: Final = "not on this console"
 """Text of the start of a kernel that may write to another console only, even in good boots."""
+HANDS_OVER: Final = "hands over"
+"""Text of a rule without a signal, after whose line a kernel may run without a message."""
 KEXEC: Final = "kexec"
 """Text of a `REBOOT` into another kernel, without the firmware."""
 RUNS: Final = "runs"
 """Text of a `LOGIN` that is no prompt, but an installer that has started by itself."""
 
+_BACK_IN_FIRMWARE: Final = frozenset({K.PXE_START, K.PXE_ERROR, K.NO_BOOT_DEVICE, K.IPXE_START, K.IPXE_ERROR})
 _LAST_RESORT: Final = re.compile(r"\(initramfs|\[rootfs|\w[\w-]*:/")
 """Prompts that only initial RAM disks have."""
 
@@ -72,6 +76,7 @@ class Loader:
     """iPXE and other boot loaders."""
 
     announced: bool = False  # iPXE's start was reported, and its banner follows
+    ran: bool = False  # it may have started a kernel, which prints nothing of its own with `quiet`
     drawn: bytes = b""
     redrawn: int = 0
 
@@ -96,7 +101,11 @@ class Loader:
                 fields["file"] = memory.get("next", "")
         return True
 
-    def advance(self, rule: Rule, memory: dict[str, str]) -> None:
+    def advance(self, rule: Rule, fields: Fields, memory: dict[str, str]) -> None:
+        image = rule.kind is K.IPXE_FETCHED and role_of(fields["file"]) in (Role.KERNEL, Role.INITRD)
+        self.ran = (
+            image or rule.kind in (K.DISK_LOADER, K.PXE_LOADED) or (self.ran and rule.kind not in _BACK_IN_FIRMWARE)
+        )
         self.announced = rule.kind is K.IPXE_START and rule.hard
         if rule.kind is K.IPXE_START:
             memory.pop("file", None)
@@ -181,5 +190,6 @@ class Boot:
     firmware: Firmware = field(default_factory=Firmware)
     loader: Loader = field(default_factory=Loader)
     system: System = field(default_factory=System)
+    starting: bool = False  # firmware or a loader has printed something, so the old system has ended
     memory: dict[str, str] = field(default_factory=dict)
     seen: set[tuple[object, ...]] = field(default_factory=set)

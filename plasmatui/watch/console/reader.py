@@ -9,15 +9,15 @@ from typing import Any, Final
 
 from plasmatui.model.boot import Evidence, Signal, SignalKind
 from plasmatui.text import clean_line, decode
-from plasmatui.watch.console.forms import COMMAND, OF_SYSTEM, without_clock
+from plasmatui.watch.console.forms import COMMAND, OF_LOADER, OF_SYSTEM, without_clock
 from plasmatui.watch.console.inert import InertLines, Need
-from plasmatui.watch.console.phases import RUNS, Boot, Fields, System
+from plasmatui.watch.console.phases import HANDS_OVER, RUNS, Boot, Fields, System
 from plasmatui.watch.console.rule import ANY, BEFORE_KERNEL, SYSTEM, Phase, Rule
 from plasmatui.watch.console.rulebook import Rulebook, shipped_rules
 from plasmatui.watch.console.screen import LINE_CAP, SerialScreen
 from plasmatui.watch.console.telling import Suspect, Telling
 from plasmatui.watch.facts import STALLED
-from plasmatui.watch.suspects import LAST
+from plasmatui.watch.suspects import BEFORE_PROMPT, LAST
 
 K = SignalKind
 
@@ -206,7 +206,7 @@ class ConsoleReader:
         system = self._boot.system
         if of_system:
             if self._phase in (ANY, Phase.LOADER):  # a piece of a boot, or a quiet kernel
-                self._phase, system.early = Phase.USER, self._phase == ANY
+                self._phase, system.early, system.coming = Phase.USER, self._phase == ANY, True
             return raw
         if (self._phase in (Phase.USER, Phase.UP) or self._unheard) and COMMAND.search(raw):
             system.typed, self._doubted = True, None
@@ -261,7 +261,9 @@ class ConsoleReader:
 
     def _match(self, raw: bytes, line: int, *, early: bool = False) -> Sequence[Rule]:
         """Try the rules on a line, and return those that match. `early`: the line may go on."""
-        candidates = self.rules.candidates(raw, self._phases(), of_system=OF_SYSTEM.match(raw) is not None)
+        of_system = OF_SYSTEM.match(raw) is not None
+        phases = self._phases() | (SYSTEM if self._may_be_quiet_system(raw, of_system=of_system) else 0)
+        candidates = self.rules.candidates(raw, phases, of_system=of_system)
         if not candidates:
             return ()
         text = clean_line(decode(raw))
@@ -286,10 +288,17 @@ class ConsoleReader:
             return self._phase
         return self._phase | (SYSTEM if self._doubted[0].kind is K.KERNEL else Phase.FIRMWARE)
 
+    def _may_be_quiet_system(self, raw: bytes, *, of_system: bool) -> bool:
+        """Whether a line may come from a system although no kernel was seen to start."""
+        if not self._phase & BEFORE_KERNEL:
+            return False
+        return (self._boot.loader.ran and not OF_LOADER.search(raw)) or (self._boot.starting and of_system)
+
     def _said(self, rule: Rule, found: re.Match[str], text: str, line: int) -> None:
         fields = _fields(rule, found)
         self._boot.memory.update({name: fields[name] for name in rule.remember if name in fields})
         if rule.kind is None:
+            self._boot.loader.ran |= rule.text == HANDS_OVER
             return
         evidence = Evidence(self._source, line, found.group().strip() if rule.early else text.strip())
         if self._is_quoted(rule, fields, evidence, at_start=not found.start()):
@@ -353,6 +362,9 @@ class ConsoleReader:
     def _emit(self, rule: Rule, fields: Fields, evidence: Evidence) -> None:
         kind = rule.kind
         assert kind is not None
+        if kind is K.CONSOLE_WAITS:
+            for suspect in self._telling.before(evidence.line):
+                self._suspect(suspect, BEFORE_PROMPT)
         if kind in _ENDS:
             self._last_words()
         self._advance(kind, rule, fields)
@@ -376,23 +388,31 @@ class ConsoleReader:
 
     def _advance(self, kind: SignalKind, rule: Rule, fields: Fields) -> None:
         """Update the state of the boot after a signal."""
-        phase, self._unheard = self._phase_after(kind, fields), False
+        phase, self._unheard = self._phase_after(rule, fields), False
         earlier = kind in _STARTS and phase < self._phase != ANY
         if earlier or (kind is K.FIRMWARE and rule.hard) or kind in (K.REBOOT, K.POWER_OFF):
+            # Dell's firmware draws its banner again when a console connects, also behind a loader.
+            redrawn = kind is K.FIRMWARE and not rule.hard and self._phase == Phase.LOADER
             self._restart()
+            self._boot.loader.ran = redrawn
         boot = self._boot
         if kind is K.KERNEL:
             boot.system = System()
         elif self._phase == ANY and kind not in _PHASE:
             boot.system.early = phase == Phase.USER
+        elif self._is_after_quiet_kernel(rule):
+            boot.system.coming = True
+        boot.starting = boot.starting or kind in _STARTS
         if kind not in _FAILURES:
             self._telling.progressed()
         boot.firmware.advance(kind, fields, boot.memory)
-        boot.loader.advance(rule, boot.memory)
+        boot.loader.advance(rule, fields, boot.memory)
         boot.system.advance(kind, fields, self.rules.essential)
         self._phase = phase
 
-    def _phase_after(self, kind: SignalKind, fields: Fields) -> int:
+    def _phase_after(self, rule: Rule, fields: Fields) -> int:
+        kind = rule.kind
+        assert kind is not None
         if kind is K.LOGIN and fields["text"] != RUNS:
             return Phase.UP
         if kind in _PHASE:
@@ -401,7 +421,11 @@ class ConsoleReader:
             return Phase.FIRMWARE
         if self._phase == ANY or (self._phase == Phase.FIRMWARE and kind in _BY_IPXE):
             return _SHOWS.get(kind, self._phase)
-        return self._phase
+        # A cause proves less than the other messages: a loader may have used the same words.
+        return Phase.USER if self._is_after_quiet_kernel(rule) and kind is not K.TROUBLE else self._phase
+
+    def _is_after_quiet_kernel(self, rule: Rule) -> bool:
+        return bool(self._phase & BEFORE_KERNEL) and not rule.phases & BEFORE_KERNEL
 
     def _restart(self) -> None:
         """Forget everything about the boot so far, because the machine starts again."""

@@ -8,7 +8,7 @@ from functools import lru_cache
 from itertools import count
 from typing import Final, NamedTuple
 
-from plasmatui.knowledge.suspicion import ERROR, ODD, shape, weight
+from plasmatui.knowledge.suspicion import ERROR, ODD, is_survived, shape, weight
 from plasmatui.text import clean_line, decode
 from plasmatui.watch.console.forms import without_clock
 
@@ -16,6 +16,9 @@ REPORTED: Final = 400
 """Most lines of one boot that are reported as they come. Of later ones, the last `WAITING` are reported at its end."""
 WAITING: Final = 24
 TEXT_CAP: Final = 400
+PROMPTED: Final = 3
+"""Lines before a prompt that are reported, if they are among the last `_SCREEN`."""
+_SCREEN: Final = 24
 _JUDGED: Final = 1024
 """Bytes of a line that are searched for alarming words."""
 _SHAPES_CAP: Final = 4096
@@ -54,6 +57,7 @@ class Telling:
         self._reported = 0
         self._waiting: deque[Suspect] = deque(maxlen=WAITING)
         self._plain: deque[tuple[bytes, int]] = deque(maxlen=WAITING)  # the last lines that no rule knows
+        self._progress = 0  # number of the last of them that came before a sign of progress
 
     def note(self, raw: bytes, line: int, *, wait: bool) -> Suspect | None:
         """Take a line that shows no progress. Return it if it is to be reported now. `wait`: only at an end."""
@@ -78,7 +82,12 @@ class Telling:
 
     def progressed(self) -> None:
         """Note that the boot went on: the lines before are not its last words."""
-        self._plain.clear()
+        self._progress = self._plain[-1][1] if self._plain else 0
+
+    def before(self, prompt: int) -> list[Suspect]:
+        """Return the last lines before the prompt on this line, whatever their words are: they say what it asks."""
+        lines = (Suspect(_text(without_clock(raw)), line, ODD) for raw, line in self._plain)
+        return [each for each in lines if 0 < prompt - each.line <= _SCREEN and shape(each.text)][-PROMPTED:]
 
     def waiting(self) -> list[Suspect]:
         """Return the lines that were not reported yet."""
@@ -91,8 +100,10 @@ class Telling:
         lines, self._plain = self._plain, deque(maxlen=WAITING)
         for written, line in reversed(lines):
             raw = without_clock(written)
-            if weight(raw) is not None and shape(decode(raw)):
-                return self._new(raw, line, ODD)
+            if line > self._progress and weight(raw) is not None and shape(decode(raw)):
+                # A harmless line was reported, but is only shown as the last one.
+                text = _text(raw)
+                return Suspect(text, line, ODD) if is_survived(text) else self._new(raw, line, ODD)
         return None
 
     def _new(self, raw: bytes, line: int, points: int) -> Suspect | None:

@@ -142,7 +142,7 @@ class DhcpdParser(LineParser):
                 evidence=self.evidence(line, number),
                 wall=wall,
                 ip=match[1],
-                code="abandoned",
+                code="declined" if match[2].startswith("declined") else "abandoned",
                 text=clean_line(match[2]),
             ),
         )

@@ -74,7 +74,9 @@ def rogue(case: Case) -> Hit | None:
     ours |= {e.taken.server for e in exchanges if e.taken is not None and e.ack is not None}
     for exchange in exchanges:
         taken = exchange.taken
-        if taken is not None and exchange.ack is None and taken.server not in ours and _from_elsewhere(exchange, ours):
+        if taken is None or exchange.ack is not None or taken.server in ours or taken.server in case.servers.addresses:
+            continue
+        if _from_elsewhere(exchange, ours):
             return _rogue_hit(case, f"The machine accepted the offer of another DHCP server, {taken.server}.", taken)
     return _two_servers(case) or _given_away(case) or _refused_by_another(case)
 
@@ -144,7 +146,7 @@ def _refused_by_another(case: Case) -> Hit | None:
     if not console or not acks or case.reading.facts.has(K.PXE_ADDRESS):
         return None
     cause = f"Our DHCP server gave it {acks[-1].ip}, but the firmware was refused ({console[0].first.code}): "
-    return _rogue_hit(case, cause + "another DHCP server answers, too.", acks[-1], console[0].first)
+    return _rogue_hit(case, cause + "probably another DHCP server answers, too.", acks[-1], console[0].first)
 
 
 def _rogue_hit(case: Case, cause: str, *signals: Signal) -> Hit:

@@ -6,11 +6,12 @@ gives no finding, so retries, size probes and refused options of good boots are 
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import lru_cache
 
-from plasmatui.knowledge.suspicion import ERROR, guess, is_accusable, kind_of, message
+from plasmatui.knowledge.suspicion import guess, is_accusable, kind_of, message, weight
 from plasmatui.model.boot import Evidence, Signal, SignalKind
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.node import Finding
@@ -18,10 +19,12 @@ from plasmatui.model.words import Severity, Stage
 from plasmatui.watch.console.rulebook import Rulebook, shipped_rules
 from plasmatui.watch.facts import LOGS, Mark
 from plasmatui.watch.servers import Servers
+from plasmatui.watch.span import Span
 from plasmatui.watch.stages import Reading
-from plasmatui.watch.suspects import NormalLines, ranked
+from plasmatui.watch.suspects import LAST, NormalLines, ranked
 
 EVIDENCE_KEPT = 6
+SUSPECTS_SHOWN = 3
 STANDSTILL = "stalled"
 """Finding that is left out if an error explains it."""
 UNKNOWN = "cause-unknown"
@@ -30,6 +33,10 @@ _CONSEQUENCES = frozenset({"kernel-panic", "kernel-panic-rootfs", "emergency-she
 """Findings that are shown as information after the error that caused them."""
 NEAR = 40
 """A suspicious line is named as the likely cause of an end if it is at most this many lines away."""
+LAST_LINES = 5
+"""Lines before a known cause that may belong to it, and before an end that are shown although they report no error."""
+_OF_KERNEL = re.compile(r"\[ *\d+\.\d+\] (?!.*\w\[\d+\]: )")
+"""A line with the kernel's time and without a process."""
 _K = SignalKind
 _ENDS = (_K.PANIC, _K.CONSOLE_WAITS)
 PROGRESS = (
@@ -135,7 +142,7 @@ def diagnose(case: Case, rules: tuple[Rule, ...]) -> tuple[Finding, ...]:
             explained = True
         if severity is Severity.ERROR:
             root = True
-            _mark_failed(case.reading, hit.stage or rule.stage)
+            _mark_failed(case.reading, hit.stage or rule.stage, evidence)
         findings.append(
             Finding(
                 id=id_,
@@ -143,38 +150,62 @@ def diagnose(case: Case, rules: tuple[Rule, ...]) -> tuple[Finding, ...]:
                 cause=hit.cause,
                 remedy=hit.remedy,
                 since=since,
-                evidence=tuple(place(s.evidence) for s in evidence),
+                evidence=tuple(place(s.evidence) for s in _in_order(evidence)),
             )
         )
     return tuple(findings)
 
 
 def _with_suspects(case: Case, hit: Hit, evidence: list[Signal]) -> list[Signal]:
-    """Return the evidence together with the most suspicious other lines. Those that led to an end come first, since
-    only the first lines are always shown, and its cause names the likeliest as a guess."""
+    """Return the evidence together with the most suspicious other lines. If the hit is only an end, its cause names
+    the likeliest as a guess."""
     shown = {signal.evidence.text for signal in evidence}
     suspects = [line for line in case.suspects(recent=not hit.end) if line.evidence.text not in shown]
     if not hit.end:
-        return [*evidence, *(line for line in suspects if (line.status or 0) >= ERROR)][:EVIDENCE_KEPT]
+        numbers = [signal.evidence.line for signal in evidence if signal.kind not in LOGS]
+        more = [
+            line for line in suspects if is_accused(line) and line.evidence.line >= min(numbers, default=0) - LAST_LINES
+        ]
+        return [*evidence, *more[:SUSPECTS_SHOWN]][:EVIDENCE_KEPT]
     file, end = max(((signal.evidence.file, signal.evidence.line) for signal in evidence), default=("", 0))
     # What comes after a panic or prompt is its own output. A boot that only stalls has no such line.
     ended = any(signal.kind in _ENDS for signal in evidence)
-    before = [line for line in suspects if not ended or line.evidence.line <= end or line.evidence.file != file]
+    before = [line for line in suspects if line.evidence.file != file or _leads_to(line, end, ended=ended)]
     near = [line for line in before[:2] if is_accused(line) and 0 < end - line.evidence.line <= NEAR]
     _add_guess(hit, near[0].evidence.text if near else "")
-    return [*before[:2], *evidence[:2], *before[2:], *evidence[2:]][:EVIDENCE_KEPT]
+    chosen = [*before[:1], *evidence, *before[1:SUSPECTS_SHOWN]]
+    last = [line for line in before if line.code == LAST and line not in chosen][-1:]
+    return [*chosen[: EVIDENCE_KEPT - len(last)], *last]
+
+
+def _leads_to(line: Signal, end: int, *, ended: bool) -> bool:
+    """Whether a suspicious line belongs to the end on line `end`. Drivers print all the time, so an ordinary line of
+    the kernel explains nothing, unless the console fell silent after it."""
+    distance = end - line.evidence.line
+    if distance < 0:
+        return not ended
+    text = line.evidence.text
+    return is_accused(line) or (distance <= LAST_LINES and not (_OF_KERNEL.match(text) and not weight(text.encode())))
 
 
 def _add_guess(hit: Hit, line: str) -> None:
     """Add a guess to an end: from the line that led to it, or else from the failure that it names itself."""
-    own, before = kind_of(hit.named), kind_of(line)
-    if own is not None and not own.weak and (before is None or before.weak):
+    own = kind_of(hit.named)
+    if own is not None and kind_of(line) is None:
         sentence, check = f"{own.cause} (a guess).", own.remedy
-    elif line and not (own is not None and own is before and own.weak):  # not one failed unit for another
-        sentence, check = guess(line, "The cause may be")
+    elif line:
+        sentence, check = guess(line)
     else:
         return
     hit.cause, hit.remedy = f"{hit.cause.rstrip('.!')}. {sentence}", f"{check} {hit.remedy}".strip()
+
+
+def _in_order(evidence: list[Signal]) -> list[Signal]:
+    """Return the lines of servers as they are, then those of the console in the order in which it printed them."""
+    shown = [signal for signal in evidence if signal.kind not in LOGS]
+    files = [signal.evidence.file for signal in shown]
+    shown.sort(key=lambda signal: (files.index(signal.evidence.file), signal.evidence.line))
+    return [*(signal for signal in evidence if signal.kind in LOGS), *shown]
 
 
 def is_accused(line: Signal) -> bool:
@@ -231,9 +262,15 @@ def file_of(case: Case, mark: Mark) -> str:
     return mark.first.file or _last_fetch(case, mark.last_order)
 
 
-def _mark_failed(reading: Reading, stage: Stage) -> None:
+def _mark_failed(reading: Reading, stage: Stage, evidence: list[Signal]) -> None:
     """Mark the stage that stopped the boot as failed, unless it had succeeded before (a first script, a complete
-    kernel)."""
-    span = reading.spans.get(stage)
-    if span is not None and not span.done:
-        span.failed = True
+    kernel). A system that died before it was up failed in the stage that it had not finished."""
+    spans = reading.spans
+    if stage in (Stage.INITRD_START, Stage.FIRST_BOOT) and evidence:
+        if stage is Stage.INITRD_START and stage in spans and spans[stage].done:
+            stage = Stage.INSTALLER_UP
+        if stage not in spans and (reading.network or stage is not Stage.INSTALLER_UP):
+            spans[stage] = Span(stage)
+            spans[stage].see(evidence[-1], reading.facts.order)
+    if stage in spans and not spans[stage].done:
+        spans[stage].failed = True

@@ -339,7 +339,8 @@ def _script_error(case: Case) -> Hit | None:
         why = told[0].first.text or told[0].first.evidence.text
         code = f" ({mark.first.code})" if mark.first.code else ""
         where = f" at {name_of(mark.first.file)}" if mark.first.file and unknown is None else ""
-        return Hit(f"The boot script failed{where}: {why}{code}.", [m.first for m in told], stage=stage_of(case, mark))
+        cause, remedy = f"The boot script failed{where}: {why}{code}.", remedies.IPXE_DOWNLOAD if where else ""
+        return Hit(cause, [m.first for m in told], remedy, stage=stage_of(case, mark))
     shells = [m for m in reading.facts.find(K.IPXE_SHELL) if not reading.overcome(m, Stage.HTTP_KERNEL)]
     if shells and reading.spans.get(stage) is not None and reading.position() <= ORDER[Stage.HTTP_INITRD]:
         return Hit("The boot script ended in iPXE's shell: it has no next step, or one failed.", [shells[-1].first])

@@ -76,6 +76,7 @@ _AUTOBOOT = 0x03E
 _HTTP = 0x0C6
 _TLS = 0x0DE
 _DNS = 0x116
+_TFTP = 0x126
 _SEGMENT = 0x038
 _EFI_IMAGE = 0x048
 _X509 = 0x16E
@@ -190,6 +191,13 @@ def tls_fault(mark: Mark) -> str:
     if failed_with(mark, Errno.EPERM) and detail_of(mark.first.code) == 1:
         return "the server refuses its TLS version and ciphers, or the name"
     return "it does not know the server's TLS version or cipher" if failed_with(mark, Errno.ENOTSUP) else ""
+
+
+def is_tftp_broken(mark: Mark) -> bool:
+    """Whether a TFTP transfer failed, and not for a missing or unreadable file or a silent server
+    (src/net/udp/tftp.c)."""
+    known = failed_with(mark, Errno.ENOENT, Errno.EACCES, Errno.ENOMEM, *UNREACHABLE)
+    return source_of(mark.first.code) == _TFTP and not known
 
 
 def is_name_unknown(mark: Mark) -> bool:

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from plasmatui.model.boot import SignalKind
 from plasmatui.model.words import Stage
 from plasmatui.watch.facts import Mark
-from plasmatui.watch.names import Role, name_of, role_of
+from plasmatui.watch.names import Role, is_optional, name_of, role_of
 from plasmatui.watch.rules import remedies
 from plasmatui.watch.rules.diagnosis import Case, Hit, Rule
 from plasmatui.watch.rules.start import image_of
@@ -35,7 +35,9 @@ _CAUSES = {
         "Secure Boot does not trust {file}, which the loader fetched: {line}",
         remedies.SIGNED_NEXT,
     ),
-    "memory": _Cause("out-of-memory", "The machine has not enough memory for {file}: {line}"),
+    "memory": _Cause(
+        "out-of-memory", "The boot loader cannot get enough memory for {file}: {line}", remedies.LOADER_MEMORY
+    ),
     "address": _Cause("no-dhcp-answer", "The boot loader gets no address: {line}", remedies.PORT_BLOCKED),
     "link": _Cause("no-dhcp-answer", "The boot loader sees no link on the network card: {line}", remedies.LINK),
     "unheard": _Cause(
@@ -86,7 +88,9 @@ def _errors(case: Case) -> list[Mark]:
     if case.reading.position() >= ORDER[Stage.KERNEL_START]:
         return []
     last = max((m.last_order for m in case.reading.facts.find(K.IPXE_START)), default=-1)
-    marks = [m for m in case.reading.facts.find(K.LOADER_ERROR) if m.last_order > last]
+    marks = [
+        m for m in case.reading.facts.find(K.LOADER_ERROR) if m.last_order > last and not is_optional(m.first.file)
+    ]
     if case.at_end or case.waited > PATIENCE:
         marks += [m for m in case.reading.facts.find(K.CONSOLE_WAITS) if _is_prompt(m) and m.last_order > last]
     scripts = [m.last_order for m in case.reading.facts.find(K.IPXE_FETCHED) if role_of(m.first.file) is Role.SCRIPT]

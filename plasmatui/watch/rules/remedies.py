@@ -117,7 +117,23 @@ READABLE: Final = (
     "DIRECTORY`). Check that its configuration allows this machine's address."
 )
 GONE: Final = _of_cause["gone"]
-BUILDS: Final = _of_cause["builds"]
+NO_INIT: Final = _of_cause["init"]
+NO_INITRD: Final = (
+    "Compare the initrd's path in the loader's configuration (grub.cfg) with the files on the disk or server. To start "
+    "the machine meanwhile, select another entry in the boot menu."
+)
+LOADER_MEMORY: Final = (
+    "A loader can use only a part of the memory, so this also happens on large machines. Try a smaller initrd or a "
+    "newer loader. Add memory only if the machine has less than 4 GB."
+)
+TFTP_BROKEN: Final = (
+    "Read the TFTP server's log. If only large files fail, the server does not roll the block number over after 65,535 "
+    "blocks: load kernel and initrd by HTTP instead."
+)
+IPXE_DOWNLOAD: Final = (
+    "Try the file from the provisioning network (`curl -I URL`), and read the server's log. https://ipxe.org/CODE "
+    "explains the error."
+)
 OTHER_DRIVER: Final = (
     "Use an iPXE that uses the firmware's network driver (snponly.efi, undionly.kpxe), or a newer iPXE. "
     "Check that the machine's firmware is up to date."

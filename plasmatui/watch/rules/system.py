@@ -8,10 +8,11 @@ from plasmatui.model.boot import SignalKind
 from plasmatui.model.words import Severity, Stage
 from plasmatui.watch.console.phases import ELSEWHERE, KEXEC
 from plasmatui.watch.facts import LOGS, Mark
-from plasmatui.watch.names import Role, name_of, path_of
+from plasmatui.watch.names import Role, name_of, path_of, role_of
 from plasmatui.watch.rules import diagnosis, remedies
 from plasmatui.watch.rules.diagnosis import Case, Hit, Rule, is_accused
 from plasmatui.watch.stages import ORDER
+from plasmatui.watch.suspects import BEFORE_PROMPT
 
 K = SignalKind
 SKEW = 60.0
@@ -79,14 +80,17 @@ def _panic_rootfs(case: Case) -> Hit | None:
         for m in case.reading.facts.find(K.HTTP_REQUEST, K.IPXE_FETCHED)
         if case.reading.role(m.first.file) == "initrd"
     ]
+    errors = case.reading.facts.find(K.LOADER_ERROR)
+    if lost := [m.first for m in errors if role_of(m.first.file) is Role.INITRD]:
+        cause = f"The kernel found no root file system, because its initrd was not loaded: {diagnosis.said(lost[-1])}"
+        return Hit(cause, [lost[-1], marks[0].first], remedies.NO_INITRD, stage=_stage_of_death(case))
     if initrd is None or not sent:
-        why = "no initial RAM disk was seen to be fetched"
-    elif initrd.bytes:
-        why = f"it got {path_of(sent[-1].file)} with {initrd.bytes} bytes, but found no init in it or was not given it"
+        why = ": no initial RAM disk was seen to be fetched" if case.reading.network else ""
     else:
-        why = f"it got {path_of(sent[-1].file)}, but found no init in it or was not given it"
+        size = f" with {initrd.bytes} bytes" if initrd.bytes else ""
+        why = f": it got {path_of(sent[-1].file)}{size}, but found no init in it or was not given it"
     return Hit(
-        f"The kernel found no root file system: {why}.",
+        f"The kernel found no root file system{why}.",
         [*sent[-2:], marks[0].first],
         stage=_stage_of_death(case),
         end=True,
@@ -98,7 +102,7 @@ def _panic(case: Case) -> Hit | None:
     if not marks:
         return None
     said = marks[0].first.text or marks[0].first.evidence.text
-    remedy = remedies.BUILDS if _NO_INIT.search(said) else ""
+    remedy = remedies.NO_INIT if _NO_INIT.search(said) else ""
     lines = [m.first for m in marks[:2]]
     cause = f"The kernel panicked: {said}"
     if (status := _INIT_ENDED.search(said)) is not None and (crash := _CRASHES.get(int(status[1], 16) & 0x7F)):
@@ -250,7 +254,8 @@ def _waits(case: Case) -> Hit | None:
             "it: `plasmatui console NODE`."
         )
     stage = case.reading.reached or Stage.FIRMWARE
-    return Hit(cause, [line, last.last], remedy=remedy, stage=stage, end=True)
+    before = [each for order, each in facts.suspects if each.code == BEFORE_PROMPT and order + 1 == last.last_order]
+    return Hit(cause, [line, last.last, *before], remedy=remedy, stage=stage, end=True)
 
 
 def _mute(case: Case) -> Hit | None:

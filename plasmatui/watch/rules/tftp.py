@@ -11,11 +11,12 @@ from plasmatui.watch.names import Role, is_optional, name_of, path_of, role_of
 from plasmatui.watch.parsers.own_words import INTERFACE, SENDING, UNSENT
 from plasmatui.watch.rules import remedies
 from plasmatui.watch.rules.dhcp import loader_acks, pxe_errors
-from plasmatui.watch.rules.diagnosis import Case, Hit, open_marks
-from plasmatui.watch.rules.ipxe_errors import UNREACHABLE, errno_of
+from plasmatui.watch.rules.diagnosis import Case, Hit, file_of, open_marks
+from plasmatui.watch.rules.ipxe_errors import UNREACHABLE, errno_of, is_tftp_broken
 from plasmatui.watch.rules.no_answer import TROUBLES, is_of_file
 from plasmatui.watch.rules.pxe_errors import number_of
 from plasmatui.watch.rules.start import UNNAMED, first_file, loader_requests
+from plasmatui.watch.rules.transfer import stage_of
 
 K = SignalKind
 _UNSENT = re.compile(UNSENT)
@@ -55,7 +56,8 @@ def tftp_missing(case: Case) -> Hit | None:
     named = case.reading.facts.find(K.PXE_FILE)
     name = first_file(errors + requests + named)
     denied = any(m.first.code == "denied" for m in errors) or any(number_of(m) == "3C" for m in console)
-    why = "may not read" if denied else "does not have"
+    unsaid = not errors and all(number_of(m) in ("23", "36") for m in console)  # any error packet of the server
+    why = "may not read" if denied else "does not have or may not read" if unsaid else "does not have"
     lines = [m.first for m in (errors or requests)[:2]] + [m.first for m in named[-1:] + console[:1]]
     if errors and not console and _loader_came(case, errors[0]):
         cause = f"The loader started and requests {name}, which the TFTP server {why}."
@@ -97,7 +99,7 @@ def tftp_unreachable(case: Case) -> Hit | None:
         return _ipxe_unanswered(case, of_ipxe[0])
     console += of_ipxe
     if not errors and not console:
-        return None
+        return _ipxe_broken_off(case)
     requests = loader_requests(case)
     name = first_file(errors + requests + case.reading.facts.find(K.PXE_FILE) + console)
     code = f" ({console[0].first.code})" if console else ""
@@ -135,6 +137,15 @@ def _ipxe_unanswered(case: Case, error: Mark) -> Hit:
     what = "was interrupted" if asked else "gets no answer"
     cause = f"iPXE's request for {error.first.file} {what} ({error.first.code})."
     return _with_servers_word(case, Hit(cause, [*asked[:1], error.first], stage=Stage.IPXE_SCRIPT))
+
+
+def _ipxe_broken_off(case: Case) -> Hit | None:
+    for mark in filter(is_tftp_broken, case.reading.facts.find(K.IPXE_ERROR)):
+        file, stage = file_of(case, mark), stage_of(case, mark)
+        if not is_optional(file) and not case.reading.overcome(mark, stage):
+            cause = f"The TFTP transfer of {file or 'a file'} to iPXE failed ({mark.first.code})."
+            return Hit(cause, [mark.first], remedies.TFTP_BROKEN, stage=stage)
+    return None
 
 
 def _with_servers_word(case: Case, hit: Hit) -> Hit:

@@ -8,7 +8,7 @@ from plasmatui.model.findings import FINDINGS
 from plasmatui.model.node import Finding
 from plasmatui.model.words import Severity, Stage
 from plasmatui.watch.rules import remedies
-from plasmatui.watch.rules.diagnosis import UNKNOWN, Case, Hit, Rule, is_accused, place, said
+from plasmatui.watch.rules.diagnosis import SUSPECTS_SHOWN, UNKNOWN, Case, Hit, Rule, is_accused, place, said
 from plasmatui.watch.rules.no_answer import TROUBLES
 from plasmatui.watch.servers import Servers
 from plasmatui.watch.suspects import LAST
@@ -40,7 +40,7 @@ def _unknown(case: Case) -> Hit | None:
             return None
     last = [line for line in suspects if line.code == LAST][-1:]
     cause = "The boot ended before a system was up" if facts.ended else "The log ends here"
-    lines = [*last_words[:1], *suspects[:2], *last, *suspects]
+    lines = [*last_words[:1], *suspects[:SUSPECTS_SHOWN], *last]
     remedy = FINDINGS[UNKNOWN].remedy
     if last_words:
         sentence, check = guess(last_words[0].evidence.text)

@@ -9,6 +9,8 @@ import pytest
 from plasmatui.knowledge.suspicion import kind_of, kinds, weight
 from plasmatui.model.catalogue import entries
 from plasmatui.offline.logs import examine
+from plasmatui.watch.console.reader import ConsoleReader
+from plasmatui.watch.console.rule import SYSTEM
 from plasmatui.watch.console.rulebook import listed, shipped_rules
 
 RULES = shipped_rules()
@@ -18,6 +20,14 @@ BEFORE = {
     "system": "[    0.000000] Linux version 6.6.1\n[    1.300000] Run /init as init process\n",
     "installer": "[    0.000000] Linux version 6.6.1\nStarting installer, one moment...\n",
 }
+SELF_TEST = "\x1b[1;64HF2 = System Setup\x1b[2;55HF10 = Lifecycle Controller\r\n"
+QUIET = {
+    "GRUB": f"{SELF_TEST}\x1b[02;25HGNU GRUB  version 2.12\r\n",
+    "banner drawn again": f"{SELF_TEST}GNU GRUB  version 2.12\r\n\x1b[1;64HF2 = System Setup\r\n",
+    "silent loader": f"{SELF_TEST}Booting from Integrated RAID Controller 1: debian\r\n",
+    "iPXE": f"{SELF_TEST}iPXE initialising devices...ok\r\nhttp://b/vmlinuz... ok\r\nhttp://b/initrd... ok\r\n",
+}
+"""Beginnings of whole consoles, after which a kernel with `quiet` prints nothing of its own."""
 EXAMPLES = [
     pytest.param(cause, example, id=f"{code}-{index}")
     for code, cause in RULES.causes.items()
@@ -46,6 +56,45 @@ def test_example_of_a_cause_raises_its_finding(cause, example):
     finding = boot.findings[0]
     assert (finding.id, finding.remedy) == (cause.entry.id, cause.written.remedy or cause.entry.remedy)
     assert example.strip() in finding.evidence[0]
+
+
+def signals(text):
+    reader = ConsoleReader("node01", "console")
+    return [(each.kind, each.code) for each in (*reader.feed(text.encode(), None), *reader.flush())]
+
+
+@pytest.mark.parametrize("beginning", QUIET)
+def test_examples_of_a_system_mean_the_same_behind_a_quiet_kernel(beginning):
+    rules = [rule for rule in RULES.rules if rule.phases & SYSTEM and rule.text != "firmware" and rule.kind]
+    lost = [
+        example
+        for rule in rules
+        for example in rule.examples
+        for line in (example + " " * rule.early + "\n",)
+        for loud in ({each for each in signals(BEFORE["kernel"] + line)[1:] if each[0] is rule.kind},)
+        if not loud <= set(signals(QUIET[beginning] + line))
+    ]
+    assert lost == []
+
+
+@pytest.mark.parametrize("beginning", QUIET)
+def test_failure_behind_a_quiet_kernel_raises_its_finding(beginning):
+    console = io.BytesIO(f'{QUIET[beginning]}Volume group "vg0" not found\r\n(initramfs) '.encode())
+    ((boot,),) = examine([Path("-")], console, print, print).values()
+    assert (boot.outcome, boot.findings[0].id) == ("stopped", "storage-unavailable")
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        f"{SELF_TEST}Welcome to the setup!\nChecksum error\n",
+        f"{QUIET['GRUB']}error: checksum verification failed.\n",
+        f"{QUIET['iPXE']}Could not boot: Invalid argument (http://ipxe.org/1c346002)\nCannot continue\n",
+    ],
+    ids=["firmware", "GRUB", "iPXE after a failed start"],
+)
+def test_firmware_and_loaders_are_not_taken_for_a_system(text):
+    assert not {kind for kind, _ in signals(text)} & {"trouble", "systemd", "emergency"}
 
 
 def test_every_remedy_is_a_whole_sentence():

@@ -56,9 +56,11 @@ def test_end_comes_with_the_error_before_it(end):
     assert "(a guess)" in finding.cause
 
 
-def test_line_before_a_prompt_is_shown_without_any_alarming_word():
-    (finding,) = boots("American Megatrends Inc.\nChassis was opened\nPress F1 to Continue\n")[0].findings
-    assert any("Chassis was opened" in line for line in finding.evidence[:3])
+@pytest.mark.parametrize("prompt", ["Press F1 to Continue", "Press F1 to continue, F2 for Setup"])
+def test_lines_before_a_prompt_are_shown_as_they_are(prompt):
+    lines = ["Settings are applied", "A restart is required", "Chassis was opened", prompt]
+    (finding,) = boots("\n".join(["American Megatrends Inc.", *lines, ""]))[0].findings
+    assert [line.split(": ", 1)[1] for line in finding.evidence] == lines
 
 
 def test_lines_of_an_earlier_good_boot_are_left_out():
@@ -81,7 +83,7 @@ def test_flood_of_errors_keeps_the_last_words():
     letters = "ghijklmnopqrstuvwxyz"
     flood = "".join(f"{a}{b}{c} failed\n" for a in letters for b in letters for c in letters)
     (finding,) = boots(KERNEL + INIT + flood + "fatal: the last straw\n")[0].findings
-    assert "the last straw" in finding.evidence[0]
+    assert "the last straw" in finding.evidence[-1]
 
 
 @pytest.mark.parametrize(
@@ -192,8 +194,34 @@ def test_reason_long_before_the_end_loses_against_the_last_error():
 
 
 def test_panic_gets_the_kind_of_its_own_words():
-    (finding,) = boots(f"{KERNEL}[    0.1] Kernel panic - not syncing: IO-APIC + timer doesn't work!\n")[0].findings
-    assert ("(a guess)" in finding.cause, "noapic" in finding.remedy) == (True, True)
+    (finding,) = boots(f"{KERNEL}[    0.1] Kernel panic - not syncing: swiotlb: cannot allocate buffer\n")[0].findings
+    assert "too little memory (a guess)" in finding.cause
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "Boot Failed: PXE Device 1: NIC 1 Port 1 Partition 1",
+        "Error: no image for /dev/sda",
+        "dhcp-helper: failed",
+        "agent: failed to write the TLS settings of the DNS cache",
+        "setup: invalid RAID signature",
+    ],
+)
+def test_noun_in_a_line_is_no_cause(line):
+    (finding,) = boots(f"{KERNEL}{INIT}{line}\n")[0].findings
+    assert f"The most suspicious line (a guess): {line}" in finding.cause
+
+
+def test_evidence_of_a_panic_is_in_order_and_to_the_point():
+    harmless = (
+        "[    0.5] ACPI Error: AE_NOT_FOUND\n[    1.0] x86/mm: Checked W+X mappings: passed, no W+X pages found.\n"
+    )
+    ordinary = "[    2.9] nvme nvme0: pci function 0000:01:00.0\n"
+    (boot,) = boots(f"{FETCHED}{KERNEL}{harmless}{INIT}{STRANGE}init: fatal: out of memory\n{ordinary}{PANIC}")
+    shown = [line.split(": ", 1)[1] for line in boot.findings[0].evidence]
+    assert shown == [STRANGE.strip(), "init: fatal: out of memory", PANIC.strip()]
+    assert [span.stage for span in boot.stages if span.state == "failed"] == ["installer-up"]
 
 
 def test_kexec_into_a_silent_kernel_is_an_end_with_the_error_before_it():
@@ -233,10 +261,13 @@ def test_words_in_source_code_are_no_guess():
     ("text", "guessed"),
     [
         ("+ mount -o move /run /root/run\nmount: /root/run: failed\n+ exec init\n", "A file system cannot be mounted"),
-        ("U-Boot 2024.01 (Jan 08 2024)\n=> run other\nError reading the device tree\n", "The device tree is missing"),
+        (
+            "U-Boot 2024.01 (Jan 08 2024)\n=> run other\nError reading the device tree\n",
+            "(a guess): Error reading the device tree",
+        ),
         ("Failed to mount 'nfs-backup'\n", "A file system cannot be mounted"),
-        ("Begin: Mounting root file system ... /init: can't open '/scripts/lvm'\n", "A file is missing"),
-        (f"{KERNEL}{INIT}Waiting for the iSCSI target\n   ...fail!\n", "Storage on the network"),
+        ("Begin: Mounting root file system ... /init: can't open '/scripts/lvm'\n", "(a guess): /init: can't open"),
+        (f"{KERNEL}{INIT}Waiting for the iSCSI target\n   ...fail!\n", "the iSCSI target ...fail"),
     ],
     ids=["traced script", "command at a prompt", "name in quotes", "open line of a step", "result on the next line"],
 )

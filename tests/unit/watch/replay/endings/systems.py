@@ -44,7 +44,7 @@ SYSTEMS = {
     "casper, another kernel": (
         "/cow format specified as 'overlay' and no support found\n(initramfs) ",
         "emergency-shell",
-        "different builds",
+        "lacks a kernel module",
     ),
     "archiso, a damaged image": (
         "ERROR: one or more files are corrupted\n[rootfs ]# ",
@@ -131,8 +131,8 @@ SYSTEMS = {
     ),
     "a root that cannot be mounted": (
         "mount: /sysroot: wrong fs type, bad option, bad superblock on /dev/sda2, missing codepage or helper program, or other error.\nYou are in emergency mode.",
-        "initrd-truncated",
-        "is damaged: mount: /sysroot",
+        "storage-unavailable",
+        "cannot be checked or mounted: mount: /sysroot",
     ),
     "linuxrc, no repository": (
         "*** Could not find the openSUSE Leap 15 Repository.",
