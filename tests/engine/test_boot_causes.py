@@ -30,8 +30,8 @@ async def test_stalled_boot_shows_its_last_words_without_the_noise_of_a_sibling(
     prints(running, "n2", UP)
     prints(running, "n1", KERNEL + NOISE + STRANGE + "[    2.100000] probing the next bus\n")
     evidence = (await finding(running, "n1", "stalled")).evidence
-    assert "handshake rejected" in evidence[-1]
-    assert "probing the next bus" in evidence[1]
+    assert "handshake rejected" in evidence[1]
+    assert "probing the next bus" in evidence[2]
     assert "quirk" not in str(evidence)
 
 
