@@ -29,6 +29,14 @@ _ENCODED: Final = 8
 _PLAIN: Final = re.compile(r"[a-z]{,15}|[A-Z]{,15}|[0-9]{,15}")
 """Secrets that may be part of a name, path or number by chance. They are masked only where they stand alone."""
 
+_IN_URL: Final = re.compile(
+    r"(://[^\s/:@]{0,200}:)([^\s/?#]{1,400})(?=@[\w\[])"
+    r"|([?&](?:[\w.-]{0,40}(?:signature|token|password|passwd|secret|credential|api[_-]?key)|sig|key|auth|jwt|pass|pwd)=)"
+    r"((?:(?!\.\.\.)[^\s\"'&#)…])+)",
+    re.IGNORECASE,
+)
+"""The password of a URL, and a value in its query that grants access. iPXE prints dots right after a URL."""
+
 _FEW: Final = 64
 """Number of forms up to which searching each is quicker than an index."""
 
@@ -81,7 +89,9 @@ def forms() -> tuple[str, ...]:
 
 
 def mask(text: str) -> str:
-    """Return `text` without known secrets."""
+    """Return `text` without known secrets, and without the passwords and signatures of URLs."""
+    if "?" in text or ("@" in text and "://" in text):
+        text = _IN_URL.sub(_starred, text)
     if not _known.forms or len(text) < SHORTEST:
         return text
     search = _search()
@@ -93,6 +103,11 @@ def mask(text: str) -> str:
         if form in text:
             text = re.sub(_pattern(form), STARS, text)
     return text
+
+
+def _starred(found: re.Match[str]) -> str:
+    before, value = found[1] or found[3], found[2] or found[4]
+    return before + (STARS if value.strip("*") else value)
 
 
 def _pattern(form: str) -> str:

@@ -30,10 +30,10 @@ _PATTERNS = tuple(
         # What follows a question for a password, up to the end of the line: typed, or echoed.
         rb"((?:password|passphrase|passcode)\b[^\r\n:=\"?&]{0,120}:[ \t]*)([^\r\n\"]+)",
         rb"((?:authorization|cookie)[\"']?\s*[:=]\s*[\"']?)([^\r\n]+)",
-        rb"(" + _NAMES + rb"[\"']?\s*[:=]\s*[\"']?(?:bearer |basic )?)([^\s\"',;&]{3,})",
-        rb"([?&;](?:key|sig|auth|code|session|sid|jwt|pass|pw|p)=)([^\s\"'&;]+)",
+        rb"(" + _NAMES + rb"[\"']?\s*[:=]\s*[\"']?(?:bearer |basic )?)((?:(?!\.\.\.)[^\s\"',;&]){3,})",
+        rb"([?&;](?:key|sig|auth|code|session|sid|jwt|pass|pw|p)=)((?:(?!\.\.\.)[^\s\"'&;])+)",
         rb"(\bbearer +)([a-z0-9._~+/=-]{8,})",
-        rb"(://[^\s/:@]*:)([^\s/@]+)(?=@)",
+        rb"(://[^\s/:@]*:)([^\s/]{1,400})(?=@)",
         rb"(://)([a-z0-9_-]{20,})(?=@)",
     )
 ) + tuple(

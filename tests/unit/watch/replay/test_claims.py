@@ -8,6 +8,7 @@ from random import Random
 import pytest
 
 from plasmatui.cli.main import run
+from plasmatui.engine.bundle.redact import Redactor
 from plasmatui.offline.logs import examine
 from plasmatui.watch.console.rulebook import shipped_rules
 
@@ -125,3 +126,22 @@ def test_no_console_crashes_replay(tmp_path, capsys):
         codes.add(run(["replay", "--no-cache", str(tmp_path / "console")]))
         assert "unexpected error" not in capsys.readouterr().err, seed
     assert {0} <= codes <= {0, 2}
+
+
+@pytest.mark.parametrize(
+    ("url", "shown"),
+    [
+        ("http://boot:s3cr@t@b/vmlinuz", "http://boot:********@b/vmlinuz"),
+        ("http://b:80/vmlinuz?X-Amz-Signature=s3cr&arch=x86", "http://b:80/vmlinuz?X-Amz-Signature=********&arch=x86"),
+        ("http://b/vmlinuz?sv=1&sig=s3cr%3D", "http://b/vmlinuz?sv=1&sig=********"),
+    ],
+)
+def test_secret_of_a_url_is_in_no_finding_and_no_bundle(url, shown, tmp_path, capsys):
+    console = f"iPXE initialising devices...ok\n{url}... Connection timed out (http://ipxe.org/4c0a6035)\n"
+    (tmp_path / "a.log").write_text(console)
+    assert run(["replay", "--json", str(tmp_path / "a.log")]) == 0
+    printed = capsys.readouterr().out
+    assert ("s3cr" in printed, f"cannot reach {shown} " in printed) == (False, True)
+    bundled = Redactor(None).text(console)
+    assert ("s3cr" in bundled, "t@b" in bundled) == (False, False)
+    assert list(findings(bundled).values()) == [["http-unreachable"]]
