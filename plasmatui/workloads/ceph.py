@@ -1,14 +1,18 @@
 """Ceph, through `ceph`. Data is not moved: a host gets the flag `noout`, so that Ceph waits for its OSDs.
 
+Ceph says which daemons run on which host (`node ls`), and whether they may stop (`ok-to-stop`). The CRUSH map is read
+only to name the place of the flag.
+
 A flag has no owner in Ceph. So ours is noted in the monitors' key-value store, where every engine sees it.
 """
 
 from __future__ import annotations
 
+import asyncio
 import errno
 import time
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final, TypeVar
 
 import msgspec
@@ -18,8 +22,8 @@ from plasmatui.inventory.ranges import fold
 from plasmatui.model.facts import WorkloadFacts
 from plasmatui.model.operation import Step
 from plasmatui.text import last_lines
-from plasmatui.workloads.programs import Programs
-from plasmatui.workloads.workload import US, Blocker, Members, Reading, cluster_steps, known
+from plasmatui.workloads.programs import Programs, member
+from plasmatui.workloads.workload import US, Blocker, Members, Reading, Unreadable, cluster_steps, known, some
 
 if TYPE_CHECKING:
     from plasmatui.remote.hosts import Hosts
@@ -31,13 +35,14 @@ _OWNED: Final = f"{US}/noout/"
 
 
 class _Bucket(msgspec.Struct, frozen=True):
+    id: int
     name: str
     type: str
     children: tuple[int, ...] = ()
 
 
 class _Tree(msgspec.Struct, frozen=True):
-    nodes: tuple[_Bucket, ...]
+    nodes: tuple[msgspec.Raw, ...]
 
 
 class _Osd(msgspec.Struct, frozen=True):
@@ -46,13 +51,14 @@ class _Osd(msgspec.Struct, frozen=True):
     up_from: int
     placed: int = msgspec.field(name="in")
     public_addr: str = ""
+    state: tuple[str, ...] = ()
 
 
 class _OsdMap(msgspec.Struct, frozen=True):
     fsid: str
     epoch: int
     crush_version: int
-    osds: tuple[_Osd, ...]
+    osds: tuple[msgspec.Raw, ...]
     crush_node_flags: dict[str, tuple[str, ...]]
 
 
@@ -71,43 +77,81 @@ class _Version(msgspec.Struct, frozen=True):
     epoch: int = 0  # Nautilus has it elsewhere; no map has epoch 0, so it is then read every time
 
 
+class _Rank(msgspec.Struct, frozen=True):
+    name: str = ""
+
+
+class _FileSystems(msgspec.Struct, frozen=True):
+    epoch: int = 0
+    by_rank: tuple[_Rank, ...] = ()
+
+
 class _Status(msgspec.Struct, frozen=True):
     fsid: str
     quorum_names: tuple[str, ...]
     osdmap: _Version
     monmap: _Version
+    election_epoch: int = 0
+    fsmap: _FileSystems = _FileSystems()
+
+
+class _Daemons(msgspec.Struct, frozen=True):
+    """The answer of `node ls`: the daemons of each kind by the host name that they report."""
+
+    mon: dict[str, tuple[str, ...]]
+    osd: dict[str, tuple[int, ...]] = {}
+    mds: dict[str, tuple[str, ...]] = {}
 
 
 @dataclass(frozen=True)
-class _Host:
-    """A host of the CRUSH map. An OSD that is down and out was given up, and is not among its `osds`."""
+class _Flag:
+    """Where a node's `noout` is set: a host of the CRUSH map, or a single OSD such as `osd.3`."""
 
     name: str
-    osds: tuple[_Osd, ...]
     noout: bool
     noted: bool
 
 
+@dataclass
+class _Host:
+    """The daemons of one node.
+
+    Attributes:
+        osds: without those that are down and out, which were given up. osd_ids: with them.
+        monitors: whether each is in the quorum.
+        unreadable: OSDs whose state is not understood. They count as running.
+    """
+
+    osds: list[_Osd] = field(default_factory=list)
+    osd_ids: set[int] = field(default_factory=set)
+    unreadable: list[int] = field(default_factory=list)
+    monitors: dict[str, bool] = field(default_factory=dict)
+    mds: list[str] = field(default_factory=list)
+    flags: list[_Flag] = field(default_factory=list)
+
+    @property
+    def drained(self) -> bool:
+        return any(flag.noout and flag.noted for flag in self.flags)
+
+    def running(self, kind: str) -> list[str]:
+        """Return the daemons of a kind that run. Ceph lets a whole list stop if one of its names does not exist."""
+        if kind == "osd":
+            return [*(str(osd.osd) for osd in self.osds if osd.up), *map(str, self.unreadable)]
+        return [name for name, voting in self.monitors.items() if voting] if kind == "mon" else self.mds
+
+
 @dataclass(frozen=True)
 class _Cluster:
-    """`hosts`: by node; some maps have several for one machine, such as `n1` and `n1-ssd`. `monitors`: for each its
-    node, "" for none, and whether it is in the quorum."""
+    """`hosts`: by node. `strangers`: hosts that the inventory does not have. `unplaced`: running daemons without a
+    host."""
 
-    hosts: dict[str, list[_Host]]
+    hosts: dict[str, _Host]
     strangers: tuple[str, ...]
-    monitors: tuple[tuple[str, bool], ...]
+    unplaced: tuple[str, ...]
+    monitors: int
 
-    def lists(self, node: str) -> bool:
-        return node in self.hosts or any(node == each for each, _ in self.monitors)
-
-    def osds(self, node: str) -> list[_Osd]:
-        return [osd for host in self.hosts.get(node, ()) for osd in host.osds]
-
-    def running(self, nodes: Collection[str]) -> list[str]:
-        return [str(osd.osd) for node in nodes for osd in self.osds(node) if osd.up]
-
-    def drained(self, node: str) -> bool:
-        return any(host.noout and host.noted for host in self.hosts.get(node, ()))
+    def running(self, kind: str, nodes: Iterable[str]) -> list[str]:
+        return [name for node in nodes if node in self.hosts for name in self.hosts[node].running(kind)]
 
 
 class Ceph:
@@ -124,6 +168,7 @@ class Ceph:
         self._osd_map = _OsdMap("", 0, 0, (), {})
         self._monitors = _MonitorMap("", 0, ())
         self._tree: tuple[object, _Tree] = None, _Tree(())
+        self._daemons: tuple[object, _Daemons] = None, _Daemons({})
         self._noted: tuple[object, frozenset[str]] = None, frozenset()
 
     def steps(self, node: str) -> tuple[Step, Step]:
@@ -140,22 +185,17 @@ class Ceph:
         cluster = await self._cluster()
         for node in nodes:
             known(self._facts(node, cluster, 0.0))
-        drained = set(filter(cluster.drained, cluster.hosts))
-        gone = sorted(node for node in nodes | out | drained if cluster.lists(node))
-        found = []
-        left = sum(voting and node not in gone for node, voting in cluster.monitors)
-        voting = any(voting and node in nodes for node, voting in cluster.monitors)
-        if voting and len(cluster.monitors) > 1 and left <= len(cluster.monitors) // 2:
-            found.append(f"{left} of {len(cluster.monitors)} monitors would be left, which is no majority")
-        if cluster.running(nodes) and (unsafe := await self._unsafe(cluster.running(gone))):
-            found.append(unsafe)
+        if cluster.unplaced:
+            return (Blocker(f"`ceph node ls` names no host for {some(cluster.unplaced)}, which may run on {fold(nodes)}"),)
+        drained = {node for node, host in cluster.hosts.items() if host.drained}
+        gone = sorted((nodes | out | drained) & cluster.hosts.keys())
+        kinds = ("mon", "osd", "mds") if cluster.monitors > 1 else ("osd", "mds")  # a lone monitor could never stop
+        asked = (self._unsafe(kind, cluster.running(kind, gone)) for kind in kinds if cluster.running(kind, nodes))
         lasting = bool(drained - nodes - out)
-        return tuple(Blocker(f"without {fold(gone)}: {text}", lasting) for text in found)
+        return tuple(Blocker(f"without {fold(gone)}: {text}", lasting) for text in await asyncio.gather(*asked) if text)
 
     async def cordon(self, node: str) -> tuple[str, ...]:
-        cluster = await self._cluster()
-        known(self._facts(node, cluster, 0.0))
-        names = [host.name for host in cluster.hosts.get(node, ()) if not host.noout]
+        names = [flag.name for flag in (await self._host(node)).flags if not flag.noout]
         for name in names:
             # The note comes first and goes last: an interruption leaves no flag that seems to be somebody else's.
             await self._programs.output(*_CEPH, "config-key", "set", _OWNED + name, "drain")
@@ -163,38 +203,44 @@ class Ceph:
         return (f"{self.name}: set noout",) * bool(names)
 
     async def uncordon(self, node: str) -> tuple[str, ...]:
+        host = await self._host(node)
+        for flag in (each for each in host.flags if each.noted or not each.noout):
+            if flag.noout:
+                await self._programs.output(*_CEPH, "osd", "unset-group", "noout", flag.name)
+            await self._programs.output(*_CEPH, "config-key", "rm", _OWNED + flag.name)
+        return (f"{self.name}: unset noout",) * host.drained
+
+    async def _host(self, node: str) -> _Host:
         cluster = await self._cluster()
-        for host in (each for each in cluster.hosts.get(node, ()) if each.noted or not each.noout):
-            if host.noout:
-                await self._programs.output(*_CEPH, "osd", "unset-group", "noout", host.name)
-            await self._programs.output(*_CEPH, "config-key", "rm", _OWNED + host.name)
-        return (f"{self.name}: unset noout",) * cluster.drained(node)
+        known(self._facts(node, cluster, 0.0))
+        return cluster.hosts.get(node, _Host())
 
     def _facts(self, node: str, cluster: _Cluster, now: float) -> WorkloadFacts:
-        if not cluster.lists(node):
+        if (host := cluster.hosts.get(node)) is None:
             return self.members.unlisted(node, cluster.strangers, now)
-        osds, ours = cluster.osds(node), cluster.drained(node)
-        noout = any(host.noout for host in cluster.hosts.get(node, ()))
-        monitors = [voting for each, voting in cluster.monitors if each == node]
-        up = sum(osd.up for osd in osds)
-        words = [f"{up} of {len(osds)} OSDs up"] if node in cluster.hosts else []
-        words += ["monitor in quorum" if voting else "monitor out of quorum" for voting in monitors]
+        if host.unreadable:
+            return self.members.unreadable(node, Unreadable(f"osd.{host.unreadable[0]} in `ceph osd dump`"), now)
+        noout = any(flag.noout for flag in host.flags)
+        up = sum(osd.up for osd in host.osds)
+        words = [f"{up} of {len(host.osds)} OSDs up"] if host.flags else []
+        words += ["monitor in quorum" if voting else "monitor out of quorum" for voting in host.monitors.values()]
+        words += [f"{len(host.mds)} MDS"] if host.mds else []
         return WorkloadFacts(
             self.name,
             now,
             self.kind,
-            ready=up == len(osds) and all(monitors) and bool(up or monitors),
+            ready=up == len(host.osds) and all(host.monitors.values()) and bool(up or host.monitors or host.mds),
             status=", ".join(words),
-            cordoned_by=US if ours else "somebody" if noout else "",
+            cordoned_by=US if host.drained else "somebody" if noout else "",
             reason="noout" if noout else "",
-            ours=ours,
+            ours=host.drained,
             count=0,
-            boot=str(min((osd.up_from for osd in osds), default="")),
+            boot=str(min((osd.up_from for osd in host.osds), default="")),
         )
 
-    async def _unsafe(self, osds: Sequence[str]) -> str:
-        """Return why these OSDs may not stop, "" if they may. They must exist: for others Ceph says yes."""
-        argv = (*_CEPH, "osd", "ok-to-stop", *osds)
+    async def _unsafe(self, kind: str, daemons: Sequence[str]) -> str:
+        """Return why these daemons may not stop, "" if they may."""
+        argv = (*_CEPH, kind, "ok-to-stop", *daemons)
         done = await self._programs.run(*argv)
         if done.status not in (0, errno.EBUSY, errno.EAGAIN):
             raise self._programs.failure(argv, done)
@@ -213,40 +259,86 @@ class Ceph:
         osd_map = self._osd_map
         if self._tree[0] != (osd_map.fsid, osd_map.crush_version):
             self._tree = (osd_map.fsid, osd_map.crush_version), await self._get(_Tree, "osd", "tree")
+        osds = {each.osd: each for each in _understood(osd_map.osds, _Osd)}
         if self._noted[0] != (osd_map.fsid, osd_map.epoch):
-            flagged = any("noout" in flags for flags in osd_map.crush_node_flags.values())
+            flags = (*osd_map.crush_node_flags.values(), *(osd.state for osd in osds.values()))
+            flagged = any("noout" in each for each in flags)
             notes = await self._get(dict[str, str], "config-key", "dump", _OWNED) if flagged else {}
             self._noted = (osd_map.fsid, osd_map.epoch), frozenset(notes)
-        tree, noted = self._tree[1], self._noted[1]
-        osds = {osd.osd: osd for osd in osd_map.osds if osd.up or osd.placed}
-        hosts = (
-            _Host(
-                bucket.name,
-                tuple(osds[child] for child in bucket.children if child in osds),
-                "noout" in osd_map.crush_node_flags.get(bucket.name, ()),
-                _OWNED + bucket.name in noted,
-            )
-            for bucket in tree.nodes
-            if bucket.type == "host"
-        )
-        return self._placed(tuple(hosts), status.quorum_names)
+        version = (status.fsid, osd_map.epoch, self._monitors.epoch, status.election_epoch, status.fsmap.epoch)
+        if self._daemons[0] != version or _unplaced(self._daemons[1], status, osds):
+            self._daemons = version, await self._get(_Daemons, "node", "ls")
+        hosts, strangers = self._hosts(self._daemons[1], status, osds)
+        self._add_flags(hosts, osds)
+        return _Cluster(hosts, strangers, _unplaced(self._daemons[1], status, osds), len(self._monitors.mons))
 
-    def _placed(self, hosts: Sequence[_Host], quorum: Collection[str]) -> _Cluster:
-        """Find the node of each host and monitor: by name, by address, or by an address that it shares with the OSDs of
-        a named host. Ceph often has a network that the inventory does not know."""
-        named = ((self.members.node_of(host.name), host) for host in hosts)
-        shared = {_ip(osd.public_addr): node for node, host in named if node for osd in host.osds if osd.up}
+    def _hosts(
+        self, daemons: _Daemons, status: _Status, osds: Mapping[int, _Osd]
+    ) -> tuple[dict[str, _Host], tuple[str, ...]]:
+        """Return the daemons by node, and the hosts that are no node. `node ls` may still name removed daemons."""
+        monitors = {each.name: each.addr for each in self._monitors.mons}
+        odd = len(osds) < len(self._osd_map.osds)
+        found: dict[str, _Host] = {}
+        strangers = []
+        for name in dict.fromkeys((*daemons.osd, *daemons.mon, *daemons.mds)):
+            own_osds = [osds[each] for each in daemons.osd.get(name, ()) if each in osds]
+            own_monitors = [each for each in daemons.mon.get(name, ()) if each in monitors]
+            unreadable = [each for each in daemons.osd.get(name, ()) if odd and each not in osds]
+            live = [osd for osd in own_osds if osd.up or osd.placed]
+            addresses = (*(osd.public_addr for osd in own_osds), *(monitors[each] for each in own_monitors))
+            if not (node := self.members.node_of(name, filter(None, map(_ip, addresses)))):
+                strangers += [name] * bool(live or unreadable or own_monitors or name in daemons.mds)
+            elif own_osds or unreadable or own_monitors or name in daemons.mds:
+                host = found.setdefault(node, _Host())
+                host.osds += live
+                host.osd_ids.update(osd.osd for osd in own_osds)
+                host.unreadable += unreadable
+                host.monitors |= {each: each in status.quorum_names for each in own_monitors}
+                host.mds += daemons.mds.get(name, ())
+        return found, tuple(strangers)
 
-        def node_of(name: str, addresses: Iterable[str]) -> str:
-            ips = list(filter(None, map(_ip, addresses)))
-            return self.members.node_of(name, ips) or next((shared[ip] for ip in ips if ip in shared), "")
+    def _add_flags(self, hosts: dict[str, _Host], osds: Mapping[int, _Osd]) -> None:
+        """A node's flag goes on each CRUSH host that has only its OSDs, and on each of its OSDs outside of those."""
+        owners = {osd: node for node, host in hosts.items() for osd in host.osd_ids}
+        buckets = {each.id: each for each in _understood(self._tree[1].nodes, _Bucket)}
+        noted, covered = self._noted[1], set()
+        for bucket in (each for each in buckets.values() if each.type == "host"):
+            below = set(_osds_below(bucket, buckets))
+            nodes = {owners.get(each, "") for each in below if each in owners or (each in osds and osds[each].up)}
+            noout = "noout" in self._osd_map.crush_node_flags.get(bucket.name, ())
+            if not nodes and noout:  # its disks were replaced during a drain
+                nodes = {self.members.node_of(bucket.name)}
+            if len(nodes) == 1 and (node := nodes.pop()):
+                hosts.setdefault(node, _Host()).flags.append(_Flag(bucket.name, noout, _OWNED + bucket.name in noted))
+                covered |= below
+        for osd, node in owners.items():
+            name, noout = f"osd.{osd}", "noout" in osds[osd].state
+            if osd not in covered or (noout and _OWNED + name in noted):
+                hosts[node].flags.append(_Flag(name, noout, _OWNED + name in noted))
 
-        found: dict[str, list[_Host]] = {}
-        for host in hosts:
-            found.setdefault(node_of(host.name, (osd.public_addr for osd in host.osds)), []).append(host)
-        strangers = tuple(host.name for host in found.pop("", ()))
-        monitors = ((node_of(each.name, (each.addr,)), each.name in quorum) for each in self._monitors.mons)
-        return _Cluster(found, strangers, tuple(monitors))
+
+def _understood(items: Iterable[msgspec.Raw], form: type[T]) -> Iterator[T]:
+    return (item for raw in items if not isinstance(item := member(raw, form), Unreadable))
+
+
+def _osds_below(bucket: _Bucket, buckets: Mapping[int, _Bucket]) -> Iterator[int]:
+    for child in bucket.children:
+        if child >= 0:  # buckets have negative ids
+            yield child
+        elif child in buckets:
+            yield from _osds_below(buckets[child], buckets)
+
+
+def _unplaced(daemons: _Daemons, status: _Status, osds: Mapping[int, _Osd]) -> tuple[str, ...]:
+    """Return the daemons that run, and for which `node ls` has no host."""
+    running = (
+        *(f"mon.{name}" for name in status.quorum_names),
+        *(f"osd.{osd.osd}" for osd in osds.values() if osd.up),
+        *(f"mds.{rank.name}" for rank in status.fsmap.by_rank if rank.name),
+    )
+    kinds = msgspec.structs.asdict(daemons).items()
+    placed = {f"{kind}.{each}" for kind, by_host in kinds for host, names in by_host.items() if host for each in names}
+    return tuple(name for name in running if name not in placed)
 
 
 def _ip(address: str) -> str:

@@ -135,6 +135,11 @@ class Pod(_Object, frozen=True):
         return f"{self.metadata.namespace}/{self.metadata.name}"
 
     @property
+    def key(self) -> tuple[str, str]:
+        """Differs for a StatefulSet's new pod of the same name."""
+        return self.name, self.metadata.uid
+
+    @property
     def controller(self) -> str:
         """The kind of its controller, "" for none. That of a static pod is "Node"."""
         return next((owner.kind for owner in self.metadata.owner_references if owner.controller), "")
@@ -211,20 +216,26 @@ class Budget(_Object, frozen=True):
         return f"budget {about.namespace}/{about.name} ({counts})"
 
 
-class NodeList(_Object, frozen=True):
-    kind: Literal["NodeList"]
-    items: tuple[Node, ...]
+class Name(_Object, frozen=True):
+    name: str
+    namespace: str = ""
 
 
-class PodList(_Object, frozen=True):
-    kind: Literal["PodList"]
-    metadata: Page
-    items: tuple[Pod, ...]
+class Placement(_Object, frozen=True):
+    node_name: str = ""
 
 
-class BudgetList(_Object, frozen=True):
-    kind: Literal["PodDisruptionBudgetList"]
-    items: tuple[Budget, ...]
+class Outline(_Object, frozen=True):
+    """What says whom an object concerns, if the rest of it is not understood."""
+
+    metadata: Name
+    spec: Placement = Placement()
+
+
+class ObjectList(_Object, frozen=True):
+    kind: Literal["NodeList", "PodList", "PodDisruptionBudgetList"]
+    items: tuple[msgspec.Raw, ...]
+    metadata: Page = Page()
 
 
 def _is_ready(conditions: tuple[Condition, ...]) -> bool:

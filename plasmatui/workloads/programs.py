@@ -16,7 +16,7 @@ from plasmatui.model.command import CommandError, Completed, shown
 from plasmatui.nix.programs import run_local
 from plasmatui.nix.tools import tool_path
 from plasmatui.text import clean_line, last_lines
-from plasmatui.workloads.workload import WorkloadError
+from plasmatui.workloads.workload import Unreadable, WorkloadError
 
 if TYPE_CHECKING:
     from plasmatui.remote.hosts import Hosts
@@ -37,6 +37,9 @@ _GO: Final = {"GOMAXPROCS": "1", "GOGC": "800"}
 
 _MAX_ERRORS: Final = 16 * 1024
 _NOT_FOUND: Final = 127  # of a shell and of env
+
+_NO_NUMBER: Final = re.compile(rb'("(?:[^"\\]|\\.)*+")|-?\b(?:inf|nan)\b')
+"""A string, or what C prints for a float that JSON has no form for. Ceph 18.2 before 18.2.5 does, in `osd dump`."""
 
 _REFUSED: Final = re.compile(
     r"must be logged in|provide credentials|\(Forbidden\)|x509:|error loading config|no such file or directory"
@@ -84,7 +87,7 @@ class Programs:
         """Same as `output`, for JSON of a known form."""
         data = await self.output(*argv)
         try:
-            return msgspec.json.decode(data, type=form)
+            return _decode(data, form)
         except (msgspec.MsgspecError, UnicodeError, RecursionError) as error:
             raise self.not_understood(argv, str(error)) from None
 
@@ -158,3 +161,18 @@ class Programs:
     def _try_last(self, node: str) -> None:
         self._via.remove(node)
         self._via.append(node)
+
+
+def _decode(data: bytes, form: type[T]) -> T:
+    try:
+        return msgspec.json.decode(data, type=form)
+    except msgspec.DecodeError:
+        return msgspec.json.decode(_NO_NUMBER.sub(lambda found: found[1] or b"null", data), type=form)
+
+
+def member(data: msgspec.Raw, form: type[T]) -> T | Unreadable:
+    """Decode one item of a list on its own, so that an odd field costs only that item."""
+    try:
+        return msgspec.json.decode(data, type=form)
+    except (msgspec.MsgspecError, UnicodeError) as error:
+        return Unreadable(str(error))

@@ -13,7 +13,7 @@ from plasmatui.inventory.inventory import CLUSTER_KINDS, Inventory, OwnCommand
 from plasmatui.model.facts import WorkloadFacts
 from plasmatui.workloads.ceph import Ceph
 from plasmatui.workloads.hooks import Hooks, Run, hooks_of
-from plasmatui.workloads.kubernetes import Kubernetes
+from plasmatui.workloads.kubernetes import Kubernetes, KubernetesDrain
 from plasmatui.workloads.slurm import Slurm
 from plasmatui.workloads.workload import Workload, WorkloadError
 
@@ -103,7 +103,8 @@ class Workloads:
             found.append(FiberLb(self._clients(), drain.warn))
         if self.runs(node, PlasmaVmc.name) and not again:
             found.append(self._vms(drain.together))
-        return (*found, *(each for each in clusters if node in each.members))
+        own = (each for each in clusters if node in each.members)
+        return (*found, *(KubernetesDrain(each) if isinstance(each, Kubernetes) else each for each in own))
 
     def _vms(self, together: frozenset[str]) -> PlasmaVmc:
         from plasmatui.workloads.plasmavmc import PlasmaVmc

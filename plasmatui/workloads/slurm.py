@@ -19,7 +19,7 @@ from plasmatui.model.facts import WorkloadFacts
 from plasmatui.model.operation import Step
 from plasmatui.text import clean_line, decode
 from plasmatui.workloads.programs import Programs
-from plasmatui.workloads.workload import US, Blocker, Members, Reading, cluster_steps, known, shown_work, some
+from plasmatui.workloads.workload import US, Blocker, Listing, Members, Reading, Unreadable, cluster_steps, known, shown_work, some
 
 if TYPE_CHECKING:
     from plasmatui.remote.hosts import Hosts
@@ -34,8 +34,10 @@ _HOSTS: Final = re.compile(r"(?:[^,\[]|\[[^\]]*\])+")
 _ISO: Final = re.compile(r"(?<=[0-9])T")  # SLURM_TIME_FORMAT gives other forms: "Tomorr 12:00"
 _NO_END: Final = ("NONE", "Unknown", "N/A")
 
-_STATES: Final = frozenset({"IDLE", "ALLOCATED", "MIXED", "DOWN", "UNKNOWN", "ERROR", "FUTURE", "MAINT", "RESERVED"})
-"""Old releases print the last two in place of IDLE."""
+_STATES: Final = frozenset(
+    {"IDLE", "ALLOCATED", "MIXED", "DOWN", "UNKNOWN", "ERROR", "FUTURE", "MAINT", "RESERVED", "REBOOT"}
+)
+"""Releases up to 20.11 print the last three in place of IDLE."""
 
 _BUSY: Final = frozenset({"ALLOCATED", "MIXED", "COMPLETING"})
 _OWN_REASONS: Final = ("Not responding", "Node unexpectedly rebooted")
@@ -80,6 +82,19 @@ class _Node:
         return self.responds and "INVALID_REG" not in self.flags and (self.cordoned or "DOWN" not in self.flags)
 
 
+@dataclass(frozen=True)
+class _Jobs:
+    """The state and a description of each job, the last to end first. `by_prefix`: jobs whose list of nodes is not
+    understood. They count for every node whose name begins alike."""
+
+    by_node: dict[str, list[tuple[str, str]]]
+    by_prefix: list[tuple[str, str, str]]
+
+    def on(self, name: str) -> list[tuple[str, str]]:
+        doubtful = [(state, text) for prefix, state, text in self.by_prefix if name.startswith(prefix)]
+        return self.by_node.get(name, []) + doubtful
+
+
 class Slurm:
     """See the module and `Workload`."""
 
@@ -102,12 +117,12 @@ class Slurm:
         return cluster_steps(self._service, out, self._programs.shown(*_resume(node)))
 
     async def status(self, nodes: Collection[str] | None = None) -> Mapping[str, WorkloadFacts]:
-        listed, strangers = await self._nodes()
+        listing = await self._nodes()
         jobs, now = await self._jobs(), time.time()
         return {
-            node: self._facts(listed[node], jobs.get(listed[node].name, []), now)
-            if node in listed
-            else self.members.unlisted(node, strangers, now)
+            node: self._facts(found, jobs.on(found.name), now)
+            if (found := listing.found.get(node))
+            else self.members.missing(node, listing, now)
             for node in (self.members.nodes if nodes is None else nodes)
         }
 
@@ -121,24 +136,28 @@ class Slurm:
         )
 
     async def cordon(self, node: str) -> tuple[str, ...]:
-        listed, strangers = await self._nodes()
-        if node not in listed:
-            known(self.members.unlisted(node, strangers, 0.0))
-        if node not in listed or listed[node].cordoned:  # a node has one reason: ours would erase somebody's
+        found = await self._member(node)
+        if found is None or found.cordoned:  # a node has one reason: ours would erase somebody's
             return ()
-        await self._programs.output(*_drain(listed[node].name))
+        await self._programs.output(*_drain(found.name))
         return (f"{self.name}: set to DRAIN",)
 
     async def uncordon(self, node: str) -> tuple[str, ...]:
-        found = (await self._nodes())[0].get(node)
+        found = await self._member(node)
         if found is None or not found.ours:
             return ()
         await self._programs.output(*_resume(found.name))
         for _ in range(_PINGS if found.responds else 0):
-            if (now := (await self._read_nodes())[0].get(node)) is None or now.responds:
+            if (now := (await self._read_nodes()).found.get(node)) is None or now.responds:
                 break
             await asyncio.sleep(1.0)
         return (f"{self.name}: resumed",)
+
+    async def _member(self, node: str) -> _Node | None:
+        listing = await self._nodes()
+        if node not in listing.found:
+            known(self.members.missing(node, listing, 0.0))
+        return listing.found.get(node)
 
     def _facts(self, node: _Node, jobs: list[tuple[str, str]], now: float) -> WorkloadFacts:
         # A job stays COMPLETING for as long as its node does not respond.
@@ -161,40 +180,41 @@ class Slurm:
             boot=clean_line(node.started, 80),
         )
 
-    async def _read_nodes(self) -> tuple[dict[str, _Node], dict[str, _Node]]:
+    async def _read_nodes(self) -> Listing[_Node]:
         text = decode(await self._programs.output(*_NODES))
-        records = [record for record in re.split(r"^(?=NodeName=)", text, flags=re.MULTILINE) if record.strip()]
+        records = re.split(r"^(?=NodeName=\S)", text, flags=re.MULTILINE)[1:]
         if not records:
-            raise self._programs.not_understood(_NODES, "it is empty")
-        listed = []
-        for record in records:
-            fields = dict(reversed(_FIELD.findall(record)))  # the first counts: reasons and comments come later
-            state = fields.get("State", "")
-            flags = re.findall(r"[A-Z_]+", state) + ["NOT_RESPONDING"] * ("*" in state)  # a star until 21.08
-            if "NodeName" not in fields or not flags or flags[0] not in _STATES:
-                raise self._programs.not_understood(_NODES, f"no known state in {record.strip()}")
-            reason, user = found.groups("") if (found := _REASON.search(record)) else ("", "")
-            name = fields["NodeName"]
-            node = _Node(name, state, frozenset(flags), reason, user, fields.get("SlurmdStartTime", ""))
-            listed.append((name, (fields.get("NodeHostName", ""), fields.get("NodeAddr", "")), node))
-        return self.members.match(listed)
+            raise self._programs.not_understood(_NODES, text.strip() or "it is empty")
+        return self.members.match(map(_parse_node, records))
 
-    async def _read_jobs(self) -> dict[str, list[tuple[str, str]]]:
-        """Return the state and a description of each job by Slurm's name of the node, the last to end first."""
-        jobs = []
+    async def _read_jobs(self) -> _Jobs:
+        jobs, rows = _Jobs(defaultdict(list), []), []
         for line in decode(await self._programs.output(*_JOBS)).splitlines():
-            try:
-                job, user, state, end, hosts = line.strip().split("|")
-                jobs.append((end, job, user, state, [name for each in _HOSTS.findall(hosts) for name in expand(each)]))
-            except ValueError:
-                raise self._programs.not_understood(_JOBS, line) from None
-        found = defaultdict(list)
-        for end, job, user, state, names in sorted(jobs, reverse=True):
+            if len(row := line.strip().split("|")) != 5:  # nothing says on which nodes it runs
+                raise self._programs.not_understood(_JOBS, line)
+            rows.append(row)
+        for job, user, state, end, hosts in sorted(rows, key=lambda row: (row[3], row), reverse=True):
             until = "without a time limit" if end in _NO_END else f"until {_ISO.sub(' ', end)}"
             text = f"job {job} of {user} {until if state == 'RUNNING' else f'({state.lower()})'}"
-            for name in names:
-                found[name].append((state, text))
-        return dict(found)
+            for pattern in _HOSTS.findall(hosts):
+                try:
+                    for name in expand(pattern):
+                        jobs.by_node[name].append((state, text))
+                except ValueError:
+                    jobs.by_prefix.append((pattern.partition("[")[0], state, f"{text}, which may run on it"))
+        return jobs
+
+
+def _parse_node(record: str) -> tuple[str, tuple[str, str], _Node | Unreadable]:
+    """Return the name, the other names and the description of a node."""
+    fields = dict(reversed(_FIELD.findall(record)))  # the first counts: reasons and comments come later
+    name, state = fields["NodeName"], fields.get("State", "")
+    aliases = fields.get("NodeHostName", ""), fields.get("NodeAddr", "")
+    flags = re.findall(r"[A-Z_]+", state) + ["NOT_RESPONDING"] * ("*" in state)  # a star until 21.08
+    if not flags or flags[0] not in _STATES:
+        return name, aliases, Unreadable(f"State={state}")
+    reason, user = found.groups("") if (found := _REASON.search(record)) else ("", "")
+    return name, aliases, _Node(name, state, frozenset(flags), reason, user, fields.get("SlurmdStartTime", ""))
 
 
 def _drain(node: str) -> tuple[str, ...]:

@@ -159,6 +159,28 @@ class Reading(Generic[T]):
         return found
 
 
+@dataclass(frozen=True)
+class Unreadable:
+    """Stands for a member whose description is not understood."""
+
+    why: str
+
+
+@dataclass(frozen=True)
+class Listing(Generic[T]):
+    """The members of a cluster.
+
+    Attributes:
+        found: by node.
+        unreadable: by node. Nothing is known of these, so they are neither safe to stop nor a place for work.
+        strangers: those that the inventory does not have, by their own name.
+    """
+
+    found: dict[str, T]
+    unreadable: dict[str, Unreadable]
+    strangers: dict[str, T | Unreadable]
+
+
 class Members:
     """Finds the nodes of a service among the names that its cluster uses: `node01`, `node01.example.com`, or any name
     with one of the node's addresses."""
@@ -186,20 +208,33 @@ class Members:
                 return found
         return ""
 
-    def match(self, listed: Iterable[tuple[str, Iterable[str], T]]) -> tuple[dict[str, T], dict[str, T]]:
-        """Sort members, given with name and aliases. Return those of the inventory by node, and the others by name."""
-        found: dict[str, T] = {}
-        strangers: dict[str, T] = {}
+    def match(self, listed: Iterable[tuple[str, Iterable[str], T | Unreadable]]) -> Listing[T]:
+        """Sort members, given with name and aliases."""
+        listing: Listing[T] = Listing({}, {}, {})
         for name, aliases, member in listed:
             node = self.node_of(name, aliases)
-            if node in found:
-                text = f"{self._service.name} has two members that seem to be {node}, one of them {name}"
-                raise WorkloadError(text, "Remove the one that is no longer used.", lasting=True)
-            if node:
-                found[node] = member
+            if not node:
+                listing.strangers[name] = member
+            elif node in listing.found or node in listing.unreadable:
+                listing.found.pop(node, None)
+                listing.unreadable[node] = Unreadable(f"two members seem to be this node, one of them {name}")
+            elif isinstance(member, Unreadable):
+                listing.unreadable[node] = member
             else:
-                strangers[name] = member
-        return found, strangers
+                listing.found[node] = member
+        return listing
+
+    def missing(self, node: str, listing: Listing[T], now: float) -> WorkloadFacts:
+        """Return the facts of a node that is not among those `found`."""
+        if node in listing.unreadable:
+            return self.unreadable(node, listing.unreadable[node], now)
+        return self.unlisted(node, listing.strangers, now)
+
+    def unreadable(self, node: str, member: Unreadable, now: float) -> WorkloadFacts:
+        """Return the facts of a node whose description is not understood."""
+        name = self._service.name
+        problem = clean_line(f"{name}: what it reports of {node} is not understood: {member.why}", 300)
+        return WorkloadFacts(name, now, self._service.kind, problem=problem, remedy=f"Check the node in {name}.")
 
     def unlisted(self, node: str, strangers: Collection[str], now: float) -> WorkloadFacts:
         """Return the facts of a node that the cluster does not list. It is empty only if it cannot be one of the

@@ -11,7 +11,7 @@ from tests.lab.clusters.rack import HERE, Operator, marks, rack_of, until
 from tests.lab.clusters.screen import Screen
 from tests.lab.clusters.servers import start_ceph, wait_for_ceph
 
-pytestmark = marks("tmux", "ceph", "ceph-mon", "ceph-mgr", "ceph-osd")
+pytestmark = marks("tmux", "ceph", "ceph-mon", "ceph-mgr", "ceph-osd", "ceph-mds")
 
 
 @pytest.fixture(scope="module")
@@ -68,3 +68,19 @@ def test_a_rolling_reboot_loses_no_write_and_keeps_a_foreign_flag(rack, plasmatu
     assert rack.most_out(events) == 1
     assert re.fullmatch(r"[1-9][0-9]+ written, lost: \[\]\n", (rack.dir / "writer.log").read_text())
     assert "n2: ceph: 1 of 1 OSDs up, cordoned by somebody: noout" in plasmatui.ok("health")
+
+
+def test_monitors_and_mds_are_found_by_their_hosts_whatever_their_names(rack, plasmatui):
+    """The last test of the file, because it adds daemons."""
+    conf = f"-c {rack.dir}/ceph.conf"
+    for node, name in (("n1", "b"), ("n2", "c")):
+        monitor = f"ceph-mon {conf} -i {name} --mon-data {rack.dir}/mon-{name} --public-addr {rack[node].address}"
+        rack.must(f"ceph mon getmap -o map && {monitor} --mkfs --monmap map")
+        rack[node].ssh(f"{monitor} </dev/null >/dev/null 2>&1")
+        until(lambda name=name: name in json.loads(rack.must("ceph status -f json"))["quorum_names"], f"mon.{name}")
+    assert "without n[1-2]: not enough monitors" in plasmatui.refused("power off n[1-2] --yes")
+
+    rack.must("ceph osd pool create meta 1 && ceph fs new files meta data --force")
+    rack["n3"].ssh(f"ceph-mds {conf} -i only </dev/null >/dev/null 2>&1")
+    until(lambda: "up:active" in rack.must("ceph mds stat"), "the MDS")
+    assert "MDS daemons" in plasmatui.refused("power off n3 --yes")

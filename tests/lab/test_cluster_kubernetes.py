@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -82,6 +83,32 @@ def test_a_drain_is_observed_and_treats_pods_as_kubectl_does(kube, plasmatui):
 
     plasmatui.ok("undrain n1 --yes")
     assert kube.cordoned() == []
+
+
+@pytest.mark.parametrize(
+    ("app", "available", "drains"),
+    [
+        pytest.param("vm", 1, True, id="the request starts a migration"),
+        pytest.param("operator", 0, True, id="the pod returns to the cordoned node"),
+        pytest.param("twice", 0, False, id="two budgets"),
+        pytest.param("db", 1, False, id="a budget holds the pod"),
+    ],
+)
+def test_a_drain_ends_as_that_of_kubectl(kube, plasmatui, app, available, drains):
+    for node in ("n1", "n2"):
+        kube.app(f"{app}-{node}", 1, available, nodeName=node)
+    if app == "twice":
+        kube.create(BUDGETS, {"metadata": {"name": "all"}, "spec": {"maxUnavailable": "100%", "selector": {}}})
+    timeout = "1s" if app == "db" else "120s"
+    plasmatui.change(services={"kubernetes": {"timeout": timeout}})
+
+    with ThreadPoolExecutor() as pool:
+        theirs = pool.submit(kube.rack.run, f"kubectl drain n2 --ignore-daemonsets --timeout {timeout}")
+        ours = plasmatui("drain n1 --yes")
+
+    assert (ours.code == 0, theirs.result().code == 0) == (drains, drains)
+    assert ("timed out" in ours.text) == (app == "db")
+    assert len({pod for pod in kube.evictions() if pod.startswith(f"{app}-n1")}) == 1
 
 
 def test_the_guard_keeps_budgets_and_the_last_node_but_lets_a_dead_one_go(kube, plasmatui):

@@ -143,6 +143,10 @@ class Kubernetes:
         self.write_kubeconfig("operator", f"{self._token}-2")
         rack.env["KUBECONFIG"] = f"{rack.dir}/kubeconfig"
         self._tls = ssl.create_default_context(cafile=rack.dir / "ca.crt")
+        rules = [{"level": "Metadata", "resources": [{"group": "", "resources": ["pods/eviction"]}]}]
+        policy = {"apiVersion": "audit.k8s.io/v1", "kind": "Policy", "omitStages": ["RequestReceived"], "rules": rules}
+        (rack.dir / "audit.json").write_text(json.dumps(policy))
+        (rack.dir / "audit.log").touch()
         rack.spawn("etcd", "etcd --data-dir kube-etcd")
         rack.spawn(
             "api",
@@ -150,6 +154,7 @@ class Kubernetes:
             " --tls-cert-file api.crt --tls-private-key-file api.key --token-auth-file tokens"
             " --service-account-key-file api.crt --service-account-signing-key-file api.key"
             " --service-account-issuer lab --service-cluster-ip-range 10.98.0.0/24"
+            " --audit-policy-file audit.json --audit-log-path audit.log"
             " --authorization-mode RBAC --disable-admission-plugins ServiceAccount,TaintNodesByCondition",
         )
         until(lambda: rack.run("kubectl get --raw /api/v1/namespaces/default").code == 0, "the API server", 400)
@@ -182,10 +187,12 @@ class Kubernetes:
     def create(self, path: str, body: object) -> None:
         self.rack.must(f"kubectl create --raw {path} -f -", stdin=json.dumps(body))
 
-    def app(self, name: str, replicas: int, available: int) -> None:
-        """Add a ReplicaSet with a budget of `available` pods."""
+    def app(self, name: str, replicas: int, available: int, **pod: object) -> None:
+        """Add a ReplicaSet with a budget of `available` pods. The pods of `vm-*` move when their eviction is requested,
+        as KubeVirt's do."""
         chosen, budgets = {"matchLabels": {"app": name}}, "/apis/policy/v1/namespaces/default/poddisruptionbudgets"
         template = {"metadata": {"labels": {"app": name}}, "spec": {"containers": [{"name": "c", "image": "none"}]}}
+        template["spec"] |= pod
         spec = {"replicas": replicas, "selector": chosen, "template": template}
         self.create("/apis/apps/v1/namespaces/default/replicasets", {"metadata": {"name": name}, "spec": spec})
         self.create(budgets, {"metadata": {"name": name}, "spec": {"minAvailable": available, "selector": chosen}})
@@ -209,6 +216,11 @@ class Kubernetes:
     def pods_on(self, node: str) -> list[str]:
         pods = self.get("/api/v1/pods")["items"]
         return sorted(pod["metadata"]["name"] for pod in pods if pod["spec"].get("nodeName") == node)
+
+    def evictions(self) -> list[str]:
+        """The pod of each request for an eviction, whatever the answer was."""
+        lines = (self.rack.dir / "audit.log").read_text().split("\n")[:-1]
+        return [json.loads(line)["objectRef"]["name"] for line in lines]
 
     def cordoned(self) -> list[str]:
         nodes = self.get("/api/v1/nodes")["items"]
@@ -256,14 +268,14 @@ class Kubernetes:
                 status = {"conditions": [{"type": "Ready", "status": ready}], "nodeInfo": {"bootID": boot}}
                 self._ask("PATCH", f"/api/v1/nodes/{name}/status", {"status": status})
             free += [name] * (name in up and not node["spec"].get("unschedulable"))
-        running = []
+        running, moving = [], {name for name in self.evictions() if name.startswith("vm-")}
         for pod in self._ask("GET", "/api/v1/pods")["items"]:
             about, on = pod["metadata"], pod["spec"].get("nodeName")
             path, app = f"/api/v1/namespaces/default/pods/{about['name']}", about.get("labels", {}).get("app")
             if not on and free:
                 target = {"name": free[next(self._turn) % len(free)]}
                 self._ask("POST", f"{path}/binding", {"metadata": {"name": about["name"]}, "target": target})
-            elif on in up and "deletionTimestamp" in about:
+            elif on in up and ("deletionTimestamp" in about or about["name"] in moving):
                 self._ask("DELETE", f"{path}?gracePeriodSeconds=0")
             elif on in up and pod["status"]["phase"] == "Running":
                 running.append(app)
@@ -296,7 +308,7 @@ def start_slurm(rack: Rack) -> None:
 
 
 def start_ceph(rack: Rack) -> None:
-    """A monitor and a manager on the head, an OSD on each machine, and a pool `data` with three copies. Ceph
+    """A monitor and a manager on the head, an OSD on each machine, and a pool `data` with three copies. The CRUSH map
     calls the first machine storage-a."""
     here, fsid = rack.dir, uuid.uuid4()
     rack.env["CEPH_CONF"] = f"{here}/ceph.conf"

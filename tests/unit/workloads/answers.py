@@ -31,13 +31,16 @@ def budget(selector, allowed=0):
 
 
 def ceph(answers, quorum="abc"):
+    """Monitors a, b and c and OSDs 0 to 2 on n1 to n3, in a network that the inventory does not have."""
     answers["status"] = {"fsid": "f", "quorum_names": list(quorum), "osdmap": {"epoch": 1}, "monmap": {"epoch": 1}}
     osds = [{"osd": n, "up": 1, "in": 1, "up_from": 5} for n in range(3)]
     answers["osd dump"] = {"fsid": "f", "epoch": 1, "crush_version": 1, "osds": osds, "crush_node_flags": {}}
-    answers["osd tree"] = {"nodes": [{"name": f"n{n + 1}", "type": "host", "children": [n]} for n in range(3)]}
-    answers["mon dump"] = {
-        "fsid": "f",
-        "epoch": 1,
-        "mons": [{"name": "abc"[n], "addr": f"192.0.2.1{n + 1}:6789/0"} for n in range(3)],
+    hosts = [{"id": -2 - n, "name": f"n{n + 1}", "type": "host", "children": [n]} for n in range(3)]
+    answers["osd tree"] = {"nodes": hosts}
+    monitors = [{"name": "abc"[n], "addr": f"198.51.100.{n + 1}:6789/0"} for n in range(3)]
+    answers["mon dump"] = {"fsid": "f", "epoch": 1, "mons": monitors}
+    answers["node ls"] = {
+        "mon": {f"n{n + 1}": ["abc"[n]] for n in range(3)},
+        "osd": {f"n{n + 1}": [n] for n in range(3)},
     }
     answers["ok-to-stop"] = ""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 
 import pytest
 
@@ -15,7 +16,7 @@ from tests.unit.workloads.answers import N1, NOBODY, READY, budget, ceph, kubern
 
 
 @pytest.mark.parametrize("service", ["kubernetes", "slurm", "ceph"])
-@pytest.mark.parametrize("answer", ["", "{}", "[]", '{"items": []}', "<html>", "NodeName=n1 State=NEW", Completed(1)])
+@pytest.mark.parametrize("answer", ["", "{}", "[]", '{"items": []}', "<html>", Completed(1)])
 async def test_an_answer_that_is_not_understood_is_neither_empty_nor_safe(answers, workloads_of, service, answer):
     answers[""] = answer
     (cluster,) = workloads_of(service).clusters()
@@ -121,6 +122,7 @@ async def test_a_poll_of_a_large_cluster_leaves_the_pods_uncounted(answers, work
             True,
         ),
         ("DOWN", "Not responding? [ada@2026-01-01T10:00:00]", "down, cordoned by ada: Not responding?", True, False),
+        ("REBOOT", "", "reboot", True, True),
         ("MAINT", "", "maint", True, True),
         ("IDLE+POWERED_DOWN", "", "idle+powered_down", True, True),
         ("MIXED", "", "mixed, 1 job", True, True),  # PrivateData hides it from squeue
@@ -136,12 +138,72 @@ async def test_slurm_states(answers, workloads_of, state, reason, summary, ready
     assert (facts.summary, facts.ready, bool(await cluster.cordon("n1"))) == (summary, ready, cordons)
 
 
-async def test_ceph_keeps_a_majority_of_its_monitors(answers, workloads_of):
-    ceph(answers, quorum="ab")
-    (cluster,) = workloads_of("ceph").clusters()
-    (blocker,) = await cluster.blockers(N1, NOBODY, abrupt=True)
-    assert blocker.text == "without n1: 1 of 3 monitors would be left, which is no majority"
-    assert await cluster.blockers(frozenset({"n3"}), NOBODY, abrupt=True) == ()
+def _odd_slurm_state(answers):
+    answers["show nodes"], answers["squeue"] = "NodeName=n1 State=IDLE\nNodeName=n2 State=NEW\n", ""
+
+
+def _odd_node(answers):
+    kubernetes(answers, ["n1", {"metadata": {"name": "n2"}, "spec": {"unschedulable": "maybe"}}, "n3"])
+
+
+def _twin_nodes(answers):
+    kubernetes(answers, ["n1", "n2.a.example", "n2.b.example", "n2.c.example", "n3"])
+
+
+def _odd_pod(answers):
+    kubernetes(answers, pods=[pod("n2") | {"status": {"phase": 7}}])
+
+
+def _odd_osd(answers):
+    ceph(answers)
+    answers["osd dump"]["osds"][1]["up"] = "perhaps"
+
+
+@pytest.mark.parametrize(
+    ("service", "odd"),
+    [
+        ("slurm", _odd_slurm_state),
+        ("kubernetes", _odd_node),
+        ("kubernetes", _twin_nodes),
+        ("kubernetes", _odd_pod),
+        ("ceph", _odd_osd),
+    ],
+)
+async def test_an_odd_field_costs_its_own_member_which_is_never_safe(answers, workloads_of, service, odd):
+    answers["patch"] = ""
+    odd(answers)
+    (cluster,) = workloads_of(service).clusters()
+
+    found = await cluster.status()
+
+    assert (found["n1"].ready, found["n2"].ready, found["n2"].count) == (True, None, None)
+    assert await cluster.blockers(N1, NOBODY, abrupt=True) == ()
+    for call in (lambda: cluster.blockers(frozenset({"n2"}), NOBODY, abrupt=True), lambda: cluster.cordon("n2")):
+        with pytest.raises(WorkloadError, match="n2 is not understood"):
+            await call()
+
+
+async def test_an_odd_budget_protects_the_pods_of_its_namespace(answers, workloads_of):
+    kubernetes(answers, pods=[pod("n1")], budgets=[budget({"matchExpressions": [{"key": "a", "operator": "Gt"}]})])
+    (cluster,) = workloads_of("kubernetes").clusters()
+    assert "budget a/b is not understood" in (await cluster.blockers(N1, NOBODY, abrupt=True))[0].text
+    assert await cluster.blockers(frozenset({"n2"}), NOBODY, abrupt=True) == ()
+    assert await cluster.blockers(N1, NOBODY, abrupt=False) == ()
+
+
+async def test_a_job_with_an_odd_list_of_nodes_counts_for_nodes_that_are_named_alike(answers, workloads_of):
+    answers["show nodes"] = "NodeName=n1 State=IDLE\nNodeName=gpu2 NodeAddr=192.0.2.12 State=IDLE\n"
+    answers["squeue"] = "7|ada|SUSPENDED|N/A|gpu[2-1:x]\n"
+    found = await workloads_of("slurm").clusters()[0].status()
+    assert (found["n1"].count, found["n2"].count) == (0, 1)
+
+
+@pytest.mark.parametrize("number", ["inf", "-inf", "nan", "-nan"])
+async def test_a_float_that_json_has_no_form_for_costs_nothing(answers, workloads_of, number):
+    ceph(answers)
+    answers["osd dump"]["crush_node_flags"] = {"inf": ["noin"]}
+    answers["osd dump"] = json.dumps(answers["osd dump"])[:-1] + f', "pools": [{{"score_acting": {number}}}]}}'
+    assert (await workloads_of("ceph").clusters()[0].status())["n1"].ready
 
 
 async def test_a_poll_of_ceph_reads_only_the_maps_that_changed(answers, workloads_of):

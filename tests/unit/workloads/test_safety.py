@@ -134,10 +134,32 @@ async def test_only_our_own_cordon_of_kubernetes_is_undone(answers, cluster_of, 
     assert len(changes(answers)) == ours
 
 
-async def test_two_members_that_seem_to_be_one_node_are_refused(answers, cluster_of):
-    kubernetes(answers, ["n1.a.example", "n1.b.example"])
-    with pytest.raises(WorkloadError, match="two members"):
-        await cluster_of("kubernetes").status()
+async def test_a_held_pod_is_asked_to_leave_and_asked_again_after_a_pause(answers, workloads_of, monkeypatch):
+    answers["eviction"] = Completed(1, err=b"Error from server (TooManyRequests): Cannot evict pod")
+    kubernetes(answers, [node("n1", unschedulable=True)], [pod("n1")], [budget({})])
+    drain = workloads_of("kubernetes").of("n1")[-1]
+    for _ in range(2):
+        await drain.cordon("n1")
+    assert len(changes(answers)) == 1
+
+    monkeypatch.setattr("plasmatui.workloads.kubernetes.RETRY", 0.0)
+    await drain.cordon("n1")
+    assert len(changes(answers)) == 2
+
+
+async def test_a_pod_that_came_after_the_cordon_stays_unless_the_cordon_was_lifted(answers, workloads_of):
+    answers["eviction"] = answers["patch"] = ""
+    first, successor = pod("n1"), pod("n1")
+    successor["metadata"]["uid"] = "new"
+    kubernetes(answers, [node("n1", unschedulable=True)], [first])
+    drain = workloads_of("kubernetes").of("n1")[-1]
+    await drain.cordon("n1")
+
+    kubernetes(answers, [node("n1", unschedulable=True)], [successor])
+    assert (await drain.cordon("n1"), (await drain.status(N1))["n1"].count) == ((), 0)
+
+    kubernetes(answers, ["n1"], [successor])
+    assert await drain.cordon("n1") == ("kubernetes: cordoned", "kubernetes: evicted a/on-n1")
 
 
 @pytest.mark.parametrize("service", ["kubernetes", "slurm", "ceph"])
@@ -145,8 +167,8 @@ async def test_a_node_that_may_be_listed_under_another_name_is_neither_safe_nor_
     kubernetes(answers, ["other"])
     slurm(answers, name="other")
     ceph(answers)
-    answers["osd tree"]["nodes"][0]["name"] = "other"
-    answers["mon dump"]["mons"] = []
+    for hosts in answers["node ls"].values():
+        hosts["other"] = hosts.pop("n1")
     cluster = cluster_of(service)
     for call in (lambda: cluster.blockers(N1, NOBODY, abrupt=True), lambda: cluster.cordon("n1")):
         with pytest.raises(WorkloadError, match="lists no n1, but other"):
@@ -205,27 +227,63 @@ async def test_noout_is_noted_as_ours_before_it_is_set(answers, cluster_of):
 async def test_ceph_is_asked_about_drained_hosts_too(answers, cluster_of):
     answers["ok-to-stop 0 1"] = UNSAFE
     ceph(answers)
-    answers["mon dump"]["mons"] = []
     noout(answers, ours=True)
     (blocker,) = await cluster_of("ceph").blockers(N2, NOBODY, abrupt=False)
     assert (blocker.text, blocker.lasting) == ("without n[1-2]: unsafe to stop osd(s) at this time", True)
 
 
-async def test_hosts_and_monitors_of_one_machine_are_found_by_the_address_of_its_osds(answers, cluster_of):
-    answers["ok-to-stop 0 1"] = UNSAFE
-    ceph(answers, quorum="ab")
-    answers["config-key set"] = answers["set-group"] = ""
-    answers["osd tree"]["nodes"][1]["name"] = "n1-ssd"
-    for osd in answers["osd dump"]["osds"][:2]:
-        osd["public_addr"] = f"[2001:db8::1]:680{osd['osd']}/7"
-    answers["mon dump"]["mons"][0]["addr"] = "[2001:db8::1]:6789/0"
+def asked(answers):
+    return sorted(call.split(maxsplit=2)[2] for call in answers.calls if "ok-to-stop" in call)
+
+
+async def test_ceph_judges_all_daemons_that_it_names_for_the_hosts(answers, cluster_of):
+    answers["mds ok-to-stop"] = Completed(16, err=b"Error EBUSY: insufficient standby MDS daemons")
+    ceph(answers)
+    answers["node ls"]["mds"] = {"n1.example.com": ["fs"]}
+    answers["node ls"]["mon"]["n1"].append("removed")
+
+    (blocker,) = await cluster_of("ceph").blockers(N1, N2, abrupt=True)
+
+    assert blocker.text == "without n[1-2]: insufficient standby MDS daemons"
+    assert asked(answers) == ["mds ok-to-stop fs", "mon ok-to-stop a b", "osd ok-to-stop 0 1"]
+
+
+async def test_a_monitor_that_is_out_of_the_quorum_may_go(answers, cluster_of):
+    answers["mon ok-to-stop"] = Completed(16, err=b"Error EBUSY: not enough monitors would be available")
+    ceph(answers, quorum="bc")
     cluster = cluster_of("ceph")
+    assert await cluster.blockers(N1, NOBODY, abrupt=True) == ()
+    assert "not enough monitors" in (await cluster.blockers(N2, NOBODY, abrupt=True))[0].text
 
-    monitors, osds = await cluster.blockers(N1, NOBODY, abrupt=True)
-    await cluster.cordon("n1")
 
-    assert ("1 of 3 monitors" in monitors.text, "unsafe to stop" in osds.text) == (True, True)
-    assert [call.split()[-1] for call in answers.calls if "set-group" in call] == ["n1", "n1-ssd"]
+@pytest.mark.parametrize(("kind", "daemon"), [("mon", "mon.c"), ("osd", "osd.2"), ("mds", "mds.fs")])
+async def test_a_daemon_without_a_host_refuses(answers, cluster_of, kind, daemon):
+    ceph(answers)
+    answers["status"]["fsmap"], answers["node ls"]["mds"] = {"by_rank": [{"name": "fs"}]}, {"n3": ["fs"]}
+    del answers["node ls"][kind]["n3"]
+    (blocker,) = await cluster_of("ceph").blockers(N1, NOBODY, abrupt=True)
+    assert f"names no host for {daemon}," in blocker.text
+
+
+@pytest.mark.parametrize(
+    ("buckets", "flagged"),
+    [
+        ({"n1": [0], "n1-ssd": [1]}, ["n1", "n1-ssd"]),
+        ({"rack-a": [-3], "drive": [0, 1]}, ["rack-a"]),
+        ({"n1": [0], "shared": [1, 2]}, ["n1", "osd.1"]),
+        ({}, ["osd.0", "osd.1"]),
+    ],
+)
+async def test_noout_covers_the_osds_of_a_node_and_no_others(answers, cluster_of, buckets, flagged):
+    ceph(answers)
+    answers["config-key set"] = answers["set-group"] = ""
+    answers["node ls"]["osd"] = {"n1": [0, 1], "n3": [2]}
+    answers["osd tree"]["nodes"] = [
+        {"id": -2 - n, "name": name, "type": "drive" if name == "drive" else "host", "children": children}
+        for n, (name, children) in enumerate(buckets.items())
+    ]
+    await cluster_of("ceph").cordon("n1")
+    assert [call.split()[-1] for call in answers.calls if "set-group" in call] == flagged
 
 
 async def test_a_failure_of_ok_to_stop_is_no_answer(answers, cluster_of):
