@@ -61,9 +61,9 @@ def explained(error: Exception, where: str, login: str, limit: float) -> Connect
         return _refused(where, f"{login} is not accepted; {remedy}", Why.DENIED, lasting=True)
     if isinstance(error, socket.gaierror):
         return _refused(where, f"its name cannot be resolved: {said}", Why.NAME)
-    if isinstance(error, asyncssh.ChannelOpenError):
-        why = Why.REFUSED if "refused" in said.lower() else Why.UNREACHABLE
-        return _refused(where, f"{said}; see that sshd runs there and can be reached from the jump host", why)
+    if "Too many authentication failures" in said:
+        remedy = "name the right one as `IdentityFile` or `ssh.key`, or add it to authorized_keys there"
+        return _refused(where, f"sshd gave up before all keys were tried; {remedy}", Why.DENIED, lasting=True)
     if isinstance(error, ConnectionRefusedError):
         return _refused(where, "connection refused; see that sshd runs there and can be reached", Why.REFUSED)
     if isinstance(error, ConnectionError | asyncssh.ConnectionLost):
@@ -78,6 +78,15 @@ def explained(error: Exception, where: str, login: str, limit: float) -> Connect
         why = Why.SILENT if "timed out" in said else Why.UNREACHABLE
         return _refused(where, f"{error.strerror or said}; see that sshd runs there and can be reached", why)
     return _refused(where, f"{said}; see that sshd runs there and can be reached", Why.PROTOCOL)
+
+
+def behind_proxy(where: str, output: str) -> ConnectError:
+    """Return the error for a host that `ssh -W` or a `ProxyCommand` did not reach. `output`: its last line."""
+    text = clean_line(output, 200) or "the connection ended before the login"
+    if "open failed" not in text and "refused by peer" not in text:  # the jump host did not get as far as to try
+        return _refused(where, f"the way to it failed: {text}", Why.DROPPED)
+    why = Why.REFUSED if "Connection refused" in text else Why.UNREACHABLE
+    return _refused(where, f"{text}; see that sshd runs there and can be reached from the jump host", why)
 
 
 def _refused(where: str, what: str, why: Why, *, lasting: bool = False) -> ConnectError:

@@ -20,7 +20,7 @@ from plasmatui.remote.channel import Collected, Output, Running
 from plasmatui.remote.failures import ConnectError, Why
 from plasmatui.remote.fence import OLD, SAID, guarded
 from plasmatui.remote.link import Link
-from plasmatui.remote.opener import Opener, is_gone
+from plasmatui.remote.opener import Opener, Route, is_gone
 from plasmatui.remote.sudo import refusal
 from plasmatui.remote.taker import Sink, Taker
 from plasmatui.remote.target import Target
@@ -78,7 +78,7 @@ class Host:
         self._opener = opener
         self._opening = asyncio.Lock()
         self._link: Link | None = None
-        self._route: tuple[tuple[Target, str], ...] = ()
+        self._route: Route | None = None
         self._gone = ""
 
     @property
@@ -93,11 +93,12 @@ class Host:
     @property
     def host_key(self) -> str:
         """The host key (`TYPE BASE64`) that was last accepted; "" before the first connection."""
-        return self._route[-1][1] if self._route else ""
+        return self._route.host_key if self._route else ""
 
     async def wrapper(self, directory: Path, path: str, later_port: int | None = None) -> None:
         """Connect, and write an `ssh` for others that goes the same way (`write_wrapper`). Raises as `run`."""
         await self.boot_id()
+        assert self._route is not None
         self._opener.adopt_agent()
         await asyncio.to_thread(write_wrapper, directory, self._route, path, later_port)
 

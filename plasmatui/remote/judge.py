@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Sequence
 from typing import Any, Final
 
 import asyncssh
@@ -10,8 +10,10 @@ import asyncssh
 from plasmatui.inventory.catalogue import DEFAULT_SSH_PORT
 from plasmatui.remote.failures import ConnectError, Why
 from plasmatui.remote.hostkeys import Fingerprint
+from plasmatui.remote.keyrules import Presented, forbidden
 from plasmatui.remote.target import Role, Target
 from plasmatui.remote.trust import AcceptNew, Pinned, Strict, Trust
+from plasmatui.text import clean_line
 
 _PLAIN: Final = (
     ("ssh-ed25519", "ssh-ed25519"),
@@ -22,6 +24,9 @@ _PLAIN: Final = (
     ("rsa-sha2-256", "ssh-rsa"),
 )
 """Signature algorithms with their key types (RFC 8709, 5656, 8332), best first."""
+
+_OLD: Final = ("ssh-rsa",)
+"""Offered only if `HostKeyAlgorithms` names it."""
 
 _ALLOW: Final = "`ssh: {host_keys: accept-new}` in the inventory must allow to do without"
 _NOTHING_ELSE: Final = ((),) * 6
@@ -45,20 +50,71 @@ class Judge(asyncssh.SSHClient):
 
     Attributes:
         known: for asyncssh's `known_hosts`: trusted keys, then authorities, revoked keys and certificates.
-        algorithms: signature algorithms to offer; empty for asyncssh's default.
+        algorithms: signature algorithms to offer.
+        name: the host's name in known_hosts, which its certificate must have.
+        keys_of_ip: those that are known for its address, if ssh would compare them (`CheckHostIP`).
+        on_lost: called when the connection has ended.
     """
 
     def __init__(
         self, target: Target, trust: Trust, keys: Sequence[asyncssh.SSHKey], others: Sequence[Any] = _NOTHING_ELSE
     ) -> None:
         self.known = (keys, *others)
-        self.algorithms: list[str] = []
+        self.name = target.address
+        self.keys_of_ip: Sequence[asyncssh.SSHKey] = ()
+        self.on_lost: Callable[[], None] = lambda: None
         self._target = target
         self._trust = trust
         self._offered: asyncssh.SSHKey | None = None
-        if not others[0]:  # no certificate can be trusted
-            pinned = {pin.algorithm for pin in trust.fingerprints} if isinstance(trust, Pinned) else set()
-            self.algorithms = algorithms(pinned | {key.get_algorithm() for key in keys})
+        self._forbidden = self._bad_certificate = ""
+        self._accepted: asyncssh.SSHKey | None = None
+        pinned = {pin.algorithm for pin in trust.fingerprints} if isinstance(trust, Pinned) else set()
+        plain = algorithms(pinned | {key.get_algorithm() for key in keys})
+        allowed = target.settings.rules.algorithms
+        plain += [name for name in _OLD if name in allowed]
+        signed = [f"{name}-cert-v01@openssh.com" for name in plain] if others[0] else []
+        self.algorithms = [name for name in (*signed, *plain) if not allowed or name in allowed]
+
+    def connection_made(self, conn: asyncssh.SSHClientConnection) -> None:
+        """Get between asyncssh and its check: its own callbacks show neither known keys nor certificates."""
+        check = conn.validate_server_host_key
+        conn.validate_server_host_key = lambda key_data: self._validate(key_data, check)  # type: ignore[method-assign]
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        self.on_lost()
+
+    def accepted(self) -> asyncssh.SSHKey:
+        """Return the host key after a login. Raises `ConnectError` if asyncssh has not let us judge it."""
+        if self._accepted is None:
+            text = f"ssh to {self._target}: its host key was not checked; install another version of asyncssh"
+            raise ConnectError("ssh-refused", text, Why.UNKNOWN_KEY, lasting=True)
+        return self._accepted
+
+    def _validate(self, blob: bytes, check: Callable[[bytes], asyncssh.SSHKey]) -> asyncssh.SSHKey:
+        try:
+            presented = Presented(blob)
+        except ValueError as error:
+            raise asyncssh.HostKeyNotVerifiable(str(error)) from None
+        key, rules = presented.key, self._target.settings.rules
+        self._offered, self._forbidden = key, forbidden(presented, rules)
+        if key in self.known[2] or presented.authority in self.known[2]:
+            self._forbidden = "is revoked in known_hosts; give the machine another"
+        rivals = [each for each in self.keys_of_ip if each.algorithm == key.algorithm]
+        if rivals and key not in rivals and presented.authority is None:
+            self._forbidden = "is not the one that is known for its IP address (CheckHostIP); remove the wrong line"
+        if self._forbidden:
+            raise asyncssh.HostKeyNotVerifiable(self._forbidden)
+        weak = rules.signatures and presented.signature_algorithm not in rules.signatures
+        try:
+            self._accepted = check(key.public_data if weak else blob)
+        except asyncssh.HostKeyNotVerifiable as error:
+            if presented.authority is None:
+                raise
+            self._bad_certificate = (
+                "its signature is of a kind that CASignatureAlgorithms forbids" if weak else error.reason
+            )
+            self._accepted = check(key.public_data)  # as ssh, go on with the key of a certificate that is of no use
+        return self._accepted
 
     def validate_host_public_key(self, host: str, addr: str, port: int, key: asyncssh.SSHKey) -> bool:
         """Check a key that is not among the known ones. Called by asyncssh."""
@@ -67,16 +123,22 @@ class Judge(asyncssh.SSHClient):
             return key.get_fingerprint() in {pin.sha256 for pin in self._trust.fingerprints}
         return isinstance(self._trust, AcceptNew) and not self.known[0]
 
-    def refusal(self, error: Exception) -> ConnectError:
+    def refusal(self) -> ConnectError:
         """Return why the key is not trusted, and how to verify it."""
         where = f"ssh to {self._target}: its host key {_shown(self._offered)}"
-        if "revoked" in str(error):
-            message = f"{where}is revoked in known_hosts; give the machine another"
+        if self._forbidden:
+            return ConnectError("ssh-refused", f"{where}{self._forbidden}", Why.UNKNOWN_KEY, lasting=True)
+        if self._bad_certificate and not self.known[0]:
+            message = f"{where}has a certificate that is not valid: {clean_line(self._bad_certificate, 200)}"
+            return ConnectError("ssh-hostkey-changed", message, Why.HOST_KEY, lasting=True)
+        rules = self._target.settings.rules
+        if self._offered is None and not set(rules.algorithms or algorithms(())) >= set(algorithms(())):
+            message = f"{where}is of no type that HostKeyAlgorithms allows"
             return ConnectError("ssh-refused", message, Why.UNKNOWN_KEY, lasting=True)
         if isinstance(self._trust, Strict) and not any(self.known[:2]):
-            return ConnectError(
-                "ssh-refused", f"{where}is not known; {self._make_known()}", Why.UNKNOWN_KEY, lasting=True
-            )
+            ignored = f" (plasmatui does not honour {' or '.join(rules.not_honoured)})" if rules.not_honoured else ""
+            message = f"{where}is not known{ignored}; {self._make_known()}"
+            return ConnectError("ssh-refused", message, Why.UNKNOWN_KEY, lasting=True)
         return ConnectError("ssh-hostkey-changed", f"{where}{self._changed()}", Why.HOST_KEY, lasting=True)
 
     def _changed(self) -> str:

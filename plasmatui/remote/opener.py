@@ -1,31 +1,36 @@
-"""Opens SSH connections: resolves targets, limits parallel handshakes, shares the connections to jump hosts, and checks
-host keys by the caller's policy."""
+"""Opens SSH connections: resolves targets, limits parallel handshakes, goes through jump hosts, and checks host keys
+by the caller's policy."""
 
 from __future__ import annotations
 
 import asyncio
-import os
-import socket
+import contextlib
+from collections import deque
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
 
 import asyncssh
+from asyncssh.encryption import get_encryption_algs
+from asyncssh.kex import get_kex_algs
+from asyncssh.mac import get_mac_algs
 
 from plasmatui.inventory.catalogue import DEFAULT_SSH_PORT
 from plasmatui.inventory.inventory import Ssh
 from plasmatui.model.command import CommandError
 from plasmatui.paths import agents
+from plasmatui.remote import keyrules, logins
 from plasmatui.remote.channel import CLOSE_LIMIT
-from plasmatui.remote.failures import AgentGoneError, ConnectError, Why, explained
+from plasmatui.remote.failures import AgentGoneError, ConnectError, Why, behind_proxy, explained
 from plasmatui.remote.hostkeys import Fingerprint
 from plasmatui.remote.judge import Judge, is_about_host_key
+from plasmatui.remote.jumps import Jump, Jumps, SshCall
 from plasmatui.remote.knownhosts import HostKeyFile, KnownHosts, default_known_hosts
-from plasmatui.remote.logins import Logins
 from plasmatui.remote.resolver import Resolver
 from plasmatui.remote.sshconfig import SshConfig
 from plasmatui.remote.target import NoAddressError, Role, Target
+from plasmatui.remote.transport import ProxyError, Transport, by_program, by_tcp
 from plasmatui.remote.trust import Strict, Trust
 
 CONNECT_LIMIT: Final = 15.0
@@ -37,19 +42,29 @@ AT_ONCE: Final = 16
 THROUGH_JUMP: Final = 32
 """Same as `AT_ONCE`, for hosts behind a jump host. It is higher, because hosts that do not answer count as well, until
 they time out."""
+COMPARISONS: Final = 4
+"""Failed logins in a minute that are tried again with ssh. Each may be one more failure in the server's eyes."""
+COMPARISON_AGE: Final = 300.0
+"""Seconds for which the result is kept."""
+
+_DIFFERENCES: Final = "it logs in only with key files and the agent, not by GSSAPI, PKCS#11 or a master connection"
+
+
+@dataclass(frozen=True)
+class Route:
+    """How a host was reached. `host_key`: the accepted one (`TYPE BASE64`). `jump`: the last jump host."""
+
+    target: Target
+    host_key: str
+    jump: Jump | None
 
 
 @dataclass(frozen=True)
 class Opened:
-    """A connection. `route` has its jump hosts in order and then its host, each with the accepted host key."""
+    """A connection after its login."""
 
     connection: asyncssh.SSHClientConnection
-    route: tuple[tuple[Target, str], ...]
-
-    @property
-    def host_key(self) -> str:
-        """The key of the host (`TYPE BASE64`)."""
-        return self.route[-1][1]
+    route: Route
 
 
 class Opener:
@@ -82,7 +97,10 @@ class Opener:
         self._sharing: dict[Target, asyncio.Lock] = {}
         self._turns = asyncio.Semaphore(AT_ONCE)
         self._jump_turns = asyncio.Semaphore(THROUGH_JUMP)
-        self._logins = Logins()
+        self._jumps = Jumps(self._call, connect_limit)
+        self._comparing = asyncio.Lock()
+        self._compared: dict[Target, tuple[float, bool]] = {}
+        self._comparisons: deque[float] = deque(maxlen=COMPARISONS)
         self.greeting: set[str] = set()
 
     async def resolve(self, target: Target) -> Target:
@@ -107,10 +125,18 @@ class Opener:
         try:
             return await self._open(target, trust, remembered)
         except ConnectError as error:
-            if not target.settings.problem:
+            if target.settings.problem:
+                note = f"the settings of ssh were not used: {target.settings.problem}"
+            elif await self._ssh_gets_in(target, error):
+                note = f"`ssh {target.name}` gets in and plasmatui does not: {_DIFFERENCES}"
+            else:
                 raise
-            message = f"{error.message} (the settings of ssh were not used: {target.settings.problem})"
-            raise ConnectError(error.id, message, error.why, lasting=error.lasting) from error
+            raise ConnectError(error.id, f"{error.message} ({note})", error.why, lasting=error.lasting) from error
+
+    async def jump(self, target: Target) -> Jump:
+        """Log in to a jump host, unless a master connection to it is open. Raises `ConnectError`."""
+        self.adopt_agent()
+        return await self._jumps.open(target)
 
     async def shared(self, target: Target) -> Opened:
         """Return the one connection to a host that is not a node, whose host key must be known. Raises as `open`."""
@@ -125,19 +151,12 @@ class Opener:
         Raises:
             CommandError: "ssh-refused": nothing answers.
         """
-        way = _way(target, await self._jump(target))
-        try:
-            async with asyncio.timeout(self._limit):
-                key = await asyncssh.get_server_host_key(target.address, target.port, config=None, **way)
-        except (asyncssh.Error, OSError, TimeoutError) as error:
-            raise explained(error, str(target), "", self._limit) from error
-        if key is None:
-            raise CommandError("ssh-refused", f"ssh to {target}: it shows no host key")
+        key = await self._host_key(target)
         return Fingerprint(key.get_fingerprint("sha256"), key.get_algorithm())
 
     def knows(self, target: Target) -> bool:
         """Whether a host key or an authority is known for a target. Raises CommandError if a file cannot be read."""
-        return any(self._judge(target, Strict(), "", "").known[:2])
+        return bool(target.settings.rules.command) or any(self._judge(target, Strict(), "", "").known[:2])
 
     def adopt_agent(self) -> None:
         """Take the user's new SSH agent if ours has ended."""
@@ -147,9 +166,7 @@ class Opener:
     def needs_agent(self, target: Target) -> bool:
         """Whether only the agent of a user's login has keys for a target: it has no key file that can be read."""
         self.adopt_agent()
-        if target.key or target.settings.agent or not agents.answers(os.environ.get(agents.VARIABLE, "")):
-            return False
-        return "client_keys" not in self._logins.of(target, "").options
+        return not target.settings.agent and agents.answers(logins.agent_of(target)) and not logins.has_key_file(target)
 
     async def close(self) -> None:
         """Close the shared connections."""
@@ -160,6 +177,7 @@ class Opener:
         if waits := [asyncio.create_task(each.wait_closed(), name="close ssh connection") for each in connections]:
             for task in (await asyncio.wait(waits, timeout=CLOSE_LIMIT))[1]:
                 task.cancel()
+        await self._jumps.close()
 
     def log_in_by(self, ssh: Ssh) -> None:
         """Use other settings and host-key files from now on. Running programs continue."""
@@ -168,137 +186,182 @@ class Opener:
         self._ssh = ssh
 
     async def _open(self, target: Target, trust: Trust, remembered: str) -> Opened:
-        if target.via is None and not target.settings.command:
-            self._logins.of(target, "")  # a key that cannot be used is reported even if the host is down
-            sock, peer = await self._reach(target)
-            self.greeting.add(target.node)
-            try:
-                async with self._turns:
-                    return await self._log_in(
-                        target, self._judge(target, trust, remembered, peer), None, {"sock": sock}
-                    )
-            except BaseException:
-                sock.close()
-                raise
-            finally:
-                self.greeting.discard(target.node)
-        jump = await self._jump(target)
+        self.adopt_agent()
+        logins.check_own_key(target)  # even if the host is down
+        more = None
+        if target.settings.rules.command and isinstance(trust, Strict):
+            key = await self._host_key(target) if keyrules.asks_about_key(target) else None
+            more = await keyrules.from_command(target, key)
+        transport, jump = await self._reach(target)
+        self.greeting.add(target.node)
         try:
-            return await self._log_in_through(jump, target, trust, remembered)
-        except ConnectError:
-            if jump is None or not await is_gone(jump.connection):
-                raise
-        # The connection to the jump host was already broken.
-        return await self._log_in_through(await self._jump(target), target, trust, remembered)
-
-    async def _jump(self, target: Target) -> Opened | None:
-        try:
-            return None if target.via is None else await self.shared(target.via)
-        except AgentGoneError:
+            async with self._turns:
+                judge = self._judge(target, trust, remembered, transport.peer, more)
+                connection, key = await self._log_in(target, judge, transport)
+        except BaseException:
+            transport.close()
             raise
-        except CommandError as error:
-            raise ConnectError(error.id, f"{target}: {error.message}", Why.JUMP, lasting=error.lasting) from error
+        finally:
+            self.greeting.discard(target.node)
+        return Opened(connection, Route(target, " ".join(key.export_public_key().decode().split()[:2]), jump))
 
-    async def _log_in_through(self, jump: Opened | None, target: Target, trust: Trust, remembered: str) -> Opened:
-        async with self._jump_turns:
-            return await self._log_in(target, self._judge(target, trust, remembered, ""), jump, _way(target, jump))
-
-    async def _reach(self, target: Target) -> tuple[socket.socket, str]:
-        """Return a socket on which the host has already sent data, so that a dead host never occupies a handshake
-        slot."""
+    async def _reach(self, target: Target) -> tuple[Transport, Jump | None]:
         try:
+            if target.via is not None:
+                return await self._through(target, target.via)
+            if target.settings.command:
+                async with self._jump_turns, asyncio.timeout(self._limit):
+                    return await by_program(target.settings.command), None
             async with asyncio.timeout(self._limit):
-                loop = asyncio.get_running_loop()
-                found = await loop.getaddrinfo(target.address, target.port, type=socket.SOCK_STREAM)
-                failure: OSError | None = None
-                for family, kind, protocol, _, address in found:
-                    sock = socket.socket(family, kind, protocol)
-                    try:
-                        sock.setblocking(False)
-                        await loop.sock_connect(sock, address)
-                        await _readable(sock)
-                    except BaseException as error:
-                        sock.close()
-                        if not isinstance(error, OSError):
-                            raise
-                        failure = error
-                    else:
-                        return sock, str(address[0])
-                raise failure or OSError("its name has no address")
+                return await by_tcp(target.address, target.port), None
+        except ProxyError as error:
+            raise behind_proxy(str(target), str(error)) from error
         except (OSError, TimeoutError) as error:
             raise explained(error, str(target), "", self._limit) from error
 
-    async def _log_in(self, target: Target, judge: Judge, jump: Opened | None, way: dict[str, Any]) -> Opened:
-        self.adopt_agent()
-        agent = target.settings.agent or os.environ.get(agents.VARIABLE, "")
-        agent = "" if agent == "none" else agent
-        login = self._logins.of(target, agent)
-        more = way | login.options
-        if judge.algorithms:
-            more["server_host_key_algs"] = judge.algorithms
+    async def _through(self, target: Target, via: Target, *, again: bool = True) -> tuple[Transport, Jump]:
+        try:
+            jump = await self.jump(via)
+        except AgentGoneError:
+            raise
+        except ConnectError as error:
+            raise ConnectError(error.id, f"{target}: {error.message}", Why.JUMP, lasting=error.lasting) from error
+        try:
+            async with self._jump_turns, asyncio.timeout(self._limit):
+                return await by_program(jump.command(target.address, target.port)), jump
+        except ProxyError as error:
+            failure = behind_proxy(str(target), str(error))
+        if failure.why is not Why.DROPPED:
+            raise behind_proxy(str(target), f"open failed: {reason}") if (reason := jump.last_failure()) else failure
+        if not again:
+            raise failure
+        return await self._through(target, via, again=False)  # the master connection may just have broken
+
+    async def _host_key(self, target: Target) -> asyncssh.SSHKey:
+        transport, _ = await self._reach(target)
         try:
             async with asyncio.timeout(self._limit):
+                key = await asyncssh.get_server_host_key(target.address, target.port, config=None, sock=transport.sock)
+        except (asyncssh.Error, OSError, TimeoutError) as error:
+            raise explained(error, str(target), "", self._limit) from error
+        finally:
+            transport.close()
+        if key is None:
+            raise CommandError("ssh-refused", f"ssh to {target}: it shows no host key")
+        return key
+
+    async def _log_in(
+        self, target: Target, judge: Judge, transport: Transport
+    ) -> tuple[asyncssh.SSHClientConnection, asyncssh.SSHKey]:
+        judge.on_lost = transport.end_program
+        options = _algorithms(target, judge)
+        try:
+            async with asyncio.timeout(self._limit), logins.keys_of(target) as keys:
                 connection = await asyncssh.connect(
                     target.address,
                     target.port,
+                    sock=transport.sock,
                     config=None,  # the target has all that ssh's settings say
                     client_factory=lambda: judge,
                     username=target.user,
+                    client_keys=keys or None,
+                    agent_path=None,
                     known_hosts=judge.known,
+                    host_key_alias=judge.name,
                     x509_trusted_certs=None,
                     preferred_auth="publickey",
                     keepalive_interval=KEEPALIVE,
                     keepalive_count_max=3,
-                    **more,
+                    **options,
                 )
         except (asyncssh.Error, OSError, TimeoutError, ValueError) as error:
             if is_about_host_key(error):
-                raise judge.refusal(error) from error
+                raise judge.refusal() from error
+            agent = logins.agent_of(target)
             if isinstance(error, asyncssh.PermissionDenied) and agent and not target.key and not agents.answers(agent):
                 raise AgentGoneError(str(target), agent) from error
-            raise explained(error, str(target), f"{login.name} for user {target.user}", self._limit) from error
-        key = connection.get_server_host_key()
-        return Opened(connection, (*(jump.route if jump else ()), (target, _written(key) if key is not None else "")))
+            raise explained(error, str(target), logins.describe(target), self._limit) from error
+        try:
+            return connection, judge.accepted()
+        except ConnectError:
+            connection.abort()
+            raise
 
-    def _judge(self, target: Target, trust: Trust, remembered: str, peer: str) -> Judge:
+    async def _ssh_gets_in(self, target: Target, error: ConnectError) -> bool:
+        """Whether ssh logs in where we did not. Asked seldom, and only where the two may differ."""
+        if (
+            error.why not in (Why.DENIED, Why.UNKNOWN_KEY, Why.PROTOCOL)
+            or isinstance(error, AgentGoneError)
+            or target.role is Role.INSTALLER
+            or target.only_key
+            or not target.settings.user  # ssh was not asked for its settings, because there are none
+        ):
+            return False
+        async with self._comparing:
+            now = asyncio.get_running_loop().time()
+            self._compared = {each: seen for each, seen in self._compared.items() if now - seen[0] < COMPARISON_AGE}
+            busy = len(self._comparisons) == COMPARISONS and now - self._comparisons[0] < 60
+            if target not in self._compared and not busy:
+                self._comparisons.append(now)
+                works = False
+                with contextlib.suppress(OSError, TimeoutError, ConnectError):
+                    proxy = (await self.jump(target.via)).command(target.address, target.port) if target.via else ""
+                    works = await self._call(target, proxy).succeeds(command=("true",), seconds=self._limit)
+                self._compared[target] = now, works
+            return self._compared.get(target, (now, False))[1]
+
+    def _call(self, target: Target, proxy: str) -> SshCall:
+        return SshCall.to(target, self._resolver.config.file_arguments(), self._files_of(target), proxy)
+
+    def _files_of(self, target: Target) -> tuple[Path, ...]:
+        usual = default_known_hosts(self._ssh) if self._files is None else self._files
+        return (*usual, *map(Path, target.settings.known_hosts))
+
+    def _judge(
+        self, target: Target, trust: Trust, remembered: str, peer: str, more: asyncssh.SSHKnownHosts | None = None
+    ) -> Judge:
         if not isinstance(trust, Strict):
             return Judge(target, trust, (asyncssh.import_public_key(remembered),) if remembered else ())
         installed = self._host_keys.keys(target.known_as) if self._host_keys and target.role is not Role.OTHER else ()
-        usual = default_known_hosts(self._ssh) if self._files is None else self._files
-        files = (*usual, *map(Path, target.settings.known_hosts))
-        known = self._known_hosts.setdefault(files, KnownHosts(files)).read()
+        files = self._files_of(target)
+        sources = (self._known_hosts.setdefault(files, KnownHosts(files)).read(), *([more] if more else ()))
         port = None if target.port == DEFAULT_SSH_PORT else target.port
+
+        def match(name: str, ip: str, at: int | None) -> list[list[Any]]:
+            found = (source.match(name, ip, at) for source in sources)
+            return [[each for part in parts for each in part] for parts in zip(*found, strict=True)]
+
         # The name that ssh looks up comes first. A site's file may list the node as the inventory names it instead.
         names = {target.settings.alias: None, target.address: port, target.name: port}
-        matches = [known.match(name, peer if name == target.address else "", at) for name, at in names.items() if name]
-        system = next((match for match in matches if any(match[:3])), matches[0])
+        matches = [(name, match(name, peer * (name == target.address), at)) for name, at in names.items() if name]
+        name, system = next((each for each in matches if any(each[1][:3])), matches[0])
         # For systems that we installed, the engine's file is right: another file may still have the old key.
-        return Judge(target, trust, [asyncssh.import_public_key(key) for key in installed] or system[0], system[1:])
+        judge = Judge(target, trust, [asyncssh.import_public_key(key) for key in installed] or system[0], system[1:])
+        judge.name = name.lower()
+        if target.settings.rules.check_ip and peer and not installed:
+            judge.keys_of_ip = match(peer, "", port)[0]
+        return judge
 
 
-def _way(target: Target, jump: Opened | None) -> dict[str, Any]:
-    """Return the options of asyncssh for a host that is not reached directly."""
-    if jump is not None:
-        return {"tunnel": jump.connection}
-    return {"proxy_command": ["/bin/sh", "-c", f"exec {target.settings.command}"]} if target.settings.command else {}
+def _algorithms(target: Target, judge: Judge) -> dict[str, Any]:
+    """Return the options of asyncssh that keep to the algorithms which ssh's settings allow."""
+    settings, options = target.settings, {}
+    for option, keyword, allowed, supported in (
+        ("kex_algs", "KexAlgorithms", settings.key_exchanges, get_kex_algs()),
+        ("encryption_algs", "Ciphers", settings.ciphers, get_encryption_algs()),
+        ("mac_algs", "MACs", settings.macs, get_mac_algs()),
+    ):
+        if allowed:
+            options[option] = keyword, [name for name in allowed if name.encode() in supported]
+    options["server_host_key_algs"] = "HostKeyAlgorithms", judge.algorithms
+    for keyword, names in options.values():
+        if not names:
+            text = f"ssh to {target}: plasmatui has none of the algorithms that {keyword} allows"
+            raise ConnectError("ssh-refused", text, Why.PROTOCOL, lasting=True)
+    return {option: names for option, (_, names) in options.items()}
 
 
 async def is_gone(connection: asyncssh.SSHClientConnection) -> bool:
     """Whether a connection is broken after an error. asyncssh reports it one turn of the event loop later."""
     await asyncio.sleep(0)
     return connection.is_closed()
-
-
-async def _readable(sock: socket.socket) -> None:
-    """Wait until the server has sent something: it sends its version first (RFC 4253, section 4.2)."""
-    loop = asyncio.get_running_loop()
-    heard: asyncio.Future[None] = loop.create_future()
-    loop.add_reader(sock, lambda: None if heard.done() else heard.set_result(None))
-    try:
-        await heard
-    finally:
-        loop.remove_reader(sock)
-
-
-def _written(key: asyncssh.SSHKey) -> str:
-    return " ".join(key.export_public_key().decode().split()[:2])

@@ -8,7 +8,6 @@ import shlex
 from dataclasses import replace
 from typing import Final
 
-from plasmatui.inventory.catalogue import DEFAULT_SSH_PORT
 from plasmatui.remote.failures import ConnectError, Why
 from plasmatui.remote.sshconfig import Settings, SshConfig, expand, expand_path, local_user
 from plasmatui.remote.target import Role, Target, host_target
@@ -66,7 +65,10 @@ class Resolver:
         if named.hostname == target.address:
             return target.node, named
         settings = await self.config.of(target.address, user, port)
-        return target.address, Settings() if settings.hostname else settings
+        # A revoked key is bad wherever it is met, so that setting counts even if the rest of its block does not.
+        revoked = tuple(dict.fromkeys((*named.rules.revoked, *settings.rules.revoked)))
+        settings = Settings() if settings.hostname else settings
+        return target.address, replace(settings, rules=replace(settings.rules, revoked=revoked))
 
     async def _user(self, target: Target, settings: Settings) -> str:
         if "user" not in target.unset:
@@ -90,9 +92,7 @@ def _last_jump(target: Target, jump: str) -> Target:
 
 def _expanded(target: Target, *, own_way: bool) -> Settings:
     """Return the settings as they apply to the target. `own_way`: the inventory says how it is reached."""
-    settings = target.settings
-    tokens = {"h": target.address, "n": target.name, "p": str(target.port or DEFAULT_SSH_PORT), "r": target.user}
-    tokens["k"] = settings.alias or target.name
+    settings, tokens = target.settings, target.tokens
 
     def files(names: tuple[str, ...]) -> tuple[str, ...]:
         return tuple(path for path in (expand_path(name, tokens) for name in names) if os.path.exists(path))
@@ -104,6 +104,7 @@ def _expanded(target: Target, *, own_way: bool) -> Settings:
         keys=() if target.key and target.role is not Role.OTHER else files(settings.keys),
         certificates=files(settings.certificates),
         known_hosts=files(settings.known_hosts),
+        rules=replace(settings.rules, revoked=tuple(expand_path(name, tokens) for name in settings.rules.revoked)),
         agent=os.path.expandvars(expand_path(agent, tokens)),
         jump="" if own_way else expand(settings.jump, tokens),
         command="" if own_way else expand(settings.command, quoted),

@@ -33,11 +33,38 @@ MAX_AGE: Final = 300.0
 _SYSTEM_FILE: Final = "/etc/ssh/ssh_config"
 _MAX_FILES: Final = 1000
 _USED: Final = re.compile(
-    r"(?im)^[ \t]*(?:hostname|port|user|identit\w+|certificatefile|proxy\w+|hostkeyalias|\w+hostsfile|canonical\w+)\b"
+    r"(?im)^[ \t]*(?:hostname|port|user|identit\w+|certificatefile|proxy\w+|\w*host(?:key|sfile|scommand|auth|ip)\w*"
+    r"|canonical\w+|\w+algorithms|ciphers|macs|requiredrsasize)\b"
 )
+_MORE_TRUST: Final = {
+    "StrictHostKeyChecking": ("false", "no", "off", "accept-new"),
+    "VerifyHostKeyDNS": ("true", "yes"),
+    "NoHostAuthenticationForLocalhost": ("true", "yes"),
+    "GSSAPIKeyExchange": ("true", "yes"),
+}
+"""Settings with which ssh trusts a host whose key is not known. We do not."""
 _INCLUDE: Final = re.compile(r"(?im)^[ \t]*include[ \t=]+(.*)")
-_USUAL_KNOWN_HOSTS: Final = re.compile(r"(?:/\.ssh/|^/etc/ssh/ssh_)known_hosts2?$|^/dev/null$")
+_USUAL_KNOWN_HOSTS: Final = re.compile(r"(?:/\.ssh/|^/etc/ssh/ssh_)known_hosts$|^/dev/null$")
 _VARIABLE: Final = re.compile(r"\$\{(\w+)\}")
+
+
+@dataclass(frozen=True)
+class KeyRules:
+    """The settings that decide which host keys are trusted, besides the files of known hosts. Empty: not set.
+
+    Attributes:
+        revoked: files of `RevokedHostKeys`. command: `KnownHostsCommand`. rsa_bits: `RequiredRSASize`.
+        algorithms: `HostKeyAlgorithms`. signatures: `CASignatureAlgorithms`. check_ip: `CheckHostIP`.
+        not_honoured: names of settings with which ssh would trust more.
+    """
+
+    revoked: tuple[str, ...] = ()
+    command: str = ""
+    rsa_bits: int = 0
+    algorithms: tuple[str, ...] = ()
+    signatures: tuple[str, ...] = ()
+    check_ip: bool = False
+    not_honoured: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -48,6 +75,7 @@ class Settings:
         keys, certificates, agent, command: as ssh prints them, with tokens; see `expand`.
         only_keys: `IdentitiesOnly`. jump: `ProxyJump`. command: `ProxyCommand`. alias: `HostKeyAlias`.
         known_hosts: host-key files besides the usual ones.
+        key_exchanges, ciphers, macs: the algorithms that are allowed.
         problem: why ssh could not read its settings.
     """
 
@@ -63,6 +91,10 @@ class Settings:
     alias: str = ""
     known_hosts: tuple[str, ...] = ()
     problem: str = ""
+    rules: KeyRules = KeyRules()
+    key_exchanges: tuple[str, ...] = ()
+    ciphers: tuple[str, ...] = ()
+    macs: tuple[str, ...] = ()
 
 
 class SshConfig:
@@ -91,7 +123,7 @@ class SshConfig:
         if arguments not in answers:
             async with self._turns:
                 if arguments not in answers:
-                    found = await asyncio.to_thread(_ask, ("ssh", "-G", *self._file_arguments(), *arguments))
+                    found = await asyncio.to_thread(_ask, ("ssh", "-G", *self.file_arguments(), *arguments))
                     same = found.hostname.lower() == host.lower()
                     answers[arguments] = dataclasses.replace(found, hostname="") if same else found
         return answers[arguments]
@@ -100,7 +132,8 @@ class SshConfig:
         """Return the settings for a host that no block names: the defaults, and those of `Host *`."""
         return await self.of("no-such-host.invalid")
 
-    def _file_arguments(self) -> tuple[str, ...]:
+    def file_arguments(self) -> tuple[str, ...]:
+        """Return the arguments with which ssh reads these settings."""
         if self.file:
             return ("-F", self.file)
         own = os.path.expanduser("~/.ssh/config")
@@ -162,6 +195,18 @@ def parse(output: str) -> Settings:
     def first(keyword: str) -> str:
         return values.get(keyword, [""])[0]
 
+    def listed(keyword: str) -> tuple[str, ...]:
+        return tuple(filter(None, first(keyword).split(",")))
+
+    rules = KeyRules(
+        revoked=tuple(values.get("revokedhostkeys", ())),
+        command=first("knownhostscommand"),
+        rsa_bits=int(first("requiredrsasize")) if first("requiredrsasize").isdecimal() else 0,
+        algorithms=listed("hostkeyalgorithms"),
+        signatures=listed("casignaturealgorithms"),
+        check_ip=first("checkhostip") in ("yes", "true"),
+        not_honoured=tuple(name for name, lax in _MORE_TRUST.items() if first(name.lower()) in lax),
+    )
     files = f"{first('userknownhostsfile')} {first('globalknownhostsfile')}".split()
     return Settings(
         hostname=first("hostname"),
@@ -175,6 +220,10 @@ def parse(output: str) -> Settings:
         command=first("proxycommand"),
         alias=first("hostkeyalias"),
         known_hosts=tuple(file for file in files if not _USUAL_KNOWN_HOSTS.search(file)),
+        rules=rules,
+        key_exchanges=listed("kexalgorithms"),
+        ciphers=listed("ciphers"),
+        macs=listed("macs"),
     )
 
 

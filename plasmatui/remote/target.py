@@ -57,6 +57,12 @@ class Target:
         """The address as known_hosts writes it."""
         return self.address if self.port == DEFAULT_SSH_PORT else f"[{self.address}]:{self.port}"
 
+    @property
+    def tokens(self) -> dict[str, str]:
+        """The tokens of ssh_config(5) that depend on the host."""
+        port = str(self.port or DEFAULT_SSH_PORT)
+        return {"h": self.address, "n": self.name, "p": port, "r": self.user, "k": self.settings.alias or self.name}
+
     def __str__(self) -> str:
         if self.role is Role.OTHER:
             return self.node

@@ -4,29 +4,30 @@ from __future__ import annotations
 
 import asyncio
 import shutil
+import socket
+import subprocess
 import tempfile
-from collections import defaultdict
 from pathlib import Path
-
-import asyncssh
 
 from plasmatui.inventory.inventory import Ssh
 from plasmatui.model.command import CommandError
-from plasmatui.remote.connections import Connections
-from plasmatui.text import clean_line
+from plasmatui.remote.jumps import Jump
+from plasmatui.remote.opener import Opener
+from plasmatui.remote.target import host_target
 
 _Key = tuple[str, str, int]
 
 
 class Tunnels:
-    """All tunnels through one jump host share a connection. A tunnel keeps its path when that is opened again."""
+    """All tunnels through one jump host share its master connection. Each connection to a socket is an `ssh -W`."""
 
     def __init__(self, ssh: Ssh) -> None:
-        self._connections = Connections(ssh)
+        self._ssh = ssh
+        self._opener = Opener(ssh)
         self._directory = Path(tempfile.mkdtemp(prefix="plasmatui-"))
-        self._numbers: dict[_Key, int] = {}
-        self._open: dict[_Key, asyncssh.SSHClientConnection] = {}
-        self._locks: defaultdict[_Key, asyncio.Lock] = defaultdict(asyncio.Lock)
+        self._jumps: dict[str, Jump] = {}
+        self._listeners: dict[_Key, socket.socket] = {}
+        self._programs: list[subprocess.Popen[bytes]] = []
 
     async def path(self, jump: str, host: str, port: int) -> str:
         """Return the socket that leads to a port.
@@ -34,24 +35,43 @@ class Tunnels:
         Raises:
             CommandError: the jump host cannot be used.
         """
+        target = await self._opener.resolve(host_target(jump, self._ssh.user, self._ssh.key))
+        self._jumps[jump] = await self._opener.jump(target)
         key = jump, host, port
-        path = self._directory / str(self._numbers.setdefault(key, len(self._numbers)))
-        async with self._locks[key]:
-            connection = await self._connections.connection(jump)
-            if self._open.get(key) is not connection:
-                try:
-                    path.unlink(missing_ok=True)
-                    await connection.forward_local_path_to_port(str(path), host, port)
-                except (asyncssh.Error, OSError) as error:
-                    raise CommandError("ssh-lost", f"no tunnel through {jump}: {clean_line(str(error))}") from error
-                self._open[key] = connection
-        return str(path)
+        if key not in self._listeners:
+            path = str(self._directory / str(len(self._listeners)))
+            try:
+                listener = socket.create_server(path, family=socket.AF_UNIX)
+            except OSError as error:
+                raise CommandError("ssh-lost", f"no tunnel through {jump}: {error.strerror}") from error
+            listener.setblocking(False)
+            self._listeners[key] = listener
+            asyncio.get_running_loop().add_reader(listener, self._accept, key)
+        return str(self._listeners[key].getsockname())
 
     async def retarget(self, ssh: Ssh) -> None:
         """Log in with other settings from now on."""
-        former, self._connections = self._connections, Connections(ssh)
-        await former.close()
+        self._ssh = ssh
+        self._opener.log_in_by(ssh)
 
     async def close(self) -> None:
-        await self._connections.close()
+        for listener in self._listeners.values():
+            asyncio.get_running_loop().remove_reader(listener)
+            listener.close()
+        self._listeners.clear()
+        for program in self._programs:
+            program.kill()
+            program.wait()
+        await self._opener.close()
         shutil.rmtree(self._directory, ignore_errors=True)
+
+    def _accept(self, key: _Key) -> None:
+        jump, host, port = key
+        self._programs = [each for each in self._programs if each.poll() is None]
+        argv = self._jumps[jump].ssh.argv("-W", f"[{host}]:{port}")
+        try:
+            with self._listeners[key].accept()[0] as peer:
+                stream = peer.fileno()
+                self._programs.append(subprocess.Popen(argv, stdin=stream, stdout=stream, stderr=subprocess.DEVNULL))
+        except OSError:
+            return  # the caller sees its connection end

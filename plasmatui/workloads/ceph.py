@@ -186,7 +186,9 @@ class Ceph:
         for node in nodes:
             known(self._facts(node, cluster, 0.0))
         if cluster.unplaced:
-            return (Blocker(f"`ceph node ls` names no host for {some(cluster.unplaced)}, which may run on {fold(nodes)}"),)
+            return (
+                Blocker(f"`ceph node ls` names no host for {some(cluster.unplaced)}, which may run on {fold(nodes)}"),
+            )
         drained = {node for node, host in cluster.hosts.items() if host.drained}
         gone = sorted((nodes | out | drained) & cluster.hosts.keys())
         kinds = ("mon", "osd", "mds") if cluster.monitors > 1 else ("osd", "mds")  # a lone monitor could never stop

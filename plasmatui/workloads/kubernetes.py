@@ -24,7 +24,20 @@ from plasmatui.model.operation import Step
 from plasmatui.text import clean_line, last_lines
 from plasmatui.workloads.kubeapi import MARK, Budget, Node, ObjectList, Outline, Pod
 from plasmatui.workloads.programs import Programs, member
-from plasmatui.workloads.workload import US, Blocker, Listing, Members, Reading, Unreadable, WorkloadError, cluster_steps, known, once, shown_work, some
+from plasmatui.workloads.workload import (
+    US,
+    Blocker,
+    Listing,
+    Members,
+    Reading,
+    Unreadable,
+    WorkloadError,
+    cluster_steps,
+    known,
+    once,
+    shown_work,
+    some,
+)
 
 if TYPE_CHECKING:
     from plasmatui.remote.hosts import Hosts
@@ -50,7 +63,7 @@ _NEVER: Final = b"more than one PodDisruptionBudget"
 
 @dataclass
 class _Pods:
-    """What a drain has to move, by Kubernetes' name of the node. `unreadable`: nodes with a pod that is not understood."""
+    """What a drain has to move, by Kubernetes' name of the node. `unreadable`: nodes with an odd pod."""
 
     by_node: dict[str, list[Pod]] = field(default_factory=dict)
     unreadable: dict[str, Unreadable] = field(default_factory=dict)
@@ -165,7 +178,10 @@ class Kubernetes:
             awaited = found.ready or pod.healthy
             if isinstance(result, BaseException) and (awaited or not isinstance(result, WorkloadError)):
                 raise result
-        return (*done, *(f"{self.name}: evicted {pod.name}" for pod, ok in zip(pods, results, strict=True) if ok is True))
+        return (
+            *done,
+            *(f"{self.name}: evicted {pod.name}" for pod, ok in zip(pods, results, strict=True) if ok is True),
+        )
 
     async def uncordon(self, node: str) -> tuple[str, ...]:
         found = await self._member(node)
@@ -224,7 +240,9 @@ class Kubernetes:
             return f"would lose its emptyDir: delete it, or set {key}.delete_emptydir_data"
         return ""
 
-    def _last_nodes(self, going: Mapping[str, Node], out: frozenset[str], listing: Listing[Node]) -> tuple[Blocker, ...]:
+    def _last_nodes(
+        self, going: Mapping[str, Node], out: frozenset[str], listing: Listing[Node]
+    ) -> tuple[Blocker, ...]:
         """Refuse to take the last nodes that take pods. A cluster of one node has nothing to protect."""
         listed, strangers = listing.found, listing.strangers.values()
         takers = {name for name, node in listed.items() if node.takes_pods}

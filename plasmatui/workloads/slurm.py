@@ -19,7 +19,18 @@ from plasmatui.model.facts import WorkloadFacts
 from plasmatui.model.operation import Step
 from plasmatui.text import clean_line, decode
 from plasmatui.workloads.programs import Programs
-from plasmatui.workloads.workload import US, Blocker, Listing, Members, Reading, Unreadable, cluster_steps, known, shown_work, some
+from plasmatui.workloads.workload import (
+    US,
+    Blocker,
+    Listing,
+    Members,
+    Reading,
+    Unreadable,
+    cluster_steps,
+    known,
+    shown_work,
+    some,
+)
 
 if TYPE_CHECKING:
     from plasmatui.remote.hosts import Hosts

@@ -41,7 +41,8 @@ class OpenSshd:
     def public_key(self) -> str:
         return self.host_key.export_public_key().decode().strip()
 
-    def _prepare(self) -> Path:
+    def prepare(self) -> Path:
+        """Write the keys and the configuration, and return its path."""
         for path, key in ((self.directory / "host_key", self.host_key), (self.key_file, self.user_key)):
             if not path.exists():
                 path.touch(0o600)
@@ -72,8 +73,8 @@ class OpenSshd:
             Path("/run/sshd").mkdir(mode=0o755, exist_ok=True)  # where it separates privileges
         return config
 
-    async def start(self) -> None:
-        config = self._prepare()
+    async def start(self, config: Path | None = None) -> None:
+        config = config or self.prepare()
         self._process = await asyncio.create_subprocess_exec(
             *(SSHD, "-D", "-E", str(self.log), "-f", str(config)),
             stdin=asyncio.subprocess.DEVNULL,

@@ -243,7 +243,7 @@ async def test_through_a_jump_host(openssh: Rig, tmp_path: Path) -> None:
     try:
         error = await refused(hosts)
         assert (error.why, error.id) == (Why.JUMP, "ssh-refused")
-        assert "(ssh-ed25519) is not known" in error.message
+        assert "No ED25519 host key is known" in error.message
         openssh.know()
         await works(hosts)
         assert openssh.server.connections == 1

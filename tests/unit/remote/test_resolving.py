@@ -139,7 +139,7 @@ async def test_engine_and_wrapper_go_the_same_way(site, servers, tmp_path, way):
     theirs = ("-o", "UserKnownHostsFile=/dev/null", "-o", "StrictHostKeyChecking=no")  # as nixos-anywhere
     argv = ("env", f"PATH={front}:{os.environ['PATH']}", "ssh", *theirs, f"{ME}@127.0.0.1", "echo", "here")
     assert await run(*argv) == "here\n"
-    assert (gate.connections, node.connections) == (2, 2)
+    assert (gate.connections, node.connections) == (1 if way == "ProxyJump gate" else 2, 2)
     pinned = front / "known_hosts"
     pinned.write_text(pinned.read_text().replace(host.host_key, another_key()))
     assert "Host key verification failed" in await run(*argv)

@@ -1,0 +1,101 @@
+"""The byte stream to an sshd: a TCP connection, or a program such as `ssh -W`."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+import signal
+import socket
+import subprocess
+import tempfile
+from dataclasses import dataclass
+
+from plasmatui.text import last_lines
+
+
+class ProxyError(Exception):
+    """The program ended before the server had sent anything. The message is its last line."""
+
+
+@dataclass
+class Transport:
+    """A socket on which the server has already sent data, so that a dead host never occupies a handshake slot.
+
+    Attributes:
+        peer: the server's IP address; "" behind a program.
+    """
+
+    sock: socket.socket
+    peer: str = ""
+    process: subprocess.Popen[bytes] | None = None
+
+    def end_program(self) -> None:
+        """End the program. It would not notice by itself that a dead host is no longer wanted."""
+        process, self.process = self.process, None
+        if process is not None:
+            with contextlib.suppress(OSError):
+                os.killpg(process.pid, signal.SIGKILL)
+            process.wait()
+
+    def close(self) -> None:
+        self.sock.close()
+        self.end_program()
+
+
+async def by_tcp(host: str, port: int) -> Transport:
+    """Connect to the first address of a host that answers. Raises `OSError`."""
+    loop = asyncio.get_running_loop()
+    failure: OSError | None = None
+    for family, kind, protocol, _, address in await loop.getaddrinfo(host, port, type=socket.SOCK_STREAM):
+        sock = socket.socket(family, kind, protocol)
+        try:
+            sock.setblocking(False)
+            await loop.sock_connect(sock, address)
+            await _readable(sock)
+        except BaseException as error:
+            sock.close()
+            if not isinstance(error, OSError):
+                raise
+            failure = error
+        else:
+            return Transport(sock, str(address[0]))
+    raise failure or OSError("its name has no address")
+
+
+async def by_program(command: str) -> Transport:
+    """Start a shell command, as ssh starts a `ProxyCommand`. Raises `ProxyError` and `OSError`."""
+    ours, theirs = socket.socketpair()
+    transport = Transport(ours)
+    try:
+        with tempfile.TemporaryFile() as errors:
+            with theirs:
+                # Not asyncio's: in Python 3.11 it waits for each process in a thread, and there is one for each node.
+                transport.process = subprocess.Popen(  # noqa: ASYNC220
+                    ("/bin/sh", "-c", f"exec {command}"),
+                    stdin=theirs.fileno(),
+                    stdout=theirs.fileno(),
+                    stderr=errors,
+                    start_new_session=True,
+                )
+            ours.setblocking(False)
+            await _readable(ours)
+            if not ours.recv(1, socket.MSG_PEEK):
+                errors.seek(0)
+                lines = last_lines(errors.read(64 * 1024), 3)
+                raise ProxyError(next((line for line in lines if "open failed" in line), "".join(lines[-1:])))
+    except BaseException:
+        transport.close()
+        raise
+    return transport
+
+
+async def _readable(sock: socket.socket) -> None:
+    """Wait until the server has sent something: it sends its version first (RFC 4253, section 4.2)."""
+    loop = asyncio.get_running_loop()
+    heard: asyncio.Future[None] = loop.create_future()
+    loop.add_reader(sock, lambda: None if heard.done() else heard.set_result(None))
+    try:
+        await heard
+    finally:
+        loop.remove_reader(sock)

@@ -1,0 +1,213 @@
+"""Each set-up is tried with OpenSSH's own ssh and with the engine, against a real sshd. Both must end alike."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import subprocess
+
+import pytest
+
+from plasmatui.inventory.loader import load
+from plasmatui.model.command import CommandError
+from plasmatui.remote.hosts import Hosts
+from tests.unit.remote.opensshd import SSHD, OpenSshd
+
+pytestmark = pytest.mark.needs("ssh", "ssh-agent", "ssh-keygen", SSHD)
+
+PRELUDE = """set -e
+key() { ssh-keygen -q -t ${2:-ed25519} ${3:+-b $3} -N '' -f $1; }
+lock() { ssh-keygen -q -p -a 1 -P '' -N secret -f $1; }
+sign() { ssh-keygen -q -s ca -I test -n "$(id -un)" $1.pub; }
+certify() { ssh-keygen -q -s ca -I test -h -z 7 "$@" host_key.pub; }
+crowd() { for n in 1 2 3 4 5 6; do key other$n; ssh-add -q other$n; done; }
+by_ca() { echo "@cert-authority * $(cat ca.pub)" >known; }
+"""
+KEY, ONLY = "IdentityFile HERE/user_key", "IdentitiesOnly yes"
+REVOKED = f"{KEY}\nRevokedHostKeys HERE/revoked"
+CERTIFIED = "certify -n 127.0.0.1; by_ca"
+
+LOGINS = {
+    "locked key in the agent, hashed known_hosts": (
+        "ssh-add user_key; lock user_key; ssh-keygen -H -f known",
+        f"{KEY}\n{ONLY}",
+    ),
+    "certificate beside a locked key": (
+        "key own; ssh-add own; lock own; sign own; mv own-cert.pub signed",
+        "IdentityFile HERE/own\nCertificateFile HERE/signed",
+    ),
+    "RSA certificate in the agent": (
+        "key own rsa 2048; sign own; ssh-add own; lock own",
+        f"IdentityFile HERE/own\n{ONLY}",
+    ),
+    "certificate that only the agent has": ("key own; sign own; ssh-add own; rm own*", ""),
+    "the seventh key of the agent": ("crowd; ssh-add user_key", KEY),
+    "a public key names the agent's": (
+        "crowd; key own; ssh-add own; cat own.pub >>authorized_keys; rm own",
+        f"IdentityFile HERE/own.pub\n{ONLY}",
+    ),
+    "host certificate with an alias": ("certify -n web.example.com; by_ca", f"{KEY}\nHostKeyAlias web.example.com"),
+    "expired host certificate of a known key": (
+        'certify -n 127.0.0.1 -V -2d:-1d; echo "@cert-authority * $(cat ca.pub)" >>known',
+        KEY,
+    ),
+    "KnownHostsCommand": ("mv known directory", f"{KEY}\nKnownHostsCommand /bin/cat HERE/directory"),
+    "KnownHostsCommand that is given the key": (
+        "rm known; printf '#!/bin/sh\\n[ $2 = NONE ] || echo \"$@\"' >lookup; chmod +x lookup",
+        f"{KEY}\nKnownHostsCommand HERE/lookup %H %t %K",
+    ),
+    "another key is revoked": ("ssh-keygen -k -f revoked ca.pub", REVOKED),
+    "one cipher": ("", f"{KEY}\nCiphers aes128-ctr\nMACs hmac-sha2-512"),
+}
+REFUSALS = {
+    "revoked key": ("cp host_key.pub revoked", REVOKED, "is revoked in"),
+    "key in a revocation list": ("ssh-keygen -k -f revoked host_key.pub", REVOKED, "is revoked in"),
+    "revoked authority": (f"{CERTIFIED}; cp ca.pub revoked", REVOKED, "is revoked in"),
+    "revoked serial number": (
+        f"{CERTIFIED}; echo 'serial: 7' >spec; ssh-keygen -k -f revoked -s ca.pub spec",
+        REVOKED,
+        "is revoked in",
+    ),
+    "missing file of revoked keys": ("", REVOKED, "cannot be looked up"),
+    "revoked by KnownHostsCommand": (
+        'echo "@revoked * $(cat host_key.pub)" >directory',
+        f"{KEY}\nKnownHostsCommand /bin/cat HERE/directory",
+        "is revoked in known_hosts",
+    ),
+    "failing KnownHostsCommand": ("", f"{KEY}\nKnownHostsCommand /bin/false", "KnownHostsCommand failed"),
+    "certificate of another host": ("certify -n other; by_ca", KEY, "certificate that is not valid"),
+    "forbidden signature": (CERTIFIED, f"{KEY}\nCASignatureAlgorithms rsa-sha2-512", "CASignatureAlgorithms"),
+    "forbidden type of key": ("", f"{KEY}\nHostKeyAlgorithms ecdsa-sha2-nistp256", "HostKeyAlgorithms"),
+    "short RSA key": (
+        "rm host_key; key host_key rsa 1024; echo \"* $(cat host_key.pub)\" >known",
+        f"{KEY}\nRequiredRSASize 2048",
+        "RequiredRSASize",
+    ),
+    "only a key that is not accepted": ("ssh-add user_key; key own", f"IdentityFile HERE/own\n{ONLY}", "not accepted"),
+}  # fmt: skip
+
+
+class Lab:
+    """The node n1, an agent, and a CA for users and hosts."""
+
+    def __init__(self, directory):
+        self.directory = directory
+        options = [f"TrustedUserCAKeys {directory}/ca.pub", f"HostCertificate {directory}/host_key-cert.pub"]
+        self.server = OpenSshd(directory, [*options, "KexAlgorithms curve25519-sha256"])
+        self.processes, self.hosts = [], None
+
+    async def shell(self, script):
+        done = await asyncio.to_thread(
+            subprocess.run, ["sh", "-c", PRELUDE + script], cwd=self.directory, capture_output=True, text=True
+        )
+        return done.returncode == 0, done.stderr
+
+    async def start(self, script, settings, before="", ssh=""):
+        config = self.server.prepare()
+        (self.directory / "host_key.pub").write_text(f"{self.server.public_key}\n")
+        (self.directory / "known").write_text(f"[127.0.0.1]:{self.server.port} {self.server.public_key}\n")
+        worked, errors = await self.shell(f"key ca; {script or ':'}")
+        assert worked, errors
+        await self.server.start(config)
+        text = f"{before}\nHost n1\n{settings}\nHost *\nHostName 127.0.0.1\nPort {self.server.port}\n"
+        text += "UserKnownHostsFile HERE/known\nUpdateHostKeys no\nBatchMode yes\n"
+        (self.directory / "config").write_text(text.replace("HERE", str(self.directory)))
+        inventory = self.directory / "inventory.yaml"
+        inventory.write_text(f"version: 1\ncluster: {{name: c}}\nssh: {{config: config, {ssh}}}\nnodes: {{n1: {{}}}}\n")
+        self.hosts = Hosts(load(inventory), self.directory / "own_keys", known_hosts=[])
+
+    async def master(self, host):
+        """Open a master connection, with a key that the settings do not name."""
+        argv = ("ssh", "-F", "config", "-i", "token", "-M", host, "echo open; cat")
+        pipe = subprocess.PIPE
+        self.processes.append(await asyncio.create_subprocess_exec(*argv, cwd=self.directory, stdin=pipe, stdout=pipe))
+        assert await self.processes[-1].stdout.readline() == b"open\n"
+
+    async def ssh_logs_in(self):
+        return (await self.shell("ssh -F config n1 true"))[0]
+
+    async def refusal(self):
+        """Why the engine does not log in; "" if it does."""
+        try:
+            await self.hosts.system("n1").boot_id()
+        except CommandError as error:
+            return error.message
+        return ""
+
+
+@pytest.fixture
+async def lab(private_directories, monkeypatch):
+    made = Lab(private_directories / "lab")
+    made.directory.mkdir()
+    socket = str(private_directories / "agent")
+    made.processes.append(await asyncio.create_subprocess_exec("ssh-agent", "-D", "-a", socket, stdout=subprocess.PIPE))
+    await made.processes[0].stdout.readline()
+    monkeypatch.setenv("SSH_AUTH_SOCK", socket)
+    yield made
+    if made.hosts is not None:
+        await made.hosts.close()
+    for process in made.processes:
+        process.terminate()
+        await process.communicate()
+    await made.server.close()
+
+
+@pytest.mark.parametrize(("script", "settings"), LOGINS.values(), ids=LOGINS)
+async def test_where_ssh_logs_in_the_engine_does(lab, script, settings):
+    await lab.start(script, settings)
+    assert (await lab.ssh_logs_in(), await lab.refusal()) == (True, "")
+
+
+@pytest.mark.parametrize(("script", "settings", "why"), REFUSALS.values(), ids=REFUSALS)
+async def test_where_ssh_refuses_the_engine_does(lab, script, settings, why):
+    await lab.start(script, settings)
+    assert not await lab.ssh_logs_in()
+    refusal = await lab.refusal()
+    assert (why in refusal, "gets in" in refusal, lab.server.connections) == (True, False, 0), refusal
+
+
+@pytest.mark.parametrize("script", ["crowd", "crowd; ssh-add user_key; lock user_key"])
+async def test_the_key_of_the_inventory_is_offered_first(lab, script):
+    await lab.start(script, "", ssh="key: user_key")
+    assert await lab.refusal() == ""
+
+
+TOKEN = "key token; cat token.pub >>authorized_keys"
+GATE = "Host gate\nIdentityAgent none\nIdentityFile none\nControlPath HERE/master"
+
+
+async def test_a_jump_host_with_a_second_factor_is_used_through_the_users_master(lab):
+    await lab.start(TOKEN, f"{KEY}\nProxyJump gate", before=GATE)
+    assert "second factor, set `ControlMaster`" in await lab.refusal()
+    await lab.master("gate")
+    assert (await lab.ssh_logs_in(), await lab.refusal()) == (True, "")
+
+    await lab.hosts.close()
+    assert (await lab.shell("ssh -F config -O check gate"))[0], "the user's master stays"
+
+
+async def test_each_of_two_jump_hosts_is_logged_in_to_once(lab):
+    await lab.start("ssh-add user_key", "ProxyJump a,b")
+    for _ in range(2):
+        assert await lab.refusal() == ""
+        await lab.hosts.system("n1").drop()
+    await lab.hosts.system("n1").wrapper(lab.directory / "front", os.environ["PATH"])
+    assert (await lab.shell("front/ssh 127.0.0.1 true"))[0]
+    assert lab.server.connections == 2 + 4
+
+
+async def test_a_revoked_jump_host_is_refused(lab):
+    await lab.start("ssh-add user_key", "ProxyJump gate", before="Host gate\nRevokedHostKeys HERE/host_key.pub")
+    assert "revoked" in await lab.refusal()
+
+
+async def test_a_login_that_only_ssh_manages_is_said_to_be_so(lab):
+    await lab.start(TOKEN, "ControlPath HERE/master")
+    await lab.master("n1")
+    assert "`ssh n1` gets in and plasmatui does not" in await lab.refusal()
+
+
+async def test_a_setting_that_would_trust_an_unknown_key_is_named_and_adds_none(lab):
+    await lab.start("rm known", f"{KEY}\nStrictHostKeyChecking accept-new")
+    assert "does not honour StrictHostKeyChecking" in await lab.refusal()
+    assert not (lab.directory / "known").exists()
