@@ -90,6 +90,11 @@ class Judge(asyncssh.SSHClient):
             raise ConnectError("ssh-refused", text, Why.UNKNOWN_KEY, lasting=True)
         return self._accepted
 
+    @property
+    def may_lack_algorithm(self) -> bool:
+        """Whether the server has shown no key, while the settings forbid some usual types."""
+        return self._offered is None and not set(self.algorithms) >= set(algorithms(()))
+
     def _validate(self, blob: bytes, check: Callable[[bytes], asyncssh.SSHKey]) -> asyncssh.SSHKey:
         try:
             presented = Presented(blob)
@@ -132,7 +137,7 @@ class Judge(asyncssh.SSHClient):
             message = f"{where}has a certificate that is not valid: {clean_line(self._bad_certificate, 200)}"
             return ConnectError("ssh-hostkey-changed", message, Why.HOST_KEY, lasting=True)
         rules = self._target.settings.rules
-        if self._offered is None and not set(rules.algorithms or algorithms(())) >= set(algorithms(())):
+        if self.may_lack_algorithm:
             message = f"{where}is of no type that HostKeyAlgorithms allows"
             return ConnectError("ssh-refused", message, Why.UNKNOWN_KEY, lasting=True)
         if isinstance(self._trust, Strict) and not any(self.known[:2]):

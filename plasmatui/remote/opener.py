@@ -277,6 +277,9 @@ class Opener:
         except (asyncssh.Error, OSError, TimeoutError, ValueError) as error:
             if is_about_host_key(error):
                 raise judge.refusal() from error
+            if isinstance(error, ConnectionError | asyncssh.ConnectionLost) and judge.may_lack_algorithm:
+                text = "sshd ended the connection; it may have no key of a type that HostKeyAlgorithms allows"
+                raise ConnectError("ssh-refused", f"ssh to {target}: {text}", Why.DROPPED) from error
             agent = logins.agent_of(target)
             if isinstance(error, asyncssh.PermissionDenied) and agent and not target.key and not agents.answers(agent):
                 raise AgentGoneError(str(target), agent) from error

@@ -129,7 +129,8 @@ class _Loop:
         work = self._work
         drained = work.recall(out.id, WasReady) if out is not None else None
         rebooted = any(each.result is StepResult.DONE for each in work.history.having(Effect.STOPS_MACHINE))
-        cluster, end = workload in work.site.workloads.clusters(), self._now() + back.limit - MARGIN
+        cluster = any(each.name == workload.name for each in work.site.workloads.clusters())
+        end = self._now() + back.limit - MARGIN
         if rebooted and drained is not None:
             await self._until_registered(workload, drained.boot, end)
         elif cluster and any(each.service == workload.name for each in work.history.having(Effect.STARTS_SERVICE)):

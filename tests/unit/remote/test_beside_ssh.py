@@ -168,7 +168,7 @@ async def test_where_ssh_refuses_the_engine_does(lab, script, settings, why):
 
 @pytest.mark.parametrize("script", ["crowd", "crowd; ssh-add user_key; lock user_key"])
 async def test_the_key_of_the_inventory_is_offered_first(lab, script):
-    await lab.start(script, "", ssh="key: user_key")
+    await lab.start(script, "", ssh=f"key: {lab.server.key_file}")
     assert await lab.refusal() == ""
 
 

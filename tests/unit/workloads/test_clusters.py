@@ -9,6 +9,7 @@ import pytest
 
 from plasmatui.model.command import Completed
 from plasmatui.model.node import NodeState
+from plasmatui.model.step import Effect, Step
 from plasmatui.workloads import guard as guard_module
 from plasmatui.workloads.guard import Leaving, WorkloadGuard, leaving
 from plasmatui.workloads.workload import WorkloadError, snapshot
@@ -241,14 +242,15 @@ async def test_a_node_that_was_just_reset_counts_as_out_until_its_cluster_can_kn
 @pytest.mark.parametrize(
     ("steps", "how"),
     [
-        (("stop-chainfire", "place", "take-iam"), Leaving.STAYS),
-        (("stop-ceph",), Leaving.ABRUPTLY),
-        (("power-off",), Leaving.ABRUPTLY),
-        (("hook-drain", "reboot"), Leaving.DRAINED),
-        (("drain-ceph", "stop-chainfire"), Leaving.DRAINED),
+        ([(Effect.STOPS_SERVICE, "chainfire"), (Effect.RELOADS_SERVICE, "iam")], Leaving.STAYS),
+        ([(Effect.STOPS_SERVICE, "ceph")], Leaving.ABRUPTLY),
+        ([(Effect.STOPS_MACHINE, "")], Leaving.ABRUPTLY),
+        ([(Effect.MOVES_WORK, ""), (Effect.STOPS_MACHINE, "")], Leaving.DRAINED),
+        ([(Effect.MOVES_WORK, "ceph"), (Effect.STOPS_SERVICE, "chainfire")], Leaving.DRAINED),
     ],
 )
 def test_steps_say_how_the_work_leaves(workloads_of, steps, how):
+    steps = [Step("any", "", "", 1.0, effect=effect, service=service) for effect, service in steps]
     assert leaving(steps, workloads_of("ceph")._inventory()) is how
 
 
