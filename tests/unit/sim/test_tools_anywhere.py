@@ -17,6 +17,7 @@ from plasmatui.nix import extrafiles, failures
 from plasmatui.nix import flake as questions
 from plasmatui.nix.anywhere import Features, Installation, Phase, parse_help, phase_argv
 from plasmatui.nix.progress import AnywhereProgress
+from plasmatui.remote.opener import Route
 from plasmatui.remote.target import Role, Target
 from plasmatui.remote.wrapper import write_wrapper
 from plasmatui.sim import toyflake
@@ -272,7 +273,7 @@ async def test_a_pinned_host_key(rack: Rack, machine: Machine, tmp_path: Path, m
         answer = await Remote(connection)("true")
         assert answer.code == 0
     target = Target("node02", Role.INSTALLER, sshd.address, sshd.port, "root")
-    write_wrapper(tmp_path / "front", [(target, public)], str(rack.provisioning.tools))
+    write_wrapper(tmp_path / "front", Route(target, public, None), str(rack.provisioning.tools))
     done = await run(rack, *call(rack, "--phases", "disko"))
     assert done.code == 0
     assert not AnywhereProgress().feed(done.text).unpinned
