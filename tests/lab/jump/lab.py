@@ -1,0 +1,123 @@
+"""The jump host's lab from outside, and a user's terminal that is logged in on it."""
+
+from __future__ import annotations
+
+import json
+import re
+import shlex
+import shutil
+import subprocess
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from tests.lab.node import debian, lab
+from tests.lab.node.lab import Lab, LabError, Setup
+
+HERE = Path(__file__).parent
+SOURCES = HERE.parents[2]
+JUMP_HOST = debian.cached("jump", (HERE / "build.sh", SOURCES / "constraints.txt"))
+
+JUMP_ADDRESS, BMC_ADDRESS, ROUTER = "10.0.10.2", "10.0.10.51", "10.0.100.1"
+SUDO_PASSWORD, BMC_USER, BMC_PASSWORD = "sudo-secret", "lab", "bmc-secret"
+MACS = ("52:54:00:aa:00:01", "52:54:00:aa:00:02")
+
+_SSH = """
+    ssh -F none -i key -o BatchMode=yes -o LogLevel=error -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null
+    -o ConnectTimeout=10 -o KexAlgorithms=curve25519-sha256
+"""
+SSH = (*_SSH.split(), f"admin@{JUMP_ADDRESS}")
+
+
+def build() -> None:
+    debian.build()
+    debian.build(JUMP_HOST, HERE / "build.sh")
+
+
+def missing() -> str:
+    """Why this lab cannot run here; empty if it can."""
+    absent = [name for name in ("systemd-nspawn", "tmux") if not shutil.which(name)]
+    if reason := lab.missing(qemu=True) or (absent and f"not installed: {', '.join(absent)}"):
+        return reason
+    return "" if JUMP_HOST.exists() else "the jump host is not built: python -m tests.lab.jump build"
+
+
+@dataclass(frozen=True)
+class Rack(Setup):
+    """`router`: a DHCP server shares the machines' network. `macs`: the server's cards."""
+
+    uefi: bool = True
+    router: bool = False
+    macs: list[str] = field(default_factory=lambda: list(MACS[:1]))
+    jump_host: str = str(JUMP_HOST)
+
+
+class JumpLab(Lab):
+    PROGRAM = "tests.lab.jump.inside"
+
+    @property
+    def setup(self) -> Rack:
+        return Rack(**json.loads((self.directory / "setup.json").read_text()))
+
+    def ssh(self, script: str) -> subprocess.CompletedProcess[str]:
+        """Run a script on the jump host, beside the user's terminal."""
+        return self.run(*SSH, script)
+
+    def log_in(self) -> Terminal:
+        self.wait_for(lambda: self.ssh("test ! -e /run/nologin").returncode == 0, "the jump host's sshd")
+        return Terminal(self)
+
+
+class Terminal:
+    """tmux with an SSH session on the jump host."""
+
+    def __init__(self, lab: JumpLab) -> None:
+        self._lab = lab
+        self._tmux = ("tmux", "-u", "-f", "/dev/null", "-S", "tmux.socket")
+        self.questions: list[str] = []
+        """Those that `run` has answered."""
+        lab.run(*self._tmux, "new-session", "-d", "-x", "120", "-y", "40", shlex.join(SSH)).check_returncode()
+        self.wait_for(r"\$\Z")
+
+    def _call(self, *words: str) -> str:
+        done = subprocess.run([*self._tmux, *words], cwd=self._lab.directory, capture_output=True, text=True)
+        assert done.returncode == 0, done.stderr
+        return done.stdout
+
+    def screen(self) -> str:
+        return self._call("capture-pane", "-p", "-J").rstrip()
+
+    def press(self, *keys: str) -> None:
+        self._call("send-keys", *keys)
+
+    def type(self, line: str) -> None:
+        self._call("send-keys", "-l", "--", line)
+        self.press("Enter")
+
+    def wait_for(self, pattern: str, before: str = "") -> str:
+        """Return the screen when it shows `pattern`, and is no longer `before`."""
+        shown = [""]
+
+        def matches() -> bool:
+            shown[0] = self.screen()
+            return shown[0] != before and re.search(pattern, shown[0]) is not None
+
+        try:
+            self._lab.wait_for(matches, f"{pattern!r} on the screen")
+        except LabError as error:
+            raise LabError(f"{error}\n{shown[0]}") from None
+        return shown[0]
+
+    def run(self, command: str, answers: Mapping[str, str], until: str = r"\$\Z") -> str:
+        """Type a command and answer its questions, which are patterns of the last line. Return the last screen."""
+        prompts = {rf"{question}[^\n]*\Z": answer for question, answer in answers.items()}
+        line = command
+        while True:
+            before = self.screen()
+            self.type(line)
+            screen = self.wait_for("|".join((until, r"\$\Z", *prompts)), before)
+            prompt = next((each for each in prompts if re.search(each, screen)), None)
+            if prompt is None:
+                return screen
+            self.questions.append(screen.rpartition("\n")[2])
+            line = prompts[prompt]
