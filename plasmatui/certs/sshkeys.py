@@ -128,6 +128,25 @@ def public_half(given: str) -> str:
             return ""
 
 
+def login_keys(inventory: Inventory) -> tuple[str, ...]:
+    """Return the public keys that an installer or a new system must accept: that of `ssh.key`, else the user's own.
+
+    Raises:
+        KeyFileError: there is none.
+    """
+    if inventory.ssh.key:
+        return (public_half(inventory.ssh.key) or public_line(inventory.ssh.key),)
+    if keys := default_keys():
+        return keys
+    raise KeyFileError("the inventory has no ssh.key, and ~/.ssh has no key; create one with ssh-keygen")
+
+
+def default_keys() -> tuple[str, ...]:
+    """Return the public halves of the keys that ssh offers by default (IdentityFile in ssh_config(5))."""
+    kinds = ("rsa", "ecdsa", "ecdsa_sk", "ed25519", "ed25519_sk")
+    return tuple(filter(None, (public_half(f"~/.ssh/id_{kind}") for kind in kinds)))
+
+
 def public_line(given: str, comment: str = "") -> str:
     """Return the public key "TYPE BASE64 COMMENT", read from the private key itself.
 

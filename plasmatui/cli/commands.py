@@ -8,6 +8,7 @@ SIM_NODES: Final = 12
 """Default number of nodes of a simulated rack."""
 
 COMMANDS: Final = {
+    "setup": "setup.setup",
     "check": "site.check",
     "import": "site.imports",
     "discover": "site.discover",

@@ -52,10 +52,10 @@ async def _start(settings: Settings) -> int:
 @click.pass_obj
 def stop(settings: Settings, force: bool) -> int:
     """Stop the engine. It closes every session with a BMC first."""
-    return run_async(_stop(settings, force))
+    return run_async(stop_engine(settings, force))
 
 
-async def _stop(settings: Settings, force: bool) -> int:
+async def stop_engine(settings: Settings, force: bool) -> int:
     import asyncio
 
     from plasmatui.client import connect

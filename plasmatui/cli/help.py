@@ -81,12 +81,13 @@ GROUPS: Final = {
         "set-bmc-password": "Give each BMC a new, random password.",
     },
     "Set up a site": {
+        "setup": "Prepare this host to boot your machines; asks what it needs.",
         "check": "List the mistakes of the inventory; --online: of the rack.",
         "import": "Make an inventory from a spreadsheet or another tool's list.",
         "discover": "Make an inventory from the BMCs of a network.",
         "pin": "Show and pin the certificates of Redfish BMCs.",
         "render": "Write the configuration of DHCP, TFTP and HTTP servers.",
-        "images": "Build, check and publish netboot images.",
+        "images": "Fetch, build, check and publish netboot images.",
         "serve": "Serve boot scripts and images over HTTP.",
     },
     "plasmatui itself": {
@@ -101,6 +102,7 @@ GROUPS: Final = {
 
 EXAMPLES: Final = {
     "plasmatui --sim": "Try the screen on a simulated rack.",
+    "plasmatui setup": "Start with your own machines.",
     "plasmatui -i rack.yaml nodes": "What is on, and what is wrong?",
     "plasmatui power cycle node04 node07": "Shows the plan and asks first.",
     "plasmatui update @worker --plan": "Shows the plan and does nothing.",

@@ -49,6 +49,7 @@ def open_screen(settings: Settings) -> int:
             command=_command(path, settings),
             keep=engine_paths(path).screen,
             tour=_tour(path, settings),
+            guide=settings.sim is None and not settings.read_only,
         )
     )
 
@@ -79,7 +80,22 @@ def _instead(settings: Settings, failure: NoInventoryError | WrongInventoryError
     wish = welcome(_trouble(failure), theme=settings.theme or "", ascii_only=settings.ascii, mouse=settings.mouse)
     if wish is Wish.LEAVE:
         raise failure
+    if wish is Wish.SETUP:
+        return _set_up(settings)
     return dataclasses.replace(settings, inventory=None, sim=SIM_NODES) if wish is Wish.SIM else settings
+
+
+def _set_up(settings: Settings) -> Settings:
+    from plasmatui.cli.engine_link import require_writable
+    from plasmatui.cli.images.images import SOURCE_VARIABLE
+    from plasmatui.cli.setup.questions import Answers, Questions
+    from plasmatui.cli.setup.steps import set_up
+
+    require_writable(settings)
+    questions = Questions()
+    settings, _ = set_up(settings, Answers(installer=os.environ.get(SOURCE_VARIABLE)), questions)
+    questions.pause()
+    return settings
 
 
 def _trouble(failure: NoInventoryError | WrongInventoryError) -> Trouble:

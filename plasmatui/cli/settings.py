@@ -115,7 +115,7 @@ def find_inventory(given: Path | None) -> Path:
     looked = "\n".join(f"  {place.absolute()}" for place in places)
     raise NoInventoryError(
         f"no inventory found; $PLASMATUI_INVENTORY is not set, and none of these exists:\n{looked}",
-        "name one with -i FILE, or try the simulated rack: plasmatui --sim",
+        "for your own machines: plasmatui setup; or name one with -i FILE, or try the simulated rack: plasmatui --sim",
         places[1],
     )
 

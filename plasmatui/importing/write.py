@@ -102,8 +102,16 @@ class References:
         return f"the BMCs have {len(names) + 1} passwords, in {PASSWORD}, {listed}; --secrets DIR writes them to files"
 
 
-def inventory(machines: Sequence[Machine], domain: str, origin: str, references: References | None = None) -> str:
-    """Return a whole inventory."""
+def inventory(
+    machines: Sequence[Machine],
+    domain: str,
+    origin: str,
+    references: References | None = None,
+    *,
+    firmware: str = "",
+    more: Sequence[str] = (),
+) -> str:
+    """Return a whole inventory. `firmware`: of all machines. `more`: lines that go before the nodes."""
     login = Login.of(machines)
     references = references or References.of(machines, login)
     cluster: dict[str, Value] = {"name": "my-rack"}
@@ -117,7 +125,10 @@ def inventory(machines: Sequence[Machine], domain: str, origin: str, references:
         if login.username:
             defaults["username"] = login.username
         defaults["password"] = references.usual
+        if firmware:
+            defaults["firmware"] = firmware
         lines.append(f"bmc_defaults: {flow(defaults)}")
+    lines += more
     lines.append("nodes:" if machines else "nodes: {}")
     lines += [f"  {scalar(machine.name)}: {flow(fields(machine, login, references))}" for machine in machines]
     return "\n".join(lines) + "\n"

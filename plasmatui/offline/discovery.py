@@ -51,6 +51,7 @@ class Found:
         macs: the machine's cards; only known after a login.
         pin: fingerprint of its certificate, unless this host's CAs accept it.
         system: the machine's id, if the BMC has several; only known after a login.
+        refused: it has refused the login.
     """
 
     address: str
@@ -64,6 +65,7 @@ class Found:
     macs: tuple[str, ...] = ()
     pin: str = ""
     system: str = ""
+    refused: bool = False
 
     @property
     def driver(self) -> str:
@@ -238,7 +240,7 @@ async def log_on(
         except BmcError as error:
             refused += error.id == "bmc-auth"
             told(f"{each.address} does not report its machine's data: {error}")
-            return [each]
+            return [replace(each, refused=error.id == "bmc-auth")]
         finally:
             await controller.close()
         return [machine for system in systems for machine in await one(replace(each, system=system))]

@@ -64,6 +64,7 @@ class TuiOptions(Struct, frozen=True):
         command: the program as it was called, with the options that select the rack. Shown command lines begin with it.
         keep: file that stores the state of the screen for the next start, None for no file.
         tour: machines of a simulated rack that the introduction boots. The last one will fail.
+        guide: name what this host lacks to boot and install nodes, and offer to supply it.
     """
 
     inventory: Path
@@ -75,6 +76,7 @@ class TuiOptions(Struct, frozen=True):
     command: tuple[str, ...] = ("plasmatui",)
     keep: Path | None = None
     tour: tuple[str, ...] = ()
+    guide: bool = False
 
     def switched(self, to: Switch) -> TuiOptions:
         """Return the same options for another inventory."""

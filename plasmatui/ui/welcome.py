@@ -29,6 +29,7 @@ from plasmatui.ui.terminal.pacing import PacedApp, PacedScreen
 class Wish(StrEnum):
     """The user's choice."""
 
+    SETUP = "setup"
     SIM = "sim"
     AGAIN = "again"
     LEAVE = "leave"
@@ -76,8 +77,8 @@ class WelcomeScreen(PacedScreen[object]):
 
     def _actions(self) -> list[Action]:
         """Return the available actions."""
-        writable = self._trouble.starter is not None
-        return [a for a in ACTIONS if a.scope == "start" and a.call and (writable or a.id != "start.write")]
+        hidden = ("start.setup", "start.write") if self._trouble.starter is None else ()
+        return [a for a in ACTIONS if a.scope == "start" and a.call and a.id not in hidden]
 
     def _draw(self) -> None:
         lines = [text_line(("", "")), text_line((f" {self._trouble.title}", "bold role-warning"))]
@@ -110,6 +111,9 @@ class WelcomeScreen(PacedScreen[object]):
             return
         event.stop()
         event.prevent_default()
+
+    def action_setup(self) -> None:
+        self._leave(Wish.SETUP)
 
     def action_sim(self) -> None:
         self._leave(Wish.SIM)

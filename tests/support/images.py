@@ -100,3 +100,20 @@ def write_image(directory: Path, *, toplevel: str = TOPLEVEL, size: int = 5000) 
     (directory / "initrd").write_bytes(initrd("gzip", "zstd", size=size))
     (directory / "netboot.ipxe").write_text(script(toplevel))
     return directory
+
+
+def release(system: str = "x86_64-linux", toplevel: str = TOPLEVEL) -> dict[str, bytes]:
+    """The netboot files of a release of nix-community/nixos-images, by name."""
+    name, kernel = ("bzImage", x86_kernel()) if system == "x86_64-linux" else ("Image", arm64_kernel())
+    url = "https://releases.invalid/nixos-26.05"
+    text = script(toplevel, f"{url}/{name}-{system}", "console=tty0 console=ttyS0,115200 root=fstab loglevel=4")
+    text = text.replace("initrd=initrd", f"initrd=initrd-{system}")
+    text = text.replace("initrd initrd", f"initrd {url}/initrd-{system}")
+    return {f"{name}-{system}": kernel, f"initrd-{system}": initrd("zstd"), f"netboot-{system}.ipxe": text.encode()}
+
+
+def write_release(directory: Path, system: str = "x86_64-linux") -> Path:
+    directory.mkdir()
+    for name, data in release(system).items():
+        (directory / name).write_bytes(data)
+    return directory

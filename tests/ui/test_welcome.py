@@ -36,7 +36,7 @@ async def test_it_says_what_is_missing_where_and_what_to_do(size: tuple[int, int
 
 
 @pytest.mark.parametrize(
-    ("key", "wish"), [("s", Wish.SIM), ("r", Wish.AGAIN), ("q", Wish.LEAVE), ("escape", Wish.LEAVE)]
+    ("key", "wish"), [("m", Wish.SETUP), ("s", Wish.SIM), ("r", Wish.AGAIN), ("q", Wish.LEAVE), ("escape", Wish.LEAVE)]
 )
 async def test_keys_choose(key: str, wish: Wish) -> None:
     app = WelcomeApp(trouble())

@@ -19,7 +19,10 @@ if TYPE_CHECKING:
     from plasmatui.inventory.inventory import Inventory
     from plasmatui.pxe.images.boot_files import Tick
     from plasmatui.pxe.images.check import Check, Image
+    from plasmatui.pxe.images.publishing import Deployed
     from plasmatui.pxe.images.store import Store
+
+SOURCE_VARIABLE = "PLASMATUI_INSTALLER_SOURCE"
 
 _directory = click.Path(path_type=Path, file_okay=False)
 _root = click.option("--root", type=_directory, metavar="DIR", help="HTTP root instead of the inventory's pxe.assets.")
@@ -28,7 +31,7 @@ _json = click.option("--json", "as_json", is_flag=True, help="Machine-readable o
 
 @click.group()
 def images() -> None:
-    """Build, check and publish the netboot images."""
+    """Fetch, build, check and publish the netboot images."""
 
 
 def inventory_of(settings: Settings) -> Inventory:
@@ -106,6 +109,32 @@ def build(settings: Settings, profiles: tuple[str, ...], output: Path | None, as
         with told():
             make_directory(place)  # below the engine's directory, which must be private even if no engine made it
     return build_images(inventory, Store(Path(inventory.pxe.assets)), profiles, place, as_json=as_json)
+
+
+@images.command()
+@click.argument("profiles", nargs=-1, metavar="[PROFILE]...")
+@click.option(
+    "--from", "source", default="", metavar="SOURCE", envvar=SOURCE_VARIABLE,
+    help=f"URL or directory with the files of a release; also ${SOURCE_VARIABLE}.",
+)  # fmt: skip
+@_root
+@_json
+@click.pass_obj
+def fetch(settings: Settings, profiles: tuple[str, ...], source: str, root: Path | None, as_json: bool) -> int:
+    """Download a ready NixOS installer and publish it. Needs no flake.
+
+    Takes the netboot image of nix-community/nixos-images and adds the public half of the provisioning key. Without
+    PROFILE, it serves every node that has no image of its own.
+    """
+    _writable(settings)
+    from plasmatui.cli.images.fetch import fetch_images
+
+    done = fetch_images(inventory_of(settings), store_of(settings, root), profiles, source)
+    if as_json:
+        print_json(_deployed_json(done))
+    else:
+        result("\n".join(clean(f"{each.profile}: {_deployed_words(each)}") for each in done))
+    return DONE
 
 
 @images.command("list")
@@ -229,7 +258,6 @@ def deploy(
     builds. Images that cannot boot are refused. Each image is published completely or not at all.
     """
     _writable(settings)
-    from plasmatui.pxe.images.publishing import Deployed
     from plasmatui.pxe.images.publishing import deploy as publish
 
     directories = _sources(settings, sources)
@@ -244,24 +272,26 @@ def deploy(
             each = done[-1]
             result(clean(f"{each.profile}: {_deployed_words(each)}"))
     if as_json:
-        print_json(
-            {
-                "deployed": [
-                    {
-                        "profile": each.profile,
-                        "version": each.version,
-                        "existed": each.existed,
-                        "active": each.active,
-                        "before": each.before or None,
-                        "removed": list(each.removed),
-                    }
-                    for each in done
-                ]
-            }
-        )
+        print_json(_deployed_json(done))
     if not no_activate:
         _warn_of_script(store)
     return DONE
+
+
+def _deployed_json(done: list[Deployed]) -> dict[str, Any]:
+    return {
+        "deployed": [
+            {
+                "profile": each.profile,
+                "version": each.version,
+                "existed": each.existed,
+                "active": each.active,
+                "before": each.before or None,
+                "removed": list(each.removed),
+            }
+            for each in done
+        ]
+    }
 
 
 def _deployed_words(each: Any) -> str:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from ipaddress import ip_address
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -19,6 +20,8 @@ if TYPE_CHECKING:
     from plasmatui.importing.machine import Machine
     from plasmatui.offline.discovery import Found
 
+RATE = 50
+
 
 @click.command()
 @click.argument("networks", metavar="NETWORK...", nargs=-1, required=True)
@@ -26,7 +29,7 @@ if TYPE_CHECKING:
     "--rate",
     type=click.IntRange(1, 500),
     metavar="N",
-    default=50,
+    default=RATE,
     show_default=True,
     help="Addresses asked in a second.",
 )
@@ -50,8 +53,9 @@ def discover(
     address is probed for IPMI, Redfish and SSDP, without a login.
     """
     from plasmatui.importing.machine import Notes
-    from plasmatui.importing.write import inventory
-    from plasmatui.offline.discovery import PORTS, NetworkError, addresses
+    from plasmatui.importing.write import PASSWORD, inventory
+    from plasmatui.inventory.secrets import Secret
+    from plasmatui.offline.discovery import PORTS, NetworkError, addresses, log_on
 
     if write_it:
         if into is None:
@@ -64,15 +68,13 @@ def discover(
     if not public and (outside := next((host for host in hosts if ip_address(host).is_global), "")):
         raise Failure(USAGE, f"{outside} is an address of the internet", "add --public if the network is yours")
     ports = PORTS | {"ipmi": ipmi_port or PORTS["ipmi"], "redfish": redfish_port or PORTS["redfish"]}
-    found = run_async(_find(hosts, rate, ports, user))
+    found = run_async(find_bmcs(hosts, ports, rate))
     if not found:
         raise Failure(FAILED, f"none of {len(hosts)} addresses answers as a BMC")
-    note(table(("BMC", "ANSWERS", "MAKER", "MODEL", "SERIAL"), (_row(each) for each in found)))
-    if pinned := sum(bool(each.pin) for each in found):
-        note(f"{pinned} certificates are pinned as they were shown now, since no CA of this host vouches for them")
-    if plain := [each.address for each in found if each.redfish and each.tls is False]:
-        note(f"without TLS, so that the password is sent unencrypted: {', '.join(plain)}")
-    machines = [_machine(each, user or "") for each in found]
+    if user is not None:
+        found = run_async(log_on(found, user, Secret(env=PASSWORD), note))
+    show_bmcs(found)
+    machines = [machine_of(each, user or "") for each in found]
     if into is None:
         verbatim(inventory(machines, "", f"a search in {' '.join(networks)}").rstrip("\n"))
     else:
@@ -80,10 +82,9 @@ def discover(
     return DONE
 
 
-async def _find(hosts: tuple[str, ...], rate: int, ports: dict[str, int], user: str | None) -> tuple[Found, ...]:
-    from plasmatui.importing.write import PASSWORD
-    from plasmatui.inventory.secrets import Secret
-    from plasmatui.offline.discovery import log_on, search
+async def find_bmcs(hosts: tuple[str, ...], ports: dict[str, int], rate: int = RATE) -> tuple[Found, ...]:
+    """Search the addresses, and show the progress."""
+    from plasmatui.offline.discovery import search
 
     line = LiveLine()
     count = 0
@@ -94,10 +95,18 @@ async def _find(hosts: tuple[str, ...], rate: int, ports: dict[str, int], user: 
         line.show(f"asked {done} of {len(hosts)} addresses, {count} BMCs")
 
     try:
-        found = await search(hosts, rate, heard, ports)
+        return await search(hosts, rate, heard, ports)
     finally:
         line.clear()
-    return found if user is None else await log_on(found, user, Secret(env=PASSWORD), note)
+
+
+def show_bmcs(found: Sequence[Found]) -> None:
+    """Print a table of the BMCs, and what is not secure about them."""
+    note(table(("BMC", "ANSWERS", "MAKER", "MODEL", "SERIAL"), (_row(each) for each in found)))
+    if pinned := sum(bool(each.pin) for each in found):
+        note(f"{pinned} certificates are pinned as they were shown now, since no CA of this host vouches for them")
+    if plain := [each.address for each in found if each.redfish and each.tls is False]:
+        note(f"without TLS, so that the password is sent unencrypted: {', '.join(plain)}")
 
 
 def _row(found: Found) -> tuple[str, ...]:
@@ -105,7 +114,7 @@ def _row(found: Found) -> tuple[str, ...]:
     return found.address, " ".join(filter(None, answers)), found.maker, found.model, found.serial
 
 
-def _machine(found: Found, user: str) -> Machine:
+def machine_of(found: Found, user: str) -> Machine:
     """Return the node of a BMC. If its name is unknown, derive a unique one from its address."""
     from plasmatui.importing.machine import Bmc, Machine
 

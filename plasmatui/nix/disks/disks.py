@@ -22,6 +22,8 @@ LSBLK_ARGV: Final = (
 LINKS_ARGV: Final = ("find", "/dev/disk/by-id", "/dev/disk/by-path", "-type", "l", "-printf", r"%p\t%l\n")
 """List persistent disk names. It fails if one of the directories is missing; its output is still valid."""
 
+LASTING: Final = "/dev/disk/by-id/"
+
 SMALLEST: Final = 4_000_000_000
 """Smallest disk in bytes on which NixOS fits."""
 
@@ -110,6 +112,16 @@ def parse_links(output: str) -> dict[str, tuple[str, ...]]:
         if tab and "-part" not in base and not base.startswith(("dm-", "md-", "lvm-")):
             found.setdefault(target.rpartition("/")[2], []).append(clean_line(name, 300))
     return {name: tuple(sorted(links)) for name, links in found.items()}
+
+
+def lasting_name(disk: Disk) -> str:
+    """Return the disk's name by serial number, or else by another unique id."""
+    links = sorted((link for link in disk.links if link.startswith(LASTING)), key=lambda link: (_is_number(link), link))
+    return links[0] if links else ""
+
+
+def _is_number(link: str) -> bool:
+    return link.removeprefix(LASTING).startswith(("wwn-", "nvme-eui.", "nvme-nvme.", "scsi-"))
 
 
 def _disk(block: _Block, names: dict[str, tuple[str, ...]]) -> Disk:

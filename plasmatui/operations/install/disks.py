@@ -11,7 +11,7 @@ from plasmatui.model.command import CommandError
 from plasmatui.model.system import Disk
 from plasmatui.nix.anywhere import INSTALLER_ARGV, parse_installer
 from plasmatui.nix.disks import disks as nix_disks
-from plasmatui.nix.disks.disks import LINKS_ARGV, LSBLK_ARGV, DiskProblem, Match, find_disk, match, parse_disks
+from plasmatui.nix.disks.disks import LASTING, LINKS_ARGV, LSBLK_ARGV, DiskProblem, Match, find_disk, match, parse_disks
 from plasmatui.nix.disks.kept import objection
 from plasmatui.nix.disks.layout import Layout
 from plasmatui.nix.tools import OutputError
@@ -31,8 +31,6 @@ RUNNING_LIMIT = 10.0
 
 WIPE = "wipe"
 """Answer that allows wiping disks whose device names may change."""
-
-LASTING = "/dev/disk/by-id/"
 
 
 async def check_installer(work: NodeWork) -> None:
@@ -103,19 +101,9 @@ async def installer_disks(node: str, site: Site) -> tuple[tuple[Disk, ...], tupl
     better = tuple(
         f"write {lasting} for {name} in the inventory: that may be another disk after a reboot"
         for name, disk in zip(wanted, found.disks, strict=True)
-        if not name.startswith(LASTING) and (lasting := _lasting(disk))
+        if not name.startswith(LASTING) and (lasting := nix_disks.lasting_name(disk))
     )
     return _named(wanted, found), better
-
-
-def _lasting(disk: nix_disks.Disk) -> str:
-    """Return the disk's name by serial number, or else by another unique id."""
-    links = sorted((link for link in disk.links if link.startswith(LASTING)), key=lambda link: (_is_number(link), link))
-    return links[0] if links else ""
-
-
-def _is_number(link: str) -> bool:
-    return link.removeprefix(LASTING).startswith(("wwn-", "nvme-eui.", "nvme-nvme.", "scsi-"))
 
 
 async def check_disks(

@@ -227,6 +227,7 @@ def _publish(store: Store, profile: str, image: Image, tick: Tick, now: float) -
             dirty=record.dirty if record else False,
             built=record.built if record else 0.0,
             deployed=now,
+            authorized_keys=record.authorized_keys if record else (),
         )
         _write(staging / MANIFEST, msgspec.json.format(msgspec.json.encode(manifest), indent=1) + b"\n")
         sync_directory(staging)

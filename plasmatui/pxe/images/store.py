@@ -63,6 +63,7 @@ class BuildRecord(msgspec.Struct, frozen=True, kw_only=True):
         toplevel: store path of the system; the script must start its `init`.
         revision: of the flake in git, empty when not known; dirty: with uncommitted changes.
         built: Unix seconds, 0 when not known.
+        authorized_keys: the public keys that were added to a fetched installer; empty for a build.
     """
 
     profile: str
@@ -70,6 +71,7 @@ class BuildRecord(msgspec.Struct, frozen=True, kw_only=True):
     revision: str = ""
     dirty: bool = False
     built: float = 0.0
+    authorized_keys: tuple[str, ...] = ()
     schema: int = 1
 
 
@@ -86,6 +88,7 @@ class Manifest(msgspec.Struct, frozen=True, kw_only=True):
     dirty: bool = False
     built: float = 0.0
     deployed: float = 0.0
+    authorized_keys: tuple[str, ...] = ()
     schema: int = 1
 
     @property

@@ -31,7 +31,8 @@ class NodeActions:
         return self._main.view.targets()
 
     def action_act(self, act: str) -> None:
-        self._main.orders.give(act, self._targets())
+        targets = self._targets()
+        self._main.guide.offer(act, targets, lambda: self._main.orders.give(act, targets))
 
     def action_own(self, name: str) -> None:
         """Open the dialog of one of the site's own commands."""

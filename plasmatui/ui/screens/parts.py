@@ -11,6 +11,7 @@ if TYPE_CHECKING:
     from plasmatui.ui.commands.orders import Orders
     from plasmatui.ui.commands.outside import Outside
     from plasmatui.ui.commands.people import People
+    from plasmatui.ui.guide import Guide
     from plasmatui.ui.nodes.view import NodesView
     from plasmatui.ui.state.travel import Travel
     from plasmatui.ui.terminal.bell import Bell
@@ -31,6 +32,8 @@ class Parts(Host, Protocol):
     def shells(self) -> Shells: ...
     @property
     def outside(self) -> Outside: ...
+    @property
+    def guide(self) -> Guide: ...
     @property
     def bell(self) -> Bell: ...
     @property

@@ -123,5 +123,7 @@ async def test_wrong_passwords_are_tried_on_few_machines() -> None:
         entries = [node.entry for node in rack.nodes.values()]
         found = [Found(each.address, True, None, each.port or 0) for each in entries]
         told: list[str] = []
-        assert await log_on(found, "admin", Secret(literal="wrong"), told.append) == tuple(found)
+        after = await log_on(found, "admin", Secret(literal="wrong"), told.append)
+        assert [each.address for each in after] == [each.address for each in found]
+        assert [each.refused for each in after].count(True) == len(told)
     assert REFUSALS <= len(told) < len(found), "those on their way are not called back"

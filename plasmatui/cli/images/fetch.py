@@ -1,0 +1,68 @@
+"""`plasmatui images fetch`: publish a ready installer, with the provisioning key. Needs no flake and no engine."""
+
+from __future__ import annotations
+
+import tempfile
+from collections.abc import Sequence
+from pathlib import Path
+
+from plasmatui import units
+from plasmatui.certs.sshkeys import KeyFileError, login_keys
+from plasmatui.cli.failure import FAILED, USAGE, Failure
+from plasmatui.cli.images.images import shown_bytes, told
+from plasmatui.cli.output import LiveLine, clean
+from plasmatui.inventory.inventory import Inventory
+from plasmatui.offline.installer import RELEASE, FetchError, fetch_installer
+from plasmatui.paths import cache_root, make_directory, state_root
+from plasmatui.pxe.images.publishing import Deployed, deploy
+from plasmatui.pxe.images.store import Store
+from plasmatui.pxe.render.site import FALLBACK_IMAGE
+
+
+def fetch_images(inventory: Inventory, store: Store, profiles: Sequence[str], source: str) -> list[Deployed]:
+    """Publish and activate the installer for profiles; without any, for all nodes that have no image of their own.
+
+    Raises:
+        Failure: there is no key, the download failed, or the store cannot be written.
+    """
+    by_arch: dict[str, list[str]] = {}
+    for name in dict.fromkeys(profiles or (FALLBACK_IMAGE,)):
+        if name != FALLBACK_IMAGE and name not in inventory.profiles:
+            known = ", ".join(inventory.profiles)
+            raise Failure(USAGE, clean(f"the inventory has no profile {name[:80]!a}"), f"it has: {known}")
+        by_arch.setdefault(inventory.profiles[name].arch if name in inventory.profiles else "x86-64", []).append(name)
+    try:
+        keys = login_keys(inventory)
+    except KeyFileError as error:
+        raise Failure(USAGE, f"nobody could log in on the installer: {error}") from None
+    done: list[Deployed] = []
+    with told():
+        make_directory(cache_root())  # not /tmp, which is often in memory
+        if store.root.is_relative_to(state_root()):  # the built-in servers may not have run yet
+            make_directory(store.root.parent)
+        for arch, names in by_arch.items():
+            with tempfile.TemporaryDirectory(prefix="installer-", dir=cache_root()) as directory:
+                _download(source or RELEASE, arch, keys, Path(directory))
+                for name in names:
+                    with shown_bytes(f"checking {name}", 0) as tick:
+                        done.append(deploy(store, Path(directory), name, tick=tick))
+    return done
+
+
+def _download(source: str, arch: str, keys: Sequence[str], directory: Path) -> None:
+    line = LiveLine()
+
+    def progress(name: str, done: int, size: int) -> None:
+        line.show(f"{name}: {100 * done // size} % of {units.size(size)}" if size else f"{name}: {units.size(done)}")
+
+    try:
+        line.show("connecting")
+        fetch_installer(source, arch, keys, directory, progress)
+    except FetchError as error:
+        raise Failure(
+            FAILED,
+            clean(f"the installer was not fetched: {error}"),
+            "try again, or take it from a mirror or a directory: plasmatui images fetch --from SOURCE",
+        ) from None
+    finally:
+        line.clear()

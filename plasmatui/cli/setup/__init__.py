@@ -1,0 +1,1 @@
+"""`plasmatui setup`."""

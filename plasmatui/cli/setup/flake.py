@@ -1,0 +1,115 @@
+"""`plasmatui setup flake`: choose the nodes' disks, and generate a flake or take the user's."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from collections.abc import Sequence
+from functools import partial
+
+from plasmatui.cli.engine_link import engine, expect, run_async
+from plasmatui.cli.failure import FAILED, USAGE, Failure, code_of_results
+from plasmatui.cli.inventories import WrongInventoryError, refuse_wrong_inventory
+from plasmatui.cli.output import LiveLine, clean, note, result, table
+from plasmatui.cli.sets import fold, pick
+from plasmatui.cli.settings import Settings
+from plasmatui.cli.setup.questions import Questions
+from plasmatui.cli.setup.steps import reported
+from plasmatui.client import EngineError
+from plasmatui.importing.tools.nixfiles import flake_at
+from plasmatui.inventory.inventory import InventoryError
+from plasmatui.inventory.text.edit import Editor, Value
+from plasmatui.model import wire
+from plasmatui.pxe.render.files import WriteError
+from plasmatui.pxe.render.quoting import RefusedError
+from plasmatui.setup.files import Files
+from plasmatui.setup.flake import Candidate, DisksError, generate, read_candidates
+
+
+def set_up_flake(settings: Settings, node_set: str, use: str | None, disks: Sequence[str], questions: Questions) -> int:
+    files = Files(settings.engine_inventory())
+    inventory = refuse_wrong_inventory(files.inventory)
+    nodes = [name for name in pick(node_set, tuple(inventory.nodes.values())) if not inventory.installer_of(name)]
+    if inventory.flake and use is not None and _flake(use) != inventory.flake:
+        raise Failure(USAGE, clean(f"the inventory has the flake {inventory.flake} already"), "edit `flake` there")
+    flake = inventory.flake or questions.ask("Your own flake, or enter to generate one", "--use", use, _flake, "")
+    generated = not flake or (inventory.flake_directory == files.flake and files.owns(files.flake))
+    lacking = [name for name in nodes if not inventory.nodes[name].disks]
+    chosen = {name: list(disks) for name in lacking} if disks else _ask_disks(settings, lacking, questions)
+    with reported():
+        if chosen:
+            editor = Editor(files.inventory)
+            fields: dict[str, dict[str, Value]] = {name: {"disks": list(own)} for name, own in chosen.items()}
+            editor.fill_nodes(fields)
+            editor.edit().apply()
+        if generated:
+            _generate(files)
+        if not inventory.flake:
+            files.add_settings({"flake": flake or str(files.flake)})
+    for name, own in chosen.items():
+        result(clean(f"{name}: an installation will wipe {', '.join(own)}"))
+    result(clean(f"flake: {flake or files.flake}"))
+    if left := [name for name in lacking if name not in chosen]:
+        note(f"{fold(left)}: no disk is chosen yet")
+    return code_of_results(len(left), len(nodes))
+
+
+def _flake(text: str) -> str:
+    if text and not (text := flake_at(os.path.expanduser(text))):
+        raise ValueError("expected a directory with a flake.nix, or a reference such as github:OWNER/NAME")
+    return text
+
+
+def _generate(files: Files) -> None:
+    try:
+        generate(files)
+    except InventoryError as error:
+        raise WrongInventoryError(error.diagnostics) from None
+    except (RefusedError, WriteError) as error:
+        raise Failure(FAILED, f"the flake was not written: {error}") from None
+
+
+def _ask_disks(settings: Settings, nodes: Sequence[str], questions: Questions) -> dict[str, list[str]]:
+    chosen = {}
+    for node, found in (run_async(_candidates(settings, nodes)) if nodes else {}).items():
+        if isinstance(found, str):
+            note(clean(f"{node}: {found}"))
+            continue
+        rows = ((str(number), disk.title, disk.contents, disk.name) for number, disk in enumerate(found, 1))
+        note(table(("", "DISK", "CONTENTS", "NAME"), rows))
+        chosen[node] = questions.ask(
+            f"Disk for the system of {node} (two make a mirror)",
+            "--disk",
+            None,
+            partial(_chosen, found=found),
+            "1" if len(found) == 1 else None,
+        )
+    return chosen
+
+
+def _chosen(text: str, found: Sequence[Candidate]) -> list[str]:
+    by_number = {str(number): disk.name for number, disk in enumerate(found, 1)}
+    numbers = dict.fromkeys(text.replace(",", " ").split())
+    if not 1 <= len(numbers) <= 2 or numbers.keys() - by_number.keys():
+        raise ValueError(f"expected one or two of the numbers 1 to {len(found)}")
+    return [by_number[number] for number in numbers]
+
+
+async def _candidates(settings: Settings, nodes: Sequence[str]) -> dict[str, list[Candidate] | str]:
+    """Return each node's disks, or why they are not known."""
+    line, turns = LiveLine(), asyncio.Semaphore(16)
+    async with engine(settings, notices=False) as client:
+
+        async def read(node: str) -> list[Candidate] | str:
+            try:
+                async with turns:
+                    shell = expect(await client.ask(wire.AskShell(node)), wire.Shell)
+                    return await read_candidates(shell.argv) or "it has no disk that a system fits on"
+            except (EngineError, DisksError) as error:
+                return f"its disks cannot be read: {error}. Boot the installer first: plasmatui boot {node}"
+
+        try:
+            line.show("reading the disks")
+            return dict(zip(nodes, await asyncio.gather(*map(read, nodes)), strict=True))
+        finally:
+            line.clear()

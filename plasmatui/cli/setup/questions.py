@@ -1,0 +1,78 @@
+"""The questions of `plasmatui setup`. An option answers each, so that a script needs no terminal."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import TypeVar
+
+import click
+
+from plasmatui.cli.failure import USAGE, Failure
+from plasmatui.cli.output import note
+from plasmatui.text import clean_text
+
+T = TypeVar("T")
+
+NONE = "none"
+"""The answer for no machines, or no installer."""
+
+
+@dataclass(frozen=True)
+class Answers:
+    """The options of `plasmatui setup`. None: not given."""
+
+    machines: str | None = None
+    user: str | None = None
+    password: str | None = None
+    names: str | None = None
+    firmware: str | None = None
+    interface: str | None = None
+    proxy: bool | None = None
+    installer: str | None = None
+    public: bool = False
+    ipmi_port: int | None = None
+    redfish_port: int | None = None
+    no_services: bool = False
+
+
+class Questions:
+    """Asks on a terminal. Without one, or with `yes`, it takes the default or names the option that is missing."""
+
+    def __init__(self, *, yes: bool = False) -> None:
+        self._yes = yes
+        self.interactive = not yes and sys.stdin.isatty() and sys.stderr.isatty()
+
+    def ask(
+        self, question: str, option: str, given: str | None, parse: Callable[[str], T], default: str | None = None
+    ) -> T:
+        """Return the parsed answer. `parse` raises ValueError for a wrong one, and a person is then asked again."""
+        if given is not None or not self.interactive:
+            if (answer := default if given is None else given) is None:
+                raise Failure(USAGE, f"{option} is missing: {question}", "plasmatui help setup")
+            try:
+                return parse(answer)
+            except ValueError as error:
+                raise Failure(USAGE, f"{option}: {error}") from None
+        while True:
+            try:
+                return parse(click.prompt(question, default=default, show_default=bool(default), err=True).strip())
+            except ValueError as error:
+                note(clean_text(f"  {error}"))
+
+    def secret(self, question: str, option: str) -> str:
+        if not self.interactive:
+            raise Failure(USAGE, f"{option} is missing: {question}", "plasmatui help setup")
+        return str(click.prompt(question, hide_input=True, err=True))
+
+    def pause(self) -> None:
+        """Let a person read what was printed, before the screen hides it."""
+        click.prompt("Press enter to open the screen", default="", show_default=False, prompt_suffix=". ", err=True)
+
+    def confirm(self, question: str, *, default: bool) -> bool:
+        if self._yes:
+            return True
+        if not self.interactive:
+            raise Failure(USAGE, f"{question} There is no terminal to ask on", "add --yes")
+        return click.confirm(question, default=default, err=True)

@@ -1,0 +1,101 @@
+"""The step of `plasmatui setup` that needs root: start engine and boot servers under systemd."""
+
+from __future__ import annotations
+
+import subprocess
+import time
+from typing import Final
+
+import click
+
+from plasmatui.cli.engine import ask_status, stop_engine
+from plasmatui.cli.engine_link import run_async
+from plasmatui.cli.failure import FAILED, REFUSED, Failure
+from plasmatui.cli.output import LiveLine, clean, note
+from plasmatui.cli.settings import Settings
+from plasmatui.cli.setup.questions import Questions
+from plasmatui.client.errors import NOBODY
+from plasmatui.inventory.inventory import Inventory, Pxe
+from plasmatui.model import wire
+from plasmatui.pxe.builtin.status import NOT_RUNNING, Status, read_status
+from plasmatui.setup import services
+from plasmatui.setup.files import Files
+
+START_TIMEOUT: Final = 60.0
+"""Seconds for the boot servers to start. Their probe for other DHCP servers takes six."""
+
+_BY_HAND: Final = "Machines can boot while `plasmatui serve` runs as this user, with CAP_NET_BIND_SERVICE."
+
+
+def start_services(
+    settings: Settings, inventory: Inventory, files: Files, questions: Questions, *, wanted: bool
+) -> bool:
+    """Install and start the units unless they run, and report what the boot servers found. Return False if they were
+    wanted and do not work. Raises Failure."""
+    if not wanted or not services.SYSTEMD.is_dir():
+        note(f"{'This host does not run systemd. ' if wanted else ''}{_BY_HAND}")
+        return not wanted
+    units = services.Services(files.inventory, files.environment)
+    if foreign := units.foreign():
+        hint = "run plasmatui setup undo for that inventory, or use --no-services and a unit of your own"
+        raise Failure(REFUSED, f"{foreign[0]} belongs to another inventory or user; it is not replaced", hint)
+    if not units.are_current():
+        linger = services.needs_linger()
+        script = units.install_script(linger=linger)
+        note("\nEngine and boot servers run as you, and start with this host. That needs root once:\n")
+        show_script(script)
+        if not questions.confirm("Run this as root?", default=True):
+            note(_BY_HAND)
+            return False
+        stop_idle_engine(settings)
+        files.record.linger |= linger
+        files.save()
+        run_as_root(script)
+    status = _wait(inventory.pxe)
+    if status.ready:
+        note(clean(f"{inventory.pxe.interface}: {status.summary}"))
+    for fault in status.faults:
+        note(clean(f"{'warning' if fault.warning else 'error'}: {fault.cause} {fault.remedy}"))
+    if not status.ready:
+        note(f"The boot servers are not ready. Their messages: sudo journalctl -u {services.SERVE}")
+    return status.ready
+
+
+def show_script(script: str) -> None:
+    # Not by `note`, which would add global options to the commands in it.
+    click.echo("".join(f"    {line}\n" for line in script.splitlines()), err=True)
+
+
+def run_as_root(script: str) -> None:
+    argv = services.root_command(script)
+    try:
+        code = subprocess.run(argv, check=False).returncode
+    except OSError as error:
+        raise Failure(FAILED, f"{argv[0]}: {error.strerror}", "have root run the lines above, then try again") from None
+    if code:
+        raise Failure(FAILED, f"the lines for root failed with exit code {code}", "try again; what is done stays")
+
+
+def stop_idle_engine(settings: Settings) -> None:
+    """Stop the engine if it runs. Raises Failure if it has operations."""
+    status = run_async(ask_status(settings))
+    if isinstance(status, wire.EngineStatus):
+        if status.running:
+            numbers = ", ".join(map(str, status.running))
+            raise Failure(REFUSED, f"the engine must stop, and operations run: {numbers}", "try again after their end")
+    elif isinstance(status.__cause__, NOBODY):
+        return
+    run_async(stop_engine(settings, force=False))
+
+
+def _wait(pxe: Pxe) -> Status:
+    line, deadline = LiveLine(), time.monotonic() + START_TIMEOUT
+    try:
+        while not (status := read_status(pxe)).ready and status.error in (None, NOT_RUNNING):
+            if time.monotonic() > deadline:
+                break
+            line.show(f"looking for other DHCP servers on {pxe.interface}")
+            time.sleep(0.2)
+    finally:
+        line.clear()
+    return status

@@ -1,0 +1,90 @@
+"""`plasmatui setup` and its subcommands: their options."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import click
+
+from plasmatui.cli.completion import complete_set
+from plasmatui.cli.engine_link import require_writable
+from plasmatui.cli.failure import DONE, SOME_FAILED
+from plasmatui.cli.images.images import SOURCE_VARIABLE
+from plasmatui.cli.sets import ALL
+from plasmatui.cli.settings import Settings
+from plasmatui.cli.setup.questions import Answers, Questions
+
+_PORT = click.IntRange(1, 65535)
+_yes = click.option("-y", "--yes", is_flag=True, help="Ask nothing: take the usual answers, and run what needs root.")
+
+
+@click.group(invoke_without_command=True, subcommand_metavar="[COMMAND] [ARGS]...")
+@click.option("--machines", metavar="WHERE", help="BMC addresses (10.0.10.51-54), a list's file, a flake, or none.")
+@click.option("--user", metavar="NAME", help="User on the BMCs.")
+@click.option("--password", metavar="SOURCE", help="Where its password is: env:NAME or file:PATH.")
+@click.option("--names", metavar="NAMES", help="Names of the machines in the order of their BMCs: node[01-04].")
+@click.option("--firmware", type=click.Choice(("uefi", "bios")), help="How the machines boot, which IPMI cannot tell.")
+@click.option("--interface", metavar="CARD", help="This host's card in the network that the machines boot from.")
+@click.option("--proxy/--no-proxy", default=None, help="Whether another server gives out addresses; default: probe.")
+@click.option("--installer", metavar="SOURCE", envvar=SOURCE_VARIABLE, help="As `images fetch --from`, or none.")
+@click.option("--public", is_flag=True, help="Allow public BMC addresses: the network is yours.")
+@click.option("--ipmi-port", type=_PORT, metavar="PORT", help="Where IPMI answers, if not at 623.")
+@click.option("--redfish-port", type=_PORT, metavar="PORT", help="The same for Redfish and 443.")
+@click.option("--no-services", is_flag=True, help="Install no systemd units: you run `plasmatui serve` yourself.")
+@click.option("--no-screen", is_flag=True, help="Do not open the screen at the end.")
+@_yes
+@click.pass_context
+def setup(context: click.Context, /, no_screen: bool, yes: bool, **given: Any) -> int:
+    """Prepare this host to boot your machines, and open the screen.
+
+    Asks for BMC addresses, their login and a network card. Writes the inventory, the password and an SSH key, fetches
+    an installer, and starts engine and boot servers under systemd, with one sudo. It changes no machine. Run again,
+    it keeps what exists and does what is missing.
+    """
+    settings: Settings = context.obj
+    require_writable(settings)
+    if settings.sim is not None:
+        raise click.UsageError("a simulated rack needs no set-up")
+    if context.invoked_subcommand is not None:
+        return DONE
+    from plasmatui.cli.setup.steps import set_up
+
+    questions = Questions(yes=yes)
+    settings, complete = set_up(settings, Answers(**given), questions)
+    if questions.interactive and not no_screen:
+        from plasmatui.cli.screen import open_screen
+
+        questions.pause()
+        return open_screen(settings)
+    return DONE if complete else SOME_FAILED
+
+
+@setup.command()
+@click.argument("node_set", metavar="[SET]", default=ALL, shell_complete=complete_set)
+@click.option("--use", metavar="FLAKE", help="Take this flake of yours, and generate none.")
+@click.option("--disk", "disks", metavar="DISK", multiple=True, help="Disk for the system; twice for a mirror.")
+@_yes
+@click.pass_obj
+def flake(settings: Settings, node_set: str, use: str | None, disks: tuple[str, ...], yes: bool) -> int:
+    """Generate a flake, and choose the nodes' disks.
+
+    Disks are read from the nodes that run the installer, and written into the inventory; nothing is wiped. Run it
+    again after a change of the inventory. Default of SET: @all.
+    """
+    from plasmatui.cli.setup.flake import set_up_flake
+
+    return set_up_flake(settings, node_set, use, disks, Questions(yes=yes))
+
+
+@setup.command()
+@_yes
+@click.pass_obj
+def undo(settings: Settings, yes: bool) -> int:
+    """Remove what `setup` installed and wrote.
+
+    Stops and removes the units, and deletes the fetched installer. Inventory, password, key and flake are moved into
+    a directory beside them. The engine's history stays.
+    """
+    from plasmatui.cli.setup.undo import undo_setup
+
+    return undo_setup(settings, Questions(yes=yes))

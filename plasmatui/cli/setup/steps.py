@@ -1,0 +1,187 @@
+"""The steps of `plasmatui setup`: inventory, installer, services. Each is left out if it is done already."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from ipaddress import ip_address
+from pathlib import Path
+
+from plasmatui.base.cards import Card, cards
+from plasmatui.certs.sshkeys import KeyFileError, default_keys
+from plasmatui.cli.failure import FAILED, USAGE, Failure
+from plasmatui.cli.images.fetch import fetch_images
+from plasmatui.cli.inventories import refuse_wrong_inventory
+from plasmatui.cli.output import clean, note, table
+from plasmatui.cli.settings import NoInventoryError, Settings
+from plasmatui.cli.setup.machines import Rack, ask_machines
+from plasmatui.cli.setup.questions import NONE, Answers, Questions
+from plasmatui.cli.setup.services import start_services
+from plasmatui.importing import write
+from plasmatui.inventory.inventory import BUILTIN, Inventory
+from plasmatui.inventory.secrets import secrets_in
+from plasmatui.inventory.text.edit import EditError, Value
+from plasmatui.paths import UnsafeDirectoryError, is_there
+from plasmatui.pxe.images.store import Store
+from plasmatui.setup.files import Files, check, setting_lines
+from plasmatui.setup.missing import find_missing, usable_images
+from plasmatui.setup.services import ServiceError
+
+
+def set_up(settings: Settings, answers: Answers, questions: Questions) -> tuple[Settings, bool]:
+    """Return the settings that select the inventory, and whether machines can boot now. Raises Failure."""
+    files = Files(inventory_place(settings))
+    settings = replace(settings, inventory=files.inventory)
+    with reported():
+        if is_there(files.inventory):
+            _extend_inventory(files, answers, questions)
+        else:
+            _create_inventory(files, answers, questions)
+        inventory = refuse_wrong_inventory(files.inventory)
+        complete = _fetch_installer(inventory, answers)
+        if not answers.no_services:
+            _keep_variables(inventory, files, questions)
+        complete &= start_services(settings, inventory, files, questions, wanted=not answers.no_services)
+    return settings, complete
+
+
+def inventory_place(settings: Settings) -> Path:
+    """Return the inventory that commands find, or else the place at which they will."""
+    try:
+        return settings.engine_inventory()
+    except NoInventoryError as error:
+        if error.starter is None:
+            raise
+        return error.starter.resolve()
+
+
+@contextlib.contextmanager
+def reported() -> Iterator[None]:
+    """Turn errors of writing into failures of the command."""
+    try:
+        yield
+    except (EditError, KeyFileError, ServiceError, UnsafeDirectoryError) as error:
+        raise Failure(FAILED, str(error)) from None
+    except OSError as error:
+        if error.filename is None:
+            raise
+        raise Failure(FAILED, f"{error.filename}: {error.strerror}") from None
+
+
+def _create_inventory(files: Files, answers: Answers, questions: Questions) -> None:
+    """Nothing is written before the last question is answered."""
+    rack = ask_machines(answers, questions)
+    firmware = _ask_firmware(rack, answers, questions)
+    bmcs = [machine.bmc.address for machine in rack.machines if machine.bmc]
+    settings = {"pxe": _ask_network(bmcs, answers, questions)}
+    if own_key := not (rack.imported and default_keys()):  # running systems know only the user's keys
+        settings["ssh"] = {"key": str(files.key)}
+    references = write.References.of(rack.machines, write.Login.of(rack.machines), files.passwords)
+    text = write.inventory(
+        rack.machines, rack.domain, "plasmatui setup", references, firmware=firmware, more=setting_lines(settings)
+    )
+    check(files.inventory, text)
+    files.record.servers = True
+    files.claim(*references.files)
+    try:
+        references.save()
+    except FileExistsError as error:
+        raise Failure(USAGE, f"{error.filename} holds another password already", "move it away") from None
+    if own_key:
+        files.create_key()
+    files.create_inventory(text)
+    for path in (files.inventory, *references.files, *([files.key] if own_key else [])):
+        note(clean(f"wrote {path}"))
+
+
+def _extend_inventory(files: Files, answers: Answers, questions: Questions) -> None:
+    inventory = refuse_wrong_inventory(files.inventory)
+    pxe = inventory.pxe
+    note(clean(f"{files.inventory} exists, and its machines stay as they are ({len(inventory.nodes)})."))
+    note(clean(f"To add more: plasmatui discover ADDRESSES --into {files.inventory} --write"))
+    if files.has_setting("pxe") and not pxe.builtin:
+        hint = "keep them (docs/pxe.md), or remove `pxe` from the inventory and run plasmatui setup again"
+        raise Failure(USAGE, "the inventory has boot servers of its own; nothing was changed", hint)
+    if pxe.builtin and (answers.interface not in (None, pxe.interface) or answers.proxy not in (None, pxe.proxy)):
+        raise Failure(USAGE, "the inventory has another pxe.interface or pxe.proxy; nothing was changed", "edit it")
+    settings: dict[str, Value] = {}
+    if not pxe.builtin:
+        settings["pxe"] = _ask_network([bmc.address for bmc in inventory.bmcs.values()], answers, questions)
+        files.record.servers = True
+    if not files.has_setting("ssh") and not default_keys():
+        settings["ssh"] = {"key": str(files.key)}
+        files.create_key()
+    if settings:
+        files.add_settings(settings)
+        note("\n".join(clean(f"added {line}") for line in setting_lines(settings)))
+
+
+def _ask_firmware(rack: Rack, answers: Answers, questions: Questions) -> str:
+    def parse(text: str) -> str:
+        if text.lower() not in ("uefi", "bios"):
+            raise ValueError("expected uefi or bios")
+        return text.lower()
+
+    if all(machine.bmc is None or machine.bmc.driver == "redfish" for machine in rack.machines):
+        return answers.firmware or ""
+    return questions.ask("Firmware of the machines, uefi or bios", "--firmware", answers.firmware, parse, "uefi")
+
+
+def _ask_network(bmcs: Sequence[str], answers: Answers, questions: Questions) -> Value:
+    """Return the inventory's `pxe`. Of several cards, one is suggested to a person, and none is chosen for a script."""
+    known = {card.name: card for card in cards()}
+    if not known:
+        raise Failure(FAILED, "no network card of this host has an IPv4 address", "give the machines' card one")
+
+    def parse(name: str) -> str:
+        if name not in known:
+            raise ValueError(f"found {name[:40]!a}, expected a card with an IPv4 address: {', '.join(known)}")
+        return name
+
+    if questions.interactive and answers.interface is None:
+        note(table(("CARD", "ADDRESS", ""), ((c.name, str(c.address), _remarks(c, bmcs)) for c in known.values())))
+    likely = [card.name for card in known.values() if card.carrier and not _has_bmcs(card, bmcs)]
+    usual = next(iter(known)) if len(known) == 1 else likely[0] if len(likely) == 1 and questions.interactive else None
+    name = questions.ask("Card that the machines boot from", "--interface", answers.interface, parse, usual)
+    return {"dhcp": BUILTIN, "interface": name, **({} if answers.proxy is None else {"proxy": answers.proxy})}
+
+
+def _has_bmcs(card: Card, bmcs: Sequence[str]) -> bool:
+    for address in bmcs:
+        with contextlib.suppress(ValueError):  # a name
+            if ip_address(address) in card.address.network:
+                return True
+    return False
+
+
+def _remarks(card: Card, bmcs: Sequence[str]) -> str:
+    remarks = {
+        "network of the BMCs": _has_bmcs(card, bmcs),
+        f"router {card.gateway}": card.gateway is not None,
+        "no link": not card.carrier,
+    }
+    return ", ".join(text for text, true in remarks.items() if true)
+
+
+def _fetch_installer(inventory: Inventory, answers: Answers) -> bool:
+    """A download that fails does not stop the set-up: BMCs and consoles work without an installer."""
+    if answers.installer == NONE or not (find_missing(inventory).image or not usable_images(inventory)):
+        return True
+    note("fetching the NixOS installer")
+    try:
+        fetch_images(inventory, Store(Path(inventory.pxe.assets)), (), answers.installer or "")
+    except Failure as failure:
+        note(f"{failure.message}\nnext: {failure.hint}" if failure.hint else failure.message)
+        return False
+    return True
+
+
+def _keep_variables(inventory: Inventory, files: Files, questions: Questions) -> None:
+    """An engine under systemd does not have the user's variables, so secrets in them go into a private file."""
+    names = sorted({secret.env for secret in secrets_in(inventory) if secret.env})
+    if names and not is_there(files.environment):
+        values = {name: os.environ.get(name) or questions.secret(f"Value of {name}", f"${name}") for name in names}
+        files.create_environment(values)
+        note(clean(f"wrote {files.environment}, with {', '.join(names)}"))

@@ -1,0 +1,54 @@
+"""`plasmatui setup undo`."""
+
+from __future__ import annotations
+
+import contextlib
+import shutil
+from dataclasses import replace
+from pathlib import Path
+
+from plasmatui.cli.failure import DONE, FAILED
+from plasmatui.cli.output import clean, note, result
+from plasmatui.cli.settings import Settings
+from plasmatui.cli.setup.questions import Questions
+from plasmatui.cli.setup.services import run_as_root, show_script, stop_idle_engine
+from plasmatui.cli.setup.steps import inventory_place, reported
+from plasmatui.inventory import builtin
+from plasmatui.paths import boot_states, engine_paths, is_there
+from plasmatui.setup.files import Files
+from plasmatui.setup.services import Services
+
+
+def undo_setup(settings: Settings, questions: Questions) -> int:
+    files = Files(inventory_place(settings))
+    with reported():
+        units = Services(files.inventory, files.environment)
+        record = files.record
+        if not (units.installed() or record.created or record.added):
+            result(clean(f"nothing was set up for {files.inventory}"))
+            return DONE
+        # Servers that were in the inventory before the set-up keep their images.
+        servers = Path(builtin.defaults(files.inventory, "").directory) if record.servers else None
+        if units.installed():
+            note("As root:\n")
+            show_script(units.removal_script(linger=record.linger))
+        for path in record.created:
+            note(clean(f"move away {path}"))
+        for line in () if files.owns(files.inventory) else record.added:
+            note(clean(f"remove from {files.inventory}: {line}"))
+        if servers is not None:
+            note(clean(f"delete {servers}, with the images, leases and logs of the boot servers"))
+        if not questions.confirm("Undo the set-up?", default=False):
+            return FAILED
+        if is_there(files.inventory):
+            stop_idle_engine(replace(settings, inventory=files.inventory))
+        if units.installed():
+            run_as_root(units.removal_script(linger=record.linger))
+        if servers is not None:
+            with contextlib.suppress(FileNotFoundError):
+                shutil.rmtree(servers)
+            boot_states(files.inventory).unlink(missing_ok=True)  # nothing stays pending
+        kept = files.take_back()
+    result(clean(f"undone{f'; the files are now in {kept}' if kept else ''}"))
+    note(clean(f"the engine's history stays in {engine_paths(files.inventory).state}"))
+    return DONE

@@ -1,0 +1,121 @@
+"""Download the netboot installer that nix-community/nixos-images publishes, and make an image of it."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+from collections.abc import Callable, Iterator, Sequence
+from pathlib import Path
+from typing import Final
+from urllib.parse import urlsplit
+
+import httpx
+import msgspec
+
+from plasmatui import units
+from plasmatui.inventory.catalogue import ARCHITECTURES
+from plasmatui.pxe.images.access import grant_access
+from plasmatui.pxe.images.boot_files import CHUNK, LARGEST_INITRD, ImageError, read_initrd
+from plasmatui.pxe.images.store import BUILD, INITRD, KERNEL, BuildRecord
+from plasmatui.pxe.render.netboot import NetbootError, parse_netboot
+
+RELEASE: Final = "https://github.com/nix-community/nixos-images/releases/download/nixos-26.05"
+TIMEOUT: Final = 30.0
+"""Seconds without a connection, or without data."""
+
+_MAX_SCRIPT_BYTES: Final = 1 << 16
+_KERNELS: Final = {"x86-64": "bzImage", "arm64": "Image"}
+
+Progress = Callable[[str, int, int], None]
+"""Gets a file's name, the bytes so far, and its size (0: unknown)."""
+
+
+class FetchError(Exception):
+    """The installer cannot be fetched. The message names the file and the reason."""
+
+
+def fetch_installer(source: str, arch: str, keys: Sequence[str], directory: Path, progress: Progress) -> None:
+    """Write an image that accepts `keys` into an empty directory, ready to deploy.
+
+    Args:
+        source: URL or directory with the files of a release (nixos-images, build-images.sh). The script's own URLs are
+            not followed, so a mirror needs no change.
+
+    Raises:
+        FetchError: a file is missing, damaged or too large.
+        OSError: the directory cannot be written.
+    """
+    system = ARCHITECTURES[arch]
+    script_name, initrd_name = f"netboot-{system}.ipxe", f"initrd-{system}"
+
+    def read_script() -> bytes:
+        return b"".join(_chunks(source, script_name, _MAX_SCRIPT_BYTES, progress))
+
+    script = read_script()
+    try:
+        image = parse_netboot(script.decode("utf-8", "replace"))
+    except NetbootError as error:
+        raise FetchError(f"{_location(source, script_name)} is not an installer's script: {error}") from None
+    for name, target in ((f"{_KERNELS[arch]}-{system}", KERNEL), (initrd_name, INITRD)):
+        with open(directory / target, "xb") as file:
+            file.writelines(_chunks(source, name, LARGEST_INITRD, progress))
+    if read_script() != script:  # a release's files are replaced in place, and `init=` fits only one build
+        raise FetchError(f"{_location(source, script_name)} was replaced during the download; fetch it again")
+    try:
+        with open(directory / INITRD, "rb") as initrd:
+            read_initrd(initrd, os.fstat(initrd.fileno()).st_size)
+    except ImageError as error:
+        raise FetchError(f"{_location(source, initrd_name)}: {error}") from None
+    grant_access(directory, image, keys)
+    record = BuildRecord(profile="", toplevel=image.init.removesuffix("/init"), authorized_keys=tuple(keys))
+    (directory / BUILD).write_bytes(msgspec.json.encode(record))
+
+
+def _chunks(source: str, name: str, max_bytes: int, progress: Progress) -> Iterator[bytes]:
+    done, where = 0, _location(source, name)
+    try:
+        with (_download if "://" in source else _read)(source, name) as (size, chunks):
+            for chunk in chunks:
+                done += len(chunk)
+                if max(done, size) > max_bytes:
+                    raise FetchError(f"{where} is larger than {units.size(max_bytes)}")
+                progress(name, done, size)
+                yield chunk
+    except httpx.TimeoutException:
+        raise FetchError(f"{where}: no answer within {TIMEOUT:g} s") from None
+    except (httpx.HTTPError, httpx.InvalidURL, ValueError) as error:
+        raise FetchError(f"{where}: {error}") from None
+    except OSError as error:
+        raise FetchError(f"{where}: {error.strerror or error}") from None
+
+
+@contextlib.contextmanager
+def _download(source: str, name: str) -> Iterator[tuple[int, Iterator[bytes]]]:
+    url = httpx.URL(f"{source.rstrip('/')}/{name}")
+
+    def require_tls(request: httpx.Request) -> None:
+        # A release has no signature or checksum, so only TLS vouches for what the machines will boot.
+        if url.scheme == "https" and request.url.scheme != "https":
+            raise FetchError(f"{_location(source, name)} is redirected to an address without TLS")
+
+    with (
+        httpx.Client(timeout=TIMEOUT, follow_redirects=True, event_hooks={"request": [require_tls]}) as client,
+        client.stream("GET", url, headers={"Accept-Encoding": "identity"}) as response,
+    ):
+        if response.status_code != httpx.codes.OK:
+            raise FetchError(f"{_location(source, name)}: the server answers {response.status_code}")
+        yield int(response.headers.get("Content-Length", 0)), response.iter_raw()
+
+
+@contextlib.contextmanager
+def _read(source: str, name: str) -> Iterator[tuple[int, Iterator[bytes]]]:
+    with open(Path(source).expanduser() / name, "rb") as file:
+        yield os.fstat(file.fileno()).st_size, iter(lambda: file.read(CHUNK), b"")
+
+
+def _location(source: str, name: str) -> str:
+    """Return where a file is, without the login that a URL may contain."""
+    with contextlib.suppress(ValueError):
+        if login := urlsplit(source).netloc.rpartition("@")[0]:
+            source = source.replace(f"{login}@", "", 1)
+    return f"{source.rstrip('/')}/{name}"

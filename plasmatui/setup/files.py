@@ -1,0 +1,132 @@
+"""Write the files of a set-up, keep a record of them, and take them back."""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+from collections.abc import Mapping
+from pathlib import Path
+
+import msgspec
+
+from plasmatui import units
+from plasmatui.base.files import write_atomic
+from plasmatui.certs.sshkeys import make_key
+from plasmatui.inventory.checks import cross_check
+from plasmatui.inventory.loader import read, read_text
+from plasmatui.inventory.text.edit import Edit, EditError
+from plasmatui.inventory.text.plain import read_plain
+from plasmatui.inventory.text.splice import Value, flow
+from plasmatui.paths import engine_paths, is_there, make_directory, make_private
+
+
+class Record(msgspec.Struct):
+    """What a set-up did.
+
+    Attributes:
+        created: files and directories. added: lines of the inventory.
+        servers: it brought the built-in boot servers. linger: it enabled lingering for the user.
+    """
+
+    created: list[str] = []
+    added: list[str] = []
+    servers: bool = False
+    linger: bool = False
+
+
+class Files:
+    """The files that belong to one inventory. Each is recorded before it is written, and none is ever overwritten.
+
+    Methods raise OSError, UnsafeDirectoryError, and EditError if the inventory would not load.
+    """
+
+    def __init__(self, inventory: Path) -> None:
+        self.inventory = inventory
+        self.passwords = inventory.parent / "passwords"
+        self.key = inventory.parent / "id_ed25519"
+        self.environment = inventory.parent / "environment"
+        self.flake = inventory.parent / "flake"
+        self._record_file = engine_paths(inventory).state / "setup.json"
+        try:
+            self.record = msgspec.json.decode(self._record_file.read_bytes(), type=Record)
+        except (FileNotFoundError, msgspec.DecodeError, UnicodeError):
+            self.record = Record()
+
+    def claim(self, *paths: Path) -> None:
+        """Record the paths that do not exist yet as ours."""
+        self.record.created += [str(path) for path in paths if not is_there(path) and not self.owns(path)]
+        make_directory(self.inventory.parent)
+        self.save()
+
+    def owns(self, path: Path) -> bool:
+        return str(path) in self.record.created
+
+    def create_inventory(self, text: str) -> None:
+        check(self.inventory, text)
+        self.claim(self.inventory)
+        if is_there(self.inventory):
+            raise EditError(f"{self.inventory} was created meanwhile; it is not replaced")
+        write_atomic(self.inventory, text.encode())
+
+    def has_setting(self, key: str) -> bool:
+        """Whether the inventory has a key at its top level."""
+        top = read_plain(read_text(self.inventory), texts=True)
+        return isinstance(top, dict) and key in top
+
+    def add_settings(self, settings: Mapping[str, Value]) -> None:
+        """Add keys at the inventory's end."""
+        before, lines = self.inventory.read_bytes(), setting_lines(settings)
+        end = "\r\n" if b"\r\n" in before else "\n"
+        added = ("" if before.endswith(b"\n") else end) + "".join(f"{line}{end}" for line in lines)
+        check(self.inventory, before.decode("utf-8-sig") + added)
+        self.record.added += lines
+        self.save()
+        Edit(self.inventory, before, before + added.encode()).apply()
+
+    def create_key(self) -> None:
+        """Create the provisioning key unless it exists. Raises KeyFileError."""
+        self.claim(self.key, self.key.with_suffix(".pub"))
+        make_key(str(self.key), "plasmatui")
+
+    def create_environment(self, variables: Mapping[str, str]) -> None:
+        """Write the engine's variables for `EnvironmentFile=` (systemd.exec(5))."""
+        self.claim(self.environment)
+        quoted = {name: re.sub(r'(["\\`$])', r"\\\1", value) for name, value in variables.items()}
+        write_atomic(self.environment, "".join(f'{name}="{value}"\n' for name, value in quoted.items()).encode())
+
+    def take_back(self) -> Path | None:
+        """Take the added lines out of the inventory, and move the created files into a new directory, which is
+        returned. They are not deleted: key and password may be the only way into the machines."""
+        if self.record.added and not self.owns(self.inventory) and is_there(self.inventory):
+            before, added = self.inventory.read_bytes(), {line.encode() for line in self.record.added}
+            after = b"".join(line for line in before.splitlines(keepends=True) if line.rstrip() not in added)
+            check(self.inventory, after.decode("utf-8-sig"))
+            Edit(self.inventory, before, after).apply()
+        created = [Path(path) for path in self.record.created if os.path.lexists(path)]
+        kept = self.inventory.parent / f"undone-{units.stamp()}"
+        for path in created:
+            target = make_private(kept) / path.relative_to(self.inventory.parent)
+            make_directory(target.parent)
+            shutil.move(path, target)
+        self._record_file.unlink(missing_ok=True)
+        return kept if created else None
+
+    def save(self) -> None:
+        """Write the record."""
+        make_private(self._record_file.parent)
+        write_atomic(self._record_file, msgspec.json.encode(self.record))
+
+
+def setting_lines(settings: Mapping[str, Value]) -> list[str]:
+    return [f"{key}: {flow(value)}" for key, value in settings.items()]
+
+
+def check(path: Path, text: str) -> None:
+    """Raise EditError if `text` would not load as the inventory at `path`."""
+    reading = read(path, text)
+    if reading.complete:
+        cross_check(reading.inventory, reading.places, reading.problems)
+    if reading.problems.failed:
+        errors = "\n".join(str(each) for each in reading.problems.diagnostics("error"))
+        raise EditError(f"the inventory would not load:\n{errors}")

@@ -1,0 +1,70 @@
+"""Generate a flake beside the inventory, and list the disks that a node could be installed on."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from plasmatui.base import process
+from plasmatui.base.files import write_atomic
+from plasmatui.certs.sshkeys import login_keys
+from plasmatui.nix.disks.disks import LINKS_ARGV, LSBLK_ARGV, SMALLEST, lasting_name, parse_disks
+from plasmatui.nix.tools import OutputError
+from plasmatui.paths import is_there
+from plasmatui.pxe.render.files import MANIFEST, write
+from plasmatui.pxe.render.output import Request, render
+from plasmatui.pxe.render.rendering import prepare
+from plasmatui.setup.files import Files
+from plasmatui.text import clean_line
+
+SSH_TIMEOUT: Final = 60.0
+_OUTPUT: Final = ("flake",)
+
+
+class DisksError(Exception):
+    """A node's disks cannot be read. The message says why."""
+
+
+@dataclass(frozen=True)
+class Candidate:
+    """A disk. `name`: for the inventory, one that stays the same over reboots if it has any."""
+
+    name: str
+    title: str
+    contents: str
+
+
+async def read_candidates(ssh: Sequence[str]) -> list[Candidate]:
+    """Return the disks that could hold a system, read with a node's `ssh` command. Raises DisksError."""
+    try:
+        listed = await process.run((*ssh, shlex.join(LSBLK_ARGV)), timeout=SSH_TIMEOUT)
+        if listed.code:
+            raise DisksError(clean_line(listed.err.decode(errors="replace").strip(), 300) or f"exit {listed.code}")
+        links = await process.run((*ssh, shlex.join(LINKS_ARGV)), timeout=SSH_TIMEOUT)
+        disks = parse_disks(listed.out, links.out.decode(errors="replace"))
+    except TimeoutError:
+        raise DisksError(f"no answer within {SSH_TIMEOUT:g} s") from None
+    except (OSError, OutputError) as error:
+        raise DisksError(str(error)) from None
+    return [
+        Candidate(lasting_name(disk) or disk.path, disk.title, disk.contents)
+        for disk in disks
+        if disk.size >= SMALLEST and not (disk.read_only or disk.virtual)
+    ]
+
+
+def generate(files: Files) -> None:
+    """Write the flake, or bring it up to date with the inventory. Files that a user added to it stay.
+
+    Raises:
+        InventoryError, RefusedError, WriteError, KeyFileError, OSError
+    """
+    prepared = prepare(files.inventory)
+    keys = login_keys(prepared.inventory)
+    rendered = render(Request(prepared.inventory, prepared.site, {}, frozenset()), _OUTPUT)
+    files.claim(files.flake, files.flake.parent / MANIFEST)
+    write(rendered, files.flake.parent, _OUTPUT)
+    if not is_there(authorized := files.flake / "authorized_keys"):
+        write_atomic(authorized, "".join(f"{key}\n" for key in keys).encode(), 0o644)

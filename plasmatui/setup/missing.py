@@ -1,0 +1,96 @@
+"""Find what this host still lacks to boot and install nodes. Reads files, and runs nothing."""
+
+from __future__ import annotations
+
+import os
+import shlex
+import shutil
+from collections.abc import Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from plasmatui.certs.sshkeys import KeyFileError, login_keys
+from plasmatui.inventory.inventory import Inventory
+from plasmatui.inventory.readiness import PROGRAMS
+from plasmatui.nix.flake import FEATURES
+from plasmatui.nix.tools import HINTS, NIX_FOR_NIXPKGS, tool_path
+from plasmatui.pxe.images.store import Store, StoreError, Version, damage
+from plasmatui.pxe.render.site import FALLBACK_IMAGE
+from plasmatui.setup.services import ENGINE, service_path
+
+
+@dataclass(frozen=True)
+class Missing:
+    """What is missing for the nodes that get NixOS. Only `flake` is found for a site with boot servers of its own.
+
+    Attributes:
+        builtin: the site has the built-in boot servers.
+        image: nodes without a usable installer. disks: nodes whose disks are not named.
+        flake: nodes without a configuration, because there is no flake.
+        programs: those of an installation that are not on this host.
+        first_boot: no node has an address yet.
+    """
+
+    builtin: bool = False
+    image: frozenset[str] = frozenset()
+    flake: frozenset[str] = frozenset()
+    disks: frozenset[str] = frozenset()
+    programs: tuple[str, ...] = ()
+    first_boot: bool = False
+
+
+def find_missing(inventory: Inventory) -> Missing:
+    nodes = [node for node in inventory.nodes.values() if not inventory.installer_of(node.name)]
+    in_flake = (node.name for node in nodes if node.name not in inventory.configurations)
+    flake = frozenset(() if inventory.flake else in_flake)
+    if not inventory.pxe.builtin or not nodes:
+        return Missing(flake=flake)
+    images, path = usable_images(inventory), f"{tool_path(inventory)}{os.pathsep}{service_path()}"
+    return Missing(
+        builtin=True,
+        image=frozenset(node.name for node in nodes if not images & {node.profile, FALLBACK_IMAGE}),
+        flake=flake,
+        disks=frozenset(node.name for node in nodes if not node.disks),
+        programs=tuple(name for name in PROGRAMS if shutil.which(name, path=path) is None),
+        first_boot=not any(node.provisioning_ip or node.production_ip for node in nodes),
+    )
+
+
+def how_to_install(programs: Sequence[str]) -> list[str]:
+    """Return the commands that install these programs on Debian and Ubuntu, and hints on other systems."""
+    if not shutil.which("apt"):
+        return [f"{program}: {HINTS[program]}" for program in programs]
+    commands = {
+        "nix": (
+            f"# If apt has no nix {NIX_FOR_NIXPKGS} or newer: https://nixos.org/download",
+            "sudo apt install nix-setup-systemd",
+            'sudo adduser "$USER" nix-users',
+            f"sudo systemctl restart {ENGINE}",  # it gets the new group
+        ),
+        "nixos-anywhere": (
+            f"sudo nix {shlex.join(FEATURES)} profile install \\",
+            "    --profile /nix/var/nix/profiles/default nixpkgs#nixos-anywhere",
+        ),
+    }
+    return [line for program in programs for line in commands[program]]
+
+
+def usable_images(inventory: Inventory) -> set[str]:
+    """Return the names of the active images, except damaged ones and fetched ones that lack today's key."""
+    store = Store(Path(inventory.pxe.assets))
+    try:
+        return set(store.active()) - {each.profile for each in store.versions() if _is_useless(each, inventory)}
+    except StoreError:
+        return set()
+
+
+def _is_useless(version: Version, inventory: Inventory) -> bool:
+    if not version.active:
+        return False
+    if version.manifest is None or damage(version):
+        return True
+    try:
+        accepted = set(version.manifest.authorized_keys)
+        return bool(accepted) and accepted.isdisjoint(login_keys(inventory))
+    except KeyFileError:
+        return True

@@ -1,0 +1,165 @@
+"""The systemd units of engine and boot servers, and the scripts for root that install and remove them."""
+
+from __future__ import annotations
+
+import os
+import pwd
+import re
+import subprocess
+import sys
+from pathlib import Path
+from typing import Final
+
+from plasmatui import __version__
+
+ENGINE, SERVE = "plasmatui-engine.service", "plasmatui-serve.service"
+UNITS: Final = Path("/etc/systemd/system")
+SYSTEMD: Final = Path("/run/systemd/system")
+"""Exists if systemd runs this host (sd_booted(3))."""
+
+_LOGIND, _LINGERING = Path("/run/systemd/seats"), Path("/var/lib/systemd/linger")
+_KEPT_VARIABLES: Final = ("XDG_CONFIG_HOME", "XDG_STATE_HOME", "XDG_CACHE_HOME", "PLASMATUI_IPXE")
+_QUERY_TIMEOUT: Final = 30.0
+
+_COMMON: Final = """\
+# Written by plasmatui {version}. To remove it: plasmatui setup undo
+[Unit]
+Description={description}
+After=network.target{after}
+RequiresMountsFor={home}
+{owner}
+[Service]
+{user}
+Environment={variables}
+ExecStart={command}
+{own}
+[Install]
+WantedBy=multi-user.target
+"""
+# With `KillMode=process`, a running installation outlives a restart of the engine. 75: another engine runs already.
+_ENGINE: Final = """\
+EnvironmentFile=-{environment}
+Type=notify
+WatchdogSec=60
+KillMode=process
+Restart=on-failure
+RestartPreventExitStatus=75"""
+_SERVE: Final = """\
+AmbientCapabilities=CAP_NET_BIND_SERVICE
+NoNewPrivileges=yes
+LimitNOFILE=65536
+KillMode=mixed
+Restart=always
+RestartSec=5"""
+
+
+class ServiceError(Exception):
+    """The units cannot be written. The message says why."""
+
+
+def service_path() -> str:
+    """Return the engine's PATH. It has the profiles of nix, which may be installed later."""
+    own = (str(Path.home() / each) for each in (".local/bin", ".nix-profile/bin"))
+    return os.pathsep.join((*own, "/nix/var/nix/profiles/default/bin", "/usr/local/bin", "/usr/bin", "/bin"))
+
+
+class Services:
+    """The units for one inventory and this user."""
+
+    def __init__(self, inventory: Path, environment: Path) -> None:
+        """Raises ServiceError if a path cannot be written in a unit."""
+        self._owner = f"X-Inventory={_quoted(str(inventory))}"
+        self._user = f"User={_user()}"
+        variables = {"HOME": str(Path.home()), "PATH": service_path()}
+        variables |= {name: os.environ[name] for name in _KEPT_VARIABLES if os.environ.get(name)}
+        program = (sys.executable, "-P", "-m", "plasmatui", "-i", str(inventory))
+
+        def unit(description: str, after: str, words: tuple[str, ...], own: str) -> str:
+            return _COMMON.format(
+                version=__version__,
+                description=description,
+                after=after,
+                home=_quoted(str(Path.home())),
+                owner=self._owner,
+                user=self._user,
+                variables=" ".join(_quoted(f"{name}={value}") for name, value in variables.items()),
+                command=" ".join(_quoted(word).replace("$", "$$") for word in (*program, *words)),
+                own=own,
+            )
+
+        engine = _ENGINE.format(environment=str(environment).replace("%", "%%"))
+        self.texts = {
+            ENGINE: unit("plasmatui engine: BMCs, consoles and operations", "", ("engine", "run"), engine),
+            SERVE: unit("plasmatui boot servers: DHCP, TFTP and HTTP", f" {ENGINE}", ("serve",), _SERVE),
+        }
+
+    def installed(self) -> list[str]:
+        """Return the units that a set-up of this inventory and user has written."""
+        return [name for name in self.texts if {self._owner, self._user} <= set(_text(name).splitlines())]
+
+    def foreign(self) -> list[Path]:
+        """Return the files with these names that belong to another inventory or user, or were written by hand."""
+        return [UNITS / name for name in self.texts if os.path.lexists(UNITS / name) and name not in self.installed()]
+
+    def are_current(self) -> bool:
+        """Whether both units are as they would be written, start with the host, and run."""
+        same = all(_text(name) == text for name, text in self.texts.items())
+        return same and all(_ask(question, name) for question in ("is-enabled", "is-active") for name in self.texts)
+
+    def install_script(self, *, linger: bool) -> str:
+        names = " ".join(self.texts)
+        files = "".join(f"cat >{UNITS / name} <<'END'\n{text}END\n" for name, text in self.texts.items())
+        start = f"systemctl daemon-reload\nsystemctl -q enable {names}\nsystemctl restart {names}\n"
+        return f"umask 022\n{files}" + (f"loginctl enable-linger {_user()}\n" if linger else "") + start
+
+    def removal_script(self, *, linger: bool) -> str:
+        names = self.installed()
+        files = " ".join(str(UNITS / name) for name in names)
+        stop = f"systemctl -q disable --now {' '.join(names)}\nrm {files}\nsystemctl daemon-reload\n"
+        return stop + (f"loginctl disable-linger {_user()}\n" if linger else "")
+
+
+def needs_linger() -> bool:
+    """Whether a logout would end the user's service manager, in which the engine runs nix and nixos-anywhere."""
+    return _LOGIND.is_dir() and not (_LINGERING / _name()).exists()
+
+
+def root_command(script: str) -> tuple[str, ...]:
+    """Return the command that runs a script as root. The script is an argument, so nobody can change it meanwhile."""
+    return (*(("sudo",) if os.geteuid() else ()), "sh", "-ec", script)
+
+
+def _user() -> str:
+    """Return the user's name, or the number if systemd or a shell would stumble over the name."""
+    return name if re.fullmatch(r"[A-Za-z_][\w-]*", name := _name()) else str(os.geteuid())
+
+
+def _name() -> str:
+    try:
+        return pwd.getpwuid(os.geteuid()).pw_name
+    except KeyError:
+        return ""
+
+
+def _quoted(word: str) -> str:
+    """Return a word for a unit file (systemd.syntax(7), "Quoting"; systemd.unit(5), "Specifiers")."""
+    if not word.isprintable():
+        raise ServiceError(f"{word!a} has a control character, which a systemd unit cannot contain")
+    if re.fullmatch(r"[\w./:=@+-]+", word):
+        return word
+    return '"' + word.replace("\\", "\\\\").replace('"', '\\"').replace("%", "%%") + '"'
+
+
+def _text(name: str) -> str:
+    try:
+        return (UNITS / name).read_text("utf-8", "replace")
+    except OSError:
+        return ""
+
+
+def _ask(question: str, name: str) -> bool:
+    try:
+        argv = ("systemctl", "--quiet", question, name)
+        return subprocess.run(argv, capture_output=True, timeout=_QUERY_TIMEOUT, check=False).returncode == 0
+    except (OSError, subprocess.TimeoutExpired):
+        return False

@@ -1,0 +1,68 @@
+"""The cockpit names what this host lacks, and the key that needs it offers to supply it."""
+
+from __future__ import annotations
+
+import pytest
+from msgspec.structs import replace
+
+from plasmatui.certs.sshkeys import make_key
+from plasmatui.cli.main import run
+from tests.support.images import write_release
+
+INVENTORY = """\
+version: 1
+cluster: {{name: lab}}
+pxe: {{dhcp: builtin, interface: absent0, assets: {root}/www}}
+ssh: {{key: {root}/key}}
+nodes:
+  node01: {{{node}}}
+"""
+
+
+@pytest.fixture
+def programs(tmp_path, monkeypatch):
+    """What the screen runs in its terminal. Commands of plasmatui run in this process."""
+    started = []
+
+    async def run_in_terminal(_, argv):
+        started.append(argv)
+        return run([*argv[argv.index("-i") :], *extra]) if "-i" in argv else 0
+
+    extra = []
+    monkeypatch.setattr("plasmatui.ui.terminal.programs.run_in_terminal", run_in_terminal)
+    monkeypatch.setenv("PLASMATUI_INSTALLER_SOURCE", str(write_release(tmp_path / "release")))
+    monkeypatch.setattr("shutil.which", lambda name, **_: name if name == "apt" else None)
+    return started, extra
+
+
+async def test_installer_flake_and_nix_are_supplied_by_their_keys(cockpit, tmp_path, programs):
+    started, extra = programs
+    inventory = tmp_path / "inventory.yaml"
+    inventory.write_text(INVENTORY.format(root=tmp_path, node=""))
+    make_key(str(tmp_path / "key"), "test")
+    (tmp_path / "flake.nix").touch()
+    async with cockpit(grid=True) as ui:
+        ui.context.options = replace(ui.context.options, inventory=inventory)
+        guide = ui.main.guide
+        await guide.check()
+        assert guide.plain.split()[-3:] == ["B", "fetch", "it"]
+        await ui.press("B", "escape")
+        assert (ui.act, started) == ("boot", [])
+        await ui.press("escape", "B", "y")
+        await ui.settle(lambda: ui.act == "boot")
+        assert "B boot a machine" in guide.plain
+
+        inventory.write_text(INVENTORY.format(root=tmp_path, node="provisioning_ip: 192.0.2.11"))
+        await guide.check()
+        assert "needs a flake.   I generate one" in guide.plain
+        extra += ["--use", str(tmp_path), "--disk", "/dev/vda"]
+        await ui.press("escape", "I", "y")
+        await ui.settle(lambda: "sudo apt install nix" in ui.text())
+        assert "needs nix and nixos-anywhere" in guide.plain
+        await ui.press("y")
+        await ui.settle(lambda: ui.act == "install")
+        assert len(started) == 3
+
+        ui.context.options = replace(ui.context.options, read_only=True)
+        await guide.check()
+        assert not guide.plain

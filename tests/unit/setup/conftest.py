@@ -1,0 +1,89 @@
+"""A host for `plasmatui setup` in a directory: its home, its systemd units, and stand-ins for what root runs."""
+
+from __future__ import annotations
+
+import os
+import sys
+from ipaddress import IPv4Interface
+from pathlib import Path
+
+import click
+import pytest
+
+from plasmatui.base.cards import Card
+from plasmatui.bmc.protocols import RedfishService
+from plasmatui.cli.main import run
+from plasmatui.offline.discovery import Found
+from plasmatui.paths import config_dir
+from plasmatui.pxe.builtin.status import Mode, Status
+from plasmatui.setup import services
+from tests.support.images import write_release
+
+CARDS = (Card("lan0", IPv4Interface("192.0.2.2/24")), Card("bmc0", IPv4Interface("198.51.100.2/24")))
+BMCS = (Found("198.51.100.51", True, None, 623), Found("198.51.100.52", True, RedfishService(""), 443))
+PASSWORD = "right secret"
+OPTIONS = ("--machines", "198.51.100.51-52", "--password", "env:SECRET", "--interface", "lan0", "--yes")
+
+
+class Host:
+    def __init__(self, root: Path, patch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]) -> None:
+        self.root, self.units, self.inventory = root, root / "units", config_dir() / "inventory.yaml"
+        self.status = Status(Mode.PROXY, routers=("192.0.2.1",), ready=True)
+        self.logins: list[str] = []
+        self.output = ""
+        self._patch, self._capfd = patch, capfd
+
+    def setup(self, *words: str) -> int:
+        code = run(["setup", *words])
+        self.output = "".join(self._capfd.readouterr())
+        return code
+
+    def answer(self, *lines: str) -> list[str]:
+        """Be a person at a terminal. Returns the lines that are not yet typed."""
+        left = list(lines)
+        for stream in (sys.stdin, sys.stderr):
+            self._patch.setattr(type(stream), "isatty", lambda _: True, raising=False)
+        for name in ("visible_prompt_func", "hidden_prompt_func"):
+            self._patch.setattr(click.termui, name, lambda _: left.pop(0))
+        return left
+
+    def ran(self) -> list[str]:
+        """The calls of sudo and systemctl that change something."""
+        lines = (self.root / "calls").read_text().splitlines()
+        return [line for line in lines if " is-" not in line]
+
+
+@pytest.fixture
+def host(tmp_path, monkeypatch, capfd):
+    host = Host(tmp_path, monkeypatch, capfd)
+    for name in ("units", "bin", "home"):
+        (tmp_path / name).mkdir()
+    (tmp_path / "calls").touch()
+    for name, text in {"sudo": 'echo sudo >>{0}; exec "$@"', "systemctl": 'echo "systemctl $*" >>{0}'}.items():
+        (tmp_path / "bin" / name).write_text(f"#!/bin/sh\n{text.format(tmp_path / 'calls')}\n")
+        (tmp_path / "bin" / name).chmod(0o755)
+
+    async def search(hosts, *_):
+        return tuple(each for each in BMCS if each.address in hosts)
+
+    async def log_on(found, user, password, _):
+        host.logins.append(user)
+        return tuple(Found(**vars(each) | {"refused": password.reveal() != PASSWORD}) for each in found)
+
+    monkeypatch.chdir(tmp_path / "home")
+    monkeypatch.setenv("HOME", str(tmp_path / "home"))
+    monkeypatch.setenv("PATH", f"{tmp_path / 'bin'}{os.pathsep}{os.environ['PATH']}")
+    monkeypatch.setenv("SECRET", PASSWORD)
+    monkeypatch.setenv("PLASMATUI_INSTALLER_SOURCE", str(write_release(tmp_path / "release")))
+    monkeypatch.delenv("PLASMATUI_BMC_PASSWORD", raising=False)
+    monkeypatch.setattr("plasmatui.cli.settings.SYSTEM_INVENTORY", tmp_path / "absent")
+    monkeypatch.setattr(services, "UNITS", host.units)
+    monkeypatch.setattr(services, "SYSTEMD", host.units)
+    monkeypatch.setattr(services, "needs_linger", lambda: False)
+    monkeypatch.setattr(os, "geteuid", lambda: 4242)
+    monkeypatch.setattr("plasmatui.cli.setup.steps.cards", lambda: CARDS)
+    monkeypatch.setattr("plasmatui.inventory.builtin.read_card", {card.name: card for card in CARDS}.get)
+    monkeypatch.setattr("plasmatui.offline.discovery.search", search)
+    monkeypatch.setattr("plasmatui.cli.setup.machines.log_on", log_on)
+    monkeypatch.setattr("plasmatui.cli.setup.services.read_status", lambda _: host.status)
+    return host
