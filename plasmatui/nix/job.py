@@ -17,7 +17,6 @@ import contextlib
 import os
 import shutil
 import signal
-import subprocess
 import time
 from collections.abc import AsyncIterator, Mapping, Sequence
 from pathlib import Path
@@ -26,21 +25,19 @@ from typing import Final
 import msgspec
 
 from plasmatui.base.files import write_atomic
-from plasmatui.base.launch import own_command
 from plasmatui.base.pidfd import open_process
 from plasmatui.model.command import CommandError
-from plasmatui.nix.jobscope import scope_argv
-from plasmatui.text import clean_line, decode
+from plasmatui.nix.jobscope import scope_commands
+from plasmatui.nix.jobstarter import Starter, StarterGoneError
 
 CARD: Final = "job.json"
 LOG: Final = "log"
 TIMES: Final = "times"
 RESULT: Final = "result"
-START_LIMIT: Final = 20.0
-"""Timeout in seconds for the start of the keeper."""
 TICK: Final = 0.1
 """Seconds between two checks of a job's files."""
 _PIECE: Final = 1 << 16
+_SHARED: Final = Starter()
 
 
 class Process(msgspec.Struct, frozen=True):
@@ -59,6 +56,19 @@ class Card(msgspec.Struct, frozen=True):
     keeper: Process
     program: Process | None = None
     remove: tuple[str, ...] = ()
+
+
+class Request(msgspec.Struct, frozen=True):
+    """What a keeper is asked to do; see `start`. Texts are as the system has them, which need not be UTF-8."""
+
+    directory: bytes
+    argv: list[bytes]
+    env: dict[bytes, bytes]
+    cwd: bytes
+    remove: list[bytes]
+    mask: list[bytes]
+    hide: list[bytes]
+    largest: int
 
 
 class Ending(msgspec.Struct, frozen=True):
@@ -223,6 +233,7 @@ async def start(
     mask: Sequence[Path] = (),
     hide: Sequence[str] = (),
     largest: int = 0,
+    light: bool = False,
 ) -> Job:
     """Start a program as a job.
 
@@ -232,57 +243,44 @@ async def start(
         remove: files and trees to remove when the job ends, even if nothing is attached to it (secrets).
         mask: files whose contents are masked in the recorded output. hide: texts that are masked there.
         largest: bytes of output that are recorded besides its end; 0 for the keeper's limit.
+        light: under systemd, it may share a scope with other such jobs, which is much quicker. A job that can exhaust
+            the memory should not: systemd-oomd ends whole scopes.
 
     Raises:
         CommandError: ids "job-exists": the directory already contains a job; "job-failed": it did not start.
     """
-    options = [part for path in remove for part in ("--remove", str(path.absolute()))]
-    options += [part for path in mask for part in ("--mask", str(path.absolute()))]
-    options += ["--largest", str(largest)] if largest else []
-    hidden = os.fsencode("\n".join(hide))
-    return await asyncio.to_thread(_start, directory, tuple(argv), dict(env), cwd, options, hidden)
+    directory, cwd = directory.absolute(), cwd and cwd.absolute()  # noqa: ASYNC240 - it asks no disk
+    request = Request(
+        os.fsencode(directory),
+        [os.fsencode(word) for word in argv],
+        {os.fsencode(name): os.fsencode(value) for name, value in env.items()},
+        os.fsencode(cwd or ""),
+        [os.fsencode(path.absolute()) for path in remove],
+        [os.fsencode(path.absolute()) for path in mask],
+        os.fsencode("\n".join(hide)).splitlines(),
+        largest,
+    )
+    try:
+        return await asyncio.to_thread(_start, directory, msgspec.msgpack.encode(request), light=light)
+    except (OSError, msgspec.DecodeError) as error:
+        raise CommandError("job-failed", f"{argv[0]} could not be started in {directory}: {error}") from error
 
 
-def _start(
-    directory: Path, argv: tuple[str, ...], env: dict[str, str], cwd: Path | None, options: Sequence[str], hidden: bytes
-) -> Job:
-    directory = directory.absolute()
+def _start(directory: Path, request: bytes, *, light: bool) -> Job:
     directory.mkdir(mode=0o700, parents=True, exist_ok=True)
     if (directory / CARD).exists():
         raise CommandError("job-exists", f"{directory} holds a job already; attach to it", lasting=True)
-    keeper = own_command("plasmatui.nix.jobkeeper", str(directory), *options, "--", *argv)
-    scoped = dict(env)
-    scope = scope_argv(scoped)
-    why = _run_keeper((*scope, *keeper), scoped, cwd, hidden) if scope else ""
-    if not scope or (why and not (directory / CARD).exists()):  # systemd refused: the job runs in the engine's unit
-        why = _run_keeper(keeper, env, cwd, hidden)
+    starter = _SHARED if light or not scope_commands() else Starter()
     try:
-        if not why:
-            return Job(directory, _read_card(directory))
-    except (OSError, msgspec.DecodeError) as error:
-        why = str(error)
-    raise CommandError("job-failed", f"{argv[0]} could not be started in {directory}: {why}")
-
-
-def _run_keeper(argv: tuple[str, ...], env: dict[str, str], cwd: Path | None, hidden: bytes) -> str:
-    """Start a keeper. Return "" or the reason why it did not start. The command ends once its child, the keeper,
-    runs; the keeper is therefore not a child of this process."""
-    try:
-        done = subprocess.run(
-            argv,
-            input=hidden,
-            stdout=subprocess.DEVNULL,
-            stderr=subprocess.PIPE,
-            env=env,
-            cwd=cwd,
-            timeout=START_LIMIT,
-            check=False,
-        )
-    except (OSError, subprocess.TimeoutExpired) as error:
-        return str(error)
-    if done.returncode == 0:
-        return ""
-    return clean_line(decode(done.stderr).strip().rpartition("\n")[2], 200) or f"exit code {done.returncode}"
+        starter.start(request)
+    except StarterGoneError:
+        # An idle starter may have ended just then. A keeper that has written no card has started no program.
+        if not (directory / CARD).exists():
+            starter.start(request)
+    finally:
+        if starter is not _SHARED:
+            starter.close()
+    return Job(directory, _read_card(directory))
 
 
 def remove_all(paths: Sequence[str]) -> None:

@@ -1,18 +1,15 @@
-"""The keeper process, which runs a job's program; see `job`.
-
-python -m plasmatui.nix.jobkeeper DIR [--remove PATH]... [--mask FILE]... [--largest BYTES] -- ARGV...
-
-The lines of its standard input are masked, too.
-"""
+"""The keeper process, which runs a job's program (see `job`), and the starter from which it is forked (see
+`jobstarter`). Its standard input is the socket to the engine."""
 
 from __future__ import annotations
 
 import contextlib
+import gc
 import os
 import select
 import signal
+import socket
 import subprocess
-import sys
 import time
 from collections.abc import Callable, Sequence
 from pathlib import Path
@@ -21,7 +18,8 @@ from typing import Final
 import msgspec
 
 from plasmatui.base.files import write_atomic
-from plasmatui.nix.job import CARD, LOG, RESULT, TIMES, Card, Ending, identify, remove_all
+from plasmatui.nix.job import CARD, LOG, RESULT, TIMES, Card, Ending, Request, identify, remove_all
+from plasmatui.nix.jobstarter import STARTED
 from plasmatui.nix.mask import Mask
 
 LARGEST_LOG: Final = 32 << 20
@@ -32,6 +30,8 @@ PATIENCE: Final = 10.0
 READS: Final = 16
 LAST_READS: Final = 1024
 """Most pieces of output that are read before signals are checked, and after the program's end."""
+IDLE: Final = 30.0
+"""Seconds without a new job after which the starter ends."""
 MISSING: Final = 127
 """Exit code for a program that could not be started, as in shells."""
 
@@ -178,30 +178,59 @@ def _finish(directory: Path, log: Log, remove: Sequence[str], ending: Ending) ->
     return ending.code or 0
 
 
-def main(arguments: Sequence[str]) -> int:
-    """Start a keeper in its own session, and return once it runs. Return 1 if it does not start."""
-    split = arguments.index("--")
-    head, argv = arguments[:split], arguments[split + 1 :]
-    hide = sys.stdin.buffer.read().splitlines()
-    told, tell = os.pipe()
-    if os.fork():
-        os.close(tell)
-        return 0 if os.read(told, 1) else 1
+def _become_keeper(link: socket.socket) -> None:
+    """Read a request, and run its job in a new session."""
     os.setsid()
-    os.close(told)
 
     def began() -> None:
-        nowhere = os.open(os.devnull, os.O_WRONLY)
-        os.dup2(nowhere, 2)
-        os.close(nowhere)
-        os.write(tell, b"!")
-        os.close(tell)
+        with link:  # if the engine has given up, this raises, and the program is not started
+            link.sendall(STARTED)
 
-    options = list(zip(head[1::2], head[2::2], strict=True))
-    remove, mask = ([path for name, path in options if name == wanted] for wanted in ("--remove", "--mask"))
-    directory, largest = Path(head[0]), int(dict(options).get("--largest", LARGEST_LOG))
-    return keep(directory, argv, remove, lambda: Log(directory, largest, mask, hide), began)
+    try:
+        request = msgspec.msgpack.decode(b"".join(iter(lambda: link.recv(1 << 16), b"")), type=Request)
+        directory = Path(os.fsdecode(request.directory))
+        argv, remove, mask = (list(map(os.fsdecode, each)) for each in (request.argv, request.remove, request.mask))
+        if request.cwd:
+            os.chdir(request.cwd)
+        os.environb.clear()
+        os.environb.update(request.env)
+        keep(directory, argv, remove, lambda: Log(directory, request.largest or LARGEST_LOG, mask, request.hide), began)
+    except (OSError, ValueError) as error:
+        link.sendall(str(error).encode(errors="replace"))
+
+
+def _reap(*_: object) -> None:
+    with contextlib.suppress(ChildProcessError):
+        while os.waitpid(-1, os.WNOHANG)[0]:
+            pass
+
+
+def _fork_keepers(engine: socket.socket) -> None:
+    """Fork a keeper for each socket that the engine sends, until it leaves or sends none for a while."""
+    signal.signal(signal.SIGCHLD, _reap)
+    gc.freeze()  # a collection in a keeper would copy the pages that it shares
+    while select.select([engine], [], [], IDLE)[0] and (handles := socket.recv_fds(engine, 1, 1)[1]):
+        with socket.socket(fileno=handles[0]) as link:
+            if not os.fork():
+                try:
+                    engine.close()
+                    _become_keeper(link)
+                finally:
+                    os._exit(0)
+
+
+def main() -> None:
+    """Leave a starter behind in a session of its own."""
+    engine = socket.socket(fileno=os.dup(0))
+    if os.fork():
+        os._exit(0)
+    os.setsid()
+    nowhere = os.open(os.devnull, os.O_RDWR)
+    for handle in (0, 1, 2):
+        os.dup2(nowhere, handle)
+    os.close(nowhere)
+    _fork_keepers(engine)
 
 
 if __name__ == "__main__":
-    sys.exit(main(sys.argv[1:]))
+    main()

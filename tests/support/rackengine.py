@@ -346,6 +346,7 @@ class Programs:
         mask: Sequence[Path] = (),
         hide: Sequence[str] = (),
         largest: int = 0,
+        light: bool = False,
     ) -> job.Job:
         directory.mkdir(mode=0o700, parents=True)  # noqa: ASYNC240 - nobody else waits
         number = (1 << 40) + self._started  # no process of this host has such an id

@@ -16,6 +16,10 @@ CONNECT_LIMIT: Final = 10.0
 PLAIN: Final = "without encryption: everybody on the way can read what is typed"
 _IDLE, _INTERVAL, _PROBES = 60, 10, 3
 """Seconds before the first TCP keepalive probe, seconds between probes, and their number. They detect a dead server."""
+_PAUSE: Final = 0.05
+"""Most seconds for which the kernel collects a busy console's bytes. A read for each packet costs far more."""
+_ECHO, _FLOOD = 32, 16_384
+"""No pause follows so few bytes that they may be the echo of a key, or so many that the sender would have to wait."""
 
 
 class NetworkLine:
@@ -80,6 +84,11 @@ class _NetworkConsole(asyncio.Protocol):
                 self._transport.write(bytes(self._telnet.reply))
                 self._telnet.reply.clear()
         self.stream.received(data)
+        if _ECHO < len(data) < _FLOOD and self._transport is not None:
+            self._transport.pause_reading()
+            loop = asyncio.get_running_loop()
+            # All busy consoles resume in the same turn of the loop.
+            loop.call_at((loop.time() // _PAUSE + 1) * _PAUSE, self._transport.resume_reading)
 
     def connection_lost(self, exc: Exception | None) -> None:
         self.stream.ended(f"was closed by the server{f' ({exc})' if exc else ''}")

@@ -15,7 +15,7 @@ from plasmatui.watch.lines.store import LineStore
 from plasmatui.watch.sources.base import LogLine
 
 if TYPE_CHECKING:
-    from plasmatui.engine.boots.line_reader import LineReader
+    from plasmatui.engine.boots.line_reader import LineReader, Piece
 
 log = logging.getLogger(__name__)
 
@@ -25,6 +25,10 @@ CONSOLE = "console "
 RECALLED = 4 << 20
 """Bytes restored at engine start: for all consoles together, and for one."""
 RECALLED_ONE = 64 << 10
+
+COLLECT = 0.1
+"""Seconds for which the bytes of busy consoles are collected: many lines at once cost a fraction. It is less than the
+time for which signals are held (`ordering.HOLD`), so that they still take their place among those of logs."""
 
 SILENT = 5.0
 """Seconds of silence after which a console's last line is taken as its last words."""
@@ -68,6 +72,8 @@ class ConsoleFeeds:
         self._on_lines = on_lines
         self._readers: dict[str, LineReader] = {}
         self._numbers: dict[str, int] = {}
+        self._waiting: dict[str, list[Piece]] = {}  # by busy console
+        self._collecting: asyncio.TimerHandle | None = None
         self._silences: dict[str, asyncio.TimerHandle] = {}
         self._heard: dict[str, float] = {}  # loop time of each console's last bytes
         self._begun = time.time()
@@ -80,6 +86,10 @@ class ConsoleFeeds:
         self._task = asyncio.create_task(self._recall(recordings), name="console lines of before")
 
     async def close(self) -> None:
+        for node in tuple(self._waiting):
+            self._read(node, self._waiting.pop(node))
+        if self._collecting is not None:
+            self._collecting.cancel()
         for timer in self._silences.values():
             timer.cancel()
         if self._task is not None:
@@ -88,16 +98,37 @@ class ConsoleFeeds:
                 await self._task
 
     def on_data(self, node: str, data: bytes) -> None:
-        """Process bytes that a machine just sent."""
-        now = time.time()
+        """Process bytes that a machine just sent: at once after a pause, else together with those that follow."""
+        if (waiting := self._waiting.get(node)) is not None:
+            waiting.append((time.time(), data))
+        else:
+            self._read_and_collect(node, [(time.time(), data)])
+
+    def _read_and_collect(self, node: str, pieces: list[Piece]) -> None:
+        self._read(node, pieces)
+        if not self._readers[node].times_downloads:
+            self._waiting[node] = []
+            if self._collecting is None:
+                self._collecting = asyncio.get_running_loop().call_later(COLLECT, self._read_waiting)
+
+    def _read_waiting(self) -> None:
+        waiting, self._waiting, self._collecting = self._waiting, {}, None
+        for node, pieces in waiting.items():
+            if pieces:
+                self._read_and_collect(node, pieces)
+
+    def _read(self, node: str, pieces: list[Piece]) -> None:
+        if not pieces:
+            return
+        now = pieces[-1][0]
         reader = self._readers.get(node)
         if reader is None:
             from plasmatui.engine.boots.line_reader import LineReader  # its patterns take a while to compile
 
             reader = self._readers[node] = LineReader(node, CONSOLE + node)
         reader.rules = self._boots.rules()
-        for signal in reader.feed(data, now):
-            self._boots.feed(signal, now)
+        for signal in reader.feed_pieces(pieces):
+            self._boots.feed(signal, signal.wall or now)
         loop = asyncio.get_running_loop()
         self._heard[node] = loop.time()
         if node not in self._silences:
@@ -111,6 +142,7 @@ class ConsoleFeeds:
 
     def lost_power(self, node: str) -> None:
         """Read what a machine prints next as the start of a boot."""
+        self._read(node, self._waiting.pop(node, []))
         if (reader := self._readers.get(node)) is not None:
             reader.lost_power()
 

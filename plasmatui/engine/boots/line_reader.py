@@ -2,8 +2,19 @@
 
 from __future__ import annotations
 
+from bisect import bisect_left
+from collections.abc import Sequence
+from itertools import accumulate
+
+from msgspec.structs import replace
+
+from plasmatui.model.boot import Signal
 from plasmatui.watch.console.reader import ConsoleReader
+from plasmatui.watch.console.rule import Phase
 from plasmatui.watch.console.screen import single_lines
+
+Piece = tuple[float, bytes]
+"""Bytes with the time of their arrival, in Unix seconds."""
 
 
 class LineReader(ConsoleReader):
@@ -12,6 +23,20 @@ class LineReader(ConsoleReader):
     def __init__(self, node: str, source: str) -> None:
         super().__init__(node, source)
         self.lines: list[bytes] = []
+
+    @property
+    def times_downloads(self) -> bool:
+        """Whether iPXE writes. One of its lines has both the beginning and the end of a download."""
+        return self._phase == Phase.IPXE
+
+    def feed_pieces(self, pieces: Sequence[Piece]) -> Sequence[Signal]:
+        """Read pieces in one go. Each signal has the time of the piece that ended its line, or else of the last."""
+        first = self._screen.line
+        signals = self.feed(b"".join([data for _, data in pieces]), pieces[-1][0])
+        if not signals or len(pieces) == 1:
+            return signals
+        ended = list(accumulate(data.count(b"\n") for _, data in pieces[:-1]))
+        return [replace(each, wall=pieces[bisect_left(ended, each.evidence.line - first + 1)][0]) for each in signals]
 
     def on_line(self, raw: bytes, line: int) -> None:
         self.lines.append(raw)

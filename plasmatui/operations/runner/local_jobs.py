@@ -76,7 +76,9 @@ class JobRun:
             attempt += 1
             directory = self._base.with_name(f"{self._base.name}-{attempt}")
         hide, largest = ([], 0) if parsed else (masking.forms(), SHOWN_OUTPUT)
-        self._job = await jobs.start(directory, argv, env, remove=remove, mask=mask, hide=hide, largest=largest)
+        self._job = await jobs.start(
+            directory, argv, env, remove=remove, mask=mask, hide=hide, largest=largest, light=not parsed
+        )
         return await self._follow(self._job)
 
     async def attach(self) -> Ending | None:

@@ -25,7 +25,7 @@ _WIDTH: Final = 80
 """Columns at which BIOS serial redirection breaks lines."""
 _DOTS: Final = re.compile(rb"^ *((?:https?|tftp)://[^\s.]+(?:\.[^\s.]++)*)\.{12,} *$")
 """A download without data for over ten seconds: iPXE prints one dot per second (src/core/monojob.c)."""
-_MANY: Final = 16
+_MANY: Final = 3
 """Fewer lines at once are not worth a search for inert ones."""
 _SEEN_CAP: Final = 4096
 _JOINED_CAP: Final = 4096

@@ -74,6 +74,11 @@ class SerialScreen:
         self._dirty = False  # something visible was written since the last look
         self._glances = 0
 
+    @property
+    def line(self) -> int:
+        """The number of the current line."""
+        return self._line
+
     def feed(self, data: bytes) -> None:
         """Read a chunk. It may end anywhere, even within a control sequence."""
         if self._rest:

@@ -161,6 +161,27 @@ async def test_the_starter_is_killed_in_the_middle(tmp_path: Path) -> None:
     assert (await ended(job)).code == 0
 
 
+def parent_of(process):
+    return identify(int(Path(f"/proc/{process.pid}/stat").read_text().rpartition(")")[2].split()[1]))
+
+
+async def test_jobs_outlive_the_process_that_forks_keepers_and_the_next_gets_a_new_one(tmp_path):
+    job = await start(tmp_path / "a", ("sleep", "1000"), ENV)
+    starter = parent_of(job.card.keeper)
+    os.kill(starter.pid, signal.SIGKILL)
+    await gone(starter)
+    later = await start(tmp_path / "b", ("env",), {"PATH": ENV["PATH"], "ODD": "\udcff"})
+    assert await printed(later) == b"PATH=%b\nODD=\xff\n" % ENV["PATH"].encode()
+    assert job.alive()
+    job.terminate()
+    assert (await ended(job)).terminated
+
+
+async def test_keeper_that_cannot_begin_gives_the_reason(tmp_path):
+    with pytest.raises(CommandError, match=r"No such file or directory.*nowhere"):
+        await start(tmp_path / "j", ("true",), ENV, cwd=tmp_path / "nowhere")
+
+
 async def test_an_event_loop_that_ends_kills_no_job(tmp_path: Path) -> None:
     program = python("import time; print('first', flush=True); time.sleep(1000)")
     job = await asyncio.to_thread(lambda: asyncio.run(start(tmp_path / "j", program, ENV)))
@@ -262,6 +283,7 @@ def systemd(private_directories: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     )
     program.chmod(0o755)
     monkeypatch.setenv("PATH", f"{program.parent}:{os.environ['PATH']}")
+    jobs._SHARED.close()
     monkeypatch.setattr(jobscope, "CGROUP", private_directories / "cgroup")
     monkeypatch.setattr(jobscope, "SYSTEM_MANAGER", private_directories / "private")
     manager = private_directories / "run" / "systemd" / "private"
@@ -283,11 +305,19 @@ async def test_a_job_of_a_service_has_a_scope_of_its_own(
     )
     assert (await ended(job)).code == 0
     assert await printed(job) == b"hunter2\n"
-    asked, line = (await asyncio.to_thread(systemd.read_text)).splitlines()
-    assert asked.endswith(" --help")
+    line, *again = (await asyncio.to_thread(systemd.read_text)).splitlines()
+    assert ["OOMPolicy" in each for each in (line, *again)] == [True, *[False] * refuses]
     assert line.startswith(f"{private_directories / 'run'} --scope --collect ")
-    assert " --user -- " in line
+    assert " --user " in line
     assert "hunter2" not in line
+
+
+@pytest.mark.parametrize(("light", "scopes"), [(True, 1), (False, 2)])
+async def test_only_light_jobs_share_a_scope(systemd, private_directories, tmp_path, light, scopes):
+    (private_directories / "cgroup").write_text(USER_SERVICE)
+    for name in "ab":
+        assert (await ended(await start(tmp_path / name, ("true",), ENV, light=light))).code == 0
+    assert len((await asyncio.to_thread(systemd.read_text)).splitlines()) == scopes
 
 
 @pytest.mark.parametrize(
@@ -308,6 +338,6 @@ def test_which_manager_is_asked(
         (private_directories / "run" / "systemd" / "private").unlink()
     if system:
         (private_directories / "private").touch()
-    argv = jobscope.scope_argv({})
+    argv = next((argv for argv, _ in jobscope.scope_commands()), ())
     assert (expected in argv) if expected else argv == ()
     assert ("--user" in argv) == (expected == "--user")

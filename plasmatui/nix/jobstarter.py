@@ -1,0 +1,96 @@
+"""Start keepers by forking a process that has loaded their modules: a new Python takes fifty times as long.
+
+That process is `jobkeeper`. For each job it gets one end of a new socket and forks. Only the keeper reads the request
+from it, so no job's secrets stay in the process that later keepers are forked from.
+"""
+
+from __future__ import annotations
+
+import socket
+import subprocess
+import threading
+from typing import Final
+
+from plasmatui.base.launch import own_command
+from plasmatui.nix.jobscope import scope_commands
+from plasmatui.text import clean_line, decode
+
+START_LIMIT: Final = 20.0
+"""Timeout in seconds for the start of a keeper."""
+STARTED: Final = b"!"
+"""A keeper's answer once its job can be attached. Any other answer is the reason why it did not start."""
+
+
+class StarterGoneError(OSError):
+    """The starter or its keeper ended without an answer."""
+
+
+class Starter:
+    """One process that forks keepers. It is launched when needed, and ends when it is idle or `close` is called. Its
+    keepers go on."""
+
+    def __init__(self) -> None:
+        self._link: socket.socket | None = None
+        self._lock = threading.Lock()
+
+    def start(self, request: bytes) -> None:
+        """Have a keeper run a job. Blocks. Raises OSError."""
+        ours, theirs = socket.socketpair()
+        with ours:
+            with theirs:
+                self._send(theirs)
+            ours.settimeout(START_LIMIT)
+            try:
+                ours.sendall(request)
+                ours.shutdown(socket.SHUT_WR)
+                answer = ours.recv(4096)
+            except ConnectionError:
+                answer = b""
+        if not answer:
+            raise StarterGoneError("its keeper ended at once")
+        if answer != STARTED:
+            raise OSError(clean_line(decode(answer), 200))
+
+    def close(self) -> None:
+        if self._link is not None:
+            self._link.close()
+            self._link = None
+
+    def _send(self, end: socket.socket) -> None:
+        with self._lock:
+            if self._link is not None:
+                try:
+                    socket.send_fds(self._link, [b"+"], [end.fileno()])
+                except OSError:
+                    self.close()
+            if self._link is None:
+                self._link = _launch()
+                socket.send_fds(self._link, [b"+"], [end.fileno()])
+
+
+def _launch() -> socket.socket:
+    """Launch a starter, and return the socket to it. If systemd refuses a scope, it runs in the engine's unit."""
+    why = ""
+    for prefix, environment in (*scope_commands(), ((), None)):
+        ours, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
+        try:
+            with theirs:
+                # The command ends once its child, the starter, runs. So no keeper is a child of this process.
+                done = subprocess.run(
+                    (*prefix, *own_command("plasmatui.nix.jobkeeper")),
+                    stdin=theirs.fileno(),
+                    stdout=subprocess.DEVNULL,
+                    stderr=subprocess.PIPE,
+                    env=environment,
+                    timeout=START_LIMIT,
+                    check=False,
+                )
+        except (OSError, subprocess.TimeoutExpired) as error:
+            why = str(error)
+        else:
+            if done.returncode == 0:
+                ours.settimeout(START_LIMIT)
+                return ours
+            why = clean_line(decode(done.stderr).strip().rpartition("\n")[2], 200) or f"exit code {done.returncode}"
+        ours.close()
+    raise OSError(why)
