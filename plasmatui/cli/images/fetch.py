@@ -9,7 +9,7 @@ from pathlib import Path
 from plasmatui import units
 from plasmatui.certs.sshkeys import KeyFileError, login_keys
 from plasmatui.cli.failure import FAILED, USAGE, Failure
-from plasmatui.cli.images.images import shown_bytes, told
+from plasmatui.cli.images.reporting import shown_bytes, told
 from plasmatui.cli.output import LiveLine, clean
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.offline.installer import RELEASE, FetchError, fetch_installer

@@ -3,21 +3,19 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import click
 
-from plasmatui import units
-from plasmatui.cli.failure import DONE, FAILED, REFUSED, SOME_FAILED, USAGE, Failure
+from plasmatui.cli.failure import DONE, FAILED, SOME_FAILED, USAGE, Failure
 from plasmatui.cli.images.listing import check_data, check_lines
-from plasmatui.cli.output import LiveLine, clean, note, print_json, result
+from plasmatui.cli.images.reporting import shown_bytes, told
+from plasmatui.cli.output import clean, note, print_json, result
 from plasmatui.cli.settings import Settings
 
 if TYPE_CHECKING:
     from plasmatui.inventory.inventory import Inventory
-    from plasmatui.pxe.images.boot_files import Tick
     from plasmatui.pxe.images.check import Check, Image
     from plasmatui.pxe.images.publishing import Deployed
     from plasmatui.pxe.images.store import Store
@@ -53,39 +51,6 @@ def builds_of(settings: Settings) -> Path:
     from plasmatui.paths import engine_paths
 
     return engine_paths(settings.inventory_path()).state / "images"
-
-
-@contextlib.contextmanager
-def told() -> Iterator[None]:
-    """Turn errors of the image store into command failures."""
-    from plasmatui.pxe.images.publishing import NotBootableError
-    from plasmatui.pxe.images.store import StoreError
-
-    try:
-        yield
-    except NotBootableError as error:
-        raise Failure(REFUSED, f"nothing was changed: {error}", error.hint) from None
-    except StoreError as error:
-        raise Failure(FAILED, str(error), error.hint) from None
-    except OSError as error:
-        raise Failure(FAILED, f"{error.filename}: {error.strerror}", "run it as a user who may") from None
-
-
-@contextlib.contextmanager
-def shown_bytes(what: str, total: int) -> Iterator[Tick]:
-    """Show a live line with the progress of `what` in bytes. `total` 0: unknown."""
-    line, done = LiveLine(), 0
-
-    def tick(size: int) -> None:
-        nonlocal done
-        done += size
-        percent = f"{min(100, 100 * done // total)} %, " if total else ""
-        line.show(f"{what}: {percent}{units.size(done)} read")
-
-    try:
-        yield tick
-    finally:
-        line.clear()
 
 
 @images.command()
