@@ -194,11 +194,12 @@ class Watcher:
         """Start receiving changes. Return the first snapshot."""
         self.client.on_changes = self._apply
         self.client.on_lost = self._lost
-        snapshot = expect(await self.client.ask(wire.Watch()), wire.Snapshot)
+        snapshot = expect(await self.client.ask(wire.Watch(summaries=True)), wire.Snapshot)
         for state in snapshot.states:
             self.states.setdefault(state.name, state)
         for operation in snapshot.operations:
-            self.operations.setdefault(operation.number, operation)
+            if not operation.state.ended:
+                self.operations.setdefault(operation.number, operation)
         return snapshot
 
     async def wait(self, limit: float | None = None) -> None:

@@ -18,6 +18,8 @@ from pathlib import Path
 from socket import SO_PEERCRED, SOL_SOCKET
 from typing import overload
 
+import msgspec
+
 from plasmatui import __version__
 from plasmatui.client.errors import EngineError as EngineError
 from plasmatui.client.errors import EngineUnreachableError as EngineUnreachableError
@@ -26,6 +28,7 @@ from plasmatui.client.handshake import FAILURES, ask, read_frame
 from plasmatui.model import wire
 from plasmatui.model.greeting import Who
 from plasmatui.model.operation import Plan
+from plasmatui.model.rows import Rows
 from plasmatui.paths import socket_name
 
 HANDSHAKE_LIMIT = 10.0
@@ -95,6 +98,7 @@ class EngineClient:
         self._ids = itertools.count(1)
         self._replies: dict[int, asyncio.Future[wire.ReplyBody | None]] = {}
         self._items: dict[int, Callable[[wire.ItemBody], None]] = {}
+        self._running = Rows()
         self._lost: str | None = None
         self._closing = False
         self._task = asyncio.create_task(self._read(), name="engine-reader")
@@ -270,8 +274,9 @@ class EngineClient:
             if self.on_console is not None:
                 self.on_console(message)
         elif isinstance(message, wire.Changes):
+            changes = self._completed(message)
             if self.on_changes is not None:
-                self.on_changes(message)
+                self.on_changes(changes)
         elif isinstance(message, wire.LogLines):
             if self.on_logs is not None:
                 self.on_logs(message)
@@ -279,12 +284,38 @@ class EngineClient:
             if (take := self._items.get(message.id)) is not None:
                 take(message.body)
         else:
+            self._take_operations(message.body)
             future = self._replies.pop(message.id, None)
             if future is not None and not future.done():
                 if message.problem is not None:
                     future.set_exception(EngineError(message.problem))
                 else:
                     future.set_result(message.body)
+
+    def _take_operations(self, body: wire.ReplyBody | None) -> None:
+        """Note the running operations that later changes build on. This cannot wait for the task that asked."""
+        if isinstance(body, wire.Snapshot):
+            self._running = Rows(record for record in body.operations if not record.state.ended)
+        elif isinstance(body, wire.Operations):
+            for record in body.operations:
+                if record.number in self._running:
+                    self._running.fill(record)
+
+    def _completed(self, changes: wire.Changes) -> wire.Changes:
+        """Return the changes with each changed operation put together."""
+        if not changes.operations and not changes.rows:
+            return changes
+        for record in changes.operations:
+            self._running.put(record)
+        rows = [row for row in changes.rows if row.number in self._running]
+        for row in rows:
+            self._running.put_row(row.number, row.node)
+        numbers = dict.fromkeys(each.number for part in (changes.operations, rows) for each in part)
+        records = tuple(self._running[number] for number in numbers)
+        for record in records:
+            if record.state.ended:
+                self._running.remove(record.number)
+        return msgspec.structs.replace(changes, operations=records)
 
     def _fail(self, reason: str) -> None:
         if self._lost is None:

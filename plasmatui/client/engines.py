@@ -59,7 +59,7 @@ async def _ask(socket: Path) -> ClusterLine | None:
             asyncio.timeout(LIMIT),
             await EngineClient.connect(socket, kind="cli", read_only=True) as client,
         ):
-            seen = await client.ask(wire.Watch())
+            seen = await client.ask(wire.Watch(summaries=True))
     except TimeoutError:
         return ClusterLine(socket.stem, lost=f"its engine did not answer within {LIMIT:g} s")
     except EngineUnreachableError as error:

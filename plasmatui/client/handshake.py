@@ -45,8 +45,8 @@ async def read_frame(reader: asyncio.StreamReader) -> bytes:
     """Return the next frame without its length. Raises `EOFError`, or `ValueError` if it is too long."""
     try:
         size = int.from_bytes(await reader.readexactly(4), "big")
-        if size > wire.MAX_FRAME:
-            raise ValueError(f"a frame of {size} bytes, more than {wire.MAX_FRAME}")
+        if size > wire.MAX_ANSWER:
+            raise ValueError(f"a frame of {size} bytes, more than {wire.MAX_ANSWER}")
         return await reader.readexactly(size)
     except asyncio.IncompleteReadError as error:
         raise EOFError("end of stream") from error

@@ -50,7 +50,7 @@ from plasmatui.engine.shells import ShellRequests
 from plasmatui.engine.state.batch import KEPT_EVENTS
 from plasmatui.engine.state.marks import MarkRequests
 from plasmatui.engine.state.past import PastRequests
-from plasmatui.engine.state.store import KEPT_OPERATIONS, Store
+from plasmatui.engine.state.store import Store
 from plasmatui.engine.team.consoles import TeamConsoles
 from plasmatui.engine.team.facts import TeamFacts
 from plasmatui.engine.team.shared_store import open_shared_store
@@ -67,6 +67,7 @@ from plasmatui.model import wire
 from plasmatui.model.event import AuditLine, ConsoleChanged, Event, LifecycleChanged
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import Origin, Pace
+from plasmatui.model.rows import KEPT_OPERATIONS
 from plasmatui.model.words import Power
 from plasmatui.operations.runner.runner import Runner
 from plasmatui.operations.runner.site import Site
@@ -315,7 +316,7 @@ class Engine:
 
     async def _begin(self, before_serving: Callable[[Engine], None]) -> None:
         events = await self._journal.events("", 0, KEPT_EVENTS)
-        operations = await self._journal.operations(KEPT_OPERATIONS)
+        operations = await self._journal.summaries(KEPT_OPERATIONS)
         self._store.began(__version__)
         self._store.recall(reversed(events), reversed(operations))
         await self._memory.recall()

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from typing import Protocol
 
 from plasmatui.model.event import AuditLine, Event, EventLine
-from plasmatui.model.operation import OperationRecord
+from plasmatui.model.operation import NodeRecord, OperationRecord
 
 
 class Journal(Protocol):
@@ -31,7 +32,10 @@ class Journal(Protocol):
     def add_audit(self, line: AuditLine) -> None: ...
 
     def put_operation(self, record: OperationRecord) -> None:
-        """Store the latest record of an operation."""
+        """Store the header of an operation. If `record` has nodes, they are all of its rows."""
+
+    def put_row(self, number: int, index: int, row: NodeRecord) -> None:
+        """Store one node of an operation."""
 
     async def flush(self) -> bool:
         """Wait until everything so far is written. Return False if it cannot be written now."""
@@ -49,9 +53,14 @@ class Journal(Protocol):
         """Return audit lines, newest first: only about `nodes` (none: all), by `user` ("": all users), between two
         times (Unix seconds, 0: no limit)."""
 
-    async def operations(self, limit: int, number: int = 0, before: int = 0) -> tuple[OperationRecord, ...]:
+    async def operations(
+        self, limit: int, number: int = 0, before: int = 0, *, nodes: Collection[str] | None = None
+    ) -> tuple[OperationRecord, ...]:
         """Return operations, newest first. `number` selects one; otherwise only those before `before` (0: the
-        newest)."""
+        newest). `nodes`: only their rows are read."""
+
+    async def summaries(self, limit: int, number: int = 0, before: int = 0) -> tuple[OperationRecord, ...]:
+        """Same as `operations`, at a cost that does not grow with their steps. See `model.rows.summarized`."""
 
     async def unfinished(self) -> tuple[OperationRecord, ...]:
         """Return operations that had not ended when they were last written, oldest first."""

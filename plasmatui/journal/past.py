@@ -7,7 +7,8 @@ from typing import Any, Final
 
 import msgspec
 
-from plasmatui.journal.records import COLUMNS, UNREADABLE, read_records
+from plasmatui.journal import operations
+from plasmatui.journal.records import UNREADABLE
 from plasmatui.journal.sqlite import SqliteJournal
 from plasmatui.model.event import Event, EventLine
 from plasmatui.model.health import GroupState, NodeServices
@@ -107,12 +108,18 @@ class PastJournal:
         """Return the newest events with text up to a number, oldest first."""
         return tuple(reversed(await self._journal.events("", upto + 1, limit)))
 
-    async def operations(self, at: float, limit: int) -> tuple[OperationRecord, ...]:
-        """Return the operations that had begun, in their current state, newest first."""
+    async def operations(self, at: float, limit: int, *, summaries: bool) -> tuple[OperationRecord, ...]:
+        """Return the operations that had begun, in their current state, newest first. With `summaries`, only those
+        that still ran then are whole."""
 
         def read(connection: sqlite3.Connection) -> tuple[OperationRecord, ...]:
-            query = f"SELECT {COLUMNS} FROM operations WHERE begin <= ? ORDER BY number DESC LIMIT ?"  # noqa: S608
-            return read_records(connection.execute(query, (at, limit)))
+            read_some = operations.summaries if summaries else operations.read
+            return tuple(
+                operations.read(connection, "number = ?", (each.number,))[0]
+                if each.partial and not 0 < each.end <= at
+                else each
+                for each in read_some(connection, "begin <= ? ORDER BY number DESC LIMIT ?", (at, limit))
+            )
 
         return await self._journal.read(read, tuple[OperationRecord, ...]())
 

@@ -7,8 +7,6 @@ that an operation which this program cannot continue is at least shown, and its 
 from __future__ import annotations
 
 import re
-import sqlite3
-from collections.abc import Iterable
 from typing import Any
 
 import msgspec
@@ -26,9 +24,6 @@ from plasmatui.model.operation import (
     UnknownOrder,
 )
 from plasmatui.model.words import OperationState, StepResult
-
-COLUMNS = "number, begin, ended, record"
-"""Columns of the operations table for `read_records`."""
 
 UNREADABLE = (msgspec.MsgspecError, UnicodeDecodeError, RecursionError)
 
@@ -71,20 +66,25 @@ _decode = msgspec.msgpack.Decoder(OperationRecord).decode
 _decode_outline = msgspec.msgpack.Decoder(_Outline).decode
 
 
-def read_records(rows: Iterable[sqlite3.Row | tuple[Any, ...]]) -> tuple[OperationRecord, ...]:
-    """Read operations from rows with `COLUMNS`. Records of another version and damaged ones are included."""
-    return tuple(read_record(*row) for row in rows)
-
-
 def read_record(number: int, begin: float, ended: int, blob: object) -> OperationRecord:
     """Read an operation. `unknown` names the parts that this program does not know. If there are any, an unfinished
     operation is put on hold."""
     data = blob if isinstance(blob, bytes) else b""
     try:
-        record = _decode(data)
-        unknown = _unknown(record)
+        record, unknown = _decode(data), ""
     except UNREADABLE:
         record, unknown = _outlined(number, begin, data)
+    return interpreted(record, ended=bool(ended), unknown=unknown)
+
+
+def understood(record: OperationRecord) -> bool:
+    """Whether this program knows all parts of a record."""
+    return not _unknown(record)
+
+
+def interpreted(record: OperationRecord, *, ended: bool, unknown: str = "") -> OperationRecord:
+    """Return a decoded record as `read_record` does. `unknown`: what was already found not to be readable."""
+    unknown = unknown or _unknown(record)
     if not unknown:
         record = _with_names_of_today(record)
     if record.format < 2:
@@ -95,7 +95,7 @@ def read_record(number: int, begin: float, ended: int, blob: object) -> Operatio
         return _with_state(record, OperationState.FAILED, unknown=unknown)
     text = (
         f"begun by plasmatui {record.program}; this version cannot continue it: {unknown}. Start plasmatui "
-        f"{record.program} to continue it, or give its nodes back: plasmatui ops cancel {number}"
+        f"{record.program} to continue it, or give its nodes back: plasmatui ops cancel {record.number}"
     )
     return _with_state(record, OperationState.HELD, unknown=unknown, held=text)
 

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
-TABLES: Final = ("audit", "operations", "memory", "events", "boots", "durations")
+TABLES: Final = ("audit", "operations", "memory", "operation_nodes", "events", "boots", "durations")
 """Tables to copy, the most important first. Log positions and signals are missing, since they are only valid when
 complete."""
 

@@ -4,16 +4,11 @@ from __future__ import annotations
 
 import sqlite3
 
-VERSION = 4
+VERSION = 5
 """Version in `PRAGMA user_version`. A file with a higher one was written by a newer program and must not be changed."""
 
-KEPT_EVENTS = 200_000
-KEPT_AUDIT = 200_000
-KEPT_OPERATIONS = 10_000
-"""Numbers of rows to keep, about 200 MB in total. The oldest are deleted first."""
-
-KEPT_BOOTS = 10_000
-KEPT_DURATIONS = 50_000
+ROW_BITS = 20
+"""The id of a node's row is the operation's number, shifted by this, plus the node's index. That needs no index."""
 
 _TABLES = """
 CREATE TABLE IF NOT EXISTS events (
@@ -38,7 +33,7 @@ CREATE TABLE IF NOT EXISTS operations (
     number INTEGER PRIMARY KEY,
     begin REAL NOT NULL,
     ended INTEGER NOT NULL,
-    record BLOB NOT NULL           -- msgpack of model.operation.OperationRecord
+    record BLOB NOT NULL           -- msgpack of model.operation.OperationRecord; see journal.operations
 );
 CREATE INDEX IF NOT EXISTS operations_unfinished ON operations (number) WHERE NOT ended;
 -- since version 2:
@@ -74,6 +69,13 @@ CREATE TABLE IF NOT EXISTS durations (
 CREATE TABLE IF NOT EXISTS memory (
     key TEXT PRIMARY KEY,
     value BLOB NOT NULL            -- see journal.memory
+);
+-- since version 5:
+CREATE TABLE IF NOT EXISTS operation_nodes (
+    id INTEGER PRIMARY KEY,        -- see ROW_BITS
+    node TEXT NOT NULL,
+    done INTEGER NOT NULL,
+    record BLOB NOT NULL           -- zlib of msgpack of model.operation.NodeRecord
 );
 """
 
@@ -111,21 +113,3 @@ def prepare(connection: sqlite3.Connection) -> None:
         since = _SINCE_4 if version < 4 else ""
         # In one transaction: a partly changed table could not be migrated again.
         connection.executescript(f"BEGIN IMMEDIATE; {_TABLES} {since} PRAGMA user_version={VERSION}; COMMIT;")
-
-
-def prune(connection: sqlite3.Connection) -> None:
-    """Delete the oldest rows beyond the limits. An operation that has not ended is never deleted.
-
-    Raises:
-        sqlite3.Error: the file cannot be written.
-    """
-    for table, kept, which in (
-        ("events", KEPT_EVENTS, ""),
-        ("audit", KEPT_AUDIT, ""),
-        ("operations", KEPT_OPERATIONS, " AND ended"),
-        ("boots", KEPT_BOOTS, ""),
-        ("durations", KEPT_DURATIONS, ""),
-    ):
-        # Count rows, since numbers may have gaps. With fewer rows the inner query is NULL, and nothing matches.
-        oldest = f"SELECT number FROM {table} ORDER BY number DESC LIMIT 1 OFFSET {kept - 1}"  # noqa: S608
-        connection.execute(f"DELETE FROM {table} WHERE number < ({oldest}){which}")  # noqa: S608

@@ -10,12 +10,13 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import functools
 import math
 import sqlite3
 import threading
 import time
 from collections import deque
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from itertools import groupby
@@ -25,12 +26,16 @@ from typing import TypeVar
 
 import msgspec
 
+from plasmatui.journal import operations
 from plasmatui.journal.journal import Numbers
 from plasmatui.journal.opening import close, is_corrupt, open_journal
-from plasmatui.journal.records import COLUMNS, cancelled, read_record, read_records
-from plasmatui.journal.schema import NewerSchemaError, prune
+from plasmatui.journal.operations import Unwritten
+from plasmatui.journal.pruning import prune
+from plasmatui.journal.records import read_record
+from plasmatui.journal.schema import NewerSchemaError
 from plasmatui.model.event import AuditLine, Event, EventLine
-from plasmatui.model.operation import OperationRecord, login_suffix
+from plasmatui.model.operation import NodeRecord, OperationRecord, login_suffix
+from plasmatui.model.rows import summarized
 
 T = TypeVar("T")
 
@@ -58,7 +63,6 @@ PRUNE_EVERY = 10_000
 _EVENT = "INSERT OR REPLACE INTO events VALUES (?,?,?,?,?,?,?)"
 _AUDIT = "INSERT OR IGNORE INTO audit VALUES (?,?,?,?,?,?,?,?,?,?,?)"
 _AUDIT_READ = "SELECT number, wall, actor, node, text, result, uid, client, operation, before, after FROM audit"
-_OPERATION = "INSERT OR REPLACE INTO operations VALUES (?,?,?,?)"
 _CANCEL = "UPDATE operations SET ended = 1, record = ? WHERE number = ?"
 
 _NONE: tuple[OperationRecord, ...] = ()
@@ -73,7 +77,7 @@ class _Work:
     """Rows of one transaction. After it, all calls up to number `upto` are complete."""
 
     rows: list[Row]
-    operations: dict[int, OperationRecord]
+    operations: dict[int, Unwritten]
     upto: int
     closing: bool
 
@@ -93,7 +97,8 @@ class SqliteJournal:
         self.on_problem = on_problem
         self._retry = retry
         self._pending: deque[Row] = deque()
-        self._operations: dict[int, OperationRecord] = {}
+        self._operations: dict[int, Unwritten] = {}
+        self._in_write: dict[int, Unwritten] = {}
         self._corrupt = False
         self._unpruned = 0
         self._writing = 0.0  # monotonic start time of the running write, 0: none
@@ -146,9 +151,18 @@ class SqliteJournal:
         self._put((_AUDIT, msgspec.structs.astuple(line)))
 
     def put_operation(self, record: OperationRecord) -> None:
+        header = msgspec.structs.replace(record, nodes=(), size=record.size or len(record.nodes))
+        self._change(record.number, header, dict(enumerate(record.nodes)))
+
+    def put_row(self, number: int, index: int, row: NodeRecord) -> None:
+        self._change(number, None, {index: row})
+
+    def _change(self, number: int, header: OperationRecord | None, rows: dict[int, NodeRecord]) -> None:
         with self._wake:
-            # Encode it at the write: a large operation changes more often than it is written.
-            self._operations[record.number] = record
+            # They are encoded at the write: a row may change more often than it is written.
+            changes = self._operations.setdefault(number, Unwritten())
+            changes.header = header or changes.header
+            changes.rows |= rows
             self._given += 1
             self._wake.notify()
 
@@ -203,12 +217,15 @@ class SqliteJournal:
                     connection, told = open_journal(self._path, corrupt=corrupt)
                     if told:
                         self._tell(told)
+                    if operations.split_old(connection):
+                        with contextlib.suppress(sqlite3.OperationalError):  # it needs room for a copy
+                            connection.execute("VACUUM")
                     prune(connection)
                 elif self._unpruned >= PRUNE_EVERY:
                     prune(connection)
                     self._unpruned = 0
                 lost = _commit(connection, work)
-                self._unpruned += len(work.rows) + len(work.operations)
+                self._unpruned += len(work.rows) + sum(1 + len(each.rows) for each in work.operations.values())
             except (sqlite3.Error, UnicodeDecodeError, OSError, NewerSchemaError) as error:
                 close(connection)
                 connection = None
@@ -234,12 +251,13 @@ class SqliteJournal:
                 self._wake.wait_for(lambda: self._pending or self._operations or self._corrupt or self._closing)
             work = _Work(list(self._pending), dict(self._operations), self._given, self._closing)
             self._pending.clear()
-            self._operations.clear()
+            self._in_write, self._operations = work.operations, {}
             return work
 
     def _written(self, work: _Work, lost: int) -> None:
         with self._wake:
             self._writing = 0.0
+            self._in_write = {}
             self._settled = work.upto
             self.lost += lost
             was, self.problem = self.problem, ""
@@ -250,7 +268,7 @@ class SqliteJournal:
     def _put_back(self, work: _Work) -> None:
         with self._wake:
             self._pending.extendleft(reversed(work.rows))
-            self._operations = work.operations | self._operations
+            self._operations, self._in_write = self._unwritten_operations(), {}
 
     def _failed(self, work: _Work, error: Exception) -> None:
         self._put_back(work)
@@ -343,26 +361,51 @@ class SqliteJournal:
         ]
         return _newest(kept, fits, limit, lambda line: line.number)
 
-    async def operations(self, limit: int, number: int = 0, before: int = 0) -> tuple[OperationRecord, ...]:
-        where, values = ("number = ?", (number, limit)) if number else ("number < ?", (before or 1 << 62, limit))
-        query = f"SELECT {COLUMNS} FROM operations WHERE {where} ORDER BY number DESC LIMIT ?"  # noqa: S608
-        kept = await self.read(lambda connection: read_records(connection.execute(query, values)), _NONE)
+    async def operations(
+        self, limit: int, number: int = 0, before: int = 0, *, nodes: Collection[str] | None = None
+    ) -> tuple[OperationRecord, ...]:
+        where, values = _selection(limit, number, before)
+        kept = await self.read(lambda connection: operations.read(connection, where, values, nodes), _NONE)
+        waiting = [
+            record
+            if nodes is None
+            else msgspec.structs.replace(record, nodes=tuple(row for row in record.nodes if row.node in nodes))
+            for record in await self._waiting(number, before)
+        ]
+        return _newest(kept, waiting, limit, lambda record: record.number)
+
+    async def summaries(self, limit: int, number: int = 0, before: int = 0) -> tuple[OperationRecord, ...]:
+        where, values = _selection(limit, number, before)
+        kept = await self.read(lambda connection: operations.summaries(connection, where, values), _NONE)
+        waiting = [summarized(record) for record in await self._waiting(number, before)]
+        return _newest(kept, waiting, limit, lambda record: record.number)
+
+    async def _waiting(self, number: int, before: int) -> list[OperationRecord]:
+        """Return the selected operations whose header is not written yet, as after a failed or slow write."""
         with self._wake:
-            waiting = tuple(self._operations.values())
-        end = before or 1 << 62
-        fits = [record for record in waiting if number in (0, record.number) and (number or record.number < end)]
-        return _newest(kept, fits, limit, lambda record: record.number)
+            unwritten = self._unwritten_operations()
+        found = []
+        for each, changes in unwritten.items():
+            if changes.header is not None and (each == number or (not number and each < (before or 1 << 62))):
+                query = functools.partial(operations.read, where="number = ?", values=(each,))
+                found.append(changes.applied(changes.header, await self._read(query, _NONE, again=False)))
+        return found
+
+    def _unwritten_operations(self) -> dict[int, Unwritten]:
+        """Return copies of the changes that are being written or wait for it. The caller holds the lock."""
+        return {
+            number: self._in_write.get(number, Unwritten()).followed_by(self._operations.get(number, Unwritten()))
+            for number in self._in_write | self._operations
+        }
 
     async def unfinished(self) -> tuple[OperationRecord, ...]:
-        query = f"SELECT {COLUMNS} FROM operations WHERE NOT ended ORDER BY number"  # noqa: S608
-        return await self.read(lambda connection: read_records(connection.execute(query)), _NONE)
+        return await self.read(lambda connection: operations.read(connection, "NOT ended ORDER BY number", ()), _NONE)
 
     async def cancel(self, number: int, text: str) -> OperationRecord:
         """Mark an operation of another program version as cancelled. `text` says who cancelled it."""
-        query = f"SELECT {COLUMNS} FROM operations WHERE number = ?"  # noqa: S608
-        found = await self.read(lambda connection: connection.execute(query, (number,)).fetchone(), None)
-        _, begin, _, blob = found or (number, 0.0, 0, b"")
-        blob = cancelled(blob, time.time(), text)
+        begin, blob = await self.read(
+            lambda connection: operations.as_cancelled(connection, number, time.time(), text), (0.0, b"")
+        )
         self.put_rows([(_CANCEL, (blob, number))])
         return read_record(number, begin, 1, blob)
 
@@ -373,6 +416,9 @@ class SqliteJournal:
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(READ_LIMIT):
                 await self.flush()
+        return await self._read(read, otherwise, again=again)
+
+    async def _read(self, read: Callable[[sqlite3.Connection], T], otherwise: T, *, again: bool) -> T:
         if not self._path.exists():
             return otherwise
 
@@ -381,6 +427,7 @@ class SqliteJournal:
             mode = "mode=ro&immutable=1" if self.problem else "mode=ro"
             connection = sqlite3.connect(f"{self._path.absolute().as_uri()}?{mode}", uri=True)
             try:
+                connection.execute("BEGIN")  # header and rows of an operation are of one moment
                 return read(connection)
             finally:
                 connection.close()
@@ -399,6 +446,11 @@ class SqliteJournal:
     def _unwritten(self, statement: str) -> list[tuple[object, ...]]:
         with self._wake:
             return [row for kind, row in self._pending if kind == statement]
+
+
+def _selection(limit: int, number: int, before: int) -> tuple[str, tuple[object, ...]]:
+    where, first = ("number = ?", number) if number else ("number < ?", before or 1 << 62)
+    return f"{where} ORDER BY number DESC LIMIT ?", (first, limit)
 
 
 def _write_some(connection: sqlite3.Connection, statement: str, rows: Iterator[tuple[object, ...]]) -> int:
@@ -424,9 +476,8 @@ def _commit(connection: sqlite3.Connection, work: _Work) -> int:
     try:
         for statement, rows in groupby(work.rows, key=itemgetter(0)):
             lost += _write_some(connection, statement, (values for _, values in rows))
-        for record in work.operations.values():
-            values = (record.number, record.begin, int(record.state.ended), _encode(record))
-            connection.execute(_OPERATION, values)
+        for number, changes in work.operations.items():
+            operations.write(connection, number, changes)
         connection.execute("COMMIT")
     except sqlite3.Error:
         with contextlib.suppress(sqlite3.Error):

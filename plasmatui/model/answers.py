@@ -9,7 +9,7 @@ from plasmatui.model.checks import Certificates, CheckAnswer
 from plasmatui.model.event import AuditLine, EventLine
 from plasmatui.model.health import GroupState, HealthLook, NodeServices, NodeSystem, Replication, Trend
 from plasmatui.model.node import ConsoleState, Node, NodeState
-from plasmatui.model.operation import OperationRecord, OperationSummary, Plan
+from plasmatui.model.operation import NodeRecord, OperationRecord, OperationSummary, Plan
 from plasmatui.model.past import Past
 from plasmatui.model.pxe import ImageProgress, ImageVerified, PxeReply
 from plasmatui.model.system import Generation
@@ -296,12 +296,22 @@ ReplyBody = (
 ItemBody = NodeAnswer | CheckAnswer | ImageProgress | ImageVerified | PlanProgress
 
 
+class Row(msgspec.Struct, frozen=True):
+    """A node of operation `number` that has changed, without the steps that were sent before."""
+
+    number: int
+    node: NodeRecord
+
+
 class Changes(msgspec.Struct, frozen=True, tag="changes"):
     """Changed values, pushed at most ten times a second. Each value is complete and replaces the previous one of the
     same key.
 
     `nodes` is set only after the inventory was read again, and then has all nodes. `groups`, `clients` and `standing`
     are complete if set. `notices` has only new ones, `standing` all that still apply.
+
+    On the wire `operations` has the headers that changed, and `rows` the nodes. `EngineClient` puts them together: its
+    `on_changes` gets every changed operation with all of its nodes.
     """
 
     seq: int
@@ -320,6 +330,7 @@ class Changes(msgspec.Struct, frozen=True, tag="changes"):
     clients: tuple[ClientInfo, ...] | None = None
     systems: tuple[NodeSystem, ...] = ()
     standing: tuple[str, ...] | None = None
+    rows: tuple[Row, ...] = ()
 
 
 class LogLines(msgspec.Struct, frozen=True, tag="log-lines"):

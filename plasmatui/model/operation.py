@@ -279,7 +279,8 @@ class OperationRecord(msgspec.Struct, frozen=True):
         unknown: parts that this version does not know, so that it cannot continue the operation; empty for its own.
         engine: id of the engine that started it, used in names of units and files on nodes; empty for 0.1.0.
         unattended: see `requests.StartOrder`.
-        tally: set only in a summary of an ended operation, which has no `nodes`.
+        size: number of its nodes, also where `nodes` leaves some out; 0 if it was not counted.
+        tally: set once it has ended.
     """
 
     number: int
@@ -301,7 +302,13 @@ class OperationRecord(msgspec.Struct, frozen=True):
     unknown: str = ""
     engine: str = ""
     unattended: bool = False
+    size: int = 0
     tally: Tally | None = None
+
+    @property
+    def partial(self) -> bool:
+        """Whether rows or steps are left out, as in a summary."""
+        return len(self.nodes) < self.size or any(node.omitted for node in self.nodes)
 
     @property
     def mark(self) -> str:
@@ -310,5 +317,6 @@ class OperationRecord(msgspec.Struct, frozen=True):
 
     @property
     def summary(self) -> OperationSummary:
-        done = sum(node.state is OperationState.DONE for node in self.nodes)
-        return OperationSummary(self.number, self.state, self.begin, self.end, self.by, self.cli, done, len(self.nodes))
+        done = self.tally.done if self.tally else sum(node.state is OperationState.DONE for node in self.nodes)
+        size = self.size or len(self.nodes)
+        return OperationSummary(self.number, self.state, self.begin, self.end, self.by, self.cli, done, size)

@@ -11,11 +11,12 @@ from plasmatui.model.operation import OperationRecord
 class AskPast(msgspec.Struct, frozen=True, tag="past"):
     """Ask for the state of the nodes at a time (Unix seconds). Reply: `Past`; Problem "no-past" if it is not stored.
 
-    `step`: -1 for the time of the previous event, 1 for that of the next one.
+    `step`: -1 for the time of the previous event, 1 for that of the next one. `summaries`: as for `Watch`.
     """
 
     at: float
     step: int = 0
+    summaries: bool = False
 
 
 class Past(msgspec.Struct, frozen=True, tag="past"):

@@ -4,4 +4,7 @@ PROTOCOL = 23
 """Increase this whenever a struct of `wire` changes in a way that an older side cannot read."""
 
 MAX_FRAME = 16 * 1024 * 1024
-"""Most bytes of a frame. A longer one ends the connection."""
+"""Most bytes of a client's frame. A longer one ends the connection."""
+
+MAX_ANSWER = 1 << 30
+"""The same for the engine's frames. The plan or the whole record of an update takes about 12 kB for each node."""

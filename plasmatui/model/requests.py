@@ -10,7 +10,13 @@ from plasmatui.model.pxe import PxeRequest
 
 
 class Watch(msgspec.Struct, frozen=True, tag="watch"):
-    """Subscribe to the state. Reply: `Snapshot`; then `Changes` are pushed."""
+    """Subscribe to the state. Reply: `Snapshot`; then `Changes` are pushed.
+
+    `summaries`: leave out the earlier steps of running operations, and of ended ones all but the tally and the nodes
+    that failed there last. The answer then does not grow with the history; `ListOperations` has the rest.
+    """
+
+    summaries: bool = False
 
 
 class Query(msgspec.Struct, frozen=True, tag="query"):
@@ -114,11 +120,12 @@ class AskOperationLog(msgspec.Struct, frozen=True, tag="operation-log"):
 
 class ListOperations(msgspec.Struct, frozen=True, tag="operations"):
     """List operations, newest first. Reply: `Operations`. `number` selects one; else only those before number
-    `before` (0: the newest)."""
+    `before` (0: the newest). `summaries`: as for `Watch`."""
 
     limit: int = 50
     number: int = 0
     before: int = 0
+    summaries: bool = False
 
 
 class ListEvents(msgspec.Struct, frozen=True, tag="events"):

@@ -14,6 +14,7 @@ from plasmatui.model.answers import *
 from plasmatui.model.checks import *
 from plasmatui.model.node import Node
 from plasmatui.model.past import *
+from plasmatui.model.protocol import MAX_ANSWER as MAX_ANSWER
 from plasmatui.model.protocol import MAX_FRAME as MAX_FRAME
 from plasmatui.model.protocol import PROTOCOL as PROTOCOL
 from plasmatui.model.pxe import *

@@ -31,7 +31,8 @@ class StoredRecords:
             return wire.OperationLog(*read_page(output_file(self._output, body.number, body.node), body.offset))
         if isinstance(body, wire.ListAudit):
             return wire.Audit(await self._journal.audit(body.limit, body.nodes, body.since, body.user, body.until))
-        return wire.Operations(await self._journal.operations(body.limit, body.number, body.before))
+        read = self._journal.summaries if body.summaries else self._journal.operations
+        return wire.Operations(await read(body.limit, body.number, body.before))
 
     async def engines(self) -> tuple[wire.EngineInfo, ...]:
         """Return no engines: only a running one knows those on other hosts."""

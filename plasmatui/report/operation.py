@@ -7,6 +7,7 @@ import re
 import msgspec
 
 from plasmatui import units
+from plasmatui.inventory.ranges import fold
 from plasmatui.model.operation import (
     NodeRecord,
     OperationRecord,
@@ -44,6 +45,8 @@ class Counts(msgspec.Struct, frozen=True):
 
 def counts(record: OperationRecord) -> Counts:
     """Count the nodes of an operation by state."""
+    if (tally := record.tally) is not None:
+        return Counts(record.size, record.size, tally.done, tally.failed, tally.cancelled, 0)
     states = [node.state for node in record.nodes]
     return Counts(
         len(states),
@@ -53,6 +56,11 @@ def counts(record: OperationRecord) -> Counts:
         states.count(OperationState.CANCELLED),
         states.count(OperationState.HELD),
     )
+
+
+def node_set(record: OperationRecord) -> str:
+    """Return the nodes of an operation as a node set, also of a summary."""
+    return record.tally.nodes if record.tally else fold([node.node for node in record.nodes])
 
 
 def order_words(order: Order | UnknownOrder) -> str:

@@ -18,7 +18,7 @@ from plasmatui.engine.consoles import recording
 from plasmatui.engine.engine import Engine
 from plasmatui.engine.process.process import make_directories
 from plasmatui.inventory.inventory import Inventory
-from plasmatui.journal import schema
+from plasmatui.journal import pruning
 from plasmatui.model.event import FindingCleared, FindingRaised, HealthSeen, Payload, PowerSeen, StageSeen
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.node import Finding, StageState
@@ -82,7 +82,7 @@ async def memory(report: Report) -> None:
     with (
         tempfile.TemporaryDirectory(prefix="pt-") as name,
         mock.patch.dict(os.environ, _places(name)),
-        mock.patch.object(schema, "KEPT_EVENTS", KEPT),
+        mock.patch.object(pruning, "KEPT_EVENTS", KEPT),
         mock.patch.dict(recording.SegmentFiles.__init__.__kwdefaults__, size=SEGMENT),
     ):
         inventory = rack(NODES, Path(name) / "inventory.yaml")

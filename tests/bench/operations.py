@@ -62,7 +62,7 @@ class _Engine:
     async def run(self) -> OperationRecord:
         """One operation on all nodes, from start to end."""
         ended = asyncio.Event()
-        self.store.on_operation = lambda record: ended.set() if record.state.ended else None
+        self.store.subscribe(lambda changes, _: any(each.state.ended for each in changes.operations) and ended.set())
         number = self.runner.start(RollbackOrder(), self.nodes, "bench").number
         await ended.wait()
         record = self.store.operations[number]

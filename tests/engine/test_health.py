@@ -18,7 +18,6 @@ from plasmatui.engine.health import health
 from plasmatui.engine.health.facts import (
     group_state,
     is_out,
-    nodes_out,
     quorum_findings,
     service_findings,
     services_of,
@@ -33,6 +32,7 @@ from plasmatui.model import wire
 from plasmatui.model.event import PowerSeen
 from plasmatui.model.node import NodeState, PowerState, StageState
 from plasmatui.model.operation import DrainOrder, NodeRecord, OperationRecord, Pace, StepRecord
+from plasmatui.model.rows import Rows
 from plasmatui.model.step import Effect
 from plasmatui.model.words import Health, Lifecycle, OperationState, Power, Severity, Stage
 from tests.engine.conftest import Running, Start, until
@@ -293,8 +293,7 @@ def test_what_is_out_on_purpose_is_no_finding(
         )
         record = OperationRecord(1, DrainOrder(), "anna", "cli", 1.0, OperationState.RUNNING, (node,), Pace())
     state = NodeState("n1", lifecycle=lifecycle, operation=int(record is not None))
-    assert is_out(state, record) is out
-    assert nodes_out({"n1": state}, {1: record} if record is not None else {}) == ({"n1"} if out else set())
+    assert is_out(state, Rows([record] if record else [])) is out
     found = (ServiceHealth("n1", "iam", Health.DEGRADED, "chainfire disconnected"),)
     assert bool(service_findings(found, 5.0, silence_wrong=False, out=out)) is not out
 

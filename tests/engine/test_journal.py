@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from plasmatui.journal import schema, sqlite
+from plasmatui.journal import pruning, sqlite
 from plasmatui.journal.sqlite import SqliteJournal
 from plasmatui.model.event import AuditLine, Event, EventLine, PowerSeen
 from plasmatui.model.operation import NodeRecord, OperationRecord, Pace, PowerOrder
@@ -26,7 +26,15 @@ def line(number: int, node: str = "n1", text: str = "power on") -> tuple[EventLi
 
 def operation(number: int, state: OperationState = OperationState.RUNNING) -> OperationRecord:
     return OperationRecord(
-        number, PowerOrder(PowerAction.ON), "anna", "plasmatui power on n1", 1.0, state, (NodeRecord("n1"),), Pace()
+        number,
+        PowerOrder(PowerAction.ON),
+        "anna",
+        "plasmatui power on n1",
+        1.0,
+        state,
+        (NodeRecord("n1"),),
+        Pace(),
+        size=1,
     )
 
 
@@ -63,7 +71,7 @@ async def test_kept_over_a_restart(tmp_path: Path) -> None:
 
 async def test_the_oldest_rows_make_room(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     for name in ("KEPT_EVENTS", "KEPT_AUDIT", "KEPT_OPERATIONS"):
-        monkeypatch.setattr(schema, name, 3)
+        monkeypatch.setattr(pruning, name, 3)
     monkeypatch.setattr(sqlite, "PRUNE_EVERY", 5)
     path = tmp_path / "journal.db"
     journal = await opened(path)

@@ -33,7 +33,7 @@ async def test_an_order_to_all_nodes_holds_up_nobody(tmp_path: Path) -> None:
     await journal.open()
     logs.start()
     ended = asyncio.Event()
-    store.on_operation = lambda record: ended.set() if record.state.ended else None
+    store.subscribe(lambda changes, _: any(each.state.ended for each in changes.operations) and ended.set())
     try:
         with no_long_turns():
             number = runner.start(PowerOrder(PowerAction.OFF), tuple(inventory.nodes), "ben").number

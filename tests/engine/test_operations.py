@@ -24,6 +24,7 @@ from plasmatui.model.operation import (
     PowerOrder,
     StepRecord,
 )
+from plasmatui.model.rows import Rows
 from plasmatui.model.words import OperationState, Power, PowerAction, StepResult
 from plasmatui.operations.power import bootdev, identify
 from plasmatui.operations.power import power as power_module
@@ -41,7 +42,8 @@ class Ledger:
     """Writes down everything, in order."""
 
     def __init__(self) -> None:
-        self.records: dict[int, OperationRecord] = {}
+        self.records = Rows()
+        self._last = 0
         self.intents: list[OperationRecord] = []
         self.told: list[tuple[str, Payload]] = []
         self.audited: list[tuple[str, str, str, str]] = []
@@ -49,15 +51,19 @@ class Ledger:
         self.logged: list[tuple[str, str]] = []
         self.problem = ""
 
-    async def intent(self, record: OperationRecord) -> bool:
-        self.intents.append(record)
+    async def intent(self) -> bool:
+        self.intents.append(self.records[self._last])
         return True
 
     async def trouble(self) -> str:
         return self.problem
 
     def changed(self, record: OperationRecord) -> None:
-        self.records[record.number] = record
+        self.records.put(record)
+
+    def row(self, number: int, index: int, row: NodeRecord) -> None:
+        self.records.put_row(number, row)
+        self._last = number
 
     def tell(self, node: str, source: str, payload: Payload) -> None:
         self.told.append((node, payload))
@@ -69,8 +75,8 @@ class Ledger:
     def standing(self, node: str) -> str:
         return "active"
 
-    def progress(self, record: OperationRecord) -> None:
-        self.records[record.number] = record
+    def progress(self, number: int, row: NodeRecord) -> None:
+        self.records.put_row(number, row)
 
     def log(self, number: int, node: str, text: str) -> None:
         self.logged.append((node, text))

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 
 import msgspec
-import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -31,7 +30,7 @@ from plasmatui.model.event import (
 )
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.node import BmcState, ConsoleState, Finding, Node, NodeState
-from plasmatui.model.operation import DrainOrder, NodeRecord, OperationRecord, Pace
+from plasmatui.model.operation import NodeRecord
 from plasmatui.model.words import BmcStatus, ConsoleStatus, OperationState, Power, Severity
 from plasmatui.text import is_clean
 
@@ -219,28 +218,6 @@ async def test_changes_are_batched_and_encoded_once() -> None:
     assert all(len(batch.states) == 1 for batch in kept.batches), "the latest value of each key only"
     numbers = [line.number for line in kept.lines]
     assert numbers == list(range(41, 41 + count))
-
-
-async def test_progress_of_a_large_operation_is_sent_less_often(monkeypatch: pytest.MonkeyPatch) -> None:
-    kept = Kept()
-    store = kept.store("a")
-    store.subscribe(kept.take)
-    clock = 100.0
-    monkeypatch.setattr("plasmatui.engine.state.store.time.monotonic", lambda: clock)
-
-    def sent(seconds: float, size: int, message: str, state: OperationState = OperationState.RUNNING) -> list[str]:
-        nonlocal clock
-        clock += seconds
-        nodes = tuple(NodeRecord(f"n{place}", OperationState.RUNNING, message=message) for place in range(size))
-        store.operation(OperationRecord(size, DrainOrder(), "anna", "", 1.0, state, nodes, Pace()))
-        before = len(kept.batches)
-        store.flush()
-        return [each.nodes[0].message for batch in kept.batches[before:] for each in batch.operations]
-
-    assert [sent(0.1, 50, "one"), sent(0.1, 50, "two")] == [["one"], ["two"]]
-    assert [sent(0.1, 51, "one"), sent(0.1, 51, "two"), sent(0.5, 51, "three")] == [["one"], [], []]
-    assert sent(0.5, 51, "four") == ["four"]
-    assert sent(0.1, 51, "end", OperationState.DONE) == ["end"], "only progress waits"
 
 
 async def test_a_snapshot_and_the_changes_after_it_miss_nothing() -> None:

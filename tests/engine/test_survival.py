@@ -363,7 +363,7 @@ async def test_a_try_after_one_that_failed_before_the_wipe_wipes_nothing_twice(r
 
 
 async def test_a_journal_that_is_not_kept_stops_what_destroys(rig: Rig) -> None:
-    async def lost(record: OperationRecord) -> bool:
+    async def lost() -> bool:
         return False
 
     rig.ledger.intent = lost  # type: ignore[method-assign]

@@ -20,6 +20,7 @@ from typing import Any, cast
 
 import msgspec
 import pytest
+from msgspec.structs import replace
 
 from plasmatui.base.files import write_atomic
 from plasmatui.bmc.controller import BmcError, BmcTarget, Controller, target_of
@@ -36,7 +37,7 @@ from plasmatui.model.bmc import BootDevice
 from plasmatui.model.event import BmcChanged, ConsoleChanged, Event, Payload, PowerSeen
 from plasmatui.model.facts import Identity
 from plasmatui.model.node import BmcState, ConsoleState
-from plasmatui.model.operation import OperationRecord, Order, Plan
+from plasmatui.model.operation import NodeRecord, OperationRecord, Order, Plan
 from plasmatui.model.words import BmcStatus, ConsoleStatus, Power, PowerAction
 from plasmatui.nix import evaluation, job, programs
 from plasmatui.operations.install import flake, system_copy
@@ -412,6 +413,7 @@ class Engines:
             patch.setattr(SqliteJournal, name, _awaited_really(loop, getattr(SqliteJournal, name)))
         patch.setattr(Standstills, "_look", lambda _: None)  # it compares real clocks, on which a busy host is slow
         self.life: Life | None = None
+        self._rows: dict[int, dict[str, NodeRecord]] = {}
 
     async def start(self) -> Engine:
         self.number += 1
@@ -423,6 +425,10 @@ class Engines:
 
         inventory = load(self.paths.inventory)
         self.engine = await life.run(Engine.start(self.paths, inventory, cast(Any, backend), idle=0))
+        for record in self.engine._store.operations.values():
+            for row in () if record.state.ended else record.nodes:
+                self._keep_row(record, row)
+        self.engine._store.on_row.append(self._keep_row)
         return self.engine
 
     @property
@@ -442,7 +448,12 @@ class Engines:
         return life.call(lambda: engine._runner.start(plan.order, nodes, "anna", plan.pace).number)
 
     def record(self, number: int) -> OperationRecord:
-        return self._now[0]._store.operations[number]
+        """The whole record, also where the engine keeps only its summary."""
+        record = self._now[0]._store.operations[number]
+        return replace(record, nodes=tuple(self._rows[number].values())) if record.partial else record
+
+    def _keep_row(self, header: OperationRecord, row: NodeRecord) -> None:
+        self._rows.setdefault(header.number, {})[row.node] = row
 
     def answer(self, number: int, node: str, answer: str) -> None:
         engine, life = self._now

@@ -162,7 +162,7 @@ async def test_the_order_of_delays_doubles_up_to_a_limit(monkeypatch) -> None:
 async def test_a_slow_client_is_told_and_connects_again(cockpit, monkeypatch) -> None:
     monkeypatch.setattr(link, "FIRST_DELAY", 0.01)
     async with cockpit() as ui:
-        assert ui.world.of(wire.Watch) == [wire.Watch()]
+        assert ui.world.of(wire.Watch) == [wire.Watch(summaries=True)]
         ui.world.engine.on_lost("this client reads too slowly")
         await ui.settle(lambda: len(ui.world.of(wire.Watch)) == 2)
         await ui.settle(lambda: "STALE" not in ui.text())

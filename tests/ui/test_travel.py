@@ -57,7 +57,7 @@ async def test_every_view_shows_the_moment_and_what_was_known(cockpit, world) ->
         await at(ui, "22:01:20")
         assert "12m ago" in ui.text()
         assert "12 off" in ui.text()
-        assert ui.world.of(wire.AskPast) == [wire.AskPast(NOW - 720)]
+        assert ui.world.of(wire.AskPast) == [wire.AskPast(NOW - 720, summaries=True)]
         for key, part in (
             ("2", "firmware of then"), ("3", "3 Logs"), ("4", "operations"), ("5", "No service had been checked"),
             ("6", "power off [then]"), ("1", "12 off"),
@@ -114,9 +114,9 @@ async def test_a_minute_back_in_a_young_engine_is_when_it_knew_the_machines(cock
         ui.main.action_minute(-1)
         await at(ui, "22:13:05")
         assert ui.world.of(wire.AskPast) == [
-            wire.AskPast(NOW - 60),
-            wire.AskPast(NOW - 60, 1),
-            wire.AskPast(NOW - 15),
+            wire.AskPast(NOW - 60, summaries=True),
+            wire.AskPast(NOW - 60, 1, summaries=True),
+            wire.AskPast(NOW - 15, summaries=True),
         ]
 
 

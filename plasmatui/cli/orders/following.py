@@ -104,6 +104,6 @@ def _doing(node: NodeRecord) -> str:
     if not node.steps:
         return f"{node.node} begins"
     step = node.steps[-1]
-    at = f"{node.node} [{len(node.steps)}/{node.planned}]" if node.planned else node.node
+    at = f"{node.node} [{node.omitted + len(node.steps)}/{node.planned}]" if node.planned else node.node
     usual = f" of usually {units.duration(step.usual)}" if step.usual else ""
     return f"{at} {units.duration(time.time() - step.begin)}{usual}: {clean(doing(step) or step.text)}"

@@ -117,7 +117,7 @@ class _Seen(Watcher):
             self.replications = expect(await self.client.ask(wire.CheckReplication()), wire.Replications).groups
             self.written = time.time()
         live.clear()
-        snapshot = expect(await self.client.ask(wire.Watch()), wire.Snapshot)
+        snapshot = expect(await self.client.ask(wire.Watch(summaries=True)), wire.Snapshot)
         self.states.update((state.name, state) for state in snapshot.states)
         self.services = {each.node: each for each in snapshot.services}
         self.groups = snapshot.groups

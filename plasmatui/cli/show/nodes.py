@@ -65,7 +65,7 @@ async def _nodes(settings: Settings, node_set: str, as_json: bool, watch: bool) 
 async def _nodes_at(settings: Settings, node_set: str, as_json: bool, at: float) -> int:
     async with engine(settings, read_only=True) as client:
         names = frozenset(pick(node_set, client.welcome.nodes))
-        past = expect(await client.ask(wire.AskPast(at)), wire.Past)
+        past = expect(await client.ask(wire.AskPast(at, summaries=True)), wire.Past)
     states = [state for state in past.states if state.name in names]
     if as_json:
         nodes = {state.name: node_json(state) for state in states}

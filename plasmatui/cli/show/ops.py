@@ -19,9 +19,11 @@ from plasmatui.cli.show.ops_acts import cancel, hold, release, resume, retry
 from plasmatui.cli.show.ops_log import log
 from plasmatui.model import wire
 from plasmatui.model.operation import OperationRecord, OperationSummary
+from plasmatui.model.rows import brief
 
 PAGE = 500
-"""Operations per request, because the size of an answer is limited."""
+WHOLE_PAGE = 5
+"""Operations per request: as summaries, and with all nodes and steps, of which `--json` needs the nodes."""
 
 
 @click.group()
@@ -53,9 +55,9 @@ async def _list(settings: Settings, limit: int, as_json: bool) -> int:
         own: list[OperationRecord] = []
         while len(own) < limit:
             before = own[-1].number if own else 0
-            asked = wire.ListOperations(min(PAGE, limit - len(own)), before=before)
+            asked = wire.ListOperations(min(WHOLE_PAGE if as_json else PAGE, limit - len(own)), 0, before, not as_json)
             page = expect(await past.ask(asked), wire.Operations).operations
-            own += page
+            own += (msgspec.structs.replace(each, nodes=tuple(map(brief, each.nodes))) for each in page)
             if len(page) < asked.limit:
                 break
         others = [(engine.host, each) for engine in await past.engines() for each in engine.operations]

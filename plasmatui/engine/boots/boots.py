@@ -85,7 +85,7 @@ class BootWatch:
         self._wake = asyncio.Event()
         self._task: asyncio.Task[None] | None = None
         self._orders = PowerOrders(store, self._preludes, self._number, self._touch)
-        self.on_operation = self._orders.on_operation
+        self.on_row = self._orders.on_row
         self._ordering = Ordering(self._take)
         self._unknown_changed = False
         self._correlator = Correlator(self._know(nodes), self.usual.of)

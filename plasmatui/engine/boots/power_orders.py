@@ -28,35 +28,28 @@ class PowerOrders:
         self._events = events
         self._number = number
         self._changed = changed
-        self._ordered: dict[int, tuple[NodeRecord, ...]] = {}  # last reported nodes of power orders
         self._powered: dict[str, int] = {}  # the last operation checked for powering on a node
 
-    def on_operation(self, record: OperationRecord) -> None:
+    def on_row(self, record: OperationRecord, row: NodeRecord) -> None:
         """Mark a node as powering on once one of our operations sends it the order. One that is refused before that
         begins no boot."""
         order = record.order
         if not isinstance(order, PowerOrder) or order.action in (PowerAction.OFF, PowerAction.SOFT):
             return  # other operations switch power too; the BMC reports it
-        before = self._ordered.pop(record.number, None) or (None,) * len(record.nodes)
-        if not record.state.ended:
-            self._ordered[record.number] = record.nodes
-        for earlier, each in zip(before, record.nodes, strict=True):
-            if each is earlier:
-                continue
-            node = each.node
-            state = self._store.states.get(node)
-            if state is None:
-                continue
-            runs = state.power.value is Power.ON
-            source = f"operation {record.number}"
-            sent = any(step.effect.changes and step.result is None for step in each.steps)
-            if sent and self._powered.get(node) != record.number:
-                self._powered[node] = record.number
-                if runs and order.action is PowerAction.ON:
-                    continue
-                told = Evidence(source, 0, f"power {order.action}")
-                self._events.power(node, time.time(), told, self._number(node), on=False, runs=runs)
-                self._changed(node)
-            elif each.state in _VAIN and self._powered.get(node) == record.number:
-                self._events.failed(node, Evidence(source, 0, each.message or str(each.state)))
-                self._changed(node)
+        node = row.node
+        if (state := self._store.states.get(node)) is None:
+            return
+        runs = state.power.value is Power.ON
+        source = f"operation {record.number}"
+        sent = any(step.effect.changes and step.result is None for step in row.steps)
+        if sent and self._powered.get(node) != record.number:
+            self._powered[node] = record.number
+            if runs and order.action is PowerAction.ON:
+                return
+            told = Evidence(source, 0, f"power {order.action}")
+            self._events.power(node, time.time(), told, self._number(node), on=False, runs=runs)
+            self._changed(node)
+        elif row.state in _VAIN and self._powered.get(node) == record.number:
+            del self._powered[node]
+            self._events.failed(node, Evidence(source, 0, row.message or str(row.state)))
+            self._changed(node)

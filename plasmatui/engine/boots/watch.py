@@ -43,7 +43,7 @@ class WatchHub:
         self.on_console = self._consoles.on_data
         self.boots.on_power_off = self._consoles.lost_power
         store.on_event = self.boots.on_event
-        store.on_operation = self.boots.on_operation
+        store.on_row.append(self.boots.on_row)
 
     async def start(self) -> None:
         """Restore the state of the previous engine process and start reading."""

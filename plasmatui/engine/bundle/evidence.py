@@ -91,10 +91,9 @@ class Collector:
     async def _operations(self, nodes: tuple[str, ...], since: float) -> tuple[OperationRecord, ...]:
         """Return the operations that involve the nodes, without their parts for other nodes."""
         found = []
-        for record in await self._journal.operations(OPERATIONS):
-            ours = tuple(each for each in record.nodes if each.node in nodes)
-            if ours and (not record.end or record.end >= since):
-                found.append(replace(record, nodes=ours))
+        for record in await self._journal.operations(OPERATIONS, nodes=frozenset(nodes)):
+            if record.nodes and (not record.end or record.end >= since):
+                found.append(replace(record, size=len(record.nodes), tally=None))
         return tuple(found)
 
     async def _prints(

@@ -13,7 +13,7 @@ from plasmatui.cluster.result import ServiceHealth
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.health import GroupState, MemberState, NodeServices, ServiceState
 from plasmatui.model.node import Finding, NodeState
-from plasmatui.model.operation import OperationRecord
+from plasmatui.model.rows import Rows
 from plasmatui.model.words import Health, Lifecycle, Power, Severity
 from plasmatui.text import clean_line
 
@@ -49,26 +49,10 @@ _AWAY: Final = frozenset(Lifecycle) - {Lifecycle.ACTIVE, Lifecycle.ENROLLED, Lif
 """Lifecycles in which a node's services are expected to be down."""
 
 
-def is_out(state: NodeState, record: OperationRecord | None) -> bool:
-    """Return whether a node's services are down on purpose: it was drained, or an operation has begun to disturb it.
-
-    Args:
-        record: of the operation that works on the node, None without one.
-    """
-    if state.lifecycle is Lifecycle.DRAINED:
-        return True
-    return record is not None and any(node.disturbed for node in record.nodes if node.node == state.name)
-
-
-def nodes_out(states: Mapping[str, NodeState], operations: Mapping[int, OperationRecord]) -> set[str]:
-    """Return all nodes for which `is_out` holds. To ask it for each takes long while an operation works on hundreds."""
-    found = {name for name, state in states.items() if state.lifecycle is Lifecycle.DRAINED}
-    for number in {state.operation for state in states.values()} & operations.keys():
-        for node in operations[number].nodes:
-            state = states.get(node.node)
-            if state is not None and state.operation == number and node.disturbed:
-                found.add(node.node)
-    return found
+def is_out(state: NodeState, operations: Rows) -> bool:
+    """Return whether a node's services are down on purpose: it was drained, or an operation has begun to disturb it."""
+    row = operations.row(state.operation, state.name)
+    return state.lifecycle is Lifecycle.DRAINED or (row is not None and row.disturbed)
 
 
 def silence_is_wrong(state: NodeState, answered: float | None) -> bool:

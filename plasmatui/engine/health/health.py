@@ -14,6 +14,7 @@ from collections.abc import Awaitable, Callable, Coroutine
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
+from plasmatui.engine.health.facts import is_out
 from plasmatui.engine.health.guard import SEEN
 from plasmatui.engine.health.power_loss import PowerLoss
 from plasmatui.engine.health.raised import Raised
@@ -363,7 +364,7 @@ class HealthWatch:
         from plasmatui.engine.health.facts import is_out
 
         state = self._store.states[node]
-        return is_out(state, self._store.operations.get(state.operation))
+        return is_out(state, self._store.operations)
 
     def _note_silence(self, node: str, state: NodeState, found: tuple[ServiceHealth, ...], now: float) -> None:
         if any(each.status is not Health.UNKNOWN for each in found):
@@ -383,7 +384,7 @@ class HealthWatch:
     async def _look_at_groups(self, clients: ClusterClients, due: list[str]) -> None:
         """Check the raft groups with reachable members. A group of only silent members keeps its state."""
         from plasmatui.cluster.members import read_group
-        from plasmatui.engine.health.facts import QUORUM_FINDINGS, group_state, news_of, nodes_out, quorum_findings
+        from plasmatui.engine.health.facts import QUORUM_FINDINGS, group_state, news_of, quorum_findings
 
         named = {name: clients.nodes_of(name) for name in clients.inventory.raft_services}
         asked = [name for name, nodes in named.items() if any(node in due for node in nodes)]
@@ -403,7 +404,7 @@ class HealthWatch:
         for name in [name for name, nodes in named.items() if not nodes]:
             self._groups.pop(name, None)
         self._store.raft_groups(tuple(self._groups.values()))
-        out = nodes_out(self._store.states, self._store.operations)
+        out = {name for name, state in self._store.states.items() if is_out(state, self._store.operations)}
         joining = {
             node for node in out if self._store.states[node].lifecycle in (Lifecycle.DEPLOYING, Lifecycle.JOINING)
         }

@@ -7,12 +7,13 @@ import contextlib
 from collections.abc import Callable
 from statistics import median
 
+from msgspec.structs import replace
+
 from plasmatui.engine.operations.step_logs import OperationLogs
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.journal import Journal
 from plasmatui.model.event import OperationTouched, Payload
-from plasmatui.model.operation import OperationRecord, Origin
-from plasmatui.model.words import OperationState, StepResult
+from plasmatui.model.operation import NodeRecord, OperationRecord, Origin
 
 INTENT_LIMIT = 3.0
 """Longest time in seconds that a step waits for the journal. A slow disk must not stop a machine."""
@@ -35,8 +36,7 @@ class JournalLedger:
         self._on_touch = on_touch
         self._usual: dict[tuple[str, str], float] = {}
 
-    async def intent(self, record: OperationRecord) -> bool:
-        self._journal.put_operation(record)
+    async def intent(self) -> bool:
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(INTENT_LIMIT):
                 return await self._journal.flush()
@@ -50,14 +50,18 @@ class JournalLedger:
             return f"the journal was not written within {INTENT_LIMIT:g} s"
 
     def changed(self, record: OperationRecord) -> None:
-        self._journal.put_operation(record)
-        self._logs.changed(record)
-        self._store.operation(record)
+        self._journal.put_operation(replace(self._store.operation(record), nodes=record.nodes))
         if record.state.ended:
+            self._logs.ended(record.number)
             self._usual.clear()
 
-    def progress(self, record: OperationRecord) -> None:
-        self._store.operation(record)
+    def row(self, number: int, index: int, row: NodeRecord) -> None:
+        self._journal.put_row(number, index, row)
+        self._logs.changed(number, row)
+        self._store.row(number, row)
+
+    def progress(self, number: int, row: NodeRecord) -> None:
+        self._store.row(number, row)
 
     def log(self, number: int, node: str, text: str) -> None:
         self._logs.add(number, node, text)
@@ -88,14 +92,9 @@ class JournalLedger:
     def usual(self, word: str, step: str) -> float:
         key = (word, step)
         if key not in self._usual:
-            times = [
-                each.end - each.begin
-                for record in self._store.operations.values()
-                if record.order.__struct_config__.tag == word
-                for node in record.nodes
-                if node.state is OperationState.DONE
-                for each in node.steps
-                if each.id == step and each.result is StepResult.DONE
-            ]
-            self._usual[key] = median(times) if len(times) >= ENOUGH else 0.0
+            headers = map(self._store.operations.header, self._store.operations)
+            tallies = (each.tally for each in headers if each.tally and each.order.__struct_config__.tag == word)
+            runs = [tally.seconds[step] for tally in tallies if step in tally.seconds]
+            enough = sum(count for _, count in runs) >= ENOUGH
+            self._usual[key] = median(seconds for seconds, _ in runs) if enough else 0.0
         return self._usual[key]

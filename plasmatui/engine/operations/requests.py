@@ -18,6 +18,7 @@ from plasmatui.model import wire
 from plasmatui.model.access import role_of_order
 from plasmatui.model.operation import OperationRecord, Order, Pace
 from plasmatui.model.retries import failed_nodes, order_again, plan_of_retry
+from plasmatui.model.rows import summarized
 from plasmatui.model.system import flake_of
 from plasmatui.operations.runner.locking import with_flake
 from plasmatui.operations.runner.runner import Runner, StoppingError, UnknownOperationError
@@ -227,23 +228,43 @@ class OperationRequests:
 
     async def _operations(self, _: Session, __: int, body: wire.ListOperations) -> wire.ReplyBody:
         limit = max(1, min(body.limit, MAX_RECORDS))
-        kept = await self._journal.operations(limit, body.number, body.before)
+        if body.summaries:
+            kept = await self._journal.summaries(limit, body.number, body.before)
+        else:
+            kept = await self._journal.operations(limit, body.number, body.before)
         records = {record.number: record for record in kept}
-        for number, record in self._store.operations.items():
+        for number in self._store.operations:
             if number == body.number or (not body.number and number < (body.before or 1 << 62)):
-                records[number] = record
+                record = self._store.operations[number]
+                if body.summaries:
+                    records[number] = summarized(record)
+                elif not record.state.ended or number not in records or not records[number].state.ended:
+                    records[number] = record
         newest = sorted(records.values(), key=lambda record: record.number, reverse=True)
         return wire.Operations(tuple(newest[:limit]))
 
+    async def ended(self) -> dict[int, OperationRecord]:
+        """Return the whole records of the ended operations that the store has summaries of."""
+        found: dict[int, OperationRecord] = {}
+        asked: set[int] = set()
+        # More may end while the journal is read.
+        while missing := {n for n in self._store.operations if self._store.operations.header(n).state.ended} - asked:
+            asked |= missing
+            for number in missing:
+                found |= {record.number: record for record in await self._journal.operations(1, number)}
+        return found
+
     async def _log(self, _: Session, __: int, body: wire.AskOperationLog) -> wire.ReplyBody:
-        record = await self._record(body.number)
-        if body.node not in {node.node for node in record.nodes}:
-            raise ProblemError("unknown-node", f"operation {body.number} has no node {body.node}")
+        if self._store.operations.row(body.number, body.node) is None:
+            found = await self._journal.operations(1, body.number, nodes=(body.node,))
+            if not any(record.nodes for record in found):
+                await self._record(body.number)
+                raise ProblemError("unknown-node", f"operation {body.number} has no node {body.node}")
         return wire.OperationLog(*await self._logs.read(body.number, body.node, body.offset))
 
     async def _record(self, number: int) -> OperationRecord:
         record = self._store.operations.get(number)
-        if record is None:
+        if record is None or record.partial:
             record = next(iter(await self._journal.operations(1, number)), None)
         if record is None:
             raise ProblemError("refused", f"there is no operation {number}; plasmatui ops list shows them")

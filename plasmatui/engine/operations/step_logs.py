@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from plasmatui.journal.step_output import output_file, read_page
-from plasmatui.model.operation import SHOWN_OUTPUT, OperationRecord
+from plasmatui.model.operation import SHOWN_OUTPUT, NodeRecord
 from plasmatui.model.words import OperationState
 
 log = logging.getLogger(__name__)
@@ -98,14 +98,13 @@ class OperationLogs:
                 self._queue(key, stamp + b"... the log is full; its last lines follow when the node has ended\n")
             self._ends[key].add(stamp + line + b"\n")
 
-    def changed(self, record: OperationRecord) -> None:
-        """Write the ends of full logs whose nodes print no more for now."""
-        if self._ends:
-            for node in record.nodes:
-                if (node.state.ended or node.state is OperationState.HELD) and (record.number, node.node) in self._ends:
-                    self._add_end((record.number, node.node))
-        if record.state.ended:
-            self._sizes.pop(record.number, None)
+    def changed(self, number: int, row: NodeRecord) -> None:
+        """Write the end of a full log whose node prints no more for now."""
+        if (row.state.ended or row.state is OperationState.HELD) and (number, row.node) in self._ends:
+            self._add_end((number, row.node))
+
+    def ended(self, number: int) -> None:
+        self._sizes.pop(number, None)
 
     def _add_end(self, key: tuple[int, str]) -> None:
         end = self._ends.pop(key)

@@ -89,6 +89,7 @@ class EngineMetrics:
         )
         registry.register(_Standing(store, status))
         self._profiles: set[str] = set()
+        self._errors: dict[int, dict[str, str]] = {}  # of the failed nodes of running operations
         self._failing: set[str] = set()
         self._begin()
 
@@ -126,6 +127,9 @@ class EngineMetrics:
             self._state(state)
         for timeline in changes.timelines:
             self._timeline(timeline)
+        for row in changes.rows:
+            if row.node.state is OperationState.FAILED:
+                self._errors.setdefault(row.number, {})[row.node.node] = row.node.error
         for record in changes.operations:
             self._operation(record)
 
@@ -174,17 +178,20 @@ class EngineMetrics:
             self._failing.add(kind)
             for error in (*FINDINGS, *FAILURES, OTHER):
                 self._failures.labels(kind, error)
-        if not record.state.ended or record.end < self._started or record.number in self._ended:
+        if (tally := record.tally) is None:
+            return
+        errors = self._errors.pop(record.number, {})
+        if record.end < self._started or record.number in self._ended:
             return
         self._ended[record.number] = None
         if len(self._ended) > REMEMBERED:
             self._ended.popitem(last=False)
         self._operations.labels(kind, record.state).inc()
-        for state, count in Count(node.state for node in record.nodes).items():
-            self._parts.labels(kind, state).inc(count)
-        for node in record.nodes:
-            if node.state is OperationState.FAILED:
-                self._failures.labels(kind, _known(node.error)).inc()
+        self._parts.labels(kind, OperationState.DONE).inc(tally.done)
+        self._parts.labels(kind, OperationState.FAILED).inc(tally.failed)
+        self._parts.labels(kind, OperationState.CANCELLED).inc(tally.cancelled)
+        for error in errors.values():
+            self._failures.labels(kind, _known(error)).inc()
 
 
 class _Standing(Collector):
@@ -200,7 +207,7 @@ class _Standing(Collector):
         yield from self._cluster()
         yield from self._workloads()
         yield from self._logs()
-        operations = self._store.operations.values()
+        operations = list(map(self._store.operations.header, self._store.operations))
         running = Count(str(record.order.__struct_config__.tag) for record in operations if not record.state.ended)
         yield _family("plasmatui_operations_running", "Operations that have not ended.", "kind", running)
         held = sum(record.state is OperationState.HELD for record in operations)

@@ -132,7 +132,9 @@ class RequestHandler:
         self._watch_requests = WatchRequests(
             store, watch, journal, Collector(watch, consoles, store, journal, logs), control
         )
-        operations = OperationRequests(store, runner, withheld, journal, logs, marks, cluster, control.refresh)
+        self._operation_requests = OperationRequests(
+            store, runner, withheld, journal, logs, marks, cluster, control.refresh
+        )
         self._handlers: dict[type, Callable[[Session, int, Any], Awaitable[wire.ReplyBody]]] = {
             wire.Watch: self._watch,
             wire.Query: self._query,
@@ -151,7 +153,7 @@ class RequestHandler:
             wire.RefreshInventory: self._refresh,
             wire.Here: self._here,
             **marks.handlers,
-            **operations.handlers,
+            **self._operation_requests.handlers,
             **checks.handlers,
             **pxe.handlers,
             **past.handlers,
@@ -190,10 +192,12 @@ class RequestHandler:
 
     # --- state ----------------------------------------------------------------------------------------------------
 
-    async def _watch(self, session: Session, _: int, __: wire.Watch) -> wire.ReplyBody:
+    async def _watch(self, session: Session, _: int, body: wire.Watch) -> wire.ReplyBody:
+        ended = None if body.summaries else await self._operation_requests.ended()
+        self._store.flush()
         if session.unsubscribe is None:
             session.unsubscribe = self._store.subscribe(session.outbound.changes)
-        return self._store.snapshot()
+        return self._store.snapshot(ended)
 
     async def _query(self, session: Session, number: int, body: wire.Query) -> wire.ReplyBody:
         if body.what not in (*QUERIES, *SYSTEM_QUERIES):

@@ -10,6 +10,7 @@ import time
 from collections.abc import Callable
 from typing import Protocol
 
+from plasmatui import units
 from plasmatui.bmc.controller import BmcError
 from plasmatui.engine.ports import ClientId, ProblemError
 from plasmatui.engine.server.access import Peer, Standing
@@ -190,7 +191,11 @@ class Session:
                     ". Was plasmatui updated while it runs? plasmatui engine stop; the next command starts the new one"
                 )
             problem = wire.Problem("internal", text)
-        self.outbound.message(wire.encode(wire.Reply(request.id, body, problem)))
+        frame = wire.encode(wire.Reply(request.id, body, problem))
+        if len(frame) > wire.MAX_ANSWER:
+            text = f"the answer has more than {units.size(wire.MAX_ANSWER)}: ask for fewer nodes or operations"
+            frame = wire.encode(wire.Reply(request.id, problem=wire.Problem("refused", text)))
+        self.outbound.message(frame)
 
 
 class ProtocolError(Exception):

@@ -6,6 +6,8 @@ from msgspec.structs import replace
 
 from plasmatui.model.boot import BootTimeline, StageSpan
 from plasmatui.model.operation import NodeRecord, OperationRecord, StepRecord
+from plasmatui.model.phases import Phases
+from plasmatui.model.step import Phase, PhaseRecord
 from plasmatui.model.words import OperationState
 
 
@@ -60,7 +62,7 @@ def operation_at(record: OperationRecord, at: float) -> OperationRecord:
     if record.state.ended and record.end and record.end <= at:
         return record
     nodes = tuple(_node(node, at) for node in record.nodes)
-    return replace(record, state=OperationState.RUNNING, end=0.0, held="", nodes=nodes)
+    return replace(record, state=OperationState.RUNNING, end=0.0, held="", nodes=nodes, tally=None)
 
 
 def _node(node: NodeRecord, at: float) -> NodeRecord:
@@ -70,7 +72,14 @@ def _node(node: NodeRecord, at: float) -> NodeRecord:
     if steps and not later:
         return node
     state = OperationState.RUNNING if steps else OperationState.WAITING
-    return NodeRecord(node.node, state, steps, before=node.before if steps else "", planned=node.planned)
+    begun = {each.phase: each for each in Phases().of(steps, state)}
+    phases = tuple(
+        replace(begun.get(each.phase, PhaseRecord(each.phase)), usual=each.usual)
+        for each in node.phases
+        if each.phase in begun or each.phase is not Phase.GO_BACK
+    )
+    before = node.before if steps else ""
+    return NodeRecord(node.node, state, steps, before=before, planned=node.planned, phases=phases, wave=node.wave)
 
 
 def _step(step: StepRecord, at: float) -> StepRecord:

@@ -10,7 +10,8 @@ from plasmatui.model.boot import BootTimeline, SourceState, UnknownClient
 from plasmatui.model.event import AuditLine, EventLine
 from plasmatui.model.health import GroupState, HealthLook, NodeServices, NodeSystem
 from plasmatui.model.node import Node, NodeState
-from plasmatui.model.operation import OperationRecord
+from plasmatui.model.operation import NodeRecord, OperationRecord
+from plasmatui.model.rows import merged
 
 KEPT_EVENTS = 500
 
@@ -24,6 +25,7 @@ class Batch:
 
     states: dict[str, NodeState] = field(default_factory=dict)
     operations: dict[int, OperationRecord] = field(default_factory=dict)
+    rows: dict[tuple[int, str], NodeRecord] = field(default_factory=dict)
     events: deque[EventLine] = field(default_factory=lambda: deque(maxlen=KEPT_EVENTS))
     audit: deque[AuditLine] = field(default_factory=lambda: deque(maxlen=KEPT_EVENTS))
     notices: dict[str, None] = field(default_factory=dict)
@@ -40,7 +42,7 @@ class Batch:
 
     def __bool__(self) -> bool:
         return (
-            bool(self.states or self.operations or self.events or self.audit or self.notices)
+            bool(self.states or self.operations or self.rows or self.events or self.audit or self.notices)
             or bool(self.sources or self.timelines or self.services or self.systems)
             or self.nodes is not None
             or self.unknown is not None
@@ -58,6 +60,8 @@ class Batch:
             self.states = {name: state for name, state in self.states.items() if name in names}
         self.states.update((state.name, state) for state in changes.states)
         self.operations.update((record.number, record) for record in changes.operations)
+        for row in changes.rows:
+            self.add_row(row.number, row.node)
         self.events.extend(changes.events)
         self.audit.extend(changes.audit)
         self.notices.update(dict.fromkeys(changes.notices))
@@ -70,6 +74,9 @@ class Batch:
         self.clients = self.clients if changes.clients is None else changes.clients
         self.systems.update((each.node, each) for each in changes.systems)
         self.standing = self.standing if changes.standing is None else changes.standing
+
+    def add_row(self, number: int, row: NodeRecord) -> None:
+        self.rows[number, row.node] = merged(self.rows.get((number, row.node)), row)
 
     def changes(self, seq: int) -> wire.Changes:
         return wire.Changes(
@@ -89,4 +96,5 @@ class Batch:
             self.clients,
             tuple(self.systems.values()),
             self.standing,
+            tuple(wire.Row(number, row) for (number, _), row in self.rows.items()),
         )

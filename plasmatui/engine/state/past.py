@@ -17,12 +17,13 @@ from plasmatui.engine.server.session import Session
 from plasmatui.engine.state.as_of import boots_at, operations_at
 from plasmatui.engine.state.batch import KEPT_EVENTS
 from plasmatui.engine.state.reducer import reduce
-from plasmatui.engine.state.store import KEPT_OPERATIONS, Store
+from plasmatui.engine.state.store import Store
 from plasmatui.journal.past import PastJournal
 from plasmatui.model import wire
 from plasmatui.model.event import Event, GroupsSeen, NodesKnown, ServicesSeen
 from plasmatui.model.health import GroupState, NodeServices
 from plasmatui.model.node import NodeState
+from plasmatui.model.rows import KEPT_OPERATIONS
 
 LIMIT: Final = 30.0
 """Time limit in seconds for loading a past state."""
@@ -106,7 +107,7 @@ class PastRequests:
             place.heard if place.over else 0.0,
             place.last,
             tuple(_consoled(known.states.get(name) or NodeState(name)) for name in self._store.nodes),
-            operations_at(await self._journal.operations(at, KEPT_OPERATIONS), at),
+            operations_at(await self._journal.operations(at, KEPT_OPERATIONS, summaries=body.summaries), at),
             await self._journal.lines(place.last, KEPT_EVENTS),
             tuple(each for name, each in known.services.items() if name in self._store.nodes),
             known.groups,

@@ -5,13 +5,14 @@ from __future__ import annotations
 import asyncio
 import time
 from collections import deque
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 
 from msgspec.structs import replace
 
 from plasmatui.engine.state.batch import KEPT_EVENTS, Batch
 from plasmatui.engine.state.lines import describe
 from plasmatui.engine.state.reducer import ROUTINE, lasting, reduce, standing
+from plasmatui.inventory.ranges import fold
 from plasmatui.model import wire
 from plasmatui.model.boot import BootTimeline, SourceState, UnknownClient
 from plasmatui.model.event import (
@@ -30,23 +31,17 @@ from plasmatui.model.event import (
 )
 from plasmatui.model.health import GroupState, HealthLook, NodeServices, NodeSystem
 from plasmatui.model.node import Finding, Node, NodeState, StageState
-from plasmatui.model.operation import NOWHERE, OperationRecord, Origin
+from plasmatui.model.operation import NOWHERE, NodeRecord, OperationRecord, Origin
+from plasmatui.model.rows import Rows, settled, since, summarized, tally_of
 from plasmatui.model.words import Lifecycle
 from plasmatui.text import clean_line
 
 INTERVAL = 0.1
 """Seconds between two change sets."""
 
-MANY = 50
-LARGE_INTERVAL = 1.0
-"""The same for operations on more than `MANY` nodes that only made progress: their records are long, and the states of
-the nodes show it at once."""
-
 STATES_EVERY = 10_000
 """Journal events between two full copies of all states. This limits the events to replay for a moment in the past,
 and keeps the states when older events are deleted."""
-
-KEPT_OPERATIONS = 50
 
 
 Subscriber = Callable[[wire.Changes, bytes], None]
@@ -79,7 +74,7 @@ class Store:
     ) -> None:
         self.nodes: dict[str, Node] = {node.name: node for node in nodes}
         self.states: dict[str, NodeState] = {name: NodeState(name) for name in self.nodes}
-        self.operations: dict[int, OperationRecord] = {}
+        self.operations = Rows()
         self.events: deque[EventLine] = deque(maxlen=KEPT_EVENTS)
         self.notices: dict[str, str] = {}
         self.sources: dict[str, SourceState] = {}
@@ -90,10 +85,11 @@ class Store:
         self.clients: tuple[wire.ClientInfo, ...] = ()
         self.systems: dict[str, NodeSystem] = {}
         self.seq = 0
-        # Called with each event of a node and its previous state, and with each changed operation.
+        # Called with each event of a node and its previous state, and with the header and each changed
+        # row of an operation.
         self.on_event: Callable[[NodeState, Event], None] = lambda _, __: None
         self.on_identity: Callable[[str], None] = lambda _: None
-        self.on_operation: Callable[[OperationRecord], None] = lambda _: None
+        self.on_row: list[Callable[[OperationRecord, NodeRecord], None]] = []
         self._on_line = on_line
         self._on_audit = on_audit
         self._on_heard = on_heard
@@ -106,7 +102,6 @@ class Store:
         self._subscribers: list[Subscriber] = []
         self._timer: asyncio.TimerHandle | None = None
         self._flushed = 0.0
-        self._large: dict[int, tuple[float, tuple[str, str]]] = {}  # when they were sent, and in which state
 
     def recall(self, events: Iterable[EventLine], operations: Iterable[OperationRecord]) -> None:
         """Restore events from before this engine process, oldest first."""
@@ -117,7 +112,8 @@ class Store:
                 self.states[line.node] = replace(
                     state, last_event=line.text, last_event_at=line.wall, last_event_kind=line.kind
                 )
-        self.operations.update((record.number, record) for record in operations)
+        for record in operations:
+            self.operations.put(record)
 
     def recall_boot(self, node: str, stage: StageState | None, findings: Iterable[Finding]) -> None:
         """Restore a node's boot without announcing it again."""
@@ -189,17 +185,29 @@ class Store:
             self._silently("", known)
         return line
 
-    def operation(self, record: OperationRecord) -> None:
-        """Add or update an operation."""
-        self.operations[record.number] = record
-        while len(self.operations) > KEPT_OPERATIONS:
-            ended = next((number for number, each in self.operations.items() if each.state.ended), None)
-            if ended is None:
-                break
-            del self.operations[ended]
-        self._batch.operations[record.number] = record
+    def operation(self, record: OperationRecord) -> OperationRecord:
+        """Add an operation, or update its header and the rows that `record` has. Return the header, which gets its
+        tally at the end."""
+        number = record.number
+        record = replace(record, size=record.size or len(record.nodes))
+        self.operations.put(header := replace(record, nodes=()))
+        for row in record.nodes:
+            self.row(number, row)
+        if record.state.ended:
+            rows = self.operations[number].nodes
+            self.operations.put(header := replace(header, tally=tally_of(rows, fold([row.node for row in rows]))))
+            self.operations.settle(whole=number)  # those who followed it ask for it next
+        self._batch.operations[number] = header
         self._schedule()
-        self.on_operation(record)
+        return header
+
+    def row(self, number: int, row: NodeRecord) -> None:
+        """Update one node of an operation."""
+        self._batch.add_row(number, since(self.operations.row(number, row.node), row))
+        self.operations.put_row(number, row)
+        self._schedule()
+        for callback in self.on_row:
+            callback(self.operations.header(number), row)
 
     def audit(
         self,
@@ -330,13 +338,21 @@ class Store:
 
     # --- out ------------------------------------------------------------------------------------------------------
 
-    def snapshot(self) -> wire.Snapshot:
-        """Return the full state. Subscribe in the same turn of the event loop to miss no change."""
+    def snapshot(self, ended: Mapping[int, OperationRecord] | None = None) -> wire.Snapshot:
+        """Return the full state. Subscribe in the same turn of the event loop to miss no change.
+
+        Args:
+            ended: whole records in place of the summaries of ended operations. None: running ones are summarized, too.
+        """
+        records = (
+            summarized(record) if ended is None else ended.get(number, record)
+            for number, record in settled(self.operations.values()).items()
+        )
         return wire.Snapshot(
             self.seq,
             tuple(self.nodes.values()),
             tuple(self.states.values()),
-            tuple(reversed(self.operations.values())),
+            tuple(sorted(records, key=lambda record: -record.number)),
             tuple(self.events),
             tuple(self.notices.values()),
             tuple(self.sources.values()),
@@ -368,11 +384,6 @@ class Store:
         if not self._batch:
             return
         batch, self._batch = self._batch, Batch()
-        for record in [record for record in batch.operations.values() if self._may_wait(record)]:
-            self._batch.operations[record.number] = batch.operations.pop(record.number)
-            self._schedule()
-        if not batch:
-            return
         self.seq += 1
         if not self._subscribers:
             return
@@ -380,19 +391,6 @@ class Store:
         frame = wire.encode(changes)
         for subscriber in tuple(self._subscribers):
             subscriber(changes, frame)
-
-    def _may_wait(self, record: OperationRecord) -> bool:
-        """Whether a large operation was sent just now, and since then only made progress."""
-        if len(record.nodes) <= MANY:
-            return False
-        says = record.state.value, record.held
-        at, said = self._large.get(record.number, (float("-inf"), says))
-        if said == says and self._flushed < at + LARGE_INTERVAL:
-            return True
-        self._large[record.number] = self._flushed, says
-        if record.state.ended:
-            del self._large[record.number]
-        return False
 
     def _schedule(self) -> None:
         if self._timer is None:

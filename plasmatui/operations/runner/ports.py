@@ -13,7 +13,7 @@ from plasmatui.model.bmc import BootDevice
 from plasmatui.model.boot import BootTimeline
 from plasmatui.model.event import Payload
 from plasmatui.model.identity import Contradiction
-from plasmatui.model.operation import OperationRecord, Origin
+from plasmatui.model.operation import NodeRecord, OperationRecord, Origin
 from plasmatui.model.step import Step
 from plasmatui.model.wire import Problem
 from plasmatui.model.words import Power, PowerAction, Stage
@@ -45,16 +45,19 @@ class Machines(Protocol):
 class Ledger(Protocol):
     """Where operations record what they do."""
 
-    async def intent(self, record: OperationRecord) -> bool:
+    async def intent(self) -> bool:
         """Save `record` before a step starts. Return True once it is on disk, False if it cannot be saved."""
 
     async def trouble(self) -> str:
         """Return why nothing can be saved now, or ""."""
 
     def changed(self, record: OperationRecord) -> None:
-        """Save a changed operation and send it to the clients."""
+        """Save an operation's header and send it to the clients. If `record` has nodes, they are all of its rows."""
 
-    def progress(self, record: OperationRecord) -> None:
+    def row(self, number: int, index: int, row: NodeRecord) -> None:
+        """The same for one node, whose place in the operation is `index`."""
+
+    def progress(self, number: int, row: NodeRecord) -> None:
         """Send a step's progress to the clients. It need not be saved."""
 
     def log(self, number: int, node: str, text: str) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections import Counter
+from collections import Counter, deque
 from collections.abc import Callable, Collection
 from typing import Final
 
@@ -49,7 +49,7 @@ class Run:
         resumed: bool,
         freed: Callable[[], None],
     ) -> None:
-        self.record = record
+        self.header = msgspec.structs.replace(record, nodes=(), size=len(record.nodes))
         self.task: asyncio.Task[None] | None = None
         self._site = site = building_from(site, order_of(record))
         self._locks = locks
@@ -61,18 +61,14 @@ class Run:
         self._kind = kind_of(self._order)
         self._contract = Contract(self._order, site, len(record.nodes))
         self._index = {node.node: place for place, node in enumerate(record.nodes)}
+        self._peers = frozenset(self._index)
         self._states = Counter(node.state for node in record.nodes)
         racks = {node.name: node.rack for node in site.inventory().nodes.values()}
         waves = self._kind.waves(self._order, tuple(self._index), site) if self._kind.waves is not None else ()
         self._turns = Turns(waves)
         turn = {node: number for number, wave in enumerate(waves, 1) for node in wave}
-        self.record = msgspec.structs.replace(
-            record,
-            nodes=tuple(
-                node if node.wave else msgspec.structs.replace(node, wave=turn.get(node.node, 0))
-                for node in record.nodes
-            ),
-        )
+        self._nodes = [msgspec.structs.replace(node, wave=node.wave or turn.get(node.node, 0)) for node in record.nodes]
+        self._unstarted = deque(self._index)
         pace = Pace(len(record.nodes)) if waves else record.pace  # nodes that take turns are all started at once
         self._starts = Starts(pace, racks)
         self._works: dict[str, NodeWork] = {}
@@ -86,18 +82,22 @@ class Run:
         if not record.held:
             self._open.set()
 
+    @property
+    def record(self) -> OperationRecord:
+        """The operation with all of its nodes. This takes time in proportion to their number, unlike `header`."""
+        return msgspec.structs.replace(self.header, nodes=tuple(self._nodes))
+
     def publish(self) -> None:
         """Publish the results that are known at the start, and lock the free nodes."""
-        number = self.record.number
-        held = self._locks.take([node.node for node in self.record.nodes if not node.state.ended], number)
-        nodes = tuple(
+        number = self.header.number
+        held = self._locks.take([node.node for node in self._nodes if not node.state.ended], number)
+        self._nodes = [
             msgspec.structs.replace(node, message=queued(node.node, held[node.node])) if node.node in held else node
-            for node in self.record.nodes
-        )
-        self.record = msgspec.structs.replace(self.record, nodes=nodes)
+            for node in self._nodes
+        ]
         self._set_state()
         self._site.ledger.changed(self.record)
-        for node in self.record.nodes:
+        for node in self._nodes:
             if node.node not in held:
                 self._touch(node)
             if node.state.ended:
@@ -119,7 +119,7 @@ class Run:
 
     def unended(self) -> tuple[str, ...]:
         """Return the nodes that have not ended."""
-        return tuple(node.node for node in self.record.nodes if not node.state.ended)
+        return tuple(node.node for node in self._nodes if not node.state.ended)
 
     def has_begun(self, node: str) -> bool:
         """Whether any step was started for a node, by this engine or an earlier one."""
@@ -152,21 +152,21 @@ class Run:
             if name in self._works:
                 self._works[name].leave(reason)
             else:
-                self._end(_cancelled(self.record.nodes[self._index[name]], f"{reason} before it was begun"))
+                self._end(_cancelled(self._nodes[self._index[name]], f"{reason} before it was begun"))
         self.wake()
 
     def hold(self, reason: str) -> None:
         """Start nothing more until `release`."""
         self._open.clear()
-        self.record = msgspec.structs.replace(self.record, held=reason)
+        self.header = msgspec.structs.replace(self.header, held=reason)
         self._set_state()
-        self._site.ledger.changed(self.record)
+        self._site.ledger.changed(self.header)
 
     def release(self) -> None:
         """Continue after `hold`."""
-        self.record = msgspec.structs.replace(self.record, held="")
+        self.header = msgspec.structs.replace(self.header, held="")
         self._set_state()
-        self._site.ledger.changed(self.record)
+        self._site.ledger.changed(self.header)
         self._open.set()
         self.wake()
 
@@ -218,31 +218,36 @@ class Run:
         """Start every node that may start now. Return the seconds until another one may, or None if that depends on
         an event."""
         begun = 0
-        for node in self.record.nodes:
-            if node.state is not OperationState.WAITING or node.node in self._works:
-                continue
-            if self._leave or not self._open.is_set() or self._starts.full:
-                return None
-            pause = max(self._starts.wait(), self._budget.wait() if self._kind.downloads else 0.0)
-            if pause > 0:
-                return pause
-            if self._starts.fits(node.node) and self._lock(node):
-                self._start(node)
-                begun += 1
-                if begun == BATCH:
-                    return 0.0
-        return None
+        passed: list[str] = []
+        try:
+            while self._unstarted:
+                node = self._nodes[self._index[self._unstarted[0]]]
+                if node.state is OperationState.WAITING:
+                    if self._leave or not self._open.is_set() or self._starts.full:
+                        return None
+                    pause = max(self._starts.wait(), self._budget.wait() if self._kind.downloads else 0.0)
+                    if pause > 0 or begun == BATCH:
+                        return pause
+                    if self._starts.fits(node.node) and self._lock(node):
+                        self._start(node)
+                        begun += 1
+                    else:
+                        passed.append(node.node)
+                self._unstarted.popleft()
+            return None
+        finally:
+            self._unstarted.extendleft(reversed(passed))
 
     def _lock(self, node: NodeRecord) -> bool:
         """Lock a node. While another operation holds it, show that in its record."""
-        holder = self._locks.take((node.node,), self.record.number).get(node.node, 0)
+        holder = self._locks.take((node.node,), self.header.number).get(node.node, 0)
         text = queued(node.node, holder) if holder else ""
         if node.message != text:
             self._keep(msgspec.structs.replace(node, message=text))
         return not holder
 
     def _start(self, node: NodeRecord) -> None:
-        node = self.record.nodes[self._index[node.node]]
+        node = self._nodes[self._index[node.node]]
         try:
             steps = self._kind.steps(self._order, node.node, self._site)
         except BmcError as error:  # the node's BMC was removed from the inventory meanwhile
@@ -251,12 +256,12 @@ class Run:
         except KeyError:
             text = (
                 f"{node.node} is no longer in the inventory; put it back, plasmatui engine reload, then "
-                f"plasmatui ops retry {self.record.number}"
+                f"plasmatui ops retry {self.header.number}"
             )
             self._end(msgspec.structs.replace(node, state=OperationState.FAILED, error="unknown-node", message=text))
             return
         if self._kind.downloads:
-            self._budget.spend(self._site.boots.boot_bytes(node.node), self.record.pace.bandwidth)
+            self._budget.spend(self._site.boots.boot_bytes(node.node), self.header.pace.bandwidth)
         if locked := self._locked(node.node):
             self._end(msgspec.structs.replace(node, state=OperationState.FAILED, error="locked", message=locked))
             return
@@ -264,27 +269,27 @@ class Run:
         self._starts.begin(node.node)
         work = self._work(msgspec.structs.replace(node, planned=len(steps)), steps)
         self._works[node.node] = work
-        task = asyncio.create_task(self._node(work), name=f"operation {self.record.number}: {node.node}")
+        task = asyncio.create_task(self._node(work), name=f"operation {self.header.number}: {node.node}")
         self._tasks.add(task)
         task.add_done_callback(self._node_ended)
 
     def _locked(self, node: str) -> str:
         """Return why a waiting node is not started: a user has locked it since. Nodes that were already started are
         finished."""
-        record = self.record
+        record = self.header
         if record.break_lock or node in self._begun:
             return ""
         return self._site.locked((node,), record.origin)
 
     def _work(self, node: NodeRecord, steps: tuple[Step, ...]) -> NodeWork:
-        record = self.record
+        record = self.header
         context = OperationContext(
             record.number,
             record.mark,
             word_of(self._order),
             record.by,
             record.override,
-            frozenset(self._index),
+            self._peers,
             bool(record.retry_of),
             record.origin,
             record.pace,
@@ -292,7 +297,7 @@ class Run:
             self._kind.absence,
             keep=self._keep,
             show=self._show,
-            intent=lambda: self._site.ledger.intent(self.record),
+            intent=self._site.ledger.intent,
             gate=self._gate,
             held=lambda: not self._open.is_set(),
             contract=self._contract,
@@ -306,7 +311,7 @@ class Run:
     async def _node(self, work: NodeWork) -> None:
         try:
             if held := await self._site.coordinator.hold(
-                work.node, self.record, resumed=self._resumed and work.node in self._begun
+                work.node, self.header, resumed=self._resumed and work.node in self._begun
             ):
                 work.update(state=OperationState.FAILED, error="locked", message=held)
             else:
@@ -315,9 +320,9 @@ class Run:
             del self._works[work.node]
             self._starts.end(work.node)
             if work.destroyed:
-                self._site.memory.put(WIPED + work.node, self.record.mark.encode())
+                self._site.memory.put(WIPED + work.node, self.header.mark.encode())
             if self._stopped:
-                self._locks.release(work.node, self.record.number)
+                self._locks.release(work.node, self.header.number)
             else:
                 self._end(work.whole)
 
@@ -336,48 +341,48 @@ class Run:
         return sum(count for state, count in self._states.items() if not state.ended)
 
     def _put(self, node: NodeRecord) -> None:
-        nodes = list(self.record.nodes)
-        place = self._index[node.node]
-        if nodes[place].state is not node.state:  # counted incrementally: a thousand nodes change thousands of times
-            self._states[nodes[place].state] -= 1
-            self._states[node.state] += 1
-        nodes[place] = node
-        self.record = msgspec.structs.replace(self.record, nodes=tuple(nodes))
+        index = self._index[node.node]
+        self._states[self._nodes[index].state] -= 1
+        self._states[node.state] += 1
+        self._nodes[index] = node
 
     def _keep(self, node: NodeRecord) -> None:
         self._put(node)
+        self._site.ledger.row(self.header.number, self._index[node.node], node)
+        before = self.header
         self._set_state()
-        self._site.ledger.changed(self.record)
+        if self.header is not before:
+            self._site.ledger.changed(self.header)
 
     def _show(self, node: NodeRecord) -> None:
         self._put(node)
-        self._site.ledger.progress(self.record)
+        self._site.ledger.progress(self.header.number, node)
 
     def _set_state(self) -> None:
         """Mark the operation as held if it is held as a whole, or if every unfinished node waits for a person."""
         asks = 0 < self._unended == self._states[OperationState.HELD]
-        state = OperationState.HELD if self.record.held or asks else OperationState.RUNNING
-        if state is not self.record.state:
-            self.record = msgspec.structs.replace(self.record, state=state)
+        state = OperationState.HELD if self.header.held or asks else OperationState.RUNNING
+        if state is not self.header.state:
+            self.header = msgspec.structs.replace(self.header, state=state)
 
     def _end(self, node: NodeRecord) -> None:
-        self._site.guard.leave(node.node, self.record.number)
+        self._site.guard.leave(node.node, self.header.number)
         if self._kind.downloads and node.steps:  # here, since a node may end without running again
             from plasmatui.operations.power.netboot import withdraw
 
-            if problem := withdraw(self._site.inventory(), node.node, self.record.mark):
+            if problem := withdraw(self._site.inventory(), node.node, self.header.mark):
                 node = msgspec.structs.replace(node, message=f"{node.message}; {problem}".removeprefix("; "))
         node = msgspec.structs.replace(node, basis=None, phases=ended(node.phases))
         self._keep(node)
         self._audit_end(node)
         self._turns.ended(node)
-        self._locks.release(node.node, self.record.number)
+        self._locks.release(node.node, self.header.number)
         self._site.coordinator.released()
         self._touch(node)
         self._freed()
 
     def _audit(self, node: str, result: str, before: str = "", after: str = "") -> None:
-        record = self.record
+        record = self.header
         self._site.ledger.audit(
             record.by,
             node,
@@ -399,18 +404,18 @@ class Run:
         self._audit(node.node, f"{node.state}{': ' if node.message else ''}{node.message}", before, after)
 
     def _touch(self, node: NodeRecord) -> None:
-        number = self.record.number
-        self._site.ledger.tell(node.node, f"operation {number}", OperationTouched(number, node))
+        number, row = self.header.number, msgspec.structs.replace(node, steps=(), phases=(), basis=None)
+        self._site.ledger.tell(node.node, f"operation {number}", OperationTouched(number, row))
 
     def _finish(self) -> None:
-        for node in self.record.nodes:
+        for node in self._nodes:
             if not node.state.ended:
                 self._end(_cancelled(node, "the engine was stopped before it was begun"))
-        state = outcome(self.record.nodes, cancelled=bool(self._leave) or self._kind.waves is None)
-        self.record = msgspec.structs.replace(self.record, state=state, end=time.time(), held="")
-        self._site.ledger.changed(self.record)
-        done = sum(node.state is OperationState.DONE for node in self.record.nodes)
-        result = f"{state}: {done} of {len(self.record.nodes)} nodes done"
+        state = outcome(tuple(self._nodes), cancelled=bool(self._leave) or self._kind.waves is None)
+        self.header = msgspec.structs.replace(self.header, state=state, end=time.time(), held="")
+        self._site.ledger.changed(self.header)
+        done = sum(node.state is OperationState.DONE for node in self._nodes)
+        result = f"{state}: {done} of {len(self._nodes)} nodes done"
         self._audit("", result)
 
 

@@ -285,7 +285,7 @@ class Runner:
     def stood_still(self, seconds: float) -> None:
         """Hold the operations if this host was suspended for a long time: nobody expects them to continue."""
         for number, run in self._runs.items():
-            if seconds > STALE and not run.record.held:
+            if seconds > STALE and not run.header.held:
                 run.hold(
                     f"this host stood still for {seconds / 60:.0f} min; plasmatui ops release {number} continues it"
                 )

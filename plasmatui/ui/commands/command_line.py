@@ -12,7 +12,6 @@ from plasmatui.base.pages import TROUBLESHOOTING
 from plasmatui.base.times import moment
 from plasmatui.client.orders import following, kind_named, parse
 from plasmatui.inventory.nodesets import groups, resolve
-from plasmatui.model import wire
 from plasmatui.model.findings import FAILURES, FINDINGS
 from plasmatui.model.orders import ORDERS
 from plasmatui.ui.commands.actions import ACTIONS, BY_ID
@@ -93,12 +92,7 @@ class OrderWords:
         await self._main.show_view("operations")
 
     async def _operation(self, verb: str, number: int, node: str) -> None:
-        store = self._main.context.store
-        if number not in store.operations:
-            reply = await self._main.context.link.ask(wire.ListOperations(1, number))
-            for record in reply.operations if isinstance(reply, wire.Operations) else ():
-                store.remember_operation(record)
-        found = store.operations.get(number)
+        found = await self._main.context.link.load_operation(number)
         if found is None:
             self._main.tell(f"there is no operation {number}", "warning")
             return

@@ -103,7 +103,7 @@ class OperationActions:
         elif self._runs(record, "it cannot go on"):
             self._confirm(release_dialog(self._main.context, record), wire.ReleaseOperation(record.number))
 
-    def retry(self, record: OperationRecord) -> None:
+    def retry(self, record: OperationRecord, *, loaded: bool = False) -> None:
         """Ask whether to retry the failed nodes."""
         from plasmatui.ui.dialogs.running import RetryDialog
 
@@ -114,8 +114,14 @@ class OperationActions:
             self._refuse(record, "has no node that failed")
         elif isinstance(order := order_again(record), str):
             self._main.tell(order, "warning")
+        elif record.partial and not loaded:
+            self._main.spawn(self._retry_whole(record), f"operation {record.number}")
         else:
             self._main.app.push_screen(RetryDialog(record, order), self.start)
+
+    async def _retry_whole(self, record: OperationRecord) -> None:
+        """The dialog must know every failed node, and which of their disks were wiped."""
+        self.retry(await self._main.context.link.load_operation(record.number) or record, loaded=True)
 
     def retry_soon(self, record: OperationRecord) -> None:
         """Do the same as soon as the operation gives up a boot that has stopped."""

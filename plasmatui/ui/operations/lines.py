@@ -14,7 +14,7 @@ from plasmatui.report import glyphs
 from plasmatui.report import operation as report
 from plasmatui.report.finding import finding_lines
 from plasmatui.report.lines import Part, TextLine, text_line
-from plasmatui.report.operation import asks, counts, order_text, running_step
+from plasmatui.report.operation import asks, counts, node_set, order_text, running_step
 from plasmatui.ui.context import Context
 from plasmatui.ui.operations.jobs import bar_parts, step_parts
 from plasmatui.ui.operations.progress import fraction, node_fraction, usual_length, usual_part
@@ -95,7 +95,7 @@ def operation_lines(context: Context, opened: Opened, width: int) -> list[TextLi
     records = context.store.operations.values()
     widths = (
         min(width // 5, max((len(order_text(record)) for record in records), default=0)),
-        min(width // 5, max((len(fold([node.node for node in record.nodes])) for record in records), default=0)),
+        min(width // 5, max((len(node_set(record)) for record in records), default=0)),
     )
     opened.newest = max(context.store.operations, default=0)
     for record in sorted(context.store.operations.values(), key=lambda each: (each.state.ended, -each.number)):
@@ -131,7 +131,7 @@ def _head(context: Context, record: OperationRecord, is_open: bool, width: int, 
     """`widths`: of the columns of order and nodes."""
     sign, role = glyphs.OPERATION[_state(record)]
     found, now = counts(record), context.clock()
-    names = fold([node.node for node in record.nodes])
+    names = node_set(record)
     parts: list[Part] = [
         (f" {context.glyphs['down' if is_open else 'closed']} {record.number:>4} ", "bold"),
         (f"{context.glyphs[sign]} {_state(record):<9} ", f"bold role-{role}"),

@@ -23,7 +23,7 @@ from plasmatui.ui.screens.messages import (
     OperationRequested,
     PromptRequested,
 )
-from plasmatui.ui.state.store import Dirt, Topic
+from plasmatui.ui.state.store import OPERATIONS_KEPT, Dirt, Topic
 
 TICK = 1.0
 """Seconds between two updates of the duration of running steps."""
@@ -43,7 +43,6 @@ STEPS_SPARE = 10
 LOG_DELAY = 0.2
 """Seconds that the cursor must rest before the log follows it."""
 
-KEPT = 200
 """Past operations to fetch."""
 
 
@@ -101,7 +100,7 @@ class OperationsView(View):
             self.spawn(self._fetch(), "operations")
 
     async def _fetch(self) -> None:
-        reply = await self.context.link.ask(wire.ListOperations(KEPT))
+        reply = await self.context.link.ask(wire.ListOperations(OPERATIONS_KEPT, summaries=True))
         assert isinstance(reply, wire.Operations)
         for record in reply.operations:
             if record.number not in self.context.store.operations:

@@ -76,7 +76,7 @@ class Keeper:
 
     async def _tell_missed(self, since: float) -> None:
         context = self._main.context
-        reply = await context.link.ask(wire.ListOperations(MISSED))
+        reply = await context.link.ask(wire.ListOperations(MISSED, summaries=True))
         assert isinstance(reply, wire.Operations)
         unreported = [record for record in reply.operations if record.number not in self._main.operations.followed]
         text, severity = missed(since, context.store.clock(), unreported, context.store.states.values())

@@ -9,7 +9,7 @@ from typing import overload
 
 from plasmatui.client import EngineError, EngineUnreachableError
 from plasmatui.model import wire
-from plasmatui.model.operation import Plan
+from plasmatui.model.operation import OperationRecord, Plan
 from plasmatui.paths import UnsafeDirectoryError
 from plasmatui.ui.options import Connect, Engine
 from plasmatui.ui.state.past import FLEETING, dated
@@ -74,6 +74,19 @@ class Link:
         finally:
             await self._drop()
 
+    async def load_operation(self, number: int) -> OperationRecord | None:
+        """Put an operation into the store with all its nodes and steps, and return it. None if there is no such one."""
+        known = self.store.operations.get(number)
+        if known is not None and (not known.partial or (self.store.past is not None and not known.state.ended)):
+            return known
+        reply = await self.ask(wire.ListOperations(1, number))
+        assert isinstance(reply, wire.Operations)
+        for record in reply.operations:
+            known = self.store.operations.get(number)
+            if known is None or record.state.ended or not known.state.ended:  # else a push was faster than the answer
+                self.store.remember_operation(record)
+        return self.store.operations.get(number)
+
     async def _hold(self) -> str | None:
         """Run one connection to its end. Return None if it was established, else the reason why not."""
         start, self._start = self._start, False
@@ -82,7 +95,7 @@ class Link:
                 engine = await self._connect(start)
                 self._lost = asyncio.get_running_loop().create_future()
                 self._attach(engine, self._lost)
-                reply = await engine.ask(wire.Watch())
+                reply = await engine.ask(wire.Watch(summaries=True))
         except (EngineUnreachableError, EngineError, UnsafeDirectoryError, OSError, TimeoutError) as error:
             await self._drop()
             why = str(error) or "the engine does not answer"

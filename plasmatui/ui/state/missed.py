@@ -9,7 +9,7 @@ from plasmatui.inventory.ranges import fold
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import OperationRecord
 from plasmatui.model.words import OperationState, Severity
-from plasmatui.report.operation import order_text
+from plasmatui.report.operation import node_set, order_text
 
 SHOWN = 6
 """Lines that are shown. Further ones are counted."""
@@ -24,7 +24,7 @@ def missed(
     for record in sorted((each for each in operations if each.end > since), key=lambda each: each.number):
         failed = [node.node for node in record.nodes if node.state is OperationState.FAILED]
         head = f"operation {record.number} {order_text(record)}"
-        nodes = fold(node.node for node in record.nodes)
+        nodes = node_set(record)
         (bad if failed else good).append(
             f"{head} failed on {fold(failed)}" if failed else f"{head} {nodes}: {record.state}"
         )

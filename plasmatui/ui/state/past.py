@@ -39,6 +39,8 @@ def dated(body: wire.RequestBody, past: wire.Past | None) -> wire.RequestBody:
     match body:
         case wire.AskTimeline():
             return wire.AskTimelineAt(body.node, past.at, body.limit)
+        case wire.ListOperations() if body.number:  # one that had ended by then is still the same
+            return body
         case wire.ListEvents():
             return msgspec.structs.replace(body, before=min(body.before or past.last + 1, past.last + 1))
         case wire.ListLogs() | wire.SearchLogs():

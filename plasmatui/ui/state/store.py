@@ -21,6 +21,7 @@ from plasmatui.model.health import GroupState, HealthLook, NodeServices, NodeSys
 from plasmatui.model.node import Node, NodeState
 from plasmatui.model.operation import OperationRecord
 from plasmatui.model.pxe import PxeReply, PxeRequest
+from plasmatui.model.rows import settled
 from plasmatui.text import clean_line
 from plasmatui.ui.state.checklist import Checklist
 from plasmatui.ui.state.pxe_side import PxeSide
@@ -28,6 +29,9 @@ from plasmatui.ui.state.pxe_side import PxeSide
 EVENTS_KEPT = 2000
 AUDIT_KEPT = 1000
 BOOTS_KEPT = 5
+OPERATIONS_KEPT = 200
+WHOLE_KEPT = 5
+"""Ended operations that keep all their nodes and steps: those that ended or were opened last."""
 
 
 class Topic(Enum):
@@ -132,6 +136,7 @@ class Store(msgspec.Struct, eq=False):
     seq: int = 0
     operations_seq: int = 0
     """Grows with each change of `operations`."""
+    _whole: list[int] = field(default_factory=list)
     _watchers: list[Watcher] = field(default_factory=list)
 
     def watch(self, call: Callable[[], None]) -> Watcher:
@@ -222,7 +227,7 @@ class Store(msgspec.Struct, eq=False):
             if state.name in self.nodes:
                 self.states[state.name] = state
         for record in changes.operations:
-            self.operations[record.number] = record
+            self._take_operation(record)
             topics.add(Topic.OPERATIONS)
         if changes.events:
             self.events.extend(changes.events)
@@ -287,8 +292,14 @@ class Store(msgspec.Struct, eq=False):
 
     def remember_operation(self, record: OperationRecord) -> None:
         """Store an operation from an answer. The same data may also arrive as a change."""
-        self.operations[record.number] = record
+        self._take_operation(record)
         self._tell(frozenset(), frozenset((Topic.OPERATIONS,)))
+
+    def _take_operation(self, record: OperationRecord) -> None:
+        self.operations[record.number] = record
+        if record.tally is not None and len(record.nodes) == record.size:
+            self._whole = [*(each for each in self._whole if each != record.number), record.number][-WHOLE_KEPT:]
+            self.operations = settled(self.operations.values(), self._whole, OPERATIONS_KEPT)
 
     def begin_checks(self) -> None:
         """Mark the checklist as running."""

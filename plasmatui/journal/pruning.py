@@ -1,0 +1,70 @@
+"""Keeps the journal within its limits by deleting the oldest history. Running operations and `memory` always stay."""
+
+from __future__ import annotations
+
+import sqlite3
+from typing import Final
+
+from plasmatui.journal.schema import ROW_BITS
+
+MAX_BYTES = 200_000_000
+"""Bytes in use. Beyond that, the table with the most bytes loses its oldest rows."""
+
+KEPT_EVENTS = 200_000
+KEPT_AUDIT = 200_000
+KEPT_OPERATIONS = 10_000
+KEPT_BOOTS = 10_000
+KEPT_DURATIONS = 50_000
+
+_BYTES: Final = {
+    "events": "SELECT TOTAL(length(payload) + length(text)) FROM events",
+    "audit": "SELECT TOTAL(length(text) + length(result) + 64) FROM audit",
+    "boots": "SELECT TOTAL(length(timeline)) FROM boots",
+    "operations": "SELECT TOTAL(length(record)) + (SELECT TOTAL(length(record)) FROM operation_nodes) FROM operations",
+}
+
+
+def prune(connection: sqlite3.Connection) -> None:
+    """Delete the oldest rows beyond the limits.
+
+    Raises:
+        sqlite3.Error: the file cannot be written.
+    """
+    for table, kept in (
+        ("events", KEPT_EVENTS),
+        ("audit", KEPT_AUDIT),
+        ("operations", KEPT_OPERATIONS),
+        ("boots", KEPT_BOOTS),
+        ("durations", KEPT_DURATIONS),
+    ):
+        _keep(connection, table, kept)
+    if used_bytes(connection) <= MAX_BYTES:
+        return
+    sizes = {table: connection.execute(query).fetchone()[0] for table, query in _BYTES.items()}
+    # A tenth more is freed than is needed, because measuring the tables reads the whole file.
+    while sizes and (used := used_bytes(connection)) > 0.9 * MAX_BYTES:
+        table = max(sizes, key=sizes.__getitem__)
+        (count,) = connection.execute(f"SELECT COUNT(*) FROM {table}").fetchone()  # noqa: S608
+        if _keep(connection, table, max(1, count * 9 // 10)):
+            sizes[table] -= used - used_bytes(connection)
+        else:
+            del sizes[table]
+
+
+def used_bytes(connection: sqlite3.Connection) -> int:
+    query = "SELECT (page_count - freelist_count) * page_size FROM pragma_page_count, pragma_freelist_count, "
+    return int(connection.execute(query + "pragma_page_size").fetchone()[0])
+
+
+def _keep(connection: sqlite3.Connection, table: str, kept: int) -> bool:
+    """Delete all but the newest rows, and return whether there were any. The newest is needed for the next number."""
+    which = "ended" if table == "operations" else "1"
+    # Count rows, since numbers may have gaps. With fewer rows the inner query is NULL, and nothing matches.
+    oldest = f"SELECT number FROM {table} WHERE {which} ORDER BY number DESC LIMIT 1 OFFSET {kept - 1}"  # noqa: S608
+    old = f"FROM {table} WHERE number < ({oldest}) AND {which}"
+    connection.execute("BEGIN IMMEDIATE")
+    with connection:
+        if table == "operations":
+            rows = f"DELETE FROM operation_nodes WHERE id >= ?1 << {ROW_BITS} AND id < (?1 + 1) << {ROW_BITS}"  # noqa: S608
+            connection.executemany(rows, connection.execute(f"SELECT number {old}").fetchall())
+        return connection.execute(f"DELETE {old}").rowcount > 0
