@@ -26,7 +26,7 @@ class Verdict:
         reason: one sentence with the counts.
         warnings: what the user should know, even if the step is allowed.
         risk: the same as `reason` in a few words, for the progress line; "" if the step is allowed.
-        reasons: `reason`, a text for each group.
+        reasons: `reason`, a text for each group. reasons_of_any: the same without the targets' names.
     """
 
     allowed: bool
@@ -38,6 +38,7 @@ class Verdict:
     warnings: tuple[str, ...] = ()
     risk: str = ""
     reasons: tuple[str, ...] = ()
+    reasons_of_any: tuple[str, ...] = ()
 
 
 def merged(texts: Iterable[str]) -> tuple[str, ...]:
@@ -88,6 +89,7 @@ def verdict(
         warnings,
         "; ".join(found.risk for found in concerned if found.risk),
         reasons,
+        tuple(text for found in concerned for text in found.reasons_of_any or (found.reason,)),
     )
 
 
@@ -169,7 +171,7 @@ def _judge(
     needed = counted // 2 + 1
     lost = _healthy(group, group.voters, frozenset(), voters) < needed  # those held by operations may still be up
     allowed = left >= needed or (restores and lost)
-    reason = _reason(group, targets, away, before, left, needed)
+    reason = _reason(group, targets, away, before, left, needed, _named(targets))
     warnings = _warnings(group, targets)
     if not allowed and bootstrapping and not any(member.healthy for member in hit) and not targets & unplaced:
         told = f"{group.name}: {_named(targets)} did not join yet, the cluster is being formed"
@@ -180,7 +182,8 @@ def _judge(
         reason = f"{group.name}: {group.fault}"
         return Verdict(False, group.name, left, counted, needed, reason, warnings, reason)
     risk = "" if allowed else _risk(group, targets, away, before, needed)
-    return Verdict(allowed, group.name, left, counted, needed, reason, warnings, risk)
+    of_any = _reason(group, targets, away, before, left, needed, "one of them")
+    return Verdict(allowed, group.name, left, counted, needed, reason, warnings, risk, reasons_of_any=(of_any,))
 
 
 def _dropped(group: RaftGroup) -> tuple[str, ...]:
@@ -225,7 +228,7 @@ def _healthy(group: RaftGroup, members: Iterable[Member], down: frozenset[str], 
 
 
 def _reason(
-    group: RaftGroup, targets: frozenset[str], away: frozenset[str], before: int, left: int, needed: int
+    group: RaftGroup, targets: frozenset[str], away: frozenset[str], before: int, left: int, needed: int, who: str
 ) -> str:
     lost = [f"{m.id} {_condition(group, m)}" for m in group.voters if not m.healthy]
     lost += [f"{m.id} in transition" for m in group.voters if m.healthy and m.node and m.node in away - targets]
@@ -236,7 +239,7 @@ def _reason(
     remedy = _unlisted(group) if left < needed else ""
     if before < needed:
         return f"{counts}: the majority is lost already, {needed} {be} needed{remedy}"
-    return f"{counts}; without {_named(targets)} {left} would be left, {needed} {be} needed{remedy}"
+    return f"{counts}; without {who} {left} would be left, {needed} {be} needed{remedy}"
 
 
 def _unlisted(group: RaftGroup) -> str:

@@ -80,7 +80,7 @@ def role_of_request(body: RequestBody) -> Role:
     if isinstance(body, AskChecks) and body.loads:
         return Role.OPERATOR
     role = REQUEST_ROLES.get(type(body), Role.ADMIN)
-    overrides = getattr(body, "override_quorum", "") or getattr(body, "break_lock", False)
+    overrides = any(getattr(body, name, None) for name in ("override_quorum", "override", "break_lock"))
     if overrides:
         return Role.ADMIN
     if isinstance(body, requests.StartOrder):

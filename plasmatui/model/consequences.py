@@ -1,5 +1,6 @@
 """What a plan means for its nodes, as values."""
 
+from collections.abc import Collection
 from enum import StrEnum
 
 import msgspec
@@ -125,10 +126,12 @@ class GuardName(StrEnum):
 
 
 class GuardRefusal(msgspec.Struct, frozen=True):
-    """Why a guard refuses one node. `reason` names neither the node first nor an option."""
+    """Why a guard refuses one node. `reason` names neither the node first nor an option. `services`: the workloads
+    that refuse, each of which can be overridden by its name."""
 
     guard: GuardName
     reason: str
+    services: tuple[str, ...] = ()
 
 
 class GuardVerdict(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -141,3 +144,7 @@ class GuardVerdict(msgspec.Struct, frozen=True, omit_defaults=True):
 
     refused: dict[str, GuardRefusal] = {}
     voters_take_turns: bool = False
+
+    def lets_one_pass(self, overridden: Collection[str]) -> bool:
+        """Whether a refused node could go if the guards of these workloads were overridden."""
+        return any(each.services and set(each.services) <= set(overridden) for each in self.refused.values())

@@ -119,6 +119,7 @@ class NodePlan(msgspec.Struct, frozen=True):
         diff: change to the inventory file; empty if there is none.
         error: id of the reason for skipping ("bmc-auth", "no-bmc"), if it has one.
         summary: None if the order does not disturb the node.
+        cause: id of the error behind `skipped` where `error`, which decides the exit code, is empty.
     """
 
     node: str
@@ -131,6 +132,7 @@ class NodePlan(msgspec.Struct, frozen=True):
     basis: Basis = Basis()
     summary: Summary | None = None
     consequences: Consequences = Consequences()
+    cause: str = ""
     details: tuple[str, ...] = ()
 
 
@@ -271,6 +273,7 @@ class OperationRecord(msgspec.Struct, frozen=True):
 
     Attributes:
         override: the quorum guard was overridden by typing the cluster's name.
+        overridden: workloads whose guard alone was overridden.
         retry_of: the operation whose failed nodes it tries again; 0: none.
         held: why no new step starts; empty while it runs.
         origin: where `by` gave the order.
@@ -304,6 +307,7 @@ class OperationRecord(msgspec.Struct, frozen=True):
     unattended: bool = False
     size: int = 0
     tally: Tally | None = None
+    overridden: tuple[str, ...] = ()
 
     @property
     def partial(self) -> bool:

@@ -60,6 +60,7 @@ class StartOrder(msgspec.Struct, frozen=True, tag="start"):
     `bases`: what the confirmed plan rests on (`starting.start_request`). If that no longer holds, nothing starts and
     the reply is `PlanChanged`. Nodes without a basis are listed as failed. None confirms all nodes as they are now.
     `unattended`: a node that differs from the plan at its turn fails, instead of waiting for an answer.
+    `override`: names of workloads whose guard is not asked.
     """
 
     order: Order
@@ -69,6 +70,7 @@ class StartOrder(msgspec.Struct, frozen=True, tag="start"):
     break_lock: bool = False
     bases: dict[str, Basis] | None = None
     unattended: bool = False
+    override: tuple[str, ...] = ()
 
 
 class CancelOperation(msgspec.Struct, frozen=True, tag="cancel-operation"):
@@ -108,6 +110,7 @@ class RetryOperation(msgspec.Struct, frozen=True, tag="retry-operation"):
     bases: dict[str, Basis] | None = None
     unattended: bool = False
     planned: Order | None = None
+    override: tuple[str, ...] = ()
 
 
 class AskOperationLog(msgspec.Struct, frozen=True, tag="operation-log"):

@@ -12,17 +12,26 @@ _TO_BMCS = (PowerOrder, BootDeviceOrder, IdentifyOrder, RestartBmcOrder, BootOrd
 """Orders whose record lists the nodes that the plan left out as failed, with the finding."""
 
 
-def start_request(plan: Plan, override: str = "", break_lock: bool = False, *, unattended: bool = False) -> StartOrder:
-    """Return the request that starts exactly this plan. For the arguments, see `StartOrder`."""
+def start_request(
+    plan: Plan, override: str = "", break_lock: bool = False, *, unattended: bool = False, guards: tuple[str, ...] = ()
+) -> StartOrder:
+    """Return the request that starts exactly this plan. For the arguments, see `StartOrder`; `guards` is its
+    `override`."""
     nodes = tuple(node.node for node in plan.nodes if not node.skipped or isinstance(plan.order, _TO_BMCS))
-    return StartOrder(plan.order, nodes, plan.pace, override, break_lock, bases_of(plan), unattended)
+    return StartOrder(plan.order, nodes, plan.pace, override, break_lock, bases_of(plan), unattended, guards)
 
 
 def retry_request(
-    number: int, plan: Plan, override: str = "", break_lock: bool = False, *, unattended: bool = False
+    number: int,
+    plan: Plan,
+    override: str = "",
+    break_lock: bool = False,
+    *,
+    unattended: bool = False,
+    guards: tuple[str, ...] = (),
 ) -> RetryOperation:
     """Return the request that retries an operation by a plan of `retries.plan_of_retry`."""
-    return RetryOperation(number, override, break_lock, bases_of(plan), unattended, plan.order)
+    return RetryOperation(number, override, break_lock, bases_of(plan), unattended, plan.order, guards)
 
 
 def bases_of(plan: Plan) -> dict[str, Basis]:

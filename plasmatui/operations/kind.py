@@ -4,14 +4,25 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
+from enum import Enum
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from plasmatui.model.operation import NodePlan, Order, Step
 from plasmatui.model.step import with_phases
-from plasmatui.operations.runner.ports import Absence
+from plasmatui.operations.runner.ports import Absence, Judgement
 
 if TYPE_CHECKING:
     from plasmatui.operations.runner.site import Site
+
+
+class Leaves(Enum):
+    """How an order that has disturbed a node leaves it."""
+
+    IN_SERVICE = "in-service"
+    OUT = "out"
+    """It is drained, or nothing has waited for its services."""
+
+    OFF = "off"
 
 
 @dataclass(frozen=True)
@@ -29,13 +40,14 @@ class Kind:
         look: completes the plan by querying nodes and services. Returns the order with what was found, and each
             node's plan.
         waves: groups nodes into waves that run one after the other. If a node fails, no further wave starts.
-        judge: replaces the quorum guard. Returns why the order is refused, and what was seen.
+        judge: replaces the guards for the plan of these nodes.
         by_cluster: level 3 is confirmed by typing the cluster's name.
         verb: used in the phrase that confirms level 3 on many nodes.
         absence: how the order takes nodes out of their raft groups.
         urgent: it may be an emergency, so it does not wait to learn which machine a silent node is.
         vacant: it is refused for a node that is in use.
         replaces: the node may be new hardware.
+        leaves: returns how the order leaves a node.
     """
 
     act: Callable[[Any, Any], Awaitable[None]]
@@ -47,13 +59,14 @@ class Kind:
     resumes: bool = True
     look: Callable[[Any, tuple[NodePlan, ...], Site], Awaitable[tuple[Order, tuple[NodePlan, ...]]]] | None = None
     waves: Callable[[Any, tuple[str, ...], Site], tuple[tuple[str, ...], ...]] | None = None
-    judge: Callable[[Site], Awaitable[tuple[str, tuple[str, ...]]]] | None = None
+    judge: Callable[[tuple[str, ...], Site], Awaitable[Judgement]] | None = None
     by_cluster: bool = False
     verb: str = ""
     absence: Absence = Absence.AWAY
     urgent: bool = False
     vacant: bool = False
     replaces: bool = False
+    leaves: Callable[[Any], Leaves] = lambda _: Leaves.IN_SERVICE
 
 
 KINDS: dict[type, Kind] = {}

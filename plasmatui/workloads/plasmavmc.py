@@ -18,9 +18,11 @@ from plasmatui.cluster.result import ServiceHealth
 from plasmatui.cluster.services import shown_stopped
 from plasmatui.cluster.vms import SERVICE, Migration, Move, Placement, Vm, VmList
 from plasmatui.model.command import CommandError
+from plasmatui.model.consequences import Work
 from plasmatui.model.facts import WorkloadFacts
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Effect, Phase
+from plasmatui.workloads.preview import Preview
 from plasmatui.workloads.workload import Blocker, WorkloadError, shown_work, some
 
 if TYPE_CHECKING:
@@ -98,20 +100,20 @@ class PlasmaVmc:
         """None: room is looked for when a VM's turn has come, and the plan says which has none."""
         return ()
 
-    async def preview(self, nodes: Sequence[str], together: frozenset[str]) -> dict[str, tuple[str, ...]]:
+    async def preview(self, nodes: Sequence[str], together: frozenset[str]) -> dict[str, Preview]:
         """Return for each node's plan where its VMs would go. `together`: all nodes that are drained at once."""
         listed = await vms.list_vms(self._clients, nodes)
-        notes: dict[str, tuple[str, ...]] = {}
+        found = {}
         for node in nodes:
             if node in listed.unknown:
-                notes[node] = (f"{node}: its VMs are not known: {listed.unknown[node]}",)
+                found[node] = Preview(notes=(f"{node}: its VMs are not known: {listed.unknown[node]}",))
                 continue
             placement = await self._place(node, listed, together)
-            lines = [f"VM {_name(move.vm)} goes to {move.target}" for move in placement.moves]
-            lines += [f"VM {vm.id} has no place: {why}" for vm, why in placement.homeless]
+            lines = [f"VM {vm.id} has no place: {why}" for vm, why in placement.homeless]
             lines += [f"{node}: {why}" for why in (_placeless(listed),) if why]
-            notes[node] = tuple(lines) or (f"{node} has no VM",)
-        return notes
+            moved = Work(len(placement.moves), "VM", tuple(sorted({move.target for move in placement.moves})))
+            found[node] = Preview((moved,) if moved.count else (), tuple(lines))
+        return found
 
     async def cordon(self, node: str) -> tuple[str, ...]:
         """Each VM's new host is chosen right before its migration: others may drain at the same time."""

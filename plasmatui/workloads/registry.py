@@ -14,6 +14,7 @@ from plasmatui.model.facts import WorkloadFacts
 from plasmatui.workloads.ceph import Ceph
 from plasmatui.workloads.hooks import Hooks, Run, hooks_of
 from plasmatui.workloads.kubernetes import Kubernetes, KubernetesDrain
+from plasmatui.workloads.preview import Preview
 from plasmatui.workloads.slurm import Slurm
 from plasmatui.workloads.workload import Workload, WorkloadError
 
@@ -111,7 +112,7 @@ class Workloads:
 
         return PlasmaVmc(self._clients(), self._hosts, lambda: self._cordoned() | together, self._placing)
 
-    async def placements(self, nodes: Sequence[str], together: frozenset[str]) -> dict[str, tuple[str, ...]]:
+    async def placements(self, nodes: Sequence[str], together: frozenset[str]) -> dict[str, Preview]:
         """Return for a plan where the VMs of these nodes would go."""
         asked = [node for node in nodes if self.runs(node, "plasmavmc")]
         return await self._vms(together).preview(asked, together) if asked else {}

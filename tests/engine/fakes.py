@@ -20,7 +20,7 @@ from plasmatui.model.event import BmcChanged, ConsoleChanged, Event, Payload, Po
 from plasmatui.model.facts import Identity
 from plasmatui.model.node import BmcState, ConsoleState, Node
 from plasmatui.model.words import BmcStatus, ConsoleStatus, Power, PowerAction, Stage
-from plasmatui.operations.runner.ports import Absence, Ends, Ledger, Machines, Refusal
+from plasmatui.operations.runner.ports import Absence, Ends, Judgement, Ledger, Machines, Refusal
 from plasmatui.operations.runner.site import Site
 from plasmatui.workloads.registry import Workloads
 
@@ -284,13 +284,11 @@ class FakeGuard:
         self.most = 0
         """Nodes that may be away at once; 0: any number."""
 
-    async def look(self, nodes: frozenset[str], absence: Absence = Absence.AWAY) -> tuple[str, tuple[str, ...]]:
-        return next((self.refusals[node] for node in sorted(nodes) if node in self.refusals), ""), ()
+    async def look(self, nodes, absence=Absence.AWAY, *, stay_out=False):
+        return Judgement(next((self.refusals[node] for node in sorted(nodes) if node in self.refusals), ""))
 
-    async def ask_workloads(
-        self, nodes: frozenset[str], steps: frozenset[str], *, together: bool
-    ) -> tuple[str, tuple[str, ...]]:
-        return "", ()
+    async def ask_workloads(self, nodes, steps, *, together):
+        return Judgement()
 
     async def enter(
         self,
@@ -301,6 +299,7 @@ class FakeGuard:
         absence: Absence = Absence.AWAY,
         restores: bool = False,
         step: str = "",
+        overridden=(),
     ) -> Refusal | None:
         self.asked.append(node)
         if node in self.refusals and not override:

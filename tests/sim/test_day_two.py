@@ -59,7 +59,7 @@ def test_a_voter_is_drained_and_a_second_one_refused(rack: Site, operator: Opera
     plan = operator.plan(DrainOrder(), "node01")
     assert not plan.refused
     assert any("3 of 3 voters healthy" in note for note in plan.notes)
-    assert sum("goes to" in note for note in plan.nodes[0].notes) == len(before)
+    assert [(each.count, each.noun) for each in plan.nodes[0].consequences.moves] == [(len(before), "VM")]
     record = operator.run(DrainOrder(), "node01")
     assert record.state is DONE, told(record)
     ids = [step.id for step in record.nodes[0].steps]
@@ -150,7 +150,7 @@ def test_voters_take_turns_and_the_quorum_is_never_lost(rack: Site, operator: Op
     cluster = rack.rack.rack.cluster
     plan = operator.plan(RollbackOrder(to=1), "node01", "node02", "node03")
     assert not plan.refused
-    assert any("take turns" in note for note in plan.notes)
+    assert plan.verdict.voters_take_turns
     record = operator.run(RollbackOrder(to=1, soak=1), "node01", "node02", "node03")
     assert record.state is DONE, told(record)
     spans = sorted((step_of(node, "arm").begin, node.steps[-1].end) for node in record.nodes)

@@ -50,7 +50,10 @@ def test_workers_go_in_batches_behind_a_canary_and_voters_one_by_one(rack: Site,
     order = UpdateOrder(batch=8, settle=30, soak=1, confirm=600)
     plan = operator.plan(order, *names)
     notes = {node.node: node.notes for node in plan.nodes}
-    assert "node04: wave 1 of 5, alone: the canary" in notes["node04"]
+    turns = {
+        node.node: (node.consequences.wave, node.consequences.waves, node.consequences.canary) for node in plan.nodes
+    }
+    assert (turns["node04"], turns["node05"]) == ((1, 5, True), (2, 5, False))
     assert any(
         "leads chainfire" in note and "cannot transfer leadership" in note for each in notes.values() for note in each
     )

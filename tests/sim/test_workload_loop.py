@@ -7,11 +7,14 @@ import time
 
 import pytest
 
+from plasmatui.client import EngineError
 from plasmatui.model import wire
 from plasmatui.model.command import Completed
-from plasmatui.model.operation import DrainOrder, RebootOrder
-from plasmatui.model.words import OperationState
+from plasmatui.model.operation import DrainOrder, PowerOrder, RebootOrder
+from plasmatui.model.starting import start_request
+from plasmatui.model.words import OperationState, PowerAction
 from plasmatui.workloads.programs import Programs
+from tests.support.mistakes import power_orders
 from tests.support.operator import Operator, node_of, told
 from tests.support.quicksite import quick_site
 
@@ -155,3 +158,16 @@ def test_a_drain_that_could_not_cordon_says_that_work_may_come(operator, slurm, 
     answer, refusal = slurm.answer, Completed(1, err=b"slurm_update error: Invalid user id")
     monkeypatch.setattr(slurm, "answer", lambda *words: refusal if "update" in words else answer(*words))
     assert "and it may still get new work from slurm" in operator.run(DrainOrder(), IDLE).nodes[0].message
+
+
+def test_override_of_a_silent_cluster_leaves_the_quorum_guard(rack, slurm, operator):
+    slurm.down = True
+    off = PowerOrder(PowerAction.OFF)
+    plan = operator.plan(off, "node01", IDLE)
+    assert "--override slurm overrides only this" in plan.refused
+    assert [plan.verdict.lets_one_pass(each) for each in ((), ("slurm",))] == [False, True]
+    with pytest.raises(EngineError, match=r"\(slurm\), not 'quorum'"):
+        operator.ask(start_request(plan, guards=("quorum",)))
+    record = operator.ended(operator.ask(start_request(plan, guards=("slurm",))).operation.number)
+    assert [node.error for node in record.nodes] == ["refused", ""]
+    assert power_orders(rack) == {IDLE: 1}

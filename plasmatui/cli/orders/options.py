@@ -10,7 +10,7 @@ from typing import Any, TypeVar
 import click
 
 from plasmatui import units
-from plasmatui.model.operation import PaceChoice
+from plasmatui.model.operation import PaceChoice, Plan
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -22,6 +22,7 @@ class OrderOptions:
     Attributes:
         confirm: phrase that confirms a destructive plan, empty if not given.
         override_quorum: the cluster's name, to override the quorum guard.
+        override: workloads whose guard alone is overridden.
         break_lock: ignore other users' locks, as an admin.
     """
 
@@ -35,11 +36,16 @@ class OrderOptions:
     as_json: bool = False
     override_quorum: str = ""
     break_lock: bool = False
+    override: tuple[str, ...] = ()
 
     @property
     def choice(self) -> PaceChoice:
         """The parts of the pace that were given."""
         return PaceChoice(self.parallel, self.stagger, self.per_rack)
+
+    def refusal(self, plan: Plan) -> str:
+        """Return why the guards refuse a plan in spite of the overrides, or ""."""
+        return "" if self.override_quorum or plan.verdict.lets_one_pass(self.override) else plan.refused
 
     @property
     def unattended(self) -> bool:
@@ -75,7 +81,13 @@ _OVERRIDE = click.option(
     "--override-quorum",
     metavar="CLUSTER",
     default="",
-    help="Go on although the quorum guard refuses: the cluster's name.",
+    help="Go on although any guard refuses: the cluster's name.",
+)
+_OVERRIDE_ONE = click.option(
+    "--override",
+    metavar="SERVICE",
+    multiple=True,
+    help="Go on although this Kubernetes, Slurm or Ceph refuses or cannot be asked. The other guards stay.",
 )
 _BREAK = click.option("--break-lock", is_flag=True, help="Go on although others locked nodes; for admins.")
 _JSON = click.option("--json", "as_json", is_flag=True, help="Machine-readable output.")
@@ -83,17 +95,17 @@ _JSON = click.option("--json", "as_json", is_flag=True, help="Machine-readable o
 
 def order_options(function: F) -> F:
     """Add the options of an operation that destroys nothing. The command gets them as `options: OrderOptions`."""
-    return _gather(function, _PLAN, _YES, *_PACE, _DETACH, _OVERRIDE, _BREAK, _JSON)
+    return _gather(function, _PLAN, _YES, *_PACE, _DETACH, _OVERRIDE, _OVERRIDE_ONE, _BREAK, _JSON)
 
 
 def wiping_options(function: F) -> F:
     """As `order_options`, with `--confirm`, for operations that destroy data."""
-    return _gather(function, _PLAN, _YES, _CONFIRM, *_PACE, _DETACH, _OVERRIDE, _BREAK, _JSON)
+    return _gather(function, _PLAN, _YES, _CONFIRM, *_PACE, _DETACH, _OVERRIDE, _OVERRIDE_ONE, _BREAK, _JSON)
 
 
 def retry_options(function: F) -> F:
     """As `wiping_options`, without the pace: a retry uses that of the first try."""
-    return _gather(function, _PLAN, _YES, _CONFIRM, _DETACH, _OVERRIDE, _BREAK, _JSON)
+    return _gather(function, _PLAN, _YES, _CONFIRM, _DETACH, _OVERRIDE, _OVERRIDE_ONE, _BREAK, _JSON)
 
 
 def _gather(function: F, *decorators: Callable[[Any], Any]) -> F:

@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import contextlib
+import dataclasses
 import itertools
 from collections.abc import Callable
 from typing import TYPE_CHECKING
+
+import msgspec
 
 from plasmatui.cli.engine_link import Records, Watcher, engine, expect, require_writable, restarted, run_async
 from plasmatui.cli.failure import DONE, INTERRUPTED, REFUSED, USAGE, Failure
@@ -20,7 +23,7 @@ from plasmatui.client.errors import EngineError, EngineUnreachableError
 from plasmatui.model import wire
 from plasmatui.model.access import role_of_order
 from plasmatui.model.node import NodeState
-from plasmatui.model.operation import OperationRecord, Order, Plan
+from plasmatui.model.operation import OperationRecord, Order, Plan, RollbackOrder
 from plasmatui.model.starting import start_request
 from plasmatui.model.words import Role
 
@@ -39,15 +42,21 @@ def give_order(settings: Settings, order: Order, node_set: str, options: OrderOp
     """
     if not options.plan:
         require_writable(settings)
+    if isinstance(order, RollbackOrder) and options.parallel and order.batch == 1 and order.turns(1):
+        order, options = (
+            msgspec.structs.replace(order, batch=options.parallel),
+            dataclasses.replace(options, parallel=None),
+        )
     warn_of_unused_pace(order, options)
     plan = run_async(_plan(settings, order, node_set, options))
     if options.plan:
         print_plan(plan, options.as_json)
-        refused = plan.refused and not options.override_quorum
-        return REFUSED if refused or (plan.locked and not options.break_lock) else DONE
+        return REFUSED if options.refusal(plan) or (plan.locked and not options.break_lock) else DONE
 
     def request(plan: Plan) -> wire.StartOrder:
-        return start_request(plan, options.override_quorum, options.break_lock, unattended=options.unattended)
+        return start_request(
+            plan, options.override_quorum, options.break_lock, unattended=options.unattended, guards=options.override
+        )
 
     return start(settings, request, plan, options, node_json)
 
@@ -113,11 +122,13 @@ def check_guard(plan: Plan, options: OrderOptions) -> None:
         note(f"plasmatui: the lock is broken: {clean(plan.locked)}")
     if plan.own_locks and (options.yes or options.confirm):  # else the question shows it
         note(f"plasmatui: going on despite your own lock: {clean(plan.own_locks)}")
-    if plan.refused and not options.override_quorum:
+    if options.refusal(plan):
         raise Failure(REFUSED, f"refused: {plan.refused}", "see what it would do: the same command with --plan")
     if options.override_quorum:
         why = f", which says: {plan.refused}" if plan.refused else ""
         note(f"plasmatui: the quorum guard is overridden{why}")
+    elif options.override:
+        note(f"plasmatui: the guard of {clean(' and '.join(options.override))} is overridden")
 
 
 def check_override(client: EngineClient, options: OrderOptions) -> None:
@@ -145,11 +156,15 @@ async def check_role(client: EngineClient, order: Order, names: tuple[str, ...],
     Raises:
         Failure: this user may not do it.
     """
-    needed = Role.ADMIN if options.override_quorum or options.break_lock else role_of_order(order)
+    needed = Role.ADMIN if options.override_quorum or options.override or options.break_lock else role_of_order(order)
     role = client.welcome.role
     if not role.covers(needed):
         with contextlib.suppress(EngineError):
-            await client.ask(wire.StartOrder(order, names, None, options.override_quorum, options.break_lock))
+            await client.ask(
+                wire.StartOrder(
+                    order, names, None, options.override_quorum, options.break_lock, override=options.override
+                )
+            )
         raise Failure(
             REFUSED,
             f"this needs the role {needed}, and you are {role} here: see policy.access of the inventory",

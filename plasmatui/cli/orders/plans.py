@@ -42,6 +42,10 @@ def _json(plan: Plan) -> dict[str, Any]:
         "phrase": plan.phrase,
         "flake": flake_json(plan.order),
         "refused": plan.refused,
+        "verdict": {
+            "refused": msgspec.to_builtins(plan.verdict.refused),
+            "voters_take_turns": plan.verdict.voters_take_turns,
+        },
         "locked": plan.locked,
         "own_locks": plan.own_locks,
         "notes": list(plan.notes),
@@ -59,6 +63,7 @@ def _json(plan: Plan) -> dict[str, Any]:
                 "notes": [*node.notes, *node.details],
                 "diff": node.diff,
                 "summary": msgspec.to_builtins(node.summary),
+                "consequences": msgspec.to_builtins(msgspec.structs.asdict(node.consequences)),
                 "error": _error_json(node),
             }
             for node in plan.nodes

@@ -151,11 +151,13 @@ def retry(settings: Settings, number: int, options: OrderOptions) -> int:
     record, plan = run_async(_plan_retry(settings, number, options))
     if options.plan:
         print_plan(plan, options.as_json)
-        return REFUSED if plan.refused and not options.override_quorum else DONE
+        return REFUSED if options.refusal(plan) else DONE
 
     def request(plan: Plan) -> wire.RetryOperation:
         override, break_lock = options.override_quorum, options.break_lock
-        return retry_request(record.number, plan, override, break_lock, unattended=options.unattended)
+        return retry_request(
+            record.number, plan, override, break_lock, unattended=options.unattended, guards=options.override
+        )
 
     return start(settings, request, plan, options, outcome_json)
 

@@ -14,8 +14,9 @@ from plasmatui.engine.health.links import split_without
 from plasmatui.engine.health.undeclared import UndeclaredMembers
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.journal.memory import Memory
+from plasmatui.model.consequences import GuardName, GuardRefusal, GuardVerdict
 from plasmatui.model.step import Step
-from plasmatui.operations.runner.ports import Absence, Ends, Refusal
+from plasmatui.operations.runner.ports import Absence, Ends, Judgement, Refusal
 from plasmatui.workloads.guard import Leaving, WorkloadGuard, leaving
 
 if TYPE_CHECKING:
@@ -26,8 +27,6 @@ if TYPE_CHECKING:
 
 SEEN = "raft:"
 """Journal key: a raft group once had voters. If it is silent now, this is not a new cluster."""
-
-TURNS = "voters take turns: the next one waits until the one before is given back, and is refused if that stays out"
 
 OVERRIDE = "--override-quorum CLUSTER overrides this"
 
@@ -120,52 +119,83 @@ class QuorumGuard:
             if not self._away.get(node)
         )
 
-    async def look(self, nodes: frozenset[str], absence: Absence = Absence.AWAY) -> tuple[str, tuple[str, ...]]:
-        """Return whether any one of `nodes` may be disturbed now. The others follow when it is back."""
+    async def look(
+        self, nodes: Collection[str], absence: Absence = Absence.AWAY, *, stay_out: bool = False
+    ) -> Judgement:
+        targets = frozenset(nodes)
         if absence is Absence.RETIRES:
-            return await self._look_after(nodes)
+            return await self._look_after(targets)
         from plasmatui.cluster.quorum import merged
 
-        groups, verdicts = await self._judge([frozenset((node,)) for node in sorted(nodes)], later=True)
-        refused = [found.reason for found in verdicts if not found.allowed]
-        reasons = [
-            tuple(_of_any(text, node, len(nodes)) for text in found.reasons) if found.allowed else (found.reason,)
-            for node, found in zip(sorted(nodes), verdicts, strict=True)
-        ]
-        warnings = [found.warnings for found in verdicts]
-        notes = dict.fromkeys(merged(text for texts in (*reasons, *warnings) for text in texts))
-        if sum(bool(found.group) for found in verdicts) > 1:
-            notes[TURNS] = None
-        if any(found.group for found in verdicts):
-            notes |= dict.fromkeys(f"{text}: other voters wait for that" for text in self._awaited(nodes))
-        if len(refused) == len(verdicts) and refused:
-            return f"{refused[0]}{self._hint(groups, nodes)}; {OVERRIDE}", tuple(notes)
-        return "", tuple(notes)
+        groups, alone = await self._judge([frozenset((node,)) for node in nodes], later=True)
+        verdicts = dict(zip(nodes, alone, strict=True))
+        together = self._together(groups, [node for node, found in verdicts.items() if found.group and found.allowed])
+        if stay_out:
+            verdicts |= together
+        refused = {node: found.reason for node, found in verdicts.items() if not found.allowed}
+        allowed = {node: found for node, found in verdicts.items() if found.allowed}
+        reasons = (text for found in allowed.values() for text in found.reasons)
+        if not stay_out and len(verdicts) > 1:
+            reasons = (text for found in allowed.values() for text in found.reasons_of_any)
+        notes = merged((*reasons, *(text for found in verdicts.values() for text in found.warnings)))
+        if any(found.group for found in verdicts.values()):
+            notes += tuple(f"{text}: other voters wait for that" for text in self._awaited(targets))
+        hint = self._hint(groups, targets) if refused else ""
+        verdict = GuardVerdict(
+            {node: GuardRefusal(GuardName.QUORUM, f"{reason}{hint}") for node, reason in refused.items()},
+            voters_take_turns=not stay_out and not all(found.allowed for found in together.values()),
+        )
+        return Judgement(
+            f"{refused[min(refused)]}{hint}; {OVERRIDE}" if refused and not allowed else "", notes, verdict
+        )
 
-    async def ask_workloads(
-        self, nodes: frozenset[str], steps: Collection[Step], *, together: bool
-    ) -> tuple[str, tuple[str, ...]]:
+    def _together(self, groups: tuple[RaftGroup, ...], voters: list[str]) -> dict[str, Verdict]:
+        """Judge voters that could each go alone, with those before them out."""
+        from plasmatui.cluster.quorum import verdict
+
+        if not self._memory.under(SEEN):  # there is no cluster yet
+            return {}
+        found: dict[str, Verdict] = {}
+        out = frozenset(voters[:1])
+        for node in voters[1:]:
+            targets = out | {node}
+            found[node] = verdict(groups, targets, self._taken() - targets, voters=self._voters())
+            if found[node].allowed:
+                out = targets
+        return found
+
+    async def ask_workloads(self, nodes: frozenset[str], steps: Collection[Step], *, together: bool) -> Judgement:
         if self._workloads is None:
-            return "", ()
-        refused, notes = await self._workloads.look(nodes, leaving(steps, self._inventory()), together=together)
-        return refused and f"{refused}; {OVERRIDE}", notes
+            return Judgement()
+        found = await self._workloads.look(nodes, leaving(steps, self._inventory()), together=together)
+        refused = {
+            node: GuardRefusal(GuardName.WORKLOADS, each.text, each.services) for node, each in found.nodes.items()
+        }
+        text = f"{found.all.text}; {_overrides(found.all.services)}" if found.all else ""
+        return Judgement(text, found.notes, GuardVerdict(refused))
 
-    async def _blocked(self, node: str, step: Step | None, *, override: bool) -> Refusal | None:
+    async def _blocked(
+        self, node: str, step: Step | None, overridden: Collection[str], *, override: bool
+    ) -> Refusal | None:
         """Ask the workloads about one node, together with all that count as lost."""
+        if self._workloads is None:
+            return None
         how = Leaving.ABRUPTLY if step is None else leaving((step,), self._inventory())
-        found = self._workloads and await self._workloads.enter(node, self._lost(), how, override=override)
+        found = await self._workloads.enter(node, self._lost(), how, override=override, overridden=overridden)
         if not found:
             return None
         ends = Ends.PERSON if found.lasting else Ends.TURN if self._others(node) else Ends.RECOVERY
-        return Refusal(f"the guard refuses it: {found.text}; {OVERRIDE}", ends, found.text)
+        return Refusal(f"the guard refuses it: {found.text}; {_overrides(found.services)}", ends, found.text)
 
-    async def _look_after(self, nodes: frozenset[str]) -> tuple[str, tuple[str, ...]]:
+    async def _look_after(self, nodes: frozenset[str]) -> Judgement:
         """Return what would be left of the groups if all of `nodes` were gone for good."""
         from plasmatui.cluster.quorum import merged
 
         found = self._rest(await self._groups(), nodes)
-        notes = merged((*found.reasons, *found.warnings))
-        return "" if found.allowed else f"{found.reason}; {OVERRIDE}", notes
+        if found.allowed:
+            return Judgement(notes=merged((*found.reasons, *found.warnings)))
+        verdict = GuardVerdict(dict.fromkeys(sorted(nodes), GuardRefusal(GuardName.QUORUM, found.reason)))
+        return Judgement(f"{found.reason}; {OVERRIDE}", merged(found.warnings), verdict)
 
     async def enter(
         self,
@@ -176,6 +206,7 @@ class QuorumGuard:
         absence: Absence = Absence.AWAY,
         restores: bool = False,
         step: Step | None = None,
+        overridden: Collection[str] = (),
     ) -> Refusal | None:
         async def judge() -> Refusal | None:
             here = number in self._away.get(node, ())
@@ -183,7 +214,7 @@ class QuorumGuard:
                 told = f"{other}; the members of the raft groups are changed for one voter at a time"
                 return Refusal(told, Ends.TURN if self._others(node) else Ends.RECOVERY, other)
             refusal = None if override else await self._refusal(node, absence, restores=restores)
-            return refusal or await self._blocked(node, step, override=override or restores)
+            return refusal or await self._blocked(node, step, overridden, override=override or restores)
 
         async with self._lock:
             try:
@@ -367,9 +398,9 @@ class QuorumGuard:
         return self._effects.nodes.union(taken)
 
 
-def _of_any(reason: str, node: str, count: int) -> str:
-    """Return a reason without the node's name if several take turns, since it is the same for each of them."""
-    return reason.replace(f"without {node} ", "without one of them ") if count > 1 else reason
+def _overrides(services: Iterable[str]) -> str:
+    options = " ".join(f"--override {name}" for name in services)
+    return f"{options} overrides only this; --override-quorum CLUSTER overrides every guard"
 
 
 def _explained(reason: str, unknown: tuple[str, ...]) -> str:

@@ -86,7 +86,7 @@ class OperationRequests:
     async def _start(self, session: Session, _: int, body: wire.StartOrder) -> wire.ReplyBody:
         await self._refresh()
         nodes = self._known(body.nodes)
-        override = self._overridden(body.override_quorum)
+        override = self._overridden(body)
         await self._marks.refresh()
         self._marks.refuse(session, nodes, break_lock=body.break_lock)
         if changed := await self._changed(session, body, body.order, nodes, body.pace):
@@ -100,6 +100,7 @@ class OperationRequests:
                 session.id.user,
                 body.pace,
                 override=override,
+                overridden=body.override,
                 origin=session.id.origin,
                 break_lock=body.break_lock,
                 number=number,
@@ -193,7 +194,7 @@ class OperationRequests:
 
     async def _retry(self, session: Session, _: int, body: wire.RetryOperation) -> wire.ReplyBody:
         await self._refresh()
-        override = self._overridden(body.override_quorum)
+        override = self._overridden(body)
         record = await self._record(body.number)
         self._check_order(session, record)
         if isinstance(order := order_again(record), str):
@@ -216,6 +217,7 @@ class OperationRequests:
                 record,
                 session.id.user,
                 override=override,
+                overridden=body.override,
                 origin=session.id.origin,
                 break_lock=body.break_lock,
                 number=number,
@@ -275,7 +277,14 @@ class OperationRequests:
             return ProblemError("refused", f"operation {number}: {self._store.operations[number].held}")
         return ProblemError("refused", f"operation {number} is not running; plasmatui ops list shows what does")
 
-    def _overridden(self, typed: str) -> bool:
+    def _overridden(self, body: wire.StartOrder | wire.RetryOperation) -> bool:
+        """Check the names of a request's overrides. Return whether it overrides all guards."""
+        known = self._runner.guarded_workloads()
+        if strange := [name for name in body.override if name not in known]:
+            names = ", ".join(known) or "this inventory has none"
+            text = f"--override takes the name of a Kubernetes, Slurm or Ceph service ({names}), not {strange[0]!r}"
+            raise ProblemError("refused", f"{text}; the quorum guard needs --override-quorum CLUSTER")
+        typed = body.override_quorum
         if typed and typed != self._cluster():
             raise ProblemError(
                 "refused",

@@ -304,6 +304,7 @@ def asked_words(body: wire.RequestBody) -> str:
     word = str(body.__struct_config__.tag)
     if isinstance(body, wire.StartOrder):
         override = " --override-quorum" if body.override_quorum else ""
+        override += "".join(f" --override {name}" for name in body.override)
         return f"start {word_of(body.order)}{override}{' --break-lock' if body.break_lock else ''}"
     number = getattr(body, "number", 0)
     return f"{word} {number}" if number else word

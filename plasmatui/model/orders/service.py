@@ -8,8 +8,11 @@ class DrainOrder(BaseOrder, frozen=True, tag="drain"):
     """Take SET out of service.
 
     The nodes are removed from the load balancer, their VMs and pods move to other nodes, their jobs end, and their
-    services are stopped in order.
+    services are stopped in order. A node that is off is only cordoned.
     """
+
+    off: tuple[str, ...] = ()
+    """Nodes that are off, filled in by the plan."""
 
 
 @order("Undrain", "back into service", level=1, key="U", work="drain")

@@ -118,12 +118,20 @@ def _turns(batch: int) -> str:
     )
 
 
+class RollbackTarget(msgspec.Struct, frozen=True):
+    """The system that a plan has chosen for a node. `generation`: 0 if it is one of another profile."""
+
+    node: str
+    generation: int
+    system: str
+
+
 @order("Roll back", "to an earlier generation", level=2, key="R", paced=False)
 class RollbackOrder(BaseOrder, frozen=True, tag="rollback"):
     """Return SET to an earlier generation of its system.
 
     It is tried as in an update: one node after the other, drained, and with a way back. Unhealthy nodes go first and at
-    once. No maintenance window is waited for.
+    once. No maintenance window is waited for. --parallel N is the same as --batch N.
     """
 
     to: Annotated[
@@ -158,6 +166,8 @@ class RollbackOrder(BaseOrder, frozen=True, tag="rollback"):
     """Nodes that do not do their work and come first, filled in by the plan."""
     busy: tuple[str, ...] = ()
     """Nodes with pods or jobs, which come after the empty ones, filled in by the plan."""
+    targets: tuple[RollbackTarget, ...] = ()
+    """What each node returns to, filled in by the plan. It stays the same in a new plan and in a retry."""
 
     def turns(self, copies: int) -> str:
         """See `BaseOrder.turns`."""

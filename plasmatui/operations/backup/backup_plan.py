@@ -189,7 +189,7 @@ async def _look(order: BackupOrder, plan: NodePlan, site: Site, leads: dict[str,
     try:
         found = await node_data(site, node, services)
     except (CommandError, NodeFailedError) as error:
-        return NodePlan(node, skipped=error.message)
+        return NodePlan(node, skipped=error.message, cause=error.id)
 
     notes = [f"{node}: {each.service} {units.size(each.bytes)} in {each.path}" for each in found.data]
     notes += [f"{node}: {each.service} does not run, and is not started" for each in found.data if not each.active]

@@ -18,10 +18,12 @@ from plasmatui.backups.choose import choose
 from plasmatui.backups.manifest import Backup, BackupError, Part
 from plasmatui.cluster.calls import members_call
 from plasmatui.inventory.inventory import NO_UNIT
+from plasmatui.model.consequences import GuardName, GuardRefusal, GuardVerdict
 from plasmatui.model.operation import NodePlan, Order, RecoverClusterOrder, Step
 from plasmatui.model.step import Effect, Phase
 from plasmatui.operations.backup import restore_plan
 from plasmatui.operations.backup.node_data import usual_directory
+from plasmatui.operations.runner.ports import Judgement
 from plasmatui.operations.runner.rollout import Waves
 from plasmatui.operations.runner.site import Site
 
@@ -137,14 +139,17 @@ def _look(order: RecoverClusterOrder, plan: NodePlan, backup: Backup, site: Site
     return NodePlan(node, _steps(order, node, parts, site), "", tuple(notes))
 
 
-async def judge(site: Site) -> tuple[str, tuple[str, ...]]:
+async def judge(nodes: tuple[str, ...], site: Site) -> Judgement:
     """Return why the cluster must not be recovered ("" if it is lost), and the state of each raft group."""
     from plasmatui.cluster.members import read_groups
 
     groups = await read_groups(site.cluster())
-    refused = why_alive(groups)
-    override = "; --override-quorum CLUSTER recovers it anyway, and the groups' current data is moved aside"
-    return f"{refused}{override}" if refused else "", tuple(_told(group) for group in groups)
+    override = "--override-quorum CLUSTER recovers it anyway, and the groups' current data is moved aside"
+    refused, notes = why_alive(groups), tuple(_told(group) for group in groups)
+    if not refused:
+        return Judgement(notes=notes)
+    verdict = GuardVerdict(dict.fromkeys(nodes, GuardRefusal(GuardName.QUORUM, refused)))
+    return Judgement(f"{refused}; {override}", notes, verdict)
 
 
 def why_alive(groups: tuple[RaftGroup, ...]) -> str:

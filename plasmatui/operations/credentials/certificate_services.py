@@ -123,7 +123,7 @@ async def _guard(work: NodeWork, service: str) -> None:
     """Wait until the raft groups can do without this member: the one before it has only just come back."""
     end = asyncio.get_running_loop().time() + RESTART_LIMIT * 0.5
     while True:
-        refusal, _ = await work.site.guard.look(frozenset((work.node,)))
+        refusal = (await work.site.guard.look((work.node,))).refused
         if not refusal:
             return
         work.progress(f"waits: {refusal}")

@@ -62,7 +62,7 @@ async def _look(plan: NodePlan, site: Site, pinned: list[str], leads: str) -> No
     try:
         found = await find(plan.node, site, NodeFiles(plan.node, ""))
     except (CommandError, NodeFailedError) as error:
-        return NodePlan(plan.node, skipped=error.message)
+        return NodePlan(plan.node, skipped=error.message, cause=error.id)
     if found.why_useless:
         return NodePlan(plan.node, skipped=f"{plan.node}: {found.why_useless}")
     notes = [f"{plan.node}: its certificate {found.words}", *found.notes]

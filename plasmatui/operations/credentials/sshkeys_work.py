@@ -81,7 +81,7 @@ async def _look(order: SshKeysRotateOrder, plan: NodePlan, site: Site) -> NodePl
         text = await _keys_of(site, plan.node, order.old)
     except (CommandError, NodeFailedError) as error:
         if isinstance(error, ConnectError) and error.why in (Why.REFUSED, Why.UNREACHABLE, Why.SILENT, Why.DROPPED):
-            return NodePlan(plan.node, skipped=error.message)
+            return NodePlan(plan.node, skipped=error.message, cause=error.id)
         return NodePlan(plan.node, steps, notes=(*plan.notes, f"{error.message}: as it is, nothing would be switched"))
     lines = sum(1 for line in text.splitlines() if line.strip() and not line.lstrip().startswith("#"))
     own = has_key(text, await asyncio.to_thread(public_line, order.old))

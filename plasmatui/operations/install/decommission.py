@@ -14,7 +14,7 @@ from plasmatui.model.step import Effect
 from plasmatui.model.words import Lifecycle, Power
 from plasmatui.operations.install.inventory_changes import amend, amend_step, previewed
 from plasmatui.operations.install.provision import with_note
-from plasmatui.operations.kind import does
+from plasmatui.operations.kind import Leaves, does
 from plasmatui.operations.members import drain
 from plasmatui.operations.members.members import leave_groups, leave_steps
 from plasmatui.operations.members.membership import CHECK_LIMIT
@@ -97,7 +97,7 @@ def leftovers(inventory: Inventory, node: str) -> tuple[str, ...]:
     return tuple(found)
 
 
-@does(DecommissionOrder, steps, bmc=False, look=look, absence=Absence.RETIRES)
+@does(DecommissionOrder, steps, bmc=False, look=look, absence=Absence.RETIRES, leaves=lambda _: Leaves.OFF)
 async def decommission(work: NodeWork, order: DecommissionOrder) -> None:
     """Remove the node."""
     node, site = work.node, work.site

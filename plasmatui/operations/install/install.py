@@ -117,7 +117,7 @@ async def _look(plan: NodePlan, site: Site, hardware: dict[str, Seen]) -> NodePl
         disks, better = await installer_disks(plan.node, site)
         seen = await look_at(plan.node, installer_host(site, plan.node, "plan"), site.inventory())
     except (CommandError, NodeFailedError) as error:
-        return NodePlan(plan.node, skipped=error.message)
+        return NodePlan(plan.node, skipped=error.message, cause=error.id)
     hardware[plan.node] = seen
     hint = note(seen, _kernel_names(disks), site.inventory().nodes[plan.node].macs)
     return NodePlan(plan.node, plan.steps, "", (*plan.notes, *better, hint), disks)

@@ -15,14 +15,16 @@ from plasmatui.model.facts import WorkloadFacts
 from plasmatui.model.operation import DrainOrder, NodePlan, Order, Step, UndrainOrder
 from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import Lifecycle
-from plasmatui.operations.kind import does
+from plasmatui.operations.kind import Leaves, does
 from plasmatui.operations.members.start_again import again_step, out_or_running
-from plasmatui.operations.members.workloads import cordon_steps, drain_notes, empty, put_back, uncordon_steps
+from plasmatui.operations.members.workloads import VMS, cordon_steps, empty, put_back, uncordon_steps
 from plasmatui.operations.power import switch_on
 from plasmatui.operations.runner.endings import NodeFailedError, NodeLeftError
+from plasmatui.operations.runner.plans import is_off
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
+from plasmatui.workloads.preview import with_drain
 
 if TYPE_CHECKING:
     from plasmatui.cluster.services import ServiceStep, Shown
@@ -50,14 +52,14 @@ NO_SUCH_UNIT = 5
 CORDONED = "cordoned"
 """Flag of a node that accepts no VMs."""
 
-ALREADY = "{} is drained already"
-VMS = "plasmavmc"
-
 
 def steps(order: DrainOrder, node: str, site: Site) -> tuple[Step, ...]:
     """Return a step that checks whether the node is already drained, then those of `drain_steps`."""
     from plasmatui.cluster.services import stop_steps
 
+    if node in order.off:
+        still = Step("see-off", "Check that it is still off", site.machines.describe(node, "power"), LOOK_LIMIT)
+        return (still, *cordon_steps(node, site, off=True))
     units = " ".join(step.unit for step in stop_steps(services_of(node, site), site.inventory()))
     look = f"ssh {node} systemctl is-active {units}" if units else "-"
     first = Step("see-drained", "Check whether it is already out of service", look, LOOK_LIMIT, phase=Phase.DRAIN)
@@ -116,39 +118,50 @@ def services_of(node: str, site: Site) -> tuple[str, ...]:
 
 
 async def look(order: DrainOrder, plans: tuple[NodePlan, ...], site: Site) -> tuple[Order, tuple[NodePlan, ...]]:
-    """Add to each plan what its drain would do. A node that is already drained needs fewer steps, or none."""
-    plans, stopped = await _noted(plans, site)
+    """Add to each plan what its drain would do. A node that is off or already drained needs fewer steps, or none."""
+    stopped = await _stopped([plan.node for plan in plans], site)
+    off = await is_off([plan.node for plan in plans if plan.node not in stopped], site)
+    order = msgspec.structs.replace(order, off=off)
+    running, emptied = await _previewed(tuple(plan for plan in plans if plan.node not in off), stopped, site)
+    previewed = {plan.node: plan for plan in running}
 
-    def needed(plan: NodePlan) -> tuple[Step, ...]:
-        if plan.node not in stopped:
-            return plan.steps
-        return (
-            *plan.steps[:1],
-            *(() if ALREADY.format(plan.node) in plan.notes else cordon_steps(plan.node, site, again=True)),
-        )
+    def needed(plan: NodePlan) -> NodePlan:
+        node = plan.node
+        if node in off:
+            notes = (*plan.notes, f"{node} is off, so nothing is moved or stopped")
+            return msgspec.structs.replace(plan, steps=steps(order, node, site), notes=notes)
+        if node not in stopped:
+            return previewed[node]
+        again = () if node in emptied else cordon_steps(node, site, again=True)
+        return msgspec.structs.replace(previewed[node], steps=(*plan.steps[:1], *again))
 
-    return order, tuple(msgspec.structs.replace(plan, steps=needed(plan)) for plan in plans)
+    return order, tuple(map(needed, plans))
 
 
 async def with_vms(plans: tuple[NodePlan, ...], site: Site) -> tuple[NodePlan, ...]:
-    """Add notes to the plans: what runs on the node and where it would go, or that it is already drained."""
-    return (await _noted(plans, site))[0]
+    """Add to the plans what runs on the node and where it would go, or that it is already drained."""
+    return (await _previewed(plans, await _stopped([plan.node for plan in plans], site), site))[0]
 
 
-async def _noted(plans: tuple[NodePlan, ...], site: Site) -> tuple[tuple[NodePlan, ...], frozenset[str]]:
-    """Return the plans with their notes, and the nodes for which `is_drained` holds."""
-    nodes = [plan.node for plan in plans]
+async def _stopped(nodes: list[str], site: Site) -> frozenset[str]:
     out = await asyncio.gather(*(is_drained(node, site) for node in nodes))
-    stopped = frozenset(node for node, drained in zip(nodes, out, strict=True) if drained)
+    return frozenset(node for node, drained in zip(nodes, out, strict=True) if drained)
+
+
+async def _previewed(
+    plans: tuple[NodePlan, ...], stopped: frozenset[str], site: Site
+) -> tuple[tuple[NodePlan, ...], frozenset[str]]:
+    """Return the plans with their drains, and those of the `stopped` nodes that are empty, too."""
+    nodes = [plan.node for plan in plans]
     facts = await site.workloads.facts_of(nodes)
-    placements = await site.workloads.placements([node for node in nodes if node not in stopped], frozenset(nodes))
-
-    def notes(node: str) -> tuple[str, ...]:
-        if node in stopped and _seen_empty(node, facts[node], site):
-            return (ALREADY.format(node),)
-        return (*placements.get(node, ()), *drain_notes(node, facts[node]))
-
-    return tuple(msgspec.structs.replace(plan, notes=(*plan.notes, *notes(plan.node))) for plan in plans), stopped
+    vms = await site.workloads.placements([node for node in nodes if node not in stopped], frozenset(nodes))
+    emptied = frozenset(node for node in stopped if _seen_empty(node, facts[node], site))
+    return tuple(
+        msgspec.structs.replace(plan, notes=(*plan.notes, f"{plan.node} is drained already"))
+        if plan.node in emptied
+        else with_drain(plan, vms.get(plan.node), facts[plan.node])
+        for plan in plans
+    ), emptied
 
 
 def _seen_empty(node: str, facts: tuple[WorkloadFacts, ...], site: Site) -> bool:
@@ -157,9 +170,12 @@ def _seen_empty(node: str, facts: tuple[WorkloadFacts, ...], site: Site) -> bool
     return sum(each.cordoned and each.count == 0 for each in facts) == len(cordon_steps(node, site, again=True))
 
 
-@does(DrainOrder, steps, bmc=False, look=look)
+@does(DrainOrder, steps, bmc=False, look=look, leaves=lambda _: Leaves.OUT)
 async def drain(work: NodeWork, order: DrainOrder) -> None:
     """Take the node out of service."""
+    if work.node in order.off:
+        await _drain_while_off(work)
+        return
     if work.history.unmet():
         work.done_before("see-drained")
     elif await work.look("see-drained", lambda: is_drained(work.node, work.site)):
@@ -172,6 +188,15 @@ async def drain(work: NodeWork, order: DrainOrder) -> None:
     async with out_or_running(work):
         await take_out(work)
     work.update(after="drained")
+
+
+async def _drain_while_off(work: NodeWork) -> None:
+    node = work.node
+    if not await work.look("see-off", lambda: is_off((node,), work.site)):
+        raise NodeFailedError("refused", f"{node} was switched on since the plan was made: plasmatui drain {node}")
+    await empty(work, work.peers, off=True)
+    work.tell(LifecycleChanged(Lifecycle.DRAINED, (CORDONED,)))
+    work.update(after="drained", message="it is off, so nothing was moved or stopped")
 
 
 async def is_drained(node: str, site: Site) -> bool:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Final, TypeVar
 
@@ -25,6 +25,8 @@ from plasmatui.workloads.workload import MARGIN, Workload, WorkloadError, known,
 
 T = TypeVar("T")
 
+VMS: Final = "plasmavmc"
+
 INTERVAL: Final = 1.0
 MAX_INTERVAL: Final = 15.0
 """Seconds between two rounds. It grows while nothing moves: a job may run for days."""
@@ -39,9 +41,10 @@ class WasReady(msgspec.Struct):
     boot: str
 
 
-def cordon_steps(node: str, site: Site, *, again: bool = False) -> tuple[Step, ...]:
+def cordon_steps(node: str, site: Site, *, again: bool = False, off: bool = False) -> tuple[Step, ...]:
     """Return the steps of `empty`."""
-    return tuple(step for each in site.workloads.of(node, again=again) if (step := each.steps(node)[0]))
+    found = (step for each in site.workloads.of(node, again=again) if (step := each.steps(node)[0]))
+    return tuple(step for step in found if not (off and step.service == VMS))
 
 
 def uncordon_steps(node: str, site: Site) -> tuple[Step, ...]:
@@ -49,31 +52,29 @@ def uncordon_steps(node: str, site: Site) -> tuple[Step, ...]:
     return tuple(step for each in reversed(site.workloads.of(node)) if (step := each.steps(node)[1]))
 
 
-def drain_notes(node: str, found: Iterable[WorkloadFacts]) -> tuple[str, ...]:
-    """Return for a plan what a node's drain waits for, and whose cordon stays."""
-    notes = []
-    for facts in (each for each in found if not each.problem):  # the guard says that
-        stays = "; that stays as it is" if facts.cordoned and not facts.ours else ""
-        notes += [f"{node}: {facts.service}: {facts.summary}{stays}", *(f"{node}: {item}" for item in facts.work[:2])]
-    return tuple(notes)
-
-
 async def empty(
-    work: NodeWork, together: frozenset[str], *, again: bool = False, begin: Callable[[], None] = lambda: None
+    work: NodeWork,
+    together: frozenset[str],
+    *,
+    again: bool = False,
+    off: bool = False,
+    begin: Callable[[], None] = lambda: None,
 ) -> None:
     """Cordon the node in each of its workloads, and wait until it is empty there.
 
     Args:
         together: nodes that are drained at the same time.
         again: see `Workloads.of`.
+        off: it runs nothing, so no VM is moved. Nor is it waited for: only a running node can confirm that its pods
+            have ended.
         begin: called when the guard has let a step pass.
 
     Raises:
         NodeFailedError, NodeLeftError: the node stays cordoned.
     """
-    loop = _Loop(work, together)
+    loop = _Loop(work, together, off=off)
     for workload in work.site.workloads.of(work.node, loop.drain, again=again):
-        if (step := workload.steps(work.node)[0]) is not None:
+        if (step := workload.steps(work.node)[0]) is not None and not (off and step.service == VMS):
             await work.act(step.id, partial(loop.empty, workload, step, begin), stop=loop.stop)
             if loop.seen is not None and loop.seen.ready:
                 work.keep(step.id, WasReady(loop.seen.boot), message="empty; it was ready")
@@ -92,7 +93,8 @@ async def put_back(work: NodeWork, *, everywhere: bool = False) -> None:
 class _Loop:
     """The running step of one node. `seen`: its facts when it was found empty."""
 
-    def __init__(self, work: NodeWork, together: frozenset[str]) -> None:
+    def __init__(self, work: NodeWork, together: frozenset[str], *, off: bool = False) -> None:
+        self._off = off
         self.drain = Drain(together, self._run_hook, lambda text: work.update(message=text))
         self.seen: WorkloadFacts | None = None
         self._work = work
@@ -110,7 +112,7 @@ class _Loop:
         begin()
         most, last, moved = 0, 0, self._now()
         while True:
-            facts = await self._change(workload, workload.cordon)
+            facts = await self._change(None if self._off else workload, workload.cordon)
             if facts is None or not facts.count:
                 self.seen = facts
                 if facts is not None:

@@ -11,7 +11,7 @@ from plasmatui.model.bmc import BootDevice
 from plasmatui.model.operation import PowerOrder, Step
 from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import Power, PowerAction, StepResult
-from plasmatui.operations.kind import does
+from plasmatui.operations.kind import Leaves, does
 from plasmatui.operations.power.boot_after import remember_boot
 from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.limits import ASK_LIMIT, CYCLE_LIMIT
@@ -81,7 +81,11 @@ def level(order: PowerOrder) -> int:
     return 2 if order.action in _DISRUPTIVE else 1
 
 
-@does(PowerOrder, steps, level=level, powers=True, resumes=False, urgent=True)
+def _leaves(order: PowerOrder) -> Leaves:
+    return Leaves.OFF if _GOAL[order.action] is Power.OFF else Leaves.OUT
+
+
+@does(PowerOrder, steps, level=level, powers=True, resumes=False, urgent=True, leaves=_leaves)
 async def change_power(work: NodeWork, order: PowerOrder) -> None:
     """Read the power, send the order, and wait until the BMC reports the wanted state."""
     action = order.action

@@ -18,7 +18,7 @@ class OperationContext:
     Attributes:
         mark: same as `OperationRecord.mark`.
         word: the kind of operation ("install").
-        override: a person overrode the guard by typing the cluster's name.
+        override: a person overrode the guard by typing the cluster's name. overridden: only that of these workloads.
         absence: how the operation takes its nodes out of their raft groups.
         keep: saves the node's record in the operation's record. show: the same, for changes that need not be saved.
         peers: all nodes of the operation. again: it retries nodes that failed in another operation.
@@ -47,3 +47,4 @@ class OperationContext:
     held: Callable[[], bool]
     contract: Contract
     unattended: bool
+    overridden: frozenset[str]

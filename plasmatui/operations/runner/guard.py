@@ -109,6 +109,7 @@ class GuardCheck:
                     absence=context.absence,
                     restores=restores,
                     step=step,
+                    overridden=context.overridden,
                 )
                 if refusal is None:
                     if self._must_finish() or not context.held():

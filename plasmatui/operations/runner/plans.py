@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import dataclasses
 import os
-import re
 from collections.abc import Sequence
 
 import msgspec
@@ -17,11 +16,12 @@ from plasmatui.model.order import command_line as written
 from plasmatui.model.system import flake_of
 from plasmatui.model.wire import Problem
 from plasmatui.model.words import Power
-from plasmatui.operations.kind import Kind
+from plasmatui.operations.kind import Kind, Leaves
 from plasmatui.operations.kinds import kind_of, level_of, word_of
 from plasmatui.operations.runner.contract import Contract, entry_is_outdated
 from plasmatui.operations.runner.locking import building_from, locked, with_flake
-from plasmatui.operations.runner.ports import Locks
+from plasmatui.operations.runner.outlook import Outlook
+from plasmatui.operations.runner.ports import Judgement, Locks
 from plasmatui.operations.runner.records import unwritable
 from plasmatui.operations.runner.site import Site
 from plasmatui.paths import agents
@@ -29,6 +29,9 @@ from plasmatui.workloads.workload import snapshot
 
 POWER_TIMEOUT = 3.0
 """Seconds that a plan waits for a BMC to say whether a node is off."""
+
+_UNREACHED = ("ssh-refused", "ssh-hostkey-changed", "ssh-lost", "ssh-timeout")
+"""Errors that SSH makes of a node that is off."""
 
 AGENT = (
     "SSH logins need your agent: after a logout they fail until you run plasmatui in a new login. Stay logged in, or "
@@ -66,16 +69,8 @@ async def _plan(order: Order, nodes: tuple[str, ...], pace: Pace, site: Site, lo
         off = () if kind.powers else await is_off([plan.node for plan in looked if plan.skipped], site)
         plans = tuple(plan if plan.skipped else in_use(_if_off(next(found), off, kind), locks) for plan in plans)
     plans = tuple(_objected(plan, contract.objection(plan.node)) if plan.node in taking else plan for plan in plans)
-    refused = ""
-    notes: tuple[str, ...] = ()
-    disturbed = frozenset(plan.node for plan in plans if any(step.disruptive for step in plan.steps))
-    if kind.judge is not None:
-        refused, notes = await kind.judge(site)
-    elif disturbed:
-        refused, notes = await site.guard.look(disturbed, kind.absence)
-        steps = [step for plan in plans for step in plan.steps if step.disruptive]
-        blocked, seen = await site.guard.ask_workloads(disturbed, steps, together=kind.waves is None)
-        refused, notes = refused or blocked, (*notes, *seen)
+    disturbed = tuple(plan.node for plan in plans if any(step.disruptive for step in plan.steps))
+    refused, notes, verdict = await _judged(order, plans, disturbed, site)
     if (disturbed or kind.powers) and (other := site.other_engine()):
         notes = (other, *notes)
     if (kind.downloads or kind.vacant) and any(plan.steps for plan in plans):
@@ -85,11 +80,27 @@ async def _plan(order: Order, nodes: tuple[str, ...], pace: Pace, site: Site, lo
     notes += (unlocked,) if unlocked else ()
     notes += await _agent_note(plans, site) if disturbed else ()
     contract.order = order = with_flake(order, flake)
-    plans = tuple(plan if plan.skipped else contract.described(plan) for plan in plans)
+    outlook = Outlook(order, site)
+    plans = tuple(plan if plan.skipped else outlook.added(contract.described(plan)) for plan in plans)
     level = level_of(order)
     taking = tuple(plan.node for plan in plans if plan.steps)
     phrase = "" if level < 3 else site.inventory().cluster if kind.by_cluster else phrase_of(kind, order, taking)
-    return Plan(order, plans, pace, command_line(order, nodes), level, refused, phrase, notes)
+    return Plan(order, plans, pace, command_line(order, nodes), level, refused, phrase, notes, verdict=verdict)
+
+
+async def _judged(order: Order, plans: tuple[NodePlan, ...], disturbed: tuple[str, ...], site: Site) -> Judgement:
+    """Ask the guards. Where both refuse a node, the quorum guard is named: overriding a workload would not help."""
+    kind = kind_of(order)
+    if kind.judge is not None:
+        return await kind.judge(disturbed, site)
+    if not disturbed:
+        return Judgement()
+    quorum = await site.guard.look(disturbed, kind.absence, stay_out=kind.leaves(order) is not Leaves.IN_SERVICE)
+    steps = [step for plan in plans for step in plan.steps if step.disruptive]
+    workloads = await site.guard.ask_workloads(frozenset(disturbed), steps, together=kind.waves is None)
+    refusals = workloads.verdict.refused | quorum.verdict.refused
+    verdict = msgspec.structs.replace(quorum.verdict, refused=refusals)
+    return Judgement(quorum.refused or workloads.refused, (*quorum.notes, *workloads.notes), verdict)
 
 
 async def _agent_note(plans: tuple[NodePlan, ...], site: Site) -> tuple[str, ...]:
@@ -157,7 +168,7 @@ async def is_off(nodes: Sequence[str], site: Site) -> tuple[str, ...]:
 
 def _if_off(plan: NodePlan, off: tuple[str, ...], kind: Kind) -> NodePlan:
     """Say that a node is off, instead of what SSH makes of that. Other reasons stay."""
-    if plan.node not in off or not re.search(r"\bssh|host key", plan.skipped, re.IGNORECASE):
+    if plan.node not in off or (plan.error or plan.cause) not in _UNREACHED:
         return plan
     way = f"plasmatui boot {plan.node} starts its installer" if kind.vacant else f"plasmatui power on {plan.node}"
     return NodePlan(plan.node, skipped=f"{plan.node}: it is off: {way}", error=plan.error)

@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from enum import Enum
-from typing import Protocol
+from typing import NamedTuple, Protocol
 
 from plasmatui.bmc.controller import Controller
 from plasmatui.inventory.secrets import Secret
 from plasmatui.model.bmc import BootDevice
 from plasmatui.model.boot import BootTimeline
+from plasmatui.model.consequences import GuardVerdict
 from plasmatui.model.event import Payload
 from plasmatui.model.identity import Contradiction
 from plasmatui.model.operation import NodeRecord, OperationRecord, Origin
@@ -239,18 +240,31 @@ class Refusal:
     risk: str = ""
 
 
+class Judgement(NamedTuple):
+    """What a guard says of a plan. `refused`: why no node at all may go, with the way to override it; or ""."""
+
+    refused: str = ""
+    notes: tuple[str, ...] = ()
+    verdict: GuardVerdict = GuardVerdict()
+
+
 class Guard(Protocol):
     """Refuses steps that would take a raft group below its majority, or that a workload cannot bear."""
 
-    async def ask_workloads(
-        self, nodes: frozenset[str], steps: Collection[Step], *, together: bool
-    ) -> tuple[str, tuple[str, ...]]:
+    async def ask_workloads(self, nodes: frozenset[str], steps: Collection[Step], *, together: bool) -> Judgement:
         """Same as `look`, for Kubernetes, Slurm and Ceph. `steps`: the disruptive ones. `together`: the
         nodes do not take turns."""
 
-    async def look(self, nodes: frozenset[str], absence: Absence = Absence.AWAY) -> tuple[str, tuple[str, ...]]:
-        """Return for a plan why disturbing any of `nodes` would be refused now ("" if not), and what was seen. Nodes
-        that retire are checked together, because none of them comes back."""
+    async def look(
+        self, nodes: Collection[str], absence: Absence = Absence.AWAY, *, stay_out: bool = False
+    ) -> Judgement:
+        """Return for a plan which of `nodes` would be refused now, and what was seen. Nodes that retire are checked
+        together, because none of them comes back.
+
+        Args:
+            nodes: in the order in which they begin.
+            stay_out: nothing waits for a node to serve again, so each is judged without those before it.
+        """
 
     async def enter(
         self,
@@ -261,6 +275,7 @@ class Guard(Protocol):
         absence: Absence = Absence.AWAY,
         restores: bool = False,
         step: Step | None = None,
+        overridden: Collection[str] = (),
     ) -> Refusal | None:
         """Check a node right before it is disturbed. Return why it must not be, or None. After None, the node counts as
         lost until `leave`.
@@ -271,6 +286,7 @@ class Guard(Protocol):
             restores: the step restores the node's earlier state. It is refused only if it breaks a majority that exists
                 now.
             step: says whether the node's work is moved away or ends.
+            overridden: workloads that are not asked.
         """
 
     def act_begins(self, node: str, *, delayed: bool) -> None:

@@ -18,11 +18,12 @@ from plasmatui.model.operation import NodePlan, RebootOrder, RollbackOrder, Step
 from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import Lifecycle, StepResult
 from plasmatui.operations.members.drain import CORDONED, move_leader, services_of, stop_service_steps, stop_services
-from plasmatui.operations.members.workloads import cordon_steps, drain_notes, empty, put_back, uncordon_steps
+from plasmatui.operations.members.workloads import cordon_steps, empty, put_back, uncordon_steps
 from plasmatui.operations.runner.endings import NodeFailedError, NodeLeftError
 from plasmatui.operations.runner.rollout import Waves, waves
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.work import NodeWork
+from plasmatui.workloads.preview import with_drain
 
 TURN_LIMIT = 7 * 86400.0
 """Seconds that a node may wait for the nodes before it."""
@@ -115,18 +116,20 @@ async def _noted(
     facts: dict[str, tuple[WorkloadFacts, ...]],
     site: Site,
 ) -> tuple[NodePlan, ...]:
-    """Return the plans with their notes. `facts` has the nodes that are drained."""
-    notes: dict[str, tuple[str, ...]] = {}
+    """Return the plans with their turns and drains. `facts` has the nodes that are drained."""
+    found = {plan.node: plan for plan in plans}
     for number, wave in enumerate(turns, 1):
         vms = await site.workloads.placements([node for node in wave if node in facts], frozenset(wave))
-        first = ", alone: the canary" if number == len(wave) == 1 and len(turns) > 1 else ""
+        canary = number == len(wave) == 1 and len(turns) > 1
         for node in wave:
-            turn = f"{node}: wave {number} of {len(turns)}{first}"
-            notes[node] = (turn, *vms.get(node, ()), *drain_notes(node, facts.get(node, ())))
+            plan = with_drain(found[node], vms.get(node), facts.get(node, ()))
+            turn = msgspec.structs.replace(plan.consequences, wave=number, waves=len(turns), canary=canary)
+            notes = plan.notes
             if node in leads:
                 how = HANDED_OVER if set(leads[node]) <= set(_etcds(node, site)) else HANDOVER
-                notes[node] += (f"{node} leads {' and '.join(leads[node])}, and goes last: {how}",)
-    return tuple(msgspec.structs.replace(plan, notes=(*plan.notes, *notes.get(plan.node, ()))) for plan in plans)
+                notes += (f"{node} leads {' and '.join(leads[node])}, and goes last: {how}",)
+            found[node] = msgspec.structs.replace(plan, notes=notes, consequences=turn)
+    return tuple(found.values())
 
 
 def _window_open(order: Rolling, site: Site) -> str:

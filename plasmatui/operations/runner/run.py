@@ -302,6 +302,7 @@ class Run:
             held=lambda: not self._open.is_set(),
             contract=self._contract,
             unattended=record.unattended,
+            overridden=frozenset(record.overridden),
         )
         return NodeWork(node, steps, self._site, context, disturbed=node.node in self._disturbed)
 

@@ -109,6 +109,10 @@ class Runner:
                     found[node] = Busy(number, begun)
         return found
 
+    def guarded_workloads(self) -> tuple[str, ...]:
+        """Return the names of the workloads that are asked before a node is disturbed."""
+        return tuple(each.name for each in self._site.workloads.clusters())
+
     async def plan(
         self,
         order: Order,
@@ -152,6 +156,7 @@ class Runner:
         pace: Pace | None = None,
         *,
         override: bool = False,
+        overridden: tuple[str, ...] = (),
         origin: Origin = NOWHERE,
         break_lock: bool = False,
         number: int = 0,
@@ -162,7 +167,7 @@ class Runner:
         operation holds wait for it.
 
         Args:
-            override: a person overrode the guard's refusal.
+            override: a person overrode all guards. overridden: only those of these workloads.
             origin: where the order came from.
             break_lock: an admin ignores the locks of other users.
             number: number of the operation, see `next_number`; 0: the next one of this engine.
@@ -180,6 +185,7 @@ class Runner:
             by,
             self._pace_for(order, pace),
             override=override,
+            overridden=overridden,
             origin=origin,
             break_lock=break_lock,
             number=number,
@@ -196,6 +202,7 @@ class Runner:
         by: str,
         *,
         override: bool = False,
+        overridden: tuple[str, ...] = (),
         origin: Origin = NOWHERE,
         break_lock: bool = False,
         number: int = 0,
@@ -221,6 +228,7 @@ class Runner:
             by,
             record.pace,
             override=override,
+            overridden=overridden,
             retry_of=record.number,
             origin=origin,
             break_lock=break_lock,
@@ -323,6 +331,7 @@ class Runner:
         pace: Pace,
         *,
         override: bool,
+        overridden: tuple[str, ...],
         origin: Origin,
         break_lock: bool,
         number: int,
@@ -344,6 +353,7 @@ class Runner:
             records,
             pace,
             override=override,
+            overridden=overridden,
             retry_of=retry_of,
             origin=origin,
             break_lock=break_lock,
@@ -352,6 +362,7 @@ class Runner:
         )
         note = f" from the flake ({flake})" if (flake := flake_of(order)) else ""
         note += " with the quorum guard overridden" if override else ""
+        note += f" with the guard of {' and '.join(overridden)} overridden" if overridden else ""
         note += " with locks of others broken" if break_lock else ""
         text = f"{cli} (operation {number}){note}"
         self._site.ledger.audit(by, "", text, "begun", origin=origin, operation=number)

@@ -315,7 +315,7 @@ class NodeWork:
         """
         if self._context.override:
             return
-        refused, _ = await self.site.guard.look(frozenset((self.node,)), self._context.absence)
+        refused = (await self.site.guard.look((self.node,), self._context.absence)).refused
         if refused:
             raise NodeFailedError("refused", f"{self.node}: {refused}")
 

@@ -65,7 +65,7 @@ async def _look(plan: NodePlan, site: Site) -> NodePlan:
     try:
         facts = await observe_system(plan.node, site)
     except CommandError as error:
-        return NodePlan(plan.node, skipped=error.message)
+        return NodePlan(plan.node, skipped=error.message, cause=error.id)
     other = f"{plan.node}: it boots another system than it runs: {facts.next.partition('-')[2]}"
     notes = (*plan.notes, *((other,) if facts.next not in (facts.base, "") else ()))
     return msgspec.structs.replace(plan, notes=notes)

@@ -9,6 +9,7 @@ import msgspec
 from plasmatui.model.command import CommandError
 from plasmatui.model.facts import SystemFacts
 from plasmatui.model.operation import NodePlan, Order, RollbackOrder, Step
+from plasmatui.model.orders.update import RollbackTarget
 from plasmatui.model.step import Phase
 from plasmatui.model.system import Mark
 from plasmatui.model.words import Lifecycle, RebootRule
@@ -75,37 +76,59 @@ def _waves(order: RollbackOrder, nodes: tuple[str, ...], site: Site) -> Waves:
 
 async def look(order: RollbackOrder, plans: tuple[NodePlan, ...], site: Site) -> tuple[Order, tuple[NodePlan, ...]]:
     """Add to each plan the generation that the node would go back to, whether it is unhealthy, and its turn."""
-    looked = await asyncio.gather(*(_look(order, plan, site) for plan in plans))
-    order = msgspec.structs.replace(order, unhealthy=tuple(plan.node for plan, unhealthy in looked if unhealthy))
+    stored = _targets(order)
+    looked = await asyncio.gather(*(_look(order, plan, stored.get(plan.node), site) for plan in plans))
+    order = msgspec.structs.replace(
+        order,
+        unhealthy=tuple(plan.node for plan, _, unhealthy in looked if unhealthy),
+        targets=tuple(target for _, target, _ in looked if target is not None),
+    )
     plans = tuple(
         msgspec.structs.replace(plan, steps=steps(order, plan.node, site)) if unhealthy else plan
-        for plan, unhealthy in looked
+        for plan, _, unhealthy in looked
     )
     return (order, plans) if _only_next_boot(order) else await with_turns(order, plans, site)
 
 
-async def _look(order: RollbackOrder, plan: NodePlan, site: Site) -> tuple[NodePlan, bool]:
+def _targets(order: RollbackOrder) -> dict[str, RollbackTarget]:
+    """Return what an earlier plan has chosen, unless the user has named another generation since."""
+    return {each.node: each for each in order.targets if order.to in (0, each.generation)}
+
+
+async def _look(
+    order: RollbackOrder, plan: NodePlan, stored: RollbackTarget | None, site: Site
+) -> tuple[NodePlan, RollbackTarget | None, bool]:
+    """Return the plan, its target, and whether the node is unhealthy."""
     node = plan.node
     try:
-        facts, entry = await _choose(node, site, order.to)
+        facts, entry = await _choose(node, site, order.to, stored)
         wrong = [] if _only_next_boot(order) or was_drained(node, site) else ailments(await sample_of(node, site))
     except (CommandError, NodeFailedError) as error:
-        return NodePlan(node, skipped=error.message), False
+        return NodePlan(node, skipped=error.message, cause=error.id), stored, False
+    if stored is not None and facts.base == facts.next == entry.system:
+        text = f"{node}: it has returned to generation {facts.generation} meanwhile"
+        return NodePlan(node, skipped=text, error="refused"), stored, False
+    target = RollbackTarget(node, 0 if entry.profile else entry.number, entry.system)
     to = entry if entry.profile else entry.number
     notes = [f"{node}: generation {facts.generation} to {to} ({entry.system.partition('-')[2]}; {_MARKS[entry.mark]})"]
     if wrong:
         notes.append(f"{node} is unhealthy, so it goes first and at once: {wrong[0].text}")
-    return msgspec.structs.replace(plan, notes=(*plan.notes, *notes)), bool(wrong)
+    return msgspec.structs.replace(plan, notes=(*plan.notes, *notes)), target, bool(wrong)
 
 
-async def _choose(node: str, site: Site, number: int) -> tuple[SystemFacts, Entry]:
-    """Return what a node runs, and its generation of this number; for 0 the previous one.
+async def _choose(node: str, site: Site, number: int, stored: RollbackTarget | None) -> tuple[SystemFacts, Entry]:
+    """Return what a node runs, and its generation of this number; for 0 the previous one. A stored target wins.
 
     Raises:
         NodeFailedError: "generation-missing", "not-nixos".
     """
     facts = await observe_nixos(node, site)
     known = await read_history(site.hosts().system(node))
+    if stored is not None:
+        if (entry := history.entry_of(known, stored.system, stored.generation)) is None:
+            text = f"{node} no longer has the system that the plan named: {stored.system}; give the order again"
+            raise NodeFailedError("generation-missing", text)
+        return facts, entry
     own = {each.number: each for each in reversed(known) if not each.profile}
     if (entry := own.get(number) if number else history.previous(known, facts)) is not None:
         return facts, entry
@@ -119,7 +142,7 @@ async def _choose(node: str, site: Site, number: int) -> tuple[SystemFacts, Entr
     raise NodeFailedError("generation-missing", f"{node} has no {wanted}; it has {there}")
 
 
-async def remember_target(work: NodeWork, number: int = 0) -> tuple[Target, bool]:
+async def remember_target(work: NodeWork, number: int = 0, stored: RollbackTarget | None = None) -> tuple[Target, bool]:
     """Choose a generation once: after a restart "the previous" may be another. Return it, and whether it is known to
     have run healthy.
 
@@ -129,7 +152,7 @@ async def remember_target(work: NodeWork, number: int = 0) -> tuple[Target, bool
 
     async def choose() -> str:
         wanted = await _chosen_by_version_020(work) if work.history.was_done("choose") else number
-        facts, entry = await _choose(work.node, work.site, wanted)
+        facts, entry = await _choose(work.node, work.site, wanted, stored)
         work.update(before=work.record.before or f"generation {facts.generation}")
         return f"{0 if entry.profile else entry.number} {entry.system} {entry.mark}"
 
@@ -149,7 +172,7 @@ async def _chosen_by_version_020(work: NodeWork) -> int:
 @does(RollbackOrder, steps, bmc=False, look=look, waves=_waves)
 async def rollback(work: NodeWork, order: RollbackOrder) -> None:
     """Roll the node back to the generation, or leave it as it was."""
-    target, good = await remember_target(work, order.to)
+    target, good = await remember_target(work, order.to, _targets(order).get(work.node))
     soaks = bool(order.soak) or not (good and work.turns.is_last(work.node))
     method = _method(order, work.node, soaks=soaks and is_canary(work))
     async with pinned(work, target):

@@ -62,7 +62,7 @@ async def _look(plan: NodePlan, site: Site) -> NodePlan:
     try:
         facts = await observe_nixos(plan.node, site)
     except (CommandError, NodeFailedError) as error:
-        return NodePlan(plan.node, skipped=error.message)
+        return NodePlan(plan.node, skipped=error.message, cause=error.id)
     runs = f"generation {facts.generation}" if facts.base == facts.profile else "a system outside its profile"
     kept = f", specialisation {facts.specialisation}, which is kept" if facts.specialisation else ""
     note = f"{plan.node}: runs {runs} ({facts.version or facts.base.partition('-')[2]}{kept})"

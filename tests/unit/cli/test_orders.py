@@ -64,7 +64,7 @@ def test_without_terminal_and_yes_nothing_is_begun(cli: Cli, engine: FakeEngine,
 @pytest.mark.parametrize(
     ("words", "ignored"),
     [
-        ("rollback --parallel 4", "--parallel: one canary, then one node at a time; --batch N sets how many"),
+        ("rollback --parallel 4", ""),
         ("update --parallel 4 --stagger 0", "--stagger: one canary, then one node at a time; --batch N sets how many"),
         ("backup --per-rack 2", "--per-rack: one node at a time, leaders last"),
         ("rollback --next-boot --parallel 4", ""),

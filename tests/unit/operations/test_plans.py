@@ -16,7 +16,10 @@ from tests.engine.fakes import FakeBackend, make_site, rack
 async def test_a_node_that_another_engine_works_on_stays_left_out() -> None:
     """What an order finds out about a node must not bring it back into the plan."""
     coordinator: Any = SimpleNamespace(held=lambda node: "n1 is reserved" if node == "n1" else "")
-    site = dataclasses.replace(make_site(rack(2), FakeBackend(rack(2)), cast(Any, None)), coordinator=coordinator)
+    site = dataclasses.replace(
+        make_site(rack(2), FakeBackend(rack(2)), cast(Any, SimpleNamespace(usual=lambda *_: 0.0))),
+        coordinator=coordinator,
+    )
     locks: Any = SimpleNamespace(holder=lambda node: 0)
     plan = await make_plan(OwnOrder("scrub"), ("n1", "n2"), Pace(), site, locks)
     assert plan.nodes[0].skipped == "n1 is reserved"

@@ -310,15 +310,15 @@ def guard_of(workloads, states=()):
 async def test_a_cluster_that_cannot_be_asked_refuses_plan_and_step(answers, workloads_of):
     answers[""] = Completed(1, err=b"connection refused")
     guard = guard_of(workloads_of("kubernetes"))
-    assert "connection refused" in (await guard.look(N1, Leaving.DRAINED, together=True))[0]
+    assert "connection refused" in (await guard.look(N1, Leaving.DRAINED, together=True)).all.text
     assert "connection refused" in (await guard.enter("n1", NOBODY, Leaving.DRAINED, override=False)).text
 
 
 async def test_nodes_that_go_together_are_judged_together(answers, workloads_of):
     kubernetes(answers)
     guard = guard_of(workloads_of("kubernetes"))
-    assert "no node would be left" in (await guard.look(ALL, Leaving.DRAINED, together=True))[0]
-    assert (await guard.look(ALL, Leaving.DRAINED, together=False))[0] == ""
+    assert "no node would be left" in (await guard.look(ALL, Leaving.DRAINED, together=True)).all.text
+    assert (await guard.look(ALL, Leaving.DRAINED, together=False)).nodes == {}
 
 
 async def test_a_node_that_is_off_counts_as_out_before_its_cluster_knows(answers, workloads_of):

@@ -1,0 +1,31 @@
+"""What the drain of a node would do, for its plan."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+
+from msgspec.structs import replace
+
+from plasmatui.model.consequences import Work
+from plasmatui.model.facts import WorkloadFacts
+from plasmatui.model.operation import NodePlan
+
+
+@dataclass(frozen=True)
+class Preview:
+    """`moves`: the work that leaves the node. `notes`: what may hold the drain up."""
+
+    moves: tuple[Work, ...] = ()
+    notes: tuple[str, ...] = ()
+
+
+def with_drain(plan: NodePlan, vms: Preview | None, clusters: Iterable[WorkloadFacts]) -> NodePlan:
+    """Return a plan with what its drain moves, what it waits for, and whose cordon stays."""
+    node, vms = plan.node, vms or Preview()
+    moves, notes = list(vms.moves), [*plan.notes, *vms.notes]
+    for facts in (each for each in clusters if not each.problem):  # the guard says that
+        stays = "; that stays as it is" if facts.cordoned and not facts.ours else ""
+        notes += [f"{node}: {facts.service}: {facts.summary}{stays}", *(f"{node}: {item}" for item in facts.work[:2])]
+        moves += [Work(facts.count, facts.noun)] if facts.count else []
+    return replace(plan, notes=tuple(notes), consequences=replace(plan.consequences, moves=tuple(moves)))

@@ -1,0 +1,94 @@
+"""What a plan says is what happens."""
+
+from __future__ import annotations
+
+import pytest
+
+from plasmatui.model import wire
+from plasmatui.model.consequences import GuardName, Reboot
+from plasmatui.model.operation import DrainOrder, PowerOrder, RebootOrder, RollbackOrder, UndrainOrder
+from plasmatui.model.words import Lifecycle, OperationState, PowerAction
+from tests.support.mistakes import carry_out, confirm, power_orders, switch_off
+from tests.support.operator import Operator, told
+from tests.support.quicksite import quick_site
+from tests.support.updates import VOTERS, quorum_kept, system_of
+
+OFF, CYCLE = PowerOrder(PowerAction.OFF), PowerOrder(PowerAction.CYCLE)
+ROLLBACK = RollbackOrder(drain=False, soak=1, confirm=3600)
+DONE = OperationState.DONE
+
+
+@pytest.fixture
+def rack():
+    with quick_site(nodes=6, on=6, voters=3, speed=20.0) as made:
+        made.engine()
+        yield made
+
+
+@pytest.fixture
+def operator(rack):
+    return Operator(rack)
+
+
+def refused(plan):
+    return {node: each.guard for node, each in plan.verdict.refused.items()}
+
+
+def test_plan_names_the_voters_that_will_be_refused(rack, operator):
+    rolling = operator.plan(RebootOrder(), *VOTERS)
+    assert (refused(rolling), rolling.verdict.voters_take_turns) == ({}, True)
+    assert not operator.plan(RebootOrder(), "node01", "node04").verdict.voters_take_turns
+    for order in (OFF, CYCLE, DrainOrder()):
+        assert refused(operator.plan(order, *VOTERS)) == dict.fromkeys(VOTERS[1:], GuardName.QUORUM)
+
+    assert operator.run(DrainOrder(), "node01").state is DONE
+    assert refused(operator.plan(RebootOrder(), "node02", "node03", "node04")).keys() == {"node02", "node03"}
+    assert operator.plan(OFF, "node02").refused
+    plan = operator.plan(OFF, "node02", "node04")
+    assert (refused(plan), plan.refused) == ({"node02": GuardName.QUORUM}, "")
+    assert [node.error for node in carry_out(rack, plan).nodes] == ["refused", ""]
+    assert power_orders(rack) == {"node04": 1}
+    assert quorum_kept(rack)
+
+
+def test_plan_says_whether_a_node_reboots(operator):
+    def of(order):
+        found = operator.plan(order, "node04").nodes[0].consequences
+        return found.reboots, list(found.phases)
+
+    assert [of(OFF), of(CYCLE)] == [(Reboot.NO, ["power"]), (Reboot.YES, ["power"])]
+    assert of(DrainOrder()) == (Reboot.NO, ["drain"])
+
+
+def test_node_that_is_off_is_drained_and_comes_back(rack, operator):
+    rack.do(switch_off(rack.rack.rack.machines["node04"]))
+    assert "node04: it is off: plasmatui power on node04" in operator.plan(RebootOrder(), "node04").nodes[0].skipped
+    record = operator.run(DrainOrder(), "node04")
+    assert record.state is DONE, told(record)
+    assert operator.states()["node04"].lifecycle is Lifecycle.DRAINED
+    assert operator.run(UndrainOrder(), "node04").state is DONE
+
+
+def test_drain_of_a_node_that_was_switched_on_since_its_plan_is_refused(rack, operator):
+    rack.do(switch_off(rack.rack.rack.machines["node04"]))
+    plan = operator.plan(DrainOrder(), "node04")
+    operator.run(PowerOrder(PowerAction.ON), "node04")
+    assert operator.ended(operator.begin(plan)).nodes[0].error == "refused"
+    assert operator.states()["node04"].lifecycle is not Lifecycle.DRAINED
+
+
+def test_two_people_who_confirm_one_rollback_go_back_once(rack, operator):
+    first, second = operator.plan(ROLLBACK, "node04"), operator.plan(ROLLBACK, "node04")
+    assert carry_out(rack, first).state is DONE
+    meant = system_of(rack, "node04").current
+    if not isinstance(number := confirm(rack, second), wire.PlanChanged):
+        operator.ended(number)
+    operator.ended(operator.begin(second))  # a script that names no basis
+    assert system_of(rack, "node04").current is meant
+
+
+@pytest.mark.slow
+def test_rollback_takes_parallel_as_batch(rack):
+    done = rack.cli("rollback", "node[04-06]", "--parallel", "3", "--plan", "--json")
+    assert [node["consequences"]["wave"] for node in done.json()["nodes"].values()] == [1, 2, 2]
+    assert "ignoring" not in done.err
