@@ -17,6 +17,7 @@ from plasmatui.model.operation import Step
 from plasmatui.model.step import Effect, Phase
 from plasmatui.operations.etcd.snapshots import owner_of
 from plasmatui.operations.runner.endings import NodeFailedError
+from plasmatui.operations.runner.polling import Polls
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
@@ -138,8 +139,7 @@ async def load(work: NodeWork, name: str, file: Path) -> None:
                 yield data
 
     clients, token = work.site.cluster(), None
-    end = asyncio.get_running_loop().time() + LEADER_TIMEOUT
-    while True:
+    async for _ in Polls(1.0, LEADER_TIMEOUT):
         try:
             leader = await _leader(work.site, name, (work.node,))
             async with clients.stream("PUT", leader, name, PATH, content=pieces(), token=token):
@@ -150,10 +150,6 @@ async def load(work: NodeWork, name: str, file: Path) -> None:
                 with contextlib.suppress(ServiceError):
                     made = await clients.call("PUT", work.node, name, "/v1/acl/bootstrap")
                     token = text(mapping(made.body), "SecretID")
-        if asyncio.get_running_loop().time() >= end:
-            remedy = (
-                f"Its servers need bootstrap_expect. Load it with a management token: consul snapshot restore {file}"
-            )
-            raise NodeFailedError("restore-failed", f"{work.node}: {name} takes no snapshot: {why}", remedy=remedy)
         work.progress(why)
-        await asyncio.sleep(1.0)
+    remedy = f"Its servers need bootstrap_expect. Load it with a management token: consul snapshot restore {file}"
+    raise NodeFailedError("restore-failed", f"{work.node}: {name} takes no snapshot: {why}", remedy=remedy)

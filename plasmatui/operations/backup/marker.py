@@ -7,9 +7,10 @@ the SHA-256 of the value that the member itself had when its service was stopped
 
 from __future__ import annotations
 
-import asyncio
 import hashlib
 from typing import TYPE_CHECKING, Final
+
+from plasmatui.operations.runner.polling import Polls
 
 if TYPE_CHECKING:
     from plasmatui.cluster.clients import ClusterClients
@@ -41,12 +42,10 @@ async def leave(clients: ClusterClients, group: RaftGroup, node: str, value: str
 async def see(clients: ClusterClients, node: str, wanted: str, limit: float) -> str:
     """Read the key at a node until its value has the digest `wanted`. Return the digest, or "" after `limit`
     seconds."""
-    end = asyncio.get_running_loop().time() + limit
-    while await read(clients, node) != wanted:
-        if asyncio.get_running_loop().time() >= end:
-            return ""
-        await asyncio.sleep(PACE)
-    return wanted
+    async for _ in Polls(PACE, limit):
+        if await read(clients, node) == wanted:
+            return wanted
+    return ""
 
 
 async def read(clients: ClusterClients, node: str) -> str:

@@ -11,6 +11,7 @@ from plasmatui.certs.shown import shown_certificate
 from plasmatui.model.words import Health
 from plasmatui.operations.credentials.certificates_plan import RESTART_LIMIT, rotating, services_of
 from plasmatui.operations.runner.endings import NodeFailedError, NodeLeftError
+from plasmatui.operations.runner.polling import Polls
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
@@ -121,17 +122,14 @@ async def see_all(work: NodeWork, shows: Shows) -> list[str]:
 
 async def _guard(work: NodeWork, service: str) -> None:
     """Wait until the raft groups can do without this member: the one before it has only just come back."""
-    end = asyncio.get_running_loop().time() + RESTART_LIMIT * 0.5
-    while True:
+    async for _ in Polls(PACE, RESTART_LIMIT * 0.5):
         refusal = (await work.site.guard.look((work.node,))).refused
         if not refusal:
             return
         work.progress(f"waits: {refusal}")
         if work.left:
             raise NodeLeftError(f"{work.left} before {service} was restarted")
-        if asyncio.get_running_loop().time() >= end:
-            raise NodeFailedError("refused", f"{work.node}: {service} is not restarted: {refusal}")
-        await asyncio.sleep(PACE)
+    raise NodeFailedError("refused", f"{work.node}: {service} is not restarted: {refusal}")
 
 
 async def _reload(work: NodeWork, service: str, wanted: str) -> bool:
@@ -142,13 +140,13 @@ async def _reload(work: NodeWork, service: str, wanted: str) -> bool:
     if asked.out.strip() != b"yes":
         return False
     ran = await host.run(("systemctl", "reload", unit), limit=SYSTEMCTL_LIMIT)
-    end = asyncio.get_running_loop().time() + RELOAD_LIMIT
-    while ran.status == 0 and asyncio.get_running_loop().time() < end:
+    async for _ in Polls(PACE, RELOAD_LIMIT):
+        if ran.status != 0:
+            break
         if await shown_by(work.site, work.node, service) == wanted:
             work.log(f"{service} was reloaded")
             return True
         work.progress(f"{service} was reloaded, and shows the old certificate")
-        await asyncio.sleep(PACE)
     work.log(f"{service}: a reload was not enough; it is restarted")
     return False
 
@@ -178,8 +176,8 @@ async def _wait_well(work: NodeWork, service: str, wanted: str) -> None:
     """Wait until the service presents the certificate, is healthy, and is back in its raft group."""
     host = system(work)
     now = asyncio.get_running_loop().time
-    end, other = now() + RESTART_LIMIT * 0.45, 0.0
-    while True:
+    other = 0.0
+    async for _ in Polls(PACE, RESTART_LIMIT * 0.45):
         found = await shown_by(work.site, work.node, service)
         missing = await _missing(work, service) if found == wanted else ""
         if found == wanted and not missing:
@@ -196,9 +194,7 @@ async def _wait_well(work: NodeWork, service: str, wanted: str) -> None:
         if other and now() - other > OTHER_LIMIT:
             text = f"{service} was restarted and shows another certificate: see which file its configuration names"
             raise NodeFailedError("service-unhealthy", f"{work.node}: {text}", (text,))
-        if now() >= end:
-            raise NodeFailedError("service-unhealthy", f"{work.node}: {text}", (text,))
-        await asyncio.sleep(PACE)
+    raise NodeFailedError("service-unhealthy", f"{work.node}: {text}", (text,))
 
 
 async def _missing(work: NodeWork, service: str) -> str:

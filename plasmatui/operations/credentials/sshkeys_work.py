@@ -27,6 +27,7 @@ from plasmatui.operations.credentials import sshkeys_plan
 from plasmatui.operations.credentials.authorized_keys import login, read_keys, tried, write_keys
 from plasmatui.operations.credentials.logins import after_rotation
 from plasmatui.operations.runner.endings import NodeFailedError, NodeLeftError
+from plasmatui.operations.runner.polling import Polls
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.work import NodeWork
 
@@ -191,10 +192,11 @@ async def _wait(work: NodeWork, order: SshKeysRotateOrder) -> None:
         return
     work.turns.ready(work.node)
     stopped = await work.turns.turn(work.node, work.progress)
-    while not stopped and work.node != min(work.peers) and not _switched(work, order):
-        work.progress(f"{min(work.peers)} switches the inventory")
-        await asyncio.sleep(PACE)
-        stopped = work.turns.stopped
+    first = min(work.peers)
+    async for _ in Polls(PACE):
+        if (stopped := stopped or work.turns.stopped) or work.node == first or _switched(work, order):
+            break
+        work.progress(f"{first} switches the inventory")
     if stopped and not _switched(work, order):
         text = f"both keys are accepted here; ssh.key is not switched, and the old key stays: {stopped}"
         raise NodeFailedError("peers", f"{work.node}: {text}")

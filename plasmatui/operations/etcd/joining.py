@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
@@ -11,6 +10,7 @@ from plasmatui.inventory.inventory import NO_UNIT, Service
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Effect, Phase
 from plasmatui.operations.runner.endings import NodeFailedError
+from plasmatui.operations.runner.polling import Polls
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
@@ -92,14 +92,12 @@ async def _join(work: NodeWork, service: Service) -> None:
     from plasmatui.cluster.etcd.changes import add_learner, remove
 
     name, clients = service.name, work.site.cluster()
-    end = asyncio.get_running_loop().time() + JOIN_LIMIT * 0.5
-    while True:
+    async for poll in Polls(PACE, JOIN_LIMIT * 0.5):
         group = await _group(work, name)
         member = group.member(work.node)
         if member is not None and member.status != NEVER_STARTED:
             work.log(f"{name}: {work.node} is a member already")
             return
-        late = asyncio.get_running_loop().time() >= end
         if group.leader:
             try:
                 if member is not None:
@@ -107,13 +105,12 @@ async def _join(work: NodeWork, service: Service) -> None:
                 settings = await add_learner(clients, group, work.node)
                 break
             except ServiceError as error:
-                if late:
+                if poll.last:
                     raise _refused(work, name, error) from None
                 work.progress(error.message)
-        elif late or not group.readable:
+        elif poll.last or not group.readable:
             work.log(f"{name} has no leader: {work.node} forms it with the others")
             return
-        await asyncio.sleep(PACE)
     await _start(work, service, settings)
 
 
@@ -147,8 +144,7 @@ async def _promote(work: NodeWork, service: Service) -> None:
     from plasmatui.cluster.etcd.changes import promote
 
     name = service.name
-    end = asyncio.get_running_loop().time() + JOIN_LIMIT
-    while True:
+    async for poll in Polls(PACE):
         group = await _group(work, name)
         member = group.member(work.node)
         if not group.readable or (member is not None and member.voter):
@@ -159,10 +155,9 @@ async def _promote(work: NodeWork, service: Service) -> None:
                 await promote(work.site.cluster(), group, member)
             except ServiceError as error:
                 text = error.message
-        elif asyncio.get_running_loop().time() > end:
+        elif poll.elapsed > JOIN_LIMIT:
             raise NodeFailedError("join-refused", f"{text}: see journalctl -u {service.unit_name}", (text,))
         work.progress(text)
-        await asyncio.sleep(PACE)
 
 
 async def _group(work: NodeWork, name: str) -> RaftGroup:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import hashlib
 from collections.abc import AsyncIterator, Sequence
 from pathlib import Path
@@ -14,6 +13,7 @@ from plasmatui.model.operation import Step
 from plasmatui.model.step import Effect, Phase
 from plasmatui.operations.backup.node_data import ServiceData
 from plasmatui.operations.runner.endings import NodeFailedError
+from plasmatui.operations.runner.polling import Polls
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
@@ -169,8 +169,7 @@ async def see(work: NodeWork, service: str, revision: int) -> None:
     from plasmatui.cluster.etcd.group import read_status
 
     clients = work.site.cluster()
-    end = asyncio.get_running_loop().time() + LOOK_LIMIT
-    while True:
+    async for _ in Polls(PACE, LOOK_LIMIT):
         try:
             found = (await read_status(clients, await clients.etcd(service), work.node, service)).revision
             text = f"{service} has revision {found}, and {revision} was backed up"
@@ -179,9 +178,7 @@ async def see(work: NodeWork, service: str, revision: int) -> None:
                 return
         except ServiceError as error:
             text = error.message
-        if asyncio.get_running_loop().time() >= end:
-            raise NodeFailedError("restore-failed", f"{work.node}: {text}", (text,))
-        await asyncio.sleep(PACE)
+    raise NodeFailedError("restore-failed", f"{work.node}: {text}", (text,))
 
 
 async def owner_of(host: Host, old: str) -> str:

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.operations.runner.endings import NodeFailedError
+from plasmatui.operations.runner.polling import Polls
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.work import NodeWork
 
@@ -40,8 +41,7 @@ async def fitted(work: NodeWork, source: Source) -> dict[str, bytes]:
     config = parse(text)
     if config is None:
         return {}
-    end = asyncio.get_running_loop().time() + ELECTION_LIMIT
-    while True:
+    async for poll in Polls(PACE, ELECTION_LIMIT):
         groups = await _groups(work.site)
         if not lives_without(groups, work.node):
             return {}
@@ -50,14 +50,13 @@ async def fitted(work: NodeWork, source: Source) -> dict[str, bytes]:
             break
         if config.get("bootstrap") is not True:
             return {}  # the node retries the leader named in the file until it answers
-        if asyncio.get_running_loop().time() >= end:
+        if poll.last:
             raise NodeFailedError(
                 "quorum-lost",
                 f"{work.node}: its {CONFIG} says bootstrap, and there is a cluster without a leader; a second "
                 "bootstrap would split it. Bring its voters back first: plasmatui health",
             )
         work.progress("the cluster elects a leader")
-        await asyncio.sleep(PACE)
     joining = joined_config(config, work.site.inventory(), leader)
     if joining == config:
         return {}

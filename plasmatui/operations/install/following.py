@@ -12,6 +12,7 @@ from plasmatui.model.words import Power
 from plasmatui.operations.install.dialogs import Screen, read_screen
 from plasmatui.operations.power.boot import GRACE, why_stopped
 from plasmatui.operations.runner.endings import STOP, NodeFailedError, NodeLeftError
+from plasmatui.operations.runner.polling import Polls
 from plasmatui.operations.runner.work import NodeWork
 
 STILL: Final = 45.0
@@ -115,7 +116,8 @@ class Follower:
 
     async def _end_hold(self, over: Callable[[], bool]) -> None:
         try:
-            while not over() and not await self._read_console():  # noqa: ASYNC110 - a recording and a file
-                await asyncio.sleep(INTERVAL)
+            async for _ in Polls(INTERVAL):
+                if over() or await self._read_console():
+                    return
         finally:  # also after an error, which the step then meets itself
             self._work.answer(WAIT)

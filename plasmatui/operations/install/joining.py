@@ -15,6 +15,7 @@ from plasmatui.model.words import Lifecycle, Stage
 from plasmatui.operations.etcd import joining as etcd
 from plasmatui.operations.members import health
 from plasmatui.operations.runner.endings import NodeFailedError
+from plasmatui.operations.runner.polling import Polls
 from plasmatui.operations.runner.roles import groups_in as groups_in
 from plasmatui.operations.runner.roles import groups_of as groups_of
 from plasmatui.operations.runner.roles import left_by as left_by
@@ -152,7 +153,7 @@ async def _first_boot(work: NodeWork, groups: tuple[str, ...]) -> None:
     """
     from plasmatui.cluster.join import JoinState
 
-    while True:
+    async for _ in Polls(PACE):
         found = [await _progress(work, group) for group in groups]
         refused = [each for each in found if each.state is JoinState.REFUSED]
         if refused:
@@ -160,7 +161,6 @@ async def _first_boot(work: NodeWork, groups: tuple[str, ...]) -> None:
         if all(each.state in (JoinState.JOINED, JoinState.VOTER) or each.bootstrap for each in found):
             return
         work.progress("; ".join(f"{each.group}: {each.message or each.state}" for each in found))
-        await asyncio.sleep(PACE)
 
 
 async def _progress(work: NodeWork, group: str) -> JoinProgress:
@@ -216,9 +216,10 @@ async def _led(work: NodeWork, groups: tuple[str, ...], error: NodeFailedError) 
     try:
         async with asyncio.timeout(JOIN_LIMIT / 2):
             for group in groups:
-                while not (await read_group(work.site.cluster(), group)).leader:
+                async for _ in Polls(PACE):
+                    if (await read_group(work.site.cluster(), group)).leader:
+                        break
                     work.progress(f"{group} has no leader yet")
-                    await asyncio.sleep(PACE)
     except TimeoutError:
         raise error from None
 
@@ -233,9 +234,8 @@ async def _joined(work: NodeWork, groups: tuple[str, ...]) -> str:
     from plasmatui.cluster.members import read_group
     from plasmatui.cluster.services import joined
 
-    end = asyncio.get_running_loop().time() + JOIN_LIMIT * 0.95
     votes = groups_of(work.node, work.site)
-    while True:
+    async for _ in Polls(PACE, JOIN_LIMIT * 0.95):
         seen = []
         for group in groups:
             group_state = await read_group(work.site.cluster(), group)
@@ -246,6 +246,4 @@ async def _joined(work: NodeWork, groups: tuple[str, ...]) -> str:
         if all(ok for ok, _ in seen):
             return text
         work.progress(text)
-        if asyncio.get_running_loop().time() >= end:
-            raise NodeFailedError("join-refused", f"{work.node}: {text}", tuple(message for _, message in seen))
-        await asyncio.sleep(PACE)
+    raise NodeFailedError("join-refused", f"{work.node}: {text}", tuple(message for _, message in seen))

@@ -26,6 +26,7 @@ from plasmatui.operations.members.members import leave_groups, leave_steps
 from plasmatui.operations.members.membership import CHECK_LIMIT, alive_in, groups_now, see_out
 from plasmatui.operations.power.shutdown import off_steps, switch_off
 from plasmatui.operations.runner.endings import AGAIN, STOP, NodeLeftError
+from plasmatui.operations.runner.polling import Polls
 from plasmatui.operations.runner.ports import Absence
 from plasmatui.operations.runner.site import Change, Site
 from plasmatui.operations.runner.work import NodeWork
@@ -165,15 +166,12 @@ async def _see_bmc(work: NodeWork) -> None:
 
 async def _bmc_says(work: NodeWork) -> str:
     """Return why the BMC cannot be used, or "" if it answers."""
-    end = asyncio.get_running_loop().time() + PATIENCE
     work.site.machines.retry(work.node)
-    while True:
+    async for _ in Polls(PACE, PATIENCE):
         try:
             await work.controller().power()
         except BmcError as error:
-            if asyncio.get_running_loop().time() >= end:
-                return error.message
-            work.progress(error.message)
+            work.progress(problem := error.message)
         else:
             return ""
-        await asyncio.sleep(PACE)
+    return problem

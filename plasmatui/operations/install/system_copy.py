@@ -12,6 +12,7 @@ from plasmatui.nix.jsonlog import BuildLog
 from plasmatui.nix.packages import closure_argv
 from plasmatui.nix.programs import run_local
 from plasmatui.operations.install.flake import Tools
+from plasmatui.operations.runner.polling import Polls
 
 TICK = 0.5
 """Seconds between two reads of nix's log."""
@@ -64,14 +65,13 @@ class SystemCopy:
 
     async def _read(self) -> None:
         log, offset = BuildLog(), 0
-        while True:
+        async for _ in Polls(TICK):
             data = await asyncio.to_thread(_from, self.log, offset)
             offset += len(data)
             log.feed(data)
             self._copied = seen = of_log(log)
             if data and seen.bytes < seen.bytes_expected and (progress := self.told()):
                 self._tell(*progress)
-            await asyncio.sleep(TICK)
 
 
 def _from(path: Path, offset: int) -> bytes:

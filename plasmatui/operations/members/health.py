@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from plasmatui.model.words import Health
 from plasmatui.operations.runner.endings import NodeFailedError
+from plasmatui.operations.runner.polling import Polls
 from plasmatui.operations.runner.work import NodeWork
 
 if TYPE_CHECKING:
@@ -30,8 +30,7 @@ async def wait_healthy(work: NodeWork) -> str:
 
     clients = work.site.cluster()
     checks = HealthChecks(clients)
-    end = asyncio.get_running_loop().time() + LIMIT * 0.95
-    while True:
+    async for _ in Polls(PACE, LIMIT * 0.95):
         seen = (await checks.cycle((work.node,)))[work.node]
         asked = [each for each in seen if each.askable]
         if not asked:
@@ -40,14 +39,12 @@ async def wait_healthy(work: NodeWork) -> str:
             return f"{len(asked)} services healthy"
         bad = [each for each in asked if each.status is not Health.OK]
         work.progress(f"{len(asked) - len(bad)} of {len(asked)} services healthy; {_told(bad[:1])}")
-        if asyncio.get_running_loop().time() >= end:
-            first = bad[0]
-            raise NodeFailedError(
-                first.finding or "service-unhealthy",
-                f"{work.node}: {len(bad)} of {len(asked)} services are not healthy: {_told(bad[:3])}",
-                tuple(_told([each]) for each in bad),
-            )
-        await asyncio.sleep(PACE)
+    first = bad[0]
+    raise NodeFailedError(
+        first.finding or "service-unhealthy",
+        f"{work.node}: {len(bad)} of {len(asked)} services are not healthy: {_told(bad[:3])}",
+        tuple(_told([each]) for each in bad),
+    )
 
 
 def _told(seen: Sequence[ServiceHealth]) -> str:

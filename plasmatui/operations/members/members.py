@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from functools import partial
 
 import msgspec
@@ -12,6 +11,7 @@ from plasmatui.model.operation import Step
 from plasmatui.model.step import Effect, Phase
 from plasmatui.operations.install.joining import left_by
 from plasmatui.operations.runner.endings import NodeFailedError
+from plasmatui.operations.runner.polling import Polls
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.work import NodeWork
 
@@ -62,9 +62,8 @@ async def _leave(work: NodeWork, name: str) -> None:
     from plasmatui.cluster.members import read_group, remove_member
 
     clients = work.site.cluster()
-    end = asyncio.get_running_loop().time() + LEAVE_LIMIT * 0.9
     text = ""
-    while True:
+    async for _ in Polls(PACE, LEAVE_LIMIT * 0.9):
         group = await read_group(clients, name)
         listed = [member for member in group.members if member.node == work.node]
         member = min(listed, key=lambda each: each.healthy, default=None)  # first one that was never removed
@@ -79,7 +78,5 @@ async def _leave(work: NodeWork, name: str) -> None:
                 text = error.message
         else:
             text = f"{name}: its members cannot be read"
-        if asyncio.get_running_loop().time() >= end:
-            raise NodeFailedError("quorum-lost", f"{work.node}: it could not be removed from {name}: {text}", (text,))
         work.progress(text or f"{name}: removal requested")
-        await asyncio.sleep(PACE)
+    raise NodeFailedError("quorum-lost", f"{work.node}: it could not be removed from {name}: {text}", (text,))

@@ -28,6 +28,7 @@ from plasmatui.operations.members.silence import (
 from plasmatui.operations.power.boot_after import remember_boot
 from plasmatui.operations.runner.endings import NodeFailedError, NodeLeftError
 from plasmatui.operations.runner.limits import ASK_LIMIT
+from plasmatui.operations.runner.polling import Polls
 from plasmatui.operations.runner.rolling import LeftOutError, in_maintenance, out_steps, was_drained
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import system
@@ -294,18 +295,17 @@ async def _settled(work: NodeWork, repair: Repair, former_boot: str | None) -> C
         except (NodeFailedError, CommandError) as error:
             work.log(error.message)
             return await observe(work.node, work.site)
-    end = asyncio.get_running_loop().time() + SETTLE
     same, before = 0, Condition()
-    while True:
+    async for poll in Polls(PACE, SETTLE):
         now = await observe(work.node, work.site)
         same = same + 1 if now.units and now.units == before.units else 0
-        if now.well or same >= ENOUGH or asyncio.get_running_loop().time() >= end:
-            return now
+        if now.well or same >= ENOUGH or poll.last:
+            break
         if work.left:
             raise NodeLeftError(f"{work.left}; {now.lines()[-1]}")
         before = now
         work.progress("; ".join((*now.ill, *now.missed)[:2]) or now.ssh)
-        await asyncio.sleep(PACE)
+    return now
 
 
 def _tell(work: NodeWork, now: Condition) -> None:

@@ -10,6 +10,7 @@ from plasmatui.inventory.inventory import Service
 from plasmatui.operations.backup.node_data import is_active
 from plasmatui.operations.backup.streams import Copying
 from plasmatui.operations.runner.endings import NodeFailedError
+from plasmatui.operations.runner.polling import Polls
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
 from plasmatui.text import clean_line
@@ -69,10 +70,11 @@ async def _give_up_when_missed(work: NodeWork, group: str, copying: Copying) -> 
     from plasmatui.cluster.services import led_without
 
     missed = 0
-    while missed < MISSED:
-        await asyncio.sleep(MISSED_PACE)
+    await asyncio.sleep(MISSED_PACE)
+    async for _ in Polls(MISSED_PACE):
         seen = led_without(await read_group(work.site.cluster(), group), work.node)
-        missed = 0 if seen.ok else missed + 1
+        if (missed := 0 if seen.ok else missed + 1) == MISSED:
+            break
     copying.give_up(seen.message)
 
 
@@ -112,8 +114,7 @@ async def wait_healthy(work: NodeWork, service: Service) -> None:
 
     clients = work.site.cluster()
     checks = HealthChecks(clients)
-    end = asyncio.get_running_loop().time() + SERVICE_LIMIT * 0.95
-    while True:
+    async for _ in Polls(PACE, SERVICE_LIMIT * 0.95):
         shown = await shown_started(clients, checks, work.node, service.name)
         if shown.ok is not False:
             work.log(shown.message)
@@ -122,9 +123,7 @@ async def wait_healthy(work: NodeWork, service: Service) -> None:
         state = await system(work).run(("systemctl", "is-active", "--", service.unit_name), limit=START_LIMIT)
         if state.out.strip() == b"failed":
             raise await _does_not_start(work, service.unit_name)
-        if asyncio.get_running_loop().time() >= end:
-            raise NodeFailedError("service-unhealthy", f"{work.node}: {shown.message}", (shown.message,))
-        await asyncio.sleep(PACE)
+    raise NodeFailedError("service-unhealthy", f"{work.node}: {shown.message}", (shown.message,))
 
 
 async def _does_not_start(work: NodeWork, unit: str) -> NodeFailedError:

@@ -15,6 +15,7 @@ from plasmatui.model.words import Health, Power, PowerAction, Stage
 from plasmatui.operations.power.power import restart
 from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.limits import CYCLE_LIMIT
+from plasmatui.operations.runner.polling import Polls
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.work import NodeWork
 
@@ -114,15 +115,16 @@ async def wait_for_life(work: NodeWork, patience: float, silence: float) -> Sign
     """
     loop = asyncio.get_running_loop()
     begin = loop.time()
-    while True:
+    async for poll in Polls(INTERVAL):
         signs = await signs_of(work.node, work.site)
         left = begin + (silence if signs.life is Life.SILENT else patience) - loop.time()
         if signs.life in (Life.ANSWERS, Life.DEAD) or left <= 0:
-            return signs
+            break
         why = "it may be in its self-test" if signs.life is Life.SILENT else "it lives"
         work.progress(f"{signs.text}; {why}, and gets {left:.0f} s more")
         # sshd shuts a host out that keeps failing to log in (PerSourcePenalties).
-        await asyncio.sleep(min(left, 3 * INTERVAL if signs.life is Life.LOCKED else INTERVAL))
+        poll.interval = min(left, 3 * INTERVAL if signs.life is Life.LOCKED else INTERVAL)
+    return signs
 
 
 def require_restartable(work: NodeWork, signs: Signs) -> None:

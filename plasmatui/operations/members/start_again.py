@@ -10,6 +10,7 @@ from typing import Final
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Effect
 from plasmatui.operations.runner.endings import NodeFailedError, NodeLeftError
+from plasmatui.operations.runner.polling import Polls
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
 
@@ -90,9 +91,8 @@ async def _start(work: NodeWork, services: tuple[str, ...]) -> None:
     checks = HealthChecks(clients)
     end = asyncio.get_running_loop().time() + WELL_LIMIT
     for step in steps:
-        while (seen := await shown_started(clients, checks, work.node, step.service)).ok is False:
-            work.progress(seen.message)
-            if asyncio.get_running_loop().time() >= end:
+        async for _ in Polls(PACE, end - asyncio.get_running_loop().time()):
+            if (seen := await shown_started(clients, checks, work.node, step.service)).ok is not False:
                 break
-            await asyncio.sleep(PACE)
+            work.progress(seen.message)
         work.log(seen.message)

@@ -15,6 +15,7 @@ from plasmatui.operations.kind import Leaves, does
 from plasmatui.operations.power.boot_after import remember_boot
 from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.limits import ASK_LIMIT, CYCLE_LIMIT
+from plasmatui.operations.runner.polling import Polls
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.work import NodeWork
 
@@ -161,13 +162,14 @@ async def _reached(work: NodeWork, wanted: Power, limit: float, *, brief: bool) 
     """Whether the BMC reports `wanted` within `limit` seconds. `brief`: the state may last only a moment, so poll
     fast."""
     begin = time.monotonic()
-    while brief and time.monotonic() - begin < min(CLOSE_LOOK, limit):
+    async for _ in Polls(LOOK_PACE, min(CLOSE_LOOK, limit)):
+        if not brief:
+            break
         try:
             if await asyncio.wait_for(work.controller().power(), CLOSE_LOOK) is wanted:
                 return True
         except (BmcError, TimeoutError):
             break  # some BMCs do not answer while the power changes; the wait below tolerates that
-        await asyncio.sleep(LOOK_PACE)
     return await work.site.machines.wait_power(work.node, wanted, max(0.0, begin + limit - time.monotonic()))
 
 

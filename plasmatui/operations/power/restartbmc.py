@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 from typing import TYPE_CHECKING
 
 from plasmatui.bmc.controller import BmcError
@@ -10,6 +11,7 @@ from plasmatui.model.operation import RestartBmcOrder, Step
 from plasmatui.model.step import Effect, Phase
 from plasmatui.operations.kind import does
 from plasmatui.operations.runner.limits import ASK_LIMIT
+from plasmatui.operations.runner.polling import Polls
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.work import NodeWork
 
@@ -48,8 +50,8 @@ async def restart_bmc(work: NodeWork, order: RestartBmcOrder) -> None:
 async def _back(work: NodeWork) -> Power:
     """Return the power state that the restarted BMC reports. Only the step's limit ends the wait."""
     await asyncio.sleep(FIRST_LOOK)
-    while True:
-        try:
-            return await work.controller().power()
-        except BmcError:
-            await asyncio.sleep(FIRST_LOOK)
+    async for _ in Polls(FIRST_LOOK):
+        with contextlib.suppress(BmcError):
+            power = await work.controller().power()
+            break
+    return power
