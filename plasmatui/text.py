@@ -41,15 +41,15 @@ _SUSPECT: Final = re.compile(r"[^ -~]")
 _TAB: Final = 8
 
 
-def clean_line(text: str, limit: int = LINE_LIMIT) -> str:
+def clean_line(text: str, limit: int = LINE_LIMIT, *, own: bool = False) -> str:
     """Return one line of untrusted text as printable characters, at most `limit` of them.
 
     Control sequences are removed (an unterminated one up to the end of the line), tabs become spaces, and a final line
     end is dropped. Every other control, format, private, unassigned or surrogate character becomes `PLACEHOLDER`. A
     truncated line ends with `ELLIPSIS`. Known secrets become stars, before the cut and although colours divide them.
-    Never raises; cleaning twice changes nothing.
+    Never raises; cleaning twice changes nothing. `own`: see `masking.mask`.
     """
-    return clean_value(mask(text if text.isprintable() else _SEQUENCE.sub("", text)), limit)
+    return clean_value(mask(text if text.isprintable() else _SEQUENCE.sub("", text), own=own), limit)
 
 
 def clean_value(text: str, limit: int = LINE_LIMIT) -> str:
@@ -64,7 +64,7 @@ def clean_value(text: str, limit: int = LINE_LIMIT) -> str:
     return text
 
 
-def clean_text(text: str, limit: int = LINE_LIMIT, lines: int = 10_000) -> str:
+def clean_text(text: str, limit: int = LINE_LIMIT, lines: int = 10_000, *, own: bool = False) -> str:
     """Clean several lines of untrusted text with `clean_line`, and join them by newlines.
 
     At most `lines` lines are kept; the last one is then `ELLIPSIS`. Control sequences end at the line end, so an
@@ -73,7 +73,7 @@ def clean_text(text: str, limit: int = LINE_LIMIT, lines: int = 10_000) -> str:
     parts = text.split("\n", lines)
     if len(parts) > lines:
         parts[lines - 1 :] = [ELLIPSIS] if lines else []
-    return "\n".join([clean_line(part, limit) for part in parts])
+    return "\n".join([clean_line(part, limit, own=own) for part in parts])
 
 
 def decode(data: bytes) -> str:

@@ -4,7 +4,8 @@ Programs inherit the engine's environment and can read its files, so any of them
 an error message that quotes its arguments. Every secret that is read is added here, and stays after it was replaced.
 
 Text is masked in one place, `text.clean_line`, through which all output of programs, logs and devices enters. Only
-bytes that are stored before they become text (a job's log, the recording of a console program) need more than that.
+bytes that are stored before they become text (a job's log, a bundle) need more than that, and take `forms_of` from
+here.
 """
 
 from __future__ import annotations
@@ -28,6 +29,10 @@ _ENCODED: Final = 8
 
 _PLAIN: Final = re.compile(r"[a-z]{,15}|[A-Z]{,15}|[0-9]{,15}")
 """Secrets that may be part of a name, path or number by chance. They are masked only where they stand alone."""
+
+_WORD: Final = re.compile(r"[a-z]{,15}")
+_IN_SENTENCE: Final = re.compile(r"(?:^|(?:^|\s)[A-Za-z][\w']*[,;]? )$")
+"""What stands before a word of a sentence: nothing, or another word, but no option, key or quote."""
 
 _IN_URL: Final = re.compile(
     r"(://[^\s/:@]{0,200}:)([^\s/?#]{1,400})(?=@[\w\[])"
@@ -64,17 +69,28 @@ def add(secret: str) -> None:
     """Mask `secret` from now on, also as shells, URLs, JSON and HTTP Basic authentication write it."""
     if len(secret) < SHORTEST or secret in _known.forms or secret.lower() in _EVERYDAY or not secret.strip("*"):
         return
+    found = forms_of(secret.encode(errors="surrogateescape"))
+    with _known.lock:
+        _known.forms[secret] = frozenset(form.decode(errors="surrogateescape") for form in found)
+        _known.search = None
+
+
+def forms_of(secret: bytes) -> frozenset[bytes]:
+    """Return a secret as it is, and as shells, URLs, JSON and base64 write it. Nothing if it is too short."""
+    if len(secret) < SHORTEST:
+        return frozenset()
     import base64
     import json
     from urllib.parse import quote
 
-    data = secret.encode(errors="surrogateescape")
-    forms = {secret, secret.replace("'", "'\\''"), quote(data, safe=""), json.dumps(secret)[1:-1]}
+    text = secret.decode(errors="surrogateescape")
+    forms = {secret, secret.replace(b"'", b"'\\''"), secret.replace(b"'", b"'\"'\"'")}
+    forms |= {each.encode() for each in (quote(secret), quote(secret, safe=""), json.dumps(text)[1:-1])}
+    forms |= {json.dumps(text, ensure_ascii=False)[1:-1].encode(errors="surrogateescape"), base64.b64encode(secret)}
     if len(secret) >= _ENCODED:
         # Its base64 depends on how many bytes precede it. Only groups of three bytes that lie within it are certain.
-        forms |= {base64.b64encode(data[skip : len(data) - (len(data) - skip) % 3]).decode() for skip in range(3)}
-    with _known.lock:
-        _known.forms[secret], _known.search = frozenset(forms), None
+        forms |= {base64.b64encode(secret[skip : len(secret) - (len(secret) - skip) % 3]) for skip in range(3)}
+    return frozenset(forms)
 
 
 def spare(names: Iterable[str]) -> None:
@@ -88,8 +104,13 @@ def forms() -> tuple[str, ...]:
     return _search().forms
 
 
-def mask(text: str) -> str:
-    """Return `text` without known secrets, and without the passwords and signatures of URLs."""
+def mask(text: str, *, own: bool = False) -> str:
+    """Return `text` without known secrets, and without the passwords and signatures of URLs.
+
+    Args:
+        own: it is a message of ours, and what it quotes was masked when it came in. A secret that is an ordinary word
+            is then left where it stands in a sentence: stars there would give it away.
+    """
     if "?" in text or ("@" in text and "://" in text):
         text = _IN_URL.sub(_starred, text)
     if not _known.forms or len(text) < SHORTEST:
@@ -101,13 +122,18 @@ def mask(text: str) -> str:
         candidates = sorted((form for head in heads for form in search.by_head[head]), key=len, reverse=True)
     for form in candidates:
         if form in text:
-            text = re.sub(_pattern(form), STARS, text)
+            text = re.sub(_pattern(form), _unless_in_sentence if own and _WORD.fullmatch(form) else STARS, text)
     return text
 
 
 def _starred(found: re.Match[str]) -> str:
     before, value = found[1] or found[3], found[2] or found[4]
     return before + (STARS if value.strip("*") else value)
+
+
+def _unless_in_sentence(found: re.Match[str]) -> str:
+    before = found.string[max(0, found.start() - 40) : found.start()]
+    return found[0] if _IN_SENTENCE.search(before) else STARS
 
 
 def _pattern(form: str) -> str:

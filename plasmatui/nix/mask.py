@@ -6,19 +6,20 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Final
 
-SHORTEST: Final = 4
-"""Minimum length of a text to mask, in bytes. Shorter ones would match ordinary words."""
+from plasmatui.base import masking
+
 LARGEST: Final = 4096
-STARS: Final = b"********"
+STARS: Final = masking.STARS.encode()
 
 
 class Mask:
     """Masks the lines of some files, and other texts, in output that arrives in pieces."""
 
     def __init__(self, files: Iterable[str], texts: Iterable[bytes] = ()) -> None:
-        lines = {line.strip() for name in files for line in _read(name).splitlines()} | set(texts)
-        quoted = {line.replace(b"'", b"'\\''") for line in lines}  # as shells write it
-        self._texts = sorted((text for text in lines | quoted if len(text) >= SHORTEST), key=len, reverse=True)
+        lines = {line.strip() for name in files for line in _read(name).splitlines()}
+        forms = {form for line in lines for form in masking.forms_of(line)}
+        forms |= {text for text in texts if len(text) >= masking.SHORTEST}
+        self._texts = sorted(forms, key=len, reverse=True)
         self._held = b""
 
     def feed(self, data: bytes) -> bytes:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import dataclasses
 import json
+import shlex
 from pathlib import Path
 from urllib.parse import quote
 
@@ -13,7 +14,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from plasmatui.engine.bundle.redact import Redactor
-from plasmatui.inventory.inventory import Inventory
+from plasmatui.inventory.inventory import BmcEntry, Inventory
 from plasmatui.inventory.inventory import LogSource as LogEntry
 from plasmatui.inventory.secrets import Secret
 from plasmatui.model import wire
@@ -146,3 +147,13 @@ async def test_a_bundle_of_a_running_rack(start: Start, inventory: Inventory, se
         for a, b in ((one.begin, other.begin), (one.end, other.end)):
             assert (a is None) == (b is None), one.stage
             assert a is None or b is None or abs(a - b) <= 1.0, f"{one.stage}: {a} is not {b}"
+
+
+@pytest.mark.parametrize(
+    "form", [shlex.quote, json.dumps, lambda text: base64.b64encode(f"root:{text}".encode()).decode()]
+)
+def test_a_bundle_masks_the_forms_that_the_screen_masks(form):
+    secret = "tr0ub'4dor\"x9Zq"
+    entry = BmcEntry("ipmi", "127.0.0.1", 623, "root", Secret(literal=secret))
+    redactor = Redactor(Inventory(Path("inventory.yaml"), "lab", "", "lab", {}, {"n1": entry}))
+    assert "*" * 12 in redactor.text(f"+ echo {form(secret)}")

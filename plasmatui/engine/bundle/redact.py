@@ -3,19 +3,15 @@ one."""
 
 from __future__ import annotations
 
-import base64
 import contextlib
 import re
 from collections.abc import Iterable, Iterator, Mapping
-from urllib.parse import quote
 
 import msgspec
 
+from plasmatui.base.masking import forms_of
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.secrets import SecretError, secrets_in
-
-SHORTEST = 4
-"""Shortest secret in characters that is searched for. Shorter ones would match ordinary words."""
 
 LONG_ENOUGH = 8
 """Shortest secret in bytes that is also found when a terminal's right margin split it."""
@@ -64,8 +60,7 @@ class Redactor:
     """
 
     def __init__(self, inventory: Inventory | None) -> None:
-        values = {value.encode() for value in _values(inventory) if len(value) >= SHORTEST}
-        forms = {form for value in values for form in (value, quote(value).encode(), base64.b64encode(value))}
+        forms = {form for value in _values(inventory) for form in forms_of(value.encode(errors="surrogateescape"))}
         ordered = sorted(forms, key=len, reverse=True)
         self._values = [(value, _wrapped(value) if len(value) >= LONG_ENOUGH else _short(value)) for value in ordered]
 

@@ -82,7 +82,7 @@ def describe(before: NodeState, event: Event) -> str:
             text = "; ".join(filter(None, (_cordon(before, each) for each in payload.workloads or ())))
         case NodesKnown() | ServicesSeen() | GroupsSeen():
             text = ""  # for the journal alone
-    return clean_line(text)
+    return clean_line(text, own=True)
 
 
 def _lock(before: NodeState, payload: LockChanged) -> str:

@@ -39,6 +39,9 @@ from plasmatui.text import clean_line
 INTERVAL = 0.1
 """Seconds between two change sets."""
 
+AUDIT_TEXT = 8192
+"""Characters of the commands that one step has sent."""
+
 STATES_EVERY = 10_000
 """Journal events between two full copies of all states. This limits the events to replay for a moment in the past,
 and keeps the states when older events are deleted."""
@@ -227,13 +230,13 @@ class Store:
             time.time(),
             clean_line(by),
             node,
-            clean_line(text),
-            clean_line(result),
+            clean_line(text, AUDIT_TEXT, own=True),
+            clean_line(result, own=True),
             origin.uid,
             clean_line(origin.client),
             operation,
-            clean_line(before),
-            clean_line(after),
+            clean_line(before, own=True),
+            clean_line(after, own=True),
         )
         self._next_audit += 1
         self._batch.audit.append(line)
@@ -250,7 +253,7 @@ class Store:
 
     def notice(self, key: str, text: str) -> None:
         """Set the standing notice `key` ("journal", "inventory 3"), or remove it with ""."""
-        text = clean_line(text)
+        text = clean_line(text, own=True)
         if self.notices.get(key, "") == text:
             return
         if text:

@@ -15,10 +15,14 @@ from plasmatui.text import clean_line
 SECRET = 'it\'s a "Pass42"/ü'
 
 
-@pytest.mark.parametrize("form", [str, shlex.quote, json.dumps, lambda text: quote(text, safe="")])
+def as_bash_traces(text):
+    return shlex.quote(text).replace("'\"'\"'", "'\\''")
+
+
+@pytest.mark.parametrize("form", [str, shlex.quote, as_bash_traces, json.dumps, lambda text: quote(text, safe="")])
 def test_quoted_secret_is_masked(form):
     masking.add(SECRET)
-    quoted = form(SECRET).replace("'\"'\"'", "'\\''")  # as bash -x quotes
+    quoted = form(SECRET)
     assert "Pass42" not in masking.mask(f"curl {quoted} failed")
 
 
@@ -57,3 +61,10 @@ def test_names_of_the_inventory_are_never_masked():
     for secret in ("rack7", "rack"):
         masking.add(secret)
     assert clean_line("rack7-node01 -P rack") == "rack7-node01 -P ********"
+
+
+def test_a_password_that_is_a_word_leaves_our_sentences_alone():
+    masking.add("secret")
+    assert clean_line("the secret cannot be read", own=True) == "the secret cannot be read"
+    assert "secret" not in clean_line("the secret cannot be read"), "text from outside"
+    assert "secret" not in clean_line("ipmitool -P secret; PASS=secret 'secret' login: secret", own=True)
