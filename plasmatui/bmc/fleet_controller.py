@@ -7,6 +7,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import asynccontextmanager
 from typing import TypeVar
 
+from plasmatui.base import sent
 from plasmatui.bmc import retries
 from plasmatui.bmc.controller import BmcError, Console
 from plasmatui.bmc.member import Clock, Member
@@ -69,6 +70,7 @@ class FleetController:
     async def order_power(self, action: PowerAction) -> str:
         async with self._watched():
             self._member.ordered(action, self._by)
+            sent.note(self.describe(action))
             try:
                 return await retries.order_power(self._controller, action)
             except BmcError as error:

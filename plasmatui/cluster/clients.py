@@ -22,6 +22,7 @@ from typing import Final
 import httpx
 import msgspec
 
+from plasmatui.base import sent
 from plasmatui.cluster.connecting import Connecting
 from plasmatui.cluster.errors import REJECTED, UNTRUSTED, ServiceError, from_network
 from plasmatui.cluster.etcd.client import EtcdClient
@@ -159,6 +160,8 @@ class ClusterClients:
         held.busy += 1
         begin = time.monotonic()
         plain = method == "GET" and body is None and not token
+        if method != "GET":
+            sent.note(f"{method} {path} to {service} on {node}")
         try:
             async with asyncio.timeout(limit):
                 reply = await held.read(port or known.port, path, body_limit) if plain else None

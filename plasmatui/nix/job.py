@@ -24,6 +24,7 @@ from typing import Final
 
 import msgspec
 
+from plasmatui.base import sent
 from plasmatui.base.files import write_atomic
 from plasmatui.base.pidfd import open_process
 from plasmatui.model.command import CommandError
@@ -250,6 +251,7 @@ async def start(
         CommandError: ids "job-exists": the directory already contains a job; "job-failed": it did not start.
     """
     directory, cwd = directory.absolute(), cwd and cwd.absolute()  # noqa: ASYNC240 - it asks no disk
+    sent.note(argv)
     request = Request(
         os.fsencode(directory),
         [os.fsencode(word) for word in argv],

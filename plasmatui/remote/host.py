@@ -14,6 +14,7 @@ from typing import Final
 
 import asyncssh
 
+from plasmatui.base import sent
 from plasmatui.model.command import CommandError, CommandFailedError, Completed, shown
 from plasmatui.remote import files
 from plasmatui.remote.channel import Collected, Output, Running
@@ -311,6 +312,7 @@ class Host:
         prefix = ("sudo", "-n", "--") if self._sudo(sudo) else ()
         asked = guarded(self.node, argv) if prefix or self._target.user == "root" else tuple(argv)
         async with link.channel(f"{self.node}: {shown(argv)}", limit):
+            sent.note((*prefix, *argv), host=self.node)
             running = Running(str(self._target), output)
             if isinstance(output, Taker):
                 output.begin(running)

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Final, TypeVar
 
 import msgspec
 
+from plasmatui.base import sent
 from plasmatui.inventory.inventory import Inventory, Service
 from plasmatui.model.command import CommandError, Completed, shown
 from plasmatui.nix.programs import run_local
@@ -135,6 +136,7 @@ class Programs:
             errors.extend(data)
             del errors[:-_MAX_ERRORS]
 
+        sent.note(argv)
         try:
             async with asyncio.timeout(TIMEOUT):
                 ran = await run_local(argv, env, take, stdin=stdin, most=MAX_BYTES + 1)
