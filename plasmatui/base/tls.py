@@ -51,6 +51,19 @@ def unverified() -> ssl.SSLContext:
     return context
 
 
+def verified(ca: str | None = None) -> ssl.SSLContext:
+    """Return a context that trusts the certificates in a file, or else this host's CAs.
+
+    Python 3.13 added VERIFY_X509_STRICT, which refuses a CA without `keyUsage`, as plain `openssl req -x509` makes it.
+
+    Raises:
+        OSError: the file cannot be read or used.
+    """
+    context = ssl.create_default_context(cafile=ca)
+    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+    return context
+
+
 def allow_old(context: ssl.SSLContext) -> None:
     """Allow insecure old protocols in a context: TLS 1.0 and 1.1, short keys, RSA key exchange, and servers without
     secure renegotiation (RFC 5746). The verification of certificates stays the same."""

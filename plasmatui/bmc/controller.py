@@ -88,6 +88,10 @@ class InPostError(BmcError):
     """The BMC takes this change only after the machine's power-on self-test, or while the machine is off."""
 
 
+class PasswordChangeError(BmcError):
+    """The password is right, but the BMC opens no session until it is changed."""
+
+
 class Console(Protocol):
     """An open serial console. `on_data` receives its bytes, and `on_down` its end (finding id, message), exactly
     once.

@@ -5,8 +5,9 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
+import math
 import time
-from collections.abc import AsyncGenerator, Callable, Mapping
+from collections.abc import AsyncGenerator, Callable, Iterator, Mapping
 from dataclasses import replace
 from typing import Final
 
@@ -27,6 +28,8 @@ MANY: Final = 250
 """Number of BMCs up to which each is polled at the configured interval. With twice as many, the interval doubles."""
 POLL_SOON: Final = 10.0
 """Seconds of fast polling after a call of `poll_soon`."""
+LOCKOUT_WINDOW: Final = 60.0
+"""Seconds for which a BMC stays paused after a change that failed: that has used up the refusals that it allows."""
 
 
 class Fleet:
@@ -112,6 +115,17 @@ class Fleet:
     def retry(self, node: str) -> None:
         """Retry at once a BMC that is in back-off or has refused the login."""
         self._member(node).retry()
+
+    @contextlib.contextmanager
+    def paused(self, node: str) -> Iterator[None]:
+        """Do not poll a BMC within the block. After a change of its password, each login would be a refused one."""
+        member = self._member(node)
+        member.paused_until, rest = math.inf, LOCKOUT_WINDOW
+        try:
+            yield
+            rest = 0.0
+        finally:
+            member.paused_until = self._clock.mono() + rest
 
     def poll_soon(self, node: str) -> None:
         """Poll fast for a while, because the power is about to change."""

@@ -126,6 +126,7 @@ class Member:
         self.state = BmcState(since=clock.wall())
         self.reading = Reading(Power.UNKNOWN, 0.0)
         self.waiting_for_power = 0  # number of callers that wait for a change
+        self.paused_until = 0.0  # monotonic; no polls and no logins, because its password is being changed
         self._emit_event = emit
         self._options = options
         self._clock = clock
@@ -280,7 +281,7 @@ class Member:
     async def _round(self) -> None:
         if self.state.status is BmcStatus.REFUSED and self._clock.mono() >= self._retry_at:
             self._error = None
-        if self.obstacle() is not None:
+        if self.obstacle() is not None or self._clock.mono() < self.paused_until:
             return
         try:
             if self.up or await self._log_on():
@@ -354,6 +355,8 @@ class Member:
     def _until_next(self, phase: float) -> float | None:
         """Return the seconds until the next round, or None if only a user can start one."""
         now = self._clock.mono()
+        if now < self.paused_until:
+            return self._options.period
         if not self.up:
             return None if self._retry_at == math.inf else max(0.0, self._retry_at - now)
         if self.waiting_for_power or now < self._soon_until:

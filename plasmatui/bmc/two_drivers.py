@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import replace
 from typing import Final, TypeVar
 
-from plasmatui.bmc.controller import BmcError, BmcTarget, Console, Controller
+from plasmatui.bmc.controller import BmcError, BmcTarget, Console, Controller, PasswordChangeError
 from plasmatui.model.bios import Bios
 from plasmatui.model.bmc import BootDevice, FruField, SelEntry, SensorReading
 from plasmatui.model.facts import Identity
@@ -113,7 +113,10 @@ class TwoDrivers:
         await self._ask(lambda bmc: bmc.set_bios(settings))
 
     async def set_password(self, password: str) -> None:
-        await self._ask(lambda bmc: bmc.set_password(password))
+        try:
+            await self._ask(lambda bmc: bmc.set_password(password))
+        except PasswordChangeError:
+            await next(bmc for bmc in self._drivers if bmc.target.driver == "redfish").set_password(password)
 
     async def restart(self) -> None:
         await self._ask(lambda bmc: bmc.restart())

@@ -9,6 +9,7 @@ from typing import Final
 
 import httpx
 
+from plasmatui.base.tls import verified
 from plasmatui.text import clean_line
 
 LIMIT: Final = httpx.Timeout(8.0, connect=4.0)
@@ -54,7 +55,7 @@ class Part:
 def make_client() -> httpx.AsyncClient:
     """Return a client for one run. The caller must close it."""
     headers = {"User-Agent": "plasmatui", "Accept-Encoding": "identity"}
-    return httpx.AsyncClient(timeout=LIMIT, trust_env=False, headers=headers)
+    return httpx.AsyncClient(timeout=LIMIT, trust_env=False, headers=headers, verify=verified())
 
 
 async def head(client: httpx.AsyncClient, url: str) -> Head:

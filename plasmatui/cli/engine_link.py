@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from plasmatui.cli.failure import REFUSED, Failure
 from plasmatui.cli.output import clean, note
 from plasmatui.cli.settings import Settings
-from plasmatui.client.errors import NOBODY, EngineUnreachableError
+from plasmatui.client.errors import NOBODY, EngineError, EngineUnreachableError
 from plasmatui.model import wire
 from plasmatui.model.node import Node, NodeNote, NodeState
 from plasmatui.model.operation import OperationRecord
@@ -72,6 +72,18 @@ async def _greeted(client: EngineClient, *, notices: bool = True) -> AsyncIterat
         for notice in client.welcome.notices if notices else ():
             note(f"plasmatui: {clean(notice)}")
         yield client
+
+
+async def refresh_running_engine(settings: Settings) -> None:
+    """Have the engine read an inventory that was just changed. None is started."""
+    from plasmatui.client import connect
+
+    try:
+        async with await connect(engine_paths(settings.inventory_path()), kind="cli") as client:
+            await client.ask(wire.RefreshInventory())
+    except (EngineError, EngineUnreachableError) as error:
+        if not isinstance(error.__cause__, NOBODY):
+            note(f"plasmatui: the engine has not read the change: {clean(str(error))}; then: plasmatui engine reload")
 
 
 @dataclass(frozen=True)

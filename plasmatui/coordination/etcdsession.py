@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import socket
-import ssl
 import time
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
@@ -14,6 +13,7 @@ from typing import Any, Final, Generic, TypeVar
 
 import msgspec
 
+from plasmatui.base.tls import verified
 from plasmatui.cluster.etcd.client import EtcdClient, EtcdError
 from plasmatui.cluster.etcd.encoding import below, decoded, encoded
 from plasmatui.coordination.coordinator import CoordinationError, Holder
@@ -45,7 +45,7 @@ def open_store(shared: SharedStore) -> EtcdClient:
     """
     tls = None
     if shared.ca or shared.certificate:
-        tls = ssl.create_default_context(cafile=shared.ca or None)
+        tls = verified(shared.ca or None)
         if shared.certificate:
             tls.load_cert_chain(shared.certificate, shared.key)
     login = (shared.username, shared.password.reveal()) if shared.username else None

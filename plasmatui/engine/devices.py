@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
+from contextlib import AbstractContextManager
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
@@ -161,6 +162,9 @@ class Devices:
     def own_session(self, node: str, password: Secret | None = None) -> Controller:
         target = replace(self._fleet.controller(node).target, power=None, keep_session=True)
         return ControllerMaker(tunnel=self._tunnel)(replace(target, password=password or target.password))
+
+    def paused(self, node: str) -> AbstractContextManager[None]:
+        return self._fleet.paused(node)
 
     def unusable(self, node: str) -> wire.Problem | None:
         if node not in self._with_bmc:

@@ -147,6 +147,11 @@ def _pattern(words: str) -> re.Pattern[str]:
     return re.compile("|".join([*asian, f"(?<= )(?:{'|'.join(others)})(?= )"]))
 
 
+GONE: Final = re.compile(
+    r"decommissioned|disposed|scrapped|retired|verschrottet|ausgemustert|entsorgt|stillgelegt|报废|廃棄", re.I
+)
+"""Words for machines that no longer exist."""
+
 OTHER_KINDS: Final = re.compile(
     r"switch|router|firewall|\b(?:pdu|ups|usv|monitor|phone|laptop|notebook)s?\b|patch.?(?:panel|feld)|blank|blind|kabel"
     r"|cable|panel|kvm.?(?:switch|console|konsole)|shelf|tray|^vms?$|virtual.?(?:machine|server)s?$|^virtual$|virtuelle"

@@ -11,10 +11,16 @@ from plasmatui.importing.files import Source
 from plasmatui.importing.machine import Machine, Notes, Seen, UnreadableError
 from plasmatui.importing.tables import layout, ods, rows, xlsx
 from plasmatui.importing.tables.tables import Sheet
-from plasmatui.importing.words import OTHER_KINDS, plain
+from plasmatui.importing.words import GONE, OTHER_KINDS, plain
 
 _NO_SERVERS: Final = re.compile(r"vlan|subnet|netzwerke?$|networks?$|lizenz|licen[cs]e|contact|kontakt", re.I)
 """Words in the names of sheets that list something else."""
+
+_MAYBE_GONE: Final = re.compile(
+    r"(?<![a-z])(de-?comm?\w*|old|alte?|archiv\w*|obsolete|eol|removed|sold|returned|inactive|defekt|broken)(?![a-z])",
+    re.I,
+)
+"""Words in the names of sheets whose machines may be out of use."""
 
 
 def read_workbook(source: Source, notes: Notes) -> list[Machine]:
@@ -34,6 +40,8 @@ def read_workbook(source: Source, notes: Notes) -> list[Machine]:
         seen += _seen(sheet)
         if layout.speaks_of_machines(sheet):
             read[place] = rows.machines_of(sheet, notes, place)
+            if read[place] and not notes.sheets and _MAYBE_GONE.search(sheet.name):
+                notes.ask(place, "its machines are taken, although its name says that they may be gone; see --sheet")
     with_addresses = {place for place, found in read.items() if any(map(_has_address, found))}
     known = {machine.name.lower() for place in with_addresses for machine in read[place]}
     for place in read if with_addresses and not notes.sheets else ():
@@ -56,6 +64,8 @@ def _chosen(source: Source, sheets: list[Sheet], notes: Notes) -> list[Sheet]:
 def _left_out(sheet: Sheet) -> str:
     if sheet.hidden:
         return "it is hidden"
+    if GONE.search(sheet.name):
+        return "its name says that its machines are gone"
     other = OTHER_KINDS.search(sheet.name) or _NO_SERVERS.search(sheet.name)
     return "its name says that it has no servers" if other else ""
 

@@ -12,6 +12,7 @@ class Identity(msgspec.Struct, frozen=True):
     Attributes:
         source: "bmc", "ssh" or "dhcp". at: Unix seconds of the reading.
         uuid: the SMBIOS system UUID, in lower case. macs: in lower case, with colons.
+        protocol: by which a BMC was asked, "redfish" or "ipmi". Some give another UUID by each.
     """
 
     source: str
@@ -21,6 +22,7 @@ class Identity(msgspec.Struct, frozen=True):
     macs: tuple[str, ...] = ()
     hostname: str = ""
     model: str = ""
+    protocol: str = ""
 
 
 class SystemKind(StrEnum):

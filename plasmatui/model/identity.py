@@ -78,7 +78,11 @@ class Evidence:
         """Return the accepted reading that a new one must match."""
         if not (self.accepted.confirmed or self._same_route(source)):
             return None
-        return next((each for each in self.accepted.identities if each.source == source), None)
+        accepted = [each for each in self.accepted.identities if each.source == source]
+        now = self.facts.identity(source)
+        if now is not None and now.protocol and self._same_route(source):
+            accepted = [each for each in accepted if each.protocol in ("", now.protocol)]
+        return next(iter(accepted), None)
 
     def reading(self, source: str) -> Identity | None:
         """Return what a source says: its newest reading, or else the accepted one from the same address."""
@@ -97,6 +101,11 @@ class Evidence:
         """The machine's model, "" if no source names one."""
         models = (each.model for source in ("bmc", *_HOSTS) if (each := self.reading(source)) is not None)
         return next((model for model in models if not _FILLER_TEXT.fullmatch(model)), "")
+
+    @property
+    def protocol(self) -> str:
+        """By which its BMC was read."""
+        return reading.protocol if (reading := self.reading("bmc")) is not None else ""
 
     def _same_route(self, source: str) -> bool:
         return self.accepted.routes.get(source) == self.routes.get(source)
@@ -187,6 +196,9 @@ def learned(own: Evidence, rack: Rack) -> Accepted:
     """Return what to remember of a node without contradictions."""
     readings = (own.reading(source) or own.earlier(source) for source in REMEMBERED)
     kept = tuple(msgspec.structs.replace(each, at=0.0, macs=()) for each in readings if each is not None)
+    bmc = own.reading("bmc")
+    if bmc is not None and own.accepted.routes.get("bmc") == own.routes.get("bmc"):
+        kept += tuple(each for each in own.accepted.identities if each.protocol not in ("", bmc.protocol))
     routes = {
         source: own.routes.get(source, "") if own.reading(source) else own.accepted.routes.get(source, "")
         for source in (each.source for each in kept)
@@ -336,7 +348,7 @@ def _differs(own: Evidence, rack: Rack) -> Iterator[Contradiction]:
         both = [kind for kind in both if rack.count(source, host[kind]) == 1]
         if "uuid" not in both or any(bmc[kind] == host[kind] for kind in both):
             continue
-        if "serial" in both or rack.count("agreeing model", own.model):
+        if "serial" in both or rack.count(f"agreeing by {own.protocol}", own.model):
             sides = (_named(own.reading(each), "uuid") for each in ("bmc", source))
             text = f"its BMC reports {next(sides)}, the {_HOSTS[source]} at its address {next(sides)}"
             yield Contradiction(f"differs:{source}", f"{text}: its `bmc` line or its address is another machine's")
@@ -362,7 +374,7 @@ def _keys(evidence: Evidence) -> set[tuple[str, str]]:
     keys = {(source, value) for source, each in marks.items() for value in each.values()}
     keys |= {("name", _short(evidence.node.name)), *(("mac", mac) for mac in evidence.node.macs)}
     if "uuid" in marks["bmc"] and marks["bmc"]["uuid"] == marks["ssh"].get("uuid") and evidence.model:
-        keys.add(("agreeing model", evidence.model))
+        keys |= {("agreeing model", evidence.model), (f"agreeing by {evidence.protocol}", evidence.model)}
     if evidence.alive and "off:" not in evidence.accepted.waived:
         keys.add(("alive", ""))
     return keys

@@ -77,3 +77,8 @@ TEMPORARY_MESSAGES: Final = {
 """Redfish answers that mean "not now", by HTTP status and by the last word of a message id."""
 IN_POST_MESSAGE: Final = "UnableToModifyDuringSystemPOST"
 """An iLO changes no boot or BIOS setting until POST has ended or the machine is off (iLO message registry)."""
+DELL_FIRST_LOGIN: Final = "SWC1908"
+"""An iDRAC refuses everything until its default password is changed (dell/iDRAC-Redfish-Scripting 346)."""
+PASSWORD_CHANGE_MESSAGES: Final = ("PasswordChangeRequired", DELL_FIRST_LOGIN)
+DELL_JOB_EXISTS: Final = "SYS011"
+"""An iDRAC takes no further BIOS settings while a job for the pending ones is scheduled."""

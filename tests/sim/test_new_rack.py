@@ -45,6 +45,7 @@ def test_pin_shows_first_and_never_replaces_unasked(rack):
     shown = rack.cli("pin")
     assert len(re.findall(r"to pin .*sha256:[0-9a-f]{64}", shown.out)) == 3
     assert rack.inventory.read_text() == before
+    assert rack.cli("power", "status", "node02").code != 0
     assert rack.cli("pin", "--write").code == 0
     assert "# as delivered" in rack.inventory.read_text()
     assert rack.cli("power", "status", "@all").code == 0
@@ -70,6 +71,7 @@ def test_bios_settings_are_pending_until_a_boot(rack):
     assert "did you mean SerialComm" in typo.out + typo.err
     assert "pending until the next boot" in rack.cli("set-bios", "node[02-04]", "-y").out
     assert check(rack, "bios-profile")[0] == "warning"
+    assert "SriovGlobalEnable: Disabled -> Enabled" in rack.cli("set-bios", "node02", "--plan").out, "it is sent again"
     assert rack.cli("set-bios", "node03", "--set", "SerialComm=Off", "--set", "SecureBoot=Enabled", "-y").code == 0
     assert "pending until the next boot: SecureBoot = Enabled  node03" in rack.cli("bios", "node[02-04]").out
 
@@ -105,39 +107,12 @@ def test_password_is_changed_over_both_drivers(rack):
     assert rack.cli("power", "status", "@all").code == 0
 
 
-@pytest.mark.parametrize("fault", ["refuses", "cuts-short", "cuts-short-for-good"])
-def test_failed_change_loses_no_password(rack, fault):
-    ipmi, calls = rack.rack.rack.nodes["node01"].ipmi, []
-
-    def set_password(call):
-        calls.append(call)
-        if fault == "refuses" or (fault == "cuts-short-for-good" and len(calls) > 1):
-            raise CommandError(0xCC)
-        ipmi_app._set_password(call)
-        if len(calls) == 1:
-            user = ipmi.sessions.users[b"admin"]
-            ipmi.sessions.users[b"admin"] = replace(user, password=user.password[:8])
-        return b""
-
-    answers(ipmi, SET_PASSWORD, set_password)
-    before = rack.inventory.read_text()
-    done = rack.cli("set-bmc-password", "node01", "-y")
-    assert done.code != 0
-    assert rack.inventory.read_text() == before
-    has = ipmi.sessions.users[b"admin"].password.decode()
-    if fault == "cuts-short-for-good":
-        file = re.search(r"The new one is in (\S+): keep it", " ".join((done.out + done.err).split()))[1]
-        assert Path(file).read_text().startswith(has)
-    else:
-        assert has == load(rack.inventory).bmcs["node01"].password.reveal()
-
-
-def test_password_whose_answer_was_lost_is_proved_by_a_login(rack):
+def test_password_that_is_refused_although_it_was_taken_is_proved_by_a_login(rack):
     ipmi = rack.rack.rack.nodes["node01"].ipmi
 
     def set_password(call):
         ipmi_app._set_password(call)
-        raise CommandError(0xC3)
+        raise CommandError(0xCC)  # as to a command that was sent again, if the BMC has a rule against reuse
 
     answers(ipmi, SET_PASSWORD, set_password)
     assert rack.cli("set-bmc-password", "node01", "-y").code == 0

@@ -198,6 +198,9 @@ class Bmcs:
             raise BmcError("no-bmc", f"{node} has no BMC")
         return cast(Controller, Bmc(self._machine(node), self._loop.do_outside))
 
+    def paused(self, node: str) -> contextlib.AbstractContextManager[None]:
+        return contextlib.nullcontext()
+
     def unusable(self, node: str) -> wire.Problem | None:
         return None if node in self._inventory.bmcs else wire.Problem("no-bmc", f"{node} has no BMC")
 

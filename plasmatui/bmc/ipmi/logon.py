@@ -69,6 +69,7 @@ class Logon:
         self.bmc_id = 0
         self.seal: Seal | None = None
         self._openings = 0
+        self._no_room = 0
         self._expected = packets.OPENED
         self._tag = 0
         self._client_id = 0
@@ -165,7 +166,7 @@ class Logon:
         if status in NO_RESOURCES:
             if self.bmc_id:
                 return None  # an unfinished try of this login holds a slot for some seconds
-            raise refusal(status)
+            self._no_room = status  # or it refuses this cipher suite with that status: the next one will tell
         if status or accepted != self._algorithms:
             return self._not_opened(status)
         if len(payload) < 12 or payload[4:8] != struct.pack("<I", self._client_id):
@@ -178,6 +179,8 @@ class Logon:
         """Propose something else. BMCs refuse a disabled cipher suite with all kinds of status codes, and no user has
         been named yet, so this cannot lock an account."""
         if self.suite == self._suites[-1]:
+            if self._no_room:
+                raise refusal(self._no_room)
             if self.open_with_level:
                 odd = f" (status 0x{status:02x})" if status and status not in CIPHER_REFUSED else ""
                 raise LogonError("unsupported", f"refuses cipher suite {self.suites}{odd}", unclear=True)

@@ -20,7 +20,7 @@ ANSWER_LIMIT: Final = 30.0
 """Seconds for a request, unless the inventory sets a longer `timeout`. pyghmi usually gives up before."""
 CLOSE_LIMIT: Final = 3.0
 _REFUSALS: Final = (
-    ("bmc-auth", ("password", "unauthorized", "invalid role", "rakp2", "rakp4")),
+    ("bmc-auth", ("password", "unauthorized", "invalid role", "inactive session", "rakp2", "rakp4")),
     ("bmc-session-limit", ("insufficient resources",)),
     ("bmc-unreachable", ("timeout", "unreachable", "not known", "name resolution", "no longer connected")),
 )

@@ -146,6 +146,9 @@ class IpmiRequests(ABC):
         reply = await self.command(CHASSIS, _CONTROL, bytes([number]), repeat=ORDER_REPEAT)
         if reply.code == _NOT_NOW and reply.again:
             return ""  # the answer was lost, and the first order has already taken effect
+        goal = {PowerAction.ON: Power.ON, PowerAction.OFF: Power.OFF}.get(action)
+        if reply.code == _NOT_NOW and goal is not None and await self.power() is goal:
+            return ""  # some BMCs refuse the state that the machine has (ironic, bug 1718794)
         if reply.code in TEMPORARY_CODES and reply.again:  # perhaps busy with the first one
             raise self.error("timeout", f"is busy, and may have taken the {name} whose answer was lost")
         if reply.code in _NOT_OFFERED and action in (PowerAction.CYCLE, PowerAction.RESET):
@@ -216,7 +219,7 @@ class IpmiRequests(ABC):
         if full:
             with contextlib.suppress(BmcError):  # many machines have no FRU data
                 model, serial = await (await self._decoders()).nameplate()
-        return Identity("bmc", time.time(), guid, serial, model=model)
+        return Identity("bmc", time.time(), guid, serial, model=model, protocol="ipmi")
 
     async def inventory(self) -> tuple[FruField, ...]:
         return await (await self._decoders()).inventory()

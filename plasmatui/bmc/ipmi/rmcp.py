@@ -16,6 +16,7 @@ CHASSIS, APP = 0x00, 0x06
 
 # Completion codes of commands, table 5-2
 INVALID_COMMAND = (0xC1, 0xC2)  # it has no such command, or not for this LUN
+BUSY = 0xC0
 INVALID_FIELD = 0xCC
 NO_PRIVILEGE = 0xD4
 
@@ -23,6 +24,7 @@ NO_PRIVILEGE = 0xD4
 NO_RESOURCES = (0x01, 0x0B)
 CIPHER_REFUSED = (0x03, 0x04, 0x05, 0x06, 0x07, 0x10, 0x11, 0x12)
 USER_REFUSED = (0x09, 0x0A, 0x0C, 0x0D, 0x0F)
+_INACTIVE = 0x08  # OpenBMC's answer for a user that is disabled
 
 
 class LogonError(Exception):
@@ -67,6 +69,8 @@ def refusal(code: int) -> LogonError:
         )
     if code in (0x09, 0x0A):
         return LogonError("bmc-auth", "refuses this user even the user level: enable it for LAN access")
+    if code == _INACTIVE:
+        return LogonError("bmc-auth", "refuses the user, which may be disabled or locked (RAKP status 0x08)")
     if code in USER_REFUSED:
         return LogonError("bmc-auth", "refuses the user or the password")
     why = str(constants.rmcp_codes.get(code, f"RMCP+ status code 0x{code:02x}"))

@@ -14,8 +14,9 @@ from typing import Final
 from plasmatui.bmc.ipmi import packets
 from plasmatui.bmc.ipmi.logon import Logon
 from plasmatui.bmc.ipmi.packets import Answer
-from plasmatui.bmc.ipmi.rmcp import APP, CHASSIS, INVALID_COMMAND, USER, LogonError, Reply, SessionLostError
+from plasmatui.bmc.ipmi.rmcp import APP, BUSY, CHASSIS, INVALID_COMMAND, USER, LogonError, Reply, SessionLostError
 from plasmatui.bmc.ipmi.sockets import Sockaddr, channels
+from plasmatui.model.quirks import TEMPORARY_CODES, TIMED_OUT_CODE
 
 log = logging.getLogger(__name__)
 
@@ -135,26 +136,31 @@ class Session:
             TimeoutError: no answer within `limit` seconds.
             SessionLostError: the session has ended.
         """
-        if (netfn, command) not in _FOR_EVERY_USER:
-            await self.raise_privilege(limit)
+        if (netfn, command) not in _FOR_EVERY_USER and not await self.raise_privilege(limit):
+            return Reply(BUSY, b"")
         reply = await self._ask(netfn, command, data, limit, lun, bridge, repeat)
         if reply.code and self.privilege < self._logon.privilege:  # this BMC may want more
-            await self.raise_privilege(limit)
+            if not await self.raise_privilege(limit):
+                return Reply(BUSY, b"")
             reply = await self._ask(netfn, command, data, limit, lun, bridge, repeat)
         return reply
 
-    async def raise_privilege(self, limit: float) -> None:
-        """Set the level that was asked for in the login, or the highest one below that the BMC grants."""
+    async def raise_privilege(self, limit: float) -> bool:
+        """Set the level that was asked for in the login, or the highest one below that the BMC grants. Return False if
+        the BMC is busy, which says nothing about the level."""
         wanted = self._logon.privilege
         while self.privilege < wanted:
             reply = await self._ask(APP, _SET_PRIVILEGE, bytes([wanted]), limit)
             if reply.code == 0:
                 self.privilege = wanted
+            elif reply.code in TEMPORARY_CODES or reply.code == TIMED_OUT_CODE:
+                return False
             else:
                 # Most return 0x80 or 0x81 for a level that is too high, some another code. A BMC without this
                 # command leaves the session at its first level.
                 wanted = USER if reply.code in INVALID_COMMAND else wanted - 1
         self._logon.privilege = wanted
+        return True
 
     def send_sol(self, payload: bytes, *, encrypted: bool = True) -> None:
         """Send one SOL payload at once, without waiting for a running command and without retransmission."""

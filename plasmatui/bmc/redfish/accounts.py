@@ -1,31 +1,48 @@
-"""Finds the account with which a session logged in (DSP0266, "Account service")."""
+"""Changes the password of the account with which a session logged in (DSP0266, "Account service")."""
 
 from __future__ import annotations
 
 import re
 from typing import Final
 
-from plasmatui.bmc.controller import BmcError
+from plasmatui.bmc.controller import BmcError, PasswordChangeError
 from plasmatui.bmc.redfish import parse, walk
+from plasmatui.bmc.redfish.changes import patch
 from plasmatui.bmc.redfish.http import RedfishHttp, RefusedError
+from plasmatui.model.quirks import DELL_FIRST_LOGIN
 
 _ACCOUNT: Final = re.compile(r"/redfish/v1/AccountService/Accounts/[\w-]+")
+_DELL_ATTRIBUTES: Final = "/redfish/v1/Managers/iDRAC.Embedded.1/Oem/Dell/DellAttributes/iDRAC.Embedded.1"
 
 
-async def own_account(http: RedfishHttp, user: str) -> str:
+async def change_password(http: RedfishHttp, user: str, password: str) -> None:
+    """Change a user's own password. Raises `BmcError`."""
+    if not http.logged_on:
+        try:
+            await http.log_on()
+        except PasswordChangeError:
+            await http.go_without_session()
+    try:
+        await patch(http, await _own_account(http, user), {"Password": password})
+    except RefusedError as error:
+        if not error.has(DELL_FIRST_LOGIN):
+            raise
+        # Only the default user is asked for this, and that is user 2.
+        await patch(http, _DELL_ATTRIBUTES, {"Attributes": {"Users.2.Password": password}}, "")
+
+
+async def _own_account(http: RedfishHttp, user: str) -> str:
     """Return the path of a user's account. A new BMC that demands another password names it in each refusal (DSP0266,
     "Password change required handling").
 
     Raises:
         BmcError: "unsupported": it lists no such account.
     """
-    if not http.logged_on:
-        await http.log_on()
     try:
         service = (await http.get(parse.link(http.root, "AccountService") or "/redfish/v1/AccountService")).body
     except RefusedError as error:
         named = _ACCOUNT.search(error.message)
-        if named is None or not any(each.endswith("PasswordChangeRequired") for each in error.ids):
+        if named is None or not error.has("PasswordChangeRequired"):
             raise
         return named[0]
     for path, account in await walk.whole_members(http, parse.link(service, "Accounts")):

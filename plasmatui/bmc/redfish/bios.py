@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Mapping
 from typing import Final
 
 from plasmatui.bmc.controller import BmcError
 from plasmatui.bmc.redfish import parse, walk
-from plasmatui.bmc.redfish.http import RedfishHttp
+from plasmatui.bmc.redfish.changes import patch
+from plasmatui.bmc.redfish.http import Answer, RedfishHttp, RefusedError
 from plasmatui.bmc.redfish.parse import Json
+from plasmatui.bmc.redfish.tasks import TASK_LIMIT
 from plasmatui.model.bios import SECURE_BOOT, Bios
+from plasmatui.model.quirks import DELL_JOB_EXISTS
 from plasmatui.text import clean_line
 
 MOST_SETTINGS: Final = 5000
@@ -21,8 +24,6 @@ _VARYING: Final = re.compile(r"^(?:Installed|Current)-.*?__|-serial-\w+")
 CIMC's serial number of a disk."""
 _STATES: Final = {True: "Enabled", False: "Disabled"}
 
-Patch = Callable[[str, str, Mapping[str, object]], Awaitable[None]]
-
 
 async def read(http: RedfishHttp, system: parse.System, *, versions: bool) -> Bios:
     """Return what the BMC has. `versions`: also the firmware inventory, which may take a hundred requests."""
@@ -32,7 +33,8 @@ async def read(http: RedfishHttp, system: parse.System, *, versions: bool) -> Bi
     if path and not bios:
         http.unread.setdefault(path, f"GET {clean_line(path, 120)}: the BMC lists it, but does not return it")
     settings = _settings(bios)
-    later = _settings(await walk.resource(http, _settings_path(bios)))
+    later = _settings(await walk.resource(http, _settings_path(bios) or _unlinked(path)))
+    http.unread.pop(_unlinked(path), None)
     secure = await walk.resource(http, parse.link(body, "SecureBoot"))
     enable = secure.get("SecureBootEnable")
     if SECURE_BOOT not in settings and isinstance(enable, bool):
@@ -56,6 +58,11 @@ async def read(http: RedfishHttp, system: parse.System, *, versions: bool) -> Bi
 
 def _settings_path(bios: Json) -> str:
     return parse.link(bios, "@Redfish.Settings", "SettingsObject")
+
+
+def _unlinked(bios: str) -> str:
+    """Return where AMI's firmware has its settings resource. Gigabyte's does not link to it."""
+    return bios and f"{bios.rstrip('/')}/SD"
 
 
 def _settings(body: Json) -> dict[str, str]:
@@ -86,7 +93,7 @@ async def _versions(http: RedfishHttp) -> dict[str, str]:
     return found
 
 
-async def change(http: RedfishHttp, system: parse.System, wanted: Mapping[str, str], patch: Patch) -> None:
+async def change(http: RedfishHttp, system: parse.System, wanted: Mapping[str, str]) -> None:
     """Store settings for the next boot.
 
     Raises:
@@ -107,20 +114,64 @@ async def change(http: RedfishHttp, system: parse.System, wanted: Mapping[str, s
         request: dict[str, object] = {"Attributes": values}
         if "OnReset" in parse.strings(parse.part(bios, "@Redfish.Settings"), "SupportedApplyTimes"):
             request["@Redfish.SettingsApplyTime"] = {"ApplyTime": "OnReset"}  # without it an iDRAC makes no job
-        await _patch_first(http, (_settings_path(bios), path), request, patch)
+        linked = _settings_path(bios)
+        if linked and "dell" in f"{system.maker} {parse.text(http.root, 'Vendor')}".lower():
+            changes = any(attributes[name] != value for name, value in values.items())
+            await _change_by_job(http, system, linked, request, needs_job=changes)
+        else:
+            await _patch_first(http, (linked, path) if linked else (path, _unlinked(path)), request)
     if own:
-        await _patch_first(http, (secure,), {"SecureBootEnable": enable}, patch)
+        await _patch_first(http, (secure,), {"SecureBootEnable": enable})
 
 
-async def _patch_first(http: RedfishHttp, paths: tuple[str, ...], request: Mapping[str, object], patch: Patch) -> None:
-    """Change the first resource that takes changes: some BMCs have no settings resource until something is pending."""
-    for path in filter(None, paths):
+async def _patch_first(http: RedfishHttp, paths: tuple[str, ...], request: Mapping[str, object]) -> Answer:
+    """Change the first resource that takes changes. Its task may be a job that ends only at the next boot."""
+    first: BmcError | None = None
+    for path in paths:
         try:
-            await patch(path, (await http.get(path)).match, request)
-            return
+            return await patch(http, path, request, wait=TASK_LIMIT)
         except BmcError as error:
-            if error.id != "unsupported" or path == paths[-1]:
+            if error.id != "unsupported":
                 raise
+            first = first or error
+    assert first is not None
+    raise first
+
+
+async def _change_by_job(
+    http: RedfishHttp, system: parse.System, settings: str, request: Mapping[str, object], *, needs_job: bool
+) -> None:
+    """An iDRAC applies pending values only by a job. New ones make it for an apply time, old ones must be asked."""
+    try:
+        answer = await _patch_first(http, (settings,), request)
+        if needs_job and not (answer.status == 202 and answer.header("location")):
+            await _create_job(http, system, settings)
+    except RefusedError as error:
+        if not error.has(DELL_JOB_EXISTS):
+            raise
+        pending = parse.part(await walk.resource(http, settings), "Attributes")
+        if not parse.part(request, "Attributes").items() <= pending.items():
+            cure = "boot the machine, or delete the job in the iDRAC's job queue"
+            raise BmcError("rejected", f"{http.where}: a job with other BIOS settings is scheduled; {cure}") from error
+
+
+async def _create_job(http: RedfishHttp, system: parse.System, settings: str) -> None:
+    unapplied = "the settings are pending, but no job will apply them"
+    manager = next(iter(system.managers), "/redfish/v1/Managers/iDRAC.Embedded.1").rstrip("/")
+    for jobs in (f"{manager}/Jobs", f"{manager}/Oem/Dell/Jobs"):  # iDRAC 10 has only the second
+        try:
+            answer = await http.call("POST", jobs, {"TargetSettingsURI": settings})
+        except RefusedError as error:
+            if error.temporary or error.has(DELL_JOB_EXISTS):
+                raise
+            if error.id != "unsupported":
+                raise BmcError("rejected", f"{error.message}; {unapplied}") from error
+        else:
+            job = await walk.resource(http, parse.local(answer.header("location")))
+            if parse.text(job, "JobState") != "Failed":
+                return
+            raise BmcError("rejected", f"{http.where}: its job failed: {parse.text(job, 'Message')}; {unapplied}")
+    raise BmcError("rejected", f"{http.where}: it has no job queue; {unapplied}")
 
 
 def _typed(http: RedfishHttp, name: str, text: str, now: object) -> object:

@@ -9,7 +9,7 @@ from typing import Final
 
 from cryptography import x509
 
-from plasmatui.base.tls import fingerprint
+from plasmatui.base.tls import fingerprint, verified
 from plasmatui.bmc.redfish.tls import shown_certificate
 from plasmatui.text import clean_line
 
@@ -28,7 +28,7 @@ class Shown:
 
 @cache
 def _system_context() -> ssl.SSLContext:
-    return ssl.create_default_context()
+    return verified()
 
 
 async def fetch(host: str, port: int, tunnel: str = "") -> Shown | None:

@@ -18,10 +18,11 @@ from plasmatui.bmc.redfish import bios as bioses
 from plasmatui.bmc.redfish import boot as boots
 from plasmatui.bmc.redfish import logs, media, parse, walk
 from plasmatui.bmc.redfish import readings as read
-from plasmatui.bmc.redfish.accounts import own_account
+from plasmatui.bmc.redfish.accounts import change_password
+from plasmatui.bmc.redfish.changes import patch
 from plasmatui.bmc.redfish.http import SYSTEMS, Answer, RedfishHttp, RefusedError, Tunnel
 from plasmatui.bmc.redfish.sessions import Sessions
-from plasmatui.bmc.redfish.tasks import TASK_LIMIT, task_done
+from plasmatui.bmc.redfish.tasks import task_done
 from plasmatui.bmc.redfish.tls import TlsContexts
 from plasmatui.bmc.retries import attempt_timeout, relogin_pause
 from plasmatui.model.bios import Bios
@@ -37,7 +38,7 @@ SHUTDOWN_TASK: Final = 10.0
 """Seconds to follow the task of a soft shutdown, which may run for as long as the operating system takes."""
 CLOSE_LIMIT: Final = 5.0
 _STANDING: Final = frozenset({"bmc-unreachable", "bmc-auth", "bmc-session-limit", "bmc-reset", "timeout"})
-_PRECONDITION: Final = (412, 428)
+_GOALS: Final = {PowerAction.ON: Power.ON, PowerAction.OFF: Power.OFF}
 
 
 class RedfishController:
@@ -107,7 +108,15 @@ class RedfishController:
             forced = f"; plasmatui power off {self.target.node} forces it off" if action is PowerAction.SOFT else ""
             why = f"{self.where}: it does not offer reset type {wanted[0]}, only {offered}{forced}"
             raise BmcError("unsupported", why)
-        answer = await self._http.call("POST", system.reset_target, {"ResetType": kind})
+        try:
+            answer = await self._http.call("POST", system.reset_target, {"ResetType": kind})
+        except RefusedError as error:
+            if action not in _GOALS or error.status not in (400, 409) or error.temporary:
+                raise
+            if (await self._system()).power is _GOALS[action]:  # ironic, note catch-redfish-409
+                return ""
+            error.temporary = error.status == 409  # an iDRAC 10 for some seconds after it went off
+            raise
         await task_done(self._http, answer, f"reset {kind}", SHUTDOWN_TASK if action is PowerAction.SOFT else None)
         return parse.INSTEAD.get((action, kind), "")
 
@@ -154,7 +163,7 @@ class RedfishController:
         """
 
         async def work() -> None:
-            system = await self._system()
+            system = await (self._system() if boot.image is None else self._managed_system())
             pending = await self._pending(system)
             path, match = (system.settings, pending.match) if pending else (system.path, system.match)
             has = self._override(system, pending)
@@ -166,7 +175,7 @@ class RedfishController:
             first: RefusedError | None = None
             for change in boots.changes(boot, has):
                 try:
-                    await self._patch(path, match, change)
+                    await patch(self._http, path, change, match)
                     return
                 except RefusedError as error:
                     if error.id != "rejected" or error.status == 403 or error.temporary:
@@ -214,14 +223,14 @@ class RedfishController:
         if not light:
             raise BmcError("unsupported", f"{self.where}: it has no identify light")
         if light == "LocationIndicatorActive":
-            await self._patch(path, match, {light: on})
+            await patch(self._http, path, {light: on}, match)
             return
         try:
-            await self._patch(path, match, {light: "Blinking" if on else "Off"})
+            await patch(self._http, path, {light: "Blinking" if on else "Off"}, match)
         except RefusedError as error:
             if not on or error.temporary:
                 raise
-            await self._patch(path, match, {light: "Lit"})
+            await patch(self._http, path, {light: "Lit"}, match)
 
     # --- readings ----------------------------------------------------------------------------------------------
 
@@ -229,22 +238,17 @@ class RedfishController:
         return await self._run("BIOS", lambda: self._read(partial(bioses.read, versions=versions)), slow=True)
 
     async def set_bios(self, settings: Mapping[str, str]) -> None:
-        patch = partial(self._patch, wait=TASK_LIMIT)  # the task is a job that ends at the next boot
-        await self._run("set BIOS", lambda: self._read(partial(bioses.change, wanted=settings, patch=patch)))
+        await self._run("set BIOS", lambda: self._read(partial(bioses.change, wanted=settings)), slow=True)
 
     async def set_password(self, password: str) -> None:
-        async def work() -> None:
-            path = await own_account(self._http, self.target.username)
-            await self._patch(path, (await self._http.get(path)).match, {"Password": password})
-
         try:
-            await self._run("set password", work)
+            await self._run("set password", lambda: change_password(self._http, self.target.username, password))
         except BmcError as error:  # a refusal may quote it
             raise BmcError(error.id, error.message.replace(password, "********"), temporary=error.temporary) from None
 
     async def restart(self) -> None:
         async def work() -> None:
-            system = await self._system()
+            system = await self._managed_system()
             for path in system.managers[: walk.CHASSIS_LIMIT]:
                 actions = parse.part(await walk.resource(self._http, path), "Actions", "#Manager.Reset")
                 if target := parse.text(actions, "target", limit=300):
@@ -270,13 +274,13 @@ class RedfishController:
         if (system := self._known) is None:  # otherwise a poll has just read it
             system = await self._run("identity", self._system)
         assert system is not None
-        return Identity("bmc", time.time(), system.uuid, system.serial, model=system.model)
+        return Identity("bmc", time.time(), system.uuid, system.serial, model=system.model, protocol="redfish")
 
     async def inventory(self) -> tuple[FruField, ...]:
         return await self._run("inventory", lambda: self._read(read.inventory), slow=True)
 
     async def _read(self, reading: Callable[[RedfishHttp, parse.System], Awaitable[T]]) -> T:
-        return await reading(self._http, await self._system())
+        return await reading(self._http, await self._managed_system())
 
     # --- console -----------------------------------------------------------------------------------------------
 
@@ -428,35 +432,10 @@ class RedfishController:
         self._known = found
         return found
 
-    async def _patch(self, path: str, match: str, body: Mapping[str, object], wait: float | None = None) -> None:
-        """Change a resource on condition that it is unchanged since it was read (If-Match). If it has changed, or
-        the BMC expects another tag, read it again and retry.
-
-        A weak tag never matches (RFC 9110, section 13.1.1), but some BMCs return one and accept it only without its
-        prefix.
-        """
-        try:
-            await self._change(path, match, body, wait)
-            return
-        except RefusedError as error:
-            if error.status not in _PRECONDITION:
-                raise
-            refused = error
-        fresh = (await self._http.get(path)).match
-        for tag in dict.fromkeys((fresh, fresh.removeprefix("W/"), "")):
-            if tag != match:
-                try:
-                    await self._change(path, tag, body, wait)
-                    return
-                except RefusedError as error:
-                    if error.status not in _PRECONDITION:
-                        raise
-                    refused = error
-        raise refused
-
-    async def _change(self, path: str, match: str, body: Mapping[str, object], wait: float | None) -> None:
-        answer = await self._http.call("PATCH", path, body, {"If-Match": match} if match else None)
-        await task_done(self._http, answer, f"PATCH {path}", wait)
+    async def _managed_system(self) -> parse.System:
+        """Same as `_system`, with its managers even if it links to none."""
+        system = await self._system()
+        return system if system.managers else replace(system, managers=await read.managers_of(self._http, system))
 
 
 class _IpmiConsole:

@@ -23,14 +23,14 @@ from typing import Final
 import httpx
 
 from plasmatui.base.tls import causes
-from plasmatui.bmc.controller import BmcError, BmcTarget, InPostError
+from plasmatui.bmc.controller import BmcError, BmcTarget, InPostError, PasswordChangeError
 from plasmatui.bmc.credentials import password_of
 from plasmatui.bmc.redfish import parse
 from plasmatui.bmc.redfish.sessions import Session, Sessions
 from plasmatui.bmc.redfish.tls import TlsContexts, shown_fingerprint, untrusted
 from plasmatui.bmc.retries import HTTP_TIMEOUT
 from plasmatui.model.command import CommandError
-from plasmatui.model.quirks import IN_POST_MESSAGE, TEMPORARY_MESSAGES, TEMPORARY_STATUS
+from plasmatui.model.quirks import IN_POST_MESSAGE, PASSWORD_CHANGE_MESSAGES, TEMPORARY_MESSAGES, TEMPORARY_STATUS
 from plasmatui.text import clean_line
 
 PORT: Final = 443
@@ -57,7 +57,7 @@ _NOT_OFFERED: Final = frozenset({404, 405, 501})
 # Message ids end with the same word in every registry and version. RAC0218 is from iDRAC.
 _LIMIT_IDS: Final = ("SessionLimitExceeded", "CreateLimitReachedForResource", "RAC0218")
 _LIMIT_WORDS: Final = ("maximum number of user sessions", "maximum number of sessions", "session limit")
-_AUTH_IDS: Final = ("UnauthorizedLoginAttempt", "PasswordChangeRequired", "ResourceAtUriUnauthorized")
+_AUTH_IDS: Final = ("UnauthorizedLoginAttempt", "ResourceAtUriUnauthorized")
 
 Tunnel = Callable[[str, str, int], Awaitable[str]]
 """Takes a jump host, and a host and port behind it. Returns the path of a Unix socket that leads there, or raises
@@ -100,6 +100,10 @@ class RefusedError(BmcError):
         super().__init__(id, message)
         self.status = status
         self.ids = ids
+
+    def has(self, *words: str) -> bool:
+        """Whether one of its messages has an id that ends in one of these words."""
+        return any(each.endswith(words) for each in self.ids)
 
 
 class _DroppedError(Exception):
@@ -202,14 +206,17 @@ class RedfishHttp:
             # A service that accepts the login but returns no token (DMTF's mock-up) needs the password each time.
             if answer.status >= 400 and answer.status not in _NOT_OFFERED and (readable or answer.status != 401):
                 raise self._login_error(answer)
-        basic = base64.b64encode(f"{username}:{password}".encode()).decode()
-        auth = {"Authorization": f"Basic {basic}"}
+        auth = _basic(username, password)
         systems = parse.link(self.root, "Systems") or SYSTEMS
         answer = await self._request("GET", systems, None, auth)
         if answer.status >= 400:
             raise self._login_error(answer)
         self._auth = auth
         return True
+
+    async def go_without_session(self) -> None:
+        """Send the password with each request, to a BMC that opens no session."""
+        self._auth = _basic(self._target.username, await password_of(self._target, self.where))
 
     async def close(self) -> None:
         """Close the session on the BMC, and the connection. Never raises, and takes a few seconds at most."""
@@ -435,6 +442,9 @@ class RedfishHttp:
             return BmcError(
                 "bmc-session-limit", f"{self.where}: it has no free session, close those of other tools{text}"
             )
+        if any(one.endswith(PASSWORD_CHANGE_MESSAGES) for one in ids):
+            cure = f"it demands a new password: plasmatui set-bmc-password {self._target.node}"
+            return PasswordChangeError("bmc-auth", f"{self.where}: {cure}{text}")
         if answer.status in (401, 403) or any(one.endswith(_AUTH_IDS) for one in ids):
             user = clean_line(self._target.username, 40)
             return BmcError("bmc-auth", f"{self.where}: it refuses user {user} or the password{text}")
@@ -444,6 +454,10 @@ class RedfishHttp:
         """Forget the session. Return whether no other machine uses it."""
         session, self._session, self._auth = self._session, None, {}
         return session is not None and self._sessions.leave(self._target, session, expired=expired)
+
+
+def _basic(username: str, password: str) -> dict[str, str]:
+    return {"Authorization": f"Basic {base64.b64encode(f'{username}:{password}'.encode()).decode()}"}
 
 
 def _retry_after(answer: Answer) -> float:

@@ -7,10 +7,12 @@ the BMC asks for.
 
 from __future__ import annotations
 
+import asyncio
 from typing import Final
 
 from plasmatui.bmc.controller import BmcError
 from plasmatui.bmc.redfish import parse, walk
+from plasmatui.bmc.redfish.changes import patch
 from plasmatui.bmc.redfish.http import RedfishHttp, RefusedError
 from plasmatui.bmc.redfish.parse import Json
 from plasmatui.bmc.redfish.tasks import task_done
@@ -18,6 +20,8 @@ from plasmatui.bmc.redfish.tasks import task_done
 _DISCS: Final = frozenset({"CD", "DVD"})
 _INSERT, _EJECT = "#VirtualMedia.InsertMedia", "#VirtualMedia.EjectMedia"
 _TRIES: Final = 5
+_EJECT_PAUSE: Final = 3.0
+"""Seconds between the attempts after an eject. An iDRAC answers 500 until it has finished (ironic, story 2008504)."""
 _NO_LOGIN: Final = {"UserName": "none", "Password": "none"}
 """NVIDIA's DGX wants both, whatever the image's server needs (sushy, note vmedia-blank-auth)."""
 
@@ -32,11 +36,10 @@ async def insert(http: RedfishHttp, system: parse.System, url: str, where: str) 
     if not drives:
         raise BmcError("unsupported", f"{where}: it offers no virtual CD")
     refused: RefusedError | None = None
-    for path, drive in sorted(drives, key=lambda each: _taken(each[1])):
+    # Where only some drives have the action, the others are for the BMC's web console (Cisco C845A).
+    for path, drive in sorted(drives, key=lambda each: (not _target(each[1], _INSERT), _taken(each[1]))):
         try:
-            if _taken(drive):
-                await _call(http, path, drive, _EJECT, {"Image": None, "Inserted": False})
-            await _insert(http, path, drive, url)
+            await (_replace if _taken(drive) else _insert)(http, path, drive, url)
             return
         except RefusedError as error:
             if error.temporary:
@@ -74,6 +77,22 @@ def _taken(drive: Json) -> bool:
     )
 
 
+async def _replace(http: RedfishHttp, path: str, drive: Json, url: str) -> None:
+    try:
+        await _call(http, path, drive, _EJECT, {"Image": None, "Inserted": False})
+    except RefusedError as error:  # some BMCs replace an image that they do not eject (bmclib)
+        if error.temporary:
+            raise
+    for attempt in range(_TRIES):
+        try:
+            await _insert(http, path, drive, url)
+            return
+        except RefusedError as error:
+            if not walk.broken(error) or attempt == _TRIES - 1:
+                raise
+        await asyncio.sleep(_EJECT_PAUSE)
+
+
 async def _insert(http: RedfishHttp, path: str, drive: Json, url: str) -> None:
     body: dict[str, object] = {"Image": url}
     more = {
@@ -82,11 +101,15 @@ async def _insert(http: RedfishHttp, path: str, drive: Json, url: str) -> None:
         "Inserted": True,
         "WriteProtected": True,
     }
+    implied: dict[str, object] = {"Inserted": True, "WriteProtected": True}  # by the action, but not by a PATCH
     for attempt in range(_TRIES):
         try:
-            await _call(http, path, drive, _INSERT, {**body, "Inserted": True, "WriteProtected": True}, body)
+            await _call(http, path, drive, _INSERT, body | implied, body)
             return
         except RefusedError as error:
+            if attempt == 0 and not _target(drive, _INSERT) and "WriteProtected" in error.message:
+                del implied["WriteProtected"], more["WriteProtected"]  # Lenovo's XCC does not let it be set (bmclib)
+                continue
             wanted = {name: value for name, value in more.items() if name in error.message and name not in body}
             if "UserName" not in body and any(name in error.message for name in _NO_LOGIN):
                 wanted |= _NO_LOGIN
@@ -104,8 +127,11 @@ async def _call(
     body: dict[str, object] | None = None,
 ) -> None:
     """Call the drive's action, or make the equivalent change to the drive if it has no such action."""
-    if target := parse.text(drive, "Actions", action, "target", limit=300):
-        answer = await http.call("POST", target, body or {})
+    if target := _target(drive, action):
+        await task_done(http, await http.call("POST", target, body or {}), action.rpartition(".")[2])
     else:
-        answer = await http.call("PATCH", path, change)
-    await task_done(http, answer, action.rpartition(".")[2])
+        await patch(http, path, change)
+
+
+def _target(drive: Json, action: str) -> str:
+    return parse.text(drive, "Actions", action, "target", limit=300)

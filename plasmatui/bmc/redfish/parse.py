@@ -136,8 +136,11 @@ def links(data: object, name: str) -> tuple[str, ...]:
 def extended_info(body: object) -> tuple[tuple[str, ...], str]:
     """Return message ids and text from an error's `@Message.ExtendedInfo` (DSP0266, "Error responses")."""
     error = part(body, "error")
-    infos = parts(error, "@Message.ExtendedInfo") or parts(body, "@Message.ExtendedInfo")
-    ids = [text(info, "MessageId") for info in infos] or [text(error, "code")]
+    name = "@Message.ExtendedInfo"
+    # Some BMCs send one object in place of the list, and iLO 4 spells the id in its own way.
+    found = (parts(error, name), [part(error, name)], parts(body, name), [part(body, name)])
+    infos = next((each for each in found if any(each)), [])
+    ids = [text(info, "MessageId") or text(info, "MessageID") for info in infos] or [text(error, "code")]
     told = [_message(info) for info in infos[:3]]
     told = [one for one in told if one] or [text(error, "message", limit=TEXT_LIMIT)]
     return tuple(one for one in ids if one), clean_line(" ".join(told), TEXT_LIMIT).strip()

@@ -65,6 +65,20 @@ async def find_system(http: RedfishHttp, wanted: str) -> str:
     raise BmcError("rejected", message) if wanted or not ids else SeveralSystemsError(message, tuple(ids))
 
 
+async def managers_of(http: RedfishHttp, system: parse.System) -> tuple[str, ...]:
+    """Return the managers of a system that links to none: those that name it, or else the only BMC that names no
+    system. Others may manage a GPU board or the enclosure."""
+    managers = await whole_members(http, parse.link(http.root, "Managers"), SYSTEMS_LIMIT)
+    named, free = [], []
+    for path, body in managers:
+        servers = [each.rstrip("/") for each in parse.links(parse.part(body, "Links"), "ManagerForServers")]
+        if system.path.rstrip("/") in servers:
+            named.append(path)
+        elif body and not servers and parse.text(body, "ManagerType") in ("", "BMC"):
+            free.append(path)
+    return tuple(named or (free if len(free) == 1 else ()))
+
+
 async def ipmi_port(http: RedfishHttp, system: parse.System) -> int | None:
     """Return the port of the BMC's console over IPMI, or None for the default port.
 

@@ -11,7 +11,7 @@ import ssl
 from pathlib import Path
 from typing import Final
 
-from plasmatui.base.tls import REASONS, FingerprintError, allow_old, fingerprint, is_pin, pinned, unverified
+from plasmatui.base.tls import REASONS, FingerprintError, allow_old, fingerprint, is_pin, pinned, unverified, verified
 from plasmatui.bmc.controller import BmcError
 
 _WRONG: Final = frozenset({9, 10, 62, 64})
@@ -101,7 +101,7 @@ def untrusted(error: BaseException) -> str:
 def _verified(verify: bool | str) -> ssl.SSLContext:
     if verify is False:
         return unverified()
-    return ssl.create_default_context(cafile=os.path.expanduser(verify) if isinstance(verify, str) else None)
+    return verified(os.path.expanduser(verify) if isinstance(verify, str) else None)
 
 
 def _cause(verify: bool | str, error: OSError | ValueError) -> str:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import click
 
 from plasmatui.cli.completion import complete_set
-from plasmatui.cli.engine_link import require_writable, run_async
+from plasmatui.cli.engine_link import refresh_running_engine, require_writable, run_async
 from plasmatui.cli.failure import USAGE, Failure, code_of_results
 from plasmatui.cli.inventories import load_inventory
 from plasmatui.cli.output import LiveLine, clean, note, result, table, verbatim
@@ -56,6 +56,8 @@ def pin(settings: Settings, node_set: str, write_it: bool, replace: bool) -> int
     pins = {node: shown[node].fingerprint for node in nodes if states[node] in (NEW, CHANGED) and node not in changed}
     if pins:
         _edit(inventory, pins, write_it)
+    if pins and write_it:
+        run_async(refresh_running_engine(settings))
     return code_of_results(len(changed) + len(nodes) - len(shown), len(nodes))
 
 

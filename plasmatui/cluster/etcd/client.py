@@ -17,7 +17,7 @@ from typing import Any, Final, TypeAlias
 
 import httpx
 
-from plasmatui.base.tls import causes
+from plasmatui.base.tls import causes, verified
 from plasmatui.cluster.certificate import end as certificate_end
 from plasmatui.text import clean_line
 
@@ -90,7 +90,7 @@ class EtcdClient:
         self._token = ""
         self._suspect = False
         secure = any(endpoint.startswith("https") for endpoint in self.endpoints)
-        self._http = httpx.AsyncClient(trust_env=False, follow_redirects=False, verify=tls or secure)
+        self._http = httpx.AsyncClient(trust_env=False, follow_redirects=False, verify=tls or (secure and verified()))
 
     async def __aenter__(self) -> EtcdClient:
         return self

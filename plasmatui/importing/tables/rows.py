@@ -15,12 +15,9 @@ from plasmatui.importing.ranges import addresses_of, names_of, spread
 from plasmatui.importing.tables.columns import Column, Roles, name_columns, roles_of
 from plasmatui.importing.tables.layout import Block, blocks, heading
 from plasmatui.importing.tables.tables import Row, Sheet
-from plasmatui.importing.words import OTHER_KINDS, concepts, is_title
+from plasmatui.importing.words import GONE, OTHER_KINDS, concepts, is_title
 
 _MOST_COLUMNS: Final = 500
-_GONE: Final = re.compile(
-    r"decommissioned|disposed|scrapped|retired|verschrottet|ausgemustert|entsorgt|stillgelegt|报废|廃棄", re.I
-)
 _FREE: Final = re.compile(r"(free|frei|leer|empty|reserved?|reserviert|spare|libre|vide|vrij|libero|wolne|空)\b", re.I)
 """Texts that mark an empty rack unit."""
 _LOGIN: Final = re.compile(r"([^\s/:,;|]+)(?:\s*[/:,;|]\s*|\s+)(\S.*)")
@@ -259,7 +256,7 @@ def _gone(table: _Table, row: Row) -> str:
     """Return why a row's machine no longer exists, or ""."""
     if table.roles["name"][0].index in row.struck:
         return "it is struck out"
-    return status if _GONE.search(status := table.cell(row, "status")) else ""
+    return status if GONE.search(status := table.cell(row, "status")) else ""
 
 
 def _name_struck(table: _Table, row: Row, machine: Machine, notes: Notes) -> None:

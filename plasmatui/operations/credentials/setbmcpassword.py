@@ -5,12 +5,16 @@ from __future__ import annotations
 
 import asyncio
 import os
+import re
 import secrets
+import string
 from collections import Counter
 from pathlib import Path
 
-from plasmatui.bmc.controller import BmcError, Controller
+from plasmatui.bmc import passwords
+from plasmatui.bmc.controller import BmcError, Controller, PasswordChangeError
 from plasmatui.bmc.credentials import secret_of
+from plasmatui.bmc.passwords import Answer, Which
 from plasmatui.bmc.retries import retried
 from plasmatui.inventory.secrets import Secret
 from plasmatui.inventory.text.edit import Editor
@@ -19,6 +23,7 @@ from plasmatui.model.orders.bmc import SetBmcPasswordOrder
 from plasmatui.model.step import Effect, Phase
 from plasmatui.operations.install.inventory_changes import amend, amend_step, previewed
 from plasmatui.operations.kind import does
+from plasmatui.operations.runner import canary
 from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.limits import ASK_LIMIT
 from plasmatui.operations.runner.site import Change, Site
@@ -29,7 +34,9 @@ LENGTH = 16
 """The most that every IPMI BMC stores (IPMI 2.0, section 22.30)."""
 _KINDS = ("abcdefghijkmnopqrstuvwxyz", "ABCDEFGHJKLMNPQRSTUVWXYZ", "23456789", "-_")
 SETTLE = 2.0
-"""Seconds that a BMC gets to tell all its services a new password."""
+"""Seconds that a BMC gets to take the old password back."""
+_UNPROVEN = "bmc-password-unproven/"
+"""With a node's name, the key under which the engine keeps the file of a password that its BMC may have."""
 
 
 def new_password() -> str:
@@ -52,21 +59,23 @@ def steps(order: SetBmcPasswordOrder, node: str, site: Site) -> tuple[Step, ...]
     known = node in site.inventory().bmcs
     change, login = (site.machines.describe(node, what) if known else "-" for what in ("set-password", "power"))
     return (
+        Step("find-password", "Log in, first with the password of a change that failed", login, 2 * ASK_LIMIT),
+        canary.WAIT,
         Step("make-password", "Write a random password to a new file", f"write {file}, mode 0600", 60.0),
         Step(
             "set-password",
             "Give it to the BMC",
             change,
-            2 * ASK_LIMIT,
+            passwords.LONGEST + 3 * ASK_LIMIT,
             proof="a login with it",
             effect=Effect.HARMLESS,
             phase=Phase.CHANGE,
         ),
         Step(
             "verify-password",
-            "Log in with it; if that fails, put the old one back",
+            "Log in with it, for up to three minutes; if that fails, put the old one back",
             login,
-            3 * ASK_LIMIT,
+            passwords.LONGEST + 3 * ASK_LIMIT,
             phase=Phase.CHECK,
         ),
         amend_step("Name the file in the inventory"),
@@ -108,34 +117,88 @@ async def look(
 # It needs no working session of the engine: a new BMC may refuse everything but this.
 @does(SetBmcPasswordOrder, steps, look=look, bmc=False)
 async def set_bmc_password(work: NodeWork, order: SetBmcPasswordOrder) -> None:
-    file = await work.remember(
-        "make-password", lambda: asyncio.to_thread(_write, work, _directory(order, work.site)), str
-    )
-    new = Secret(file=file)
+    begun = work.history.was_begun("set-password")
+    if begun:
+        work.done_before("find-password")
+    elif file := await work.look("find-password", lambda: _earlier_password(work, order)):
+        for step in (canary.WAIT.id, "make-password", "set-password", "verify-password"):
+            work.skip(step, "the BMC has the password of the change that failed")
+        await _adopt(work, file)
+        return
+    async with canary.turn(work, begun=begun):
+        directory = _directory(order, work.site)
+        file = await work.remember("make-password", lambda: asyncio.to_thread(_write, work, directory), str)
+        with work.site.machines.paused(work.node):
+            await _change(work, file)
+
+
+async def _earlier_password(work: NodeWork, order: SetBmcPasswordOrder) -> str:
+    """Return the file of a failed change if the BMC has its password, and "" if it has the inventory's.
+
+    Raises:
+        BmcError, NodeFailedError: no login works, so nothing is sent.
+    """
+    file = await asyncio.to_thread(_unproven, work, work.site.memory.get(_UNPROVEN + work.node), order)
+    if file:
+        refusal = await _refusal(work, Secret(file=file))
+        if refusal is None:
+            return file
+        if refusal.id not in ("bmc-auth", "bmc-login"):
+            raise refusal
+    refusal = await _refusal(work, None)
+    # A new BMC may accept the login and then refuse everything but the change.
+    if refusal is None or isinstance(refusal, PasswordChangeError) or refusal.id == "rejected":
+        return ""
+    kept = f". The password in {file} does not work either: keep it" if file else ""
+    raise NodeFailedError(refusal.id, f"{refusal.message}{kept}")
+
+
+def _unproven(work: NodeWork, noted: bytes | None, order: SetBmcPasswordOrder) -> str:
+    """Return the file of a password that was sent and never proven, "" for none."""
+    file = os.fsdecode(noted or b"")
+    if noted is None and work.again:  # versions up to 0.3 noted nothing
+        name = re.compile(re.escape(f"{work.node}-{work.mark.rstrip(string.digits)}") + "[0-9]+")
+        found = [path for path in _directory(order, work.site).glob("*") if name.fullmatch(path.name)]
+        file = str(max(found, key=lambda path: path.stat().st_mtime, default=""))
+    bmc = work.site.inventory().bmcs.get(work.node)
+    return "" if bmc is None or bmc.password.file == file else file
+
+
+async def _change(work: NodeWork, file: str) -> None:
+    new, answer = Secret(file=file), Answer.UNKNOWN
+    refusal = ""
     session = work.site.machines.own_session(work.node)
 
-    async def change() -> None:
+    async def send() -> None:
+        nonlocal answer, refusal
+        password = await secret_of(new, work.node)
         try:
-            password = await secret_of(new, work.node)
             await retried(lambda: session.set_password(password))
+            answer = Answer.ACCEPTED
         except BmcError as error:
-            # A retry may find the old password refused, because the first run has changed it.
-            if not (error.lost or (error.id == "bmc-auth" and work.history.was_begun("set-password"))):
-                raise
-            work.log(f"{error.message}; a login will show whether it was changed")
+            answer, refusal = Answer.UNKNOWN if error.lost else Answer.REFUSED, error.message
+            work.log(f"{error.message}; logins will show whether it was changed")
 
     async def changed() -> bool:
-        return not await _refusal(work, new)
+        return await _which(work, session, new, Answer.UNKNOWN) is Which.NEW
 
-    try:
-        await work.act("set-password", change, seen=changed)
-        await work.look("verify-password", lambda: _verify(work, session, new))
-    finally:
-        await session.close()
+    await work.check_plan()  # the last moment at which a cancel leaves no doubt about the password
+    with work.uncancelled():
+        work.site.memory.put(_UNPROVEN + work.node, os.fsencode(file))
+        try:
+            await work.act("set-password", send, seen=changed)
+            await work.look("verify-password", lambda: _verify(work, session, new, answer, refusal))
+        finally:
+            await session.close()
+        await _adopt(work, file)
+
+
+async def _adopt(work: NodeWork, file: str) -> None:
     try:
         await amend(work, _naming(work.node, file))
     except NodeFailedError as error:
         raise NodeFailedError(error.id, f"{error.message}. The BMC has the password in {file}") from error
+    work.site.memory.put(_UNPROVEN + work.node, b"")
     work.update(after=f"password in {file}")
 
 
@@ -175,22 +238,35 @@ async def _refusal(work: NodeWork, password: Secret | None) -> BmcError | None:
     return None
 
 
-async def _verify(work: NodeWork, session: Controller, new: Secret) -> None:
+async def _verify(work: NodeWork, session: Controller, new: Secret, answer: Answer, refusal: str) -> None:
     """Raises `NodeFailedError`, which says which password works, if the new one does not."""
-    await asyncio.sleep(SETTLE)
-    refusal = await _refusal(work, new)
-    if refusal is None:
-        return
-    if refusal.id == "bmc-auth":  # perhaps the BMC cut it short; the first session may still be open
-        try:
-            await session.set_password(await secret_of(session.target.password, work.node))
-            await asyncio.sleep(SETTLE)
-        except BmcError as error:
-            work.log(f"the old password could not be put back: {error.message}")
-    if await _refusal(work, None) is None:
-        raise NodeFailedError(
-            "rejected", f"{refusal.message}. The old password still works, and stays in the inventory"
-        )
-    raise NodeFailedError(
-        refusal.id, f"{refusal.message}. The old password does not work either. The new one is in {new.file}: keep it"
+    if await _which(work, session, new, answer) is Which.OLD:
+        why = refusal or f"{work.node}: its BMC does not take a login with the new password"
+        raise NodeFailedError("rejected", f"{why}. The old password still works, and stays in the inventory")
+
+
+async def _which(work: NodeWork, session: Controller, new: Secret, answer: Answer) -> Which:
+    """Return the password that the BMC has. Raises `NodeFailedError` if no login works."""
+    found = await passwords.which_works(
+        lambda which: _refusal(work, new if which is Which.NEW else None), answer, work.progress
     )
+    if isinstance(found, Which):
+        return found
+    if found.id == "bmc-auth" and await _put_back(work, session):
+        return Which.OLD
+    raise NodeFailedError(
+        found.id,
+        f"{found.message}. The old password does not work either. The new one is in {new.file}: keep it",
+        remedy=f"plasmatui ops retry {work.number} tries it again, and names it in the inventory if it works.",
+    )
+
+
+async def _put_back(work: NodeWork, session: Controller) -> bool:
+    """Whether the old password could be restored. The BMC may have cut the new one short, and kept the session."""
+    try:
+        await session.set_password(await secret_of(session.target.password, work.node))
+    except BmcError as error:
+        work.log(f"the old password could not be put back: {error.message}")
+        return False
+    await asyncio.sleep(SETTLE)
+    return await _refusal(work, None) is None

@@ -8,12 +8,13 @@ import difflib
 import msgspec
 
 from plasmatui.bmc.controller import BmcError
-from plasmatui.model.bios import Bios
+from plasmatui.model.bios import Bios, same_value
 from plasmatui.model.operation import NodePlan, Step
 from plasmatui.model.orders.bmc import SetBiosOrder
 from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import StepResult
 from plasmatui.operations.kind import does
+from plasmatui.operations.runner import canary
 from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.limits import ASK_LIMIT
 from plasmatui.operations.runner.site import Site
@@ -39,11 +40,12 @@ def steps(order: SetBiosOrder, node: str, site: Site) -> tuple[Step, ...]:
     read, change = (site.machines.describe(node, what) for what in ("bios", "set-bios"))
     return (
         Step("read-bios", "Read the BIOS settings", read, 2 * ASK_LIMIT),
+        canary.WAIT,
         Step(
             "set-bios",
-            "Store those that differ",
+            "Store those that are not in effect",
             f"{change}: {_listed(_wanted(order, node, site))}",
-            ASK_LIMIT,
+            2 * ASK_LIMIT,
             effect=Effect.HARMLESS,
             phase=Phase.CHANGE,
         ),
@@ -60,6 +62,14 @@ def _unknown(bios: Bios, wanted: dict[str, str]) -> str:
             close = difflib.get_close_matches(name, list(bios.settings), 1)
             return f"its BIOS has no setting {name}{f'; did you mean {close[0]}?' if close else ''}"
     return ""
+
+
+def _changes(bios: Bios, wanted: dict[str, str]) -> dict[str, str]:
+    """Return what has to be sent. That includes values that are pending already: an iDRAC may have no job for them."""
+    undone = bios.differing(wanted)
+    return {
+        name: value for name, value in wanted.items() if name in undone or not same_value(bios.settings[name], value)
+    }
 
 
 async def look(
@@ -81,8 +91,8 @@ async def look(
             return NodePlan(node, skipped=error.message, error=error.id)
         if why := _unknown(bios, wanted):
             return NodePlan(node, skipped=f"{node}: {why}", error="rejected")
-        coming = bios.settings | bios.pending
-        changes = [f"{name}: {coming[name]} -> {value}" for name, value in bios.differing(wanted).items()]
+        before = bios.settings | {name: bios.pending[name] for name in bios.differing(wanted) if name in bios.pending}
+        changes = [f"{name}: {before[name]} -> {value}" for name, value in _changes(bios, wanted).items()]
         return msgspec.structs.replace(plan, notes=(*plan.notes, *(changes or ["nothing differs"])))
 
     return order, tuple(await asyncio.gather(*map(one, plans)))
@@ -94,15 +104,17 @@ async def set_bios(work: NodeWork, order: SetBiosOrder) -> None:
     bios = await work.look("read-bios", lambda: work.controller().bios())
     if why := _unknown(bios, wanted):
         raise NodeFailedError("rejected", f"{work.node}: {why}")
-    if changes := bios.differing(wanted):
+    if changes := _changes(bios, wanted):
         work.update(before=_listed({name: bios.settings[name] for name in changes}))
-        await work.act("set-bios", lambda: work.controller().set_bios(changes))
-        bios = await work.look("verify-bios", lambda: work.controller().bios())
-        if lost := bios.differing(wanted):
-            message = f"{work.node}: the BMC accepted {_listed(lost)}, but reports it neither as set nor as pending"
-            work.amend(StepResult.FAILED, message)
-            raise NodeFailedError("rejected", message)
+        async with canary.turn(work):
+            await work.act("set-bios", lambda: work.controller().set_bios(changes))
+            bios = await work.look("verify-bios", lambda: work.controller().bios())
+            if lost := bios.differing(wanted):
+                message = f"{work.node}: the BMC accepted {_listed(lost)}, but reports it neither as set nor as pending"
+                work.amend(StepResult.FAILED, message)
+                raise NodeFailedError("rejected", message)
     else:
+        work.skip(canary.WAIT.id, "nothing differs")
         work.skip("set-bios", "nothing differs")
     pending = f"pending until the next boot; then compare with plasmatui bios {work.node}"
     work.update(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable
+from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from enum import Enum
 from typing import NamedTuple, Protocol
@@ -29,6 +30,9 @@ class Machines(Protocol):
 
     def own_session(self, node: str, password: Secret | None = None) -> Controller:
         """Return a controller with a login of its own, by this password or the inventory's. The caller closes it."""
+
+    def paused(self, node: str) -> AbstractContextManager[None]:
+        """Keep the engine from polling the node's BMC, and so from logging in to it, within the block."""
 
     def unusable(self, node: str) -> Problem | None:
         """Return why an order to `node` cannot work (no BMC, access refused), or None if it is worth a try."""

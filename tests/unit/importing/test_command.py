@@ -112,6 +112,15 @@ def test_a_login_that_may_be_the_systems_is_named_and_can_be_chosen(
     assert "username: root" in capsys.readouterr().out
 
 
+@pytest.mark.parametrize(("name", "taken"), [("Decommissioned", False), ("Old (2019)", True)])
+def test_sheet_of_machines_that_are_gone_is_not_taken_in_silence(capsys, name, taken):
+    sheets = f"--- Now\nHost | BMC\nn1 | 192.0.2.1\n--- {name}\nHost | BMC\nweb9 | 192.0.2.9\n"
+    Path("rack.xlsx").write_bytes(xlsx(sheets))
+    run(["import", "rack.xlsx"])
+    printed = capsys.readouterr()
+    assert ("192.0.2.9" in printed.out, f"rack.xlsx:{name}: " in printed.err) == (taken, True)
+
+
 def test_sheet_option_chooses_sheets_also_hidden_ones(capsys: pytest.CaptureFixture[str]) -> None:
     Path("rack.xlsx").write_bytes(
         xlsx("--- Old\nHost | BMC\nn1 | 192.0.2.51\n--- Now hidden\nHost | BMC\nn1 | 192.0.2.1\n")

@@ -124,3 +124,16 @@ def test_system_of_another_host_is_a_contradiction_even_if_that_is_no_node():
     assert kinds(own, system="/nix/store/b-nixos-system-n1-26.05") == ["name"]
     accepted = dataclasses.replace(own, accepted=identity.Accepted(waived=identity.waivers("n1", rack(own))))
     assert kinds(accepted, system="/nix/store/b-nixos-system-n1-26.05") == []
+
+
+def test_each_protocol_of_a_bmc_has_its_own_identity():
+    def by(protocol, value, **more):
+        return node("n1", bmc={"uuid": value, "protocol": protocol}, ssh={"uuid": A, "model": "M"}, **more)
+
+    twin = node("n2", bmc={"uuid": C, "protocol": "redfish"}, ssh={"uuid": C, "model": "M"})
+    fallback = after(by("redfish", A), by("ipmi", B))
+    assert kinds(fallback, twin) == []
+    assert kinds(after(fallback, by("redfish", A))) == []
+    assert "changed" in kinds(after(fallback, by("redfish", B)))
+    assert "changed" in kinds(after(fallback, by("ipmi", C)))
+    assert "changed" in kinds(after(by("redfish", A), by("ipmi", B, address="another BMC")))

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import os
 import ssl
+import subprocess
 from pathlib import Path
 
 import pytest
@@ -28,6 +29,29 @@ async def refused(controller: RedfishController) -> BmcError:
 
 async def test_a_ca_file(make: Make, certificate: Certificate) -> None:
     assert await make(str(certificate.cert)).power() is Power.OFF
+
+
+@pytest.mark.needs("openssl")
+async def test_a_ca_of_plain_openssl_also_where_python_is_strict(tmp_path: Path, monkeypatch) -> None:
+    new = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
+    script = (
+        f"openssl req -x509 {new} -subj /CN=site -keyout ca.key -out ca.crt &&"
+        f" echo subjectAltName=IP:127.0.0.1 >names && openssl req {new} -subj /CN=bmc -keyout key |"
+        " openssl x509 -req -CA ca.crt -CAkey ca.key -extfile names -out crt"
+    )
+    await asyncio.to_thread(subprocess.run, ["sh", "-c", script], cwd=tmp_path, check=True, capture_output=True)
+    usual = ssl.create_default_context
+
+    def as_in_python_3_13(**options):
+        context = usual(**options)
+        context.verify_flags |= ssl.VERIFY_X509_STRICT
+        return context
+
+    monkeypatch.setattr(ssl, "create_default_context", as_in_python_3_13)
+    async with serving(Stub(), Certificate(tmp_path / "crt", tmp_path / "key", "")) as stub:
+        controller = RedfishController(stub.target(str(tmp_path / "ca.crt")), tls=TlsContexts())
+        assert await controller.power() is Power.OFF
+        await controller.close()
 
 
 async def test_a_pin_in_any_spelling(make: Make, certificate: Certificate) -> None:
