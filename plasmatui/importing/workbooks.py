@@ -41,7 +41,7 @@ def read_workbook(source: Source, notes: Notes) -> list[Machine]:
         if layout.speaks_of_machines(sheet):
             read[place] = rows.machines_of(sheet, notes, place)
             if read[place] and not notes.sheets and _MAYBE_GONE.search(sheet.name):
-                notes.ask(place, "its machines are taken, although its name says that they may be gone; see --sheet")
+                notes.took(f"{place}: its machines are taken, although its name says that they may be gone")
     with_addresses = {place for place, found in read.items() if any(map(_has_address, found))}
     known = {machine.name.lower() for place in with_addresses for machine in read[place]}
     for place in read if with_addresses and not notes.sheets else ():

@@ -70,8 +70,11 @@ def test_a_rolling_reboot_loses_no_write_and_keeps_a_foreign_flag(rack, plasmatu
     assert "n2: ceph: 1 of 1 OSDs up, cordoned by somebody: noout" in plasmatui.ok("health")
 
 
-def test_monitors_and_mds_are_found_by_their_hosts_whatever_their_names(rack, plasmatui):
+def test_daemons_are_found_by_their_hosts_whatever_their_names_and_buckets(rack, plasmatui):
     """The last test of the file, because it adds daemons."""
+    rack.must("ceph osd crush add-bucket nvme chassis host=n3 && ceph osd crush move osd.2 chassis=nvme")
+    assert "without n[2-3]: unsafe to stop" in plasmatui.refused("power off n[2-3] --yes")
+
     conf = f"-c {rack.dir}/ceph.conf"
     for node, name in (("n1", "b"), ("n2", "c")):
         monitor = f"ceph-mon {conf} -i {name} --mon-data {rack.dir}/mon-{name} --public-addr {rack[node].address}"

@@ -118,7 +118,7 @@ def test_sheet_of_machines_that_are_gone_is_not_taken_in_silence(capsys, name, t
     Path("rack.xlsx").write_bytes(xlsx(sheets))
     run(["import", "rack.xlsx"])
     printed = capsys.readouterr()
-    assert ("192.0.2.9" in printed.out, f"rack.xlsx:{name}: " in printed.err) == (taken, True)
+    assert ("192.0.2.9" in printed.out, "its name says that" in printed.err) == (taken, True)
 
 
 def test_sheet_option_chooses_sheets_also_hidden_ones(capsys: pytest.CaptureFixture[str]) -> None:
