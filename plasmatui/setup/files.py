@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import re
 import shutil
@@ -18,7 +19,7 @@ from plasmatui.inventory.loader import read, read_text
 from plasmatui.inventory.text.edit import Edit, EditError
 from plasmatui.inventory.text.plain import read_plain
 from plasmatui.inventory.text.splice import Value, flow
-from plasmatui.paths import engine_paths, is_there, make_directory, make_private
+from plasmatui.paths import config_dir, engine_paths, is_there, make_directory, make_private
 
 
 class Record(msgspec.Struct):
@@ -43,9 +44,12 @@ class Files:
 
     def __init__(self, inventory: Path) -> None:
         self.inventory = inventory
-        self.passwords = inventory.parent / "passwords"
-        self.key = inventory.parent / "id_ed25519"
-        self.environment = inventory.parent / "environment"
+        # Never beside an inventory elsewhere: that may lie in a repository, or in a flake, which nix lets all read.
+        own = config_dir().resolve()
+        self._private = own if inventory == own / "inventory.yaml" else own / engine_paths(inventory).key
+        self.passwords = self._private / "passwords"
+        self.key = self._private / "id_ed25519"
+        self.environment = self._private / "environment"
         self.flake = inventory.parent / "flake"
         self._record_file = engine_paths(inventory).state / "setup.json"
         try:
@@ -56,7 +60,8 @@ class Files:
     def claim(self, *paths: Path) -> None:
         """Record the paths that do not exist yet as ours."""
         self.record.created += [str(path) for path in paths if not is_there(path) and not self.owns(path)]
-        make_directory(self.inventory.parent)
+        for path in paths:
+            make_directory(path.parent)
         self.save()
 
     def owns(self, path: Path) -> bool:
@@ -104,11 +109,14 @@ class Files:
             check(self.inventory, after.decode("utf-8-sig"))
             Edit(self.inventory, before, after).apply()
         created = [Path(path) for path in self.record.created if os.path.lexists(path)]
-        kept = self.inventory.parent / f"undone-{units.stamp()}"
+        kept = self._private / f"undone-{units.stamp()}"
         for path in created:
-            target = make_private(kept) / path.relative_to(self.inventory.parent)
+            inside = path.is_relative_to(self._private)
+            target = make_private(kept) / (path.relative_to(self._private) if inside else path.name)
             make_directory(target.parent)
             shutil.move(path, target)
+        with contextlib.suppress(OSError):  # it is not there, or has other passwords
+            self.passwords.rmdir()
         self._record_file.unlink(missing_ok=True)
         return kept if created else None
 

@@ -4,9 +4,11 @@ pressed."""
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import os
 from collections.abc import Callable, Sequence
 from pathlib import Path
+from time import monotonic
 from typing import TYPE_CHECKING, Any, Final, cast
 
 from plasmatui.inventory.ranges import fold
@@ -23,10 +25,11 @@ if TYPE_CHECKING:
 FIRST_CHECK: Final = 0.5
 """Seconds until the first check, which would otherwise delay the first frame."""
 INTERVAL: Final = 3.0
-"""Seconds between two checks. They read the inventory only if it has changed."""
+MAX_AGE: Final = 30.0
+"""Seconds between two checks while the inventory stays the same. A change of it is noticed within `INTERVAL`."""
 
 _PAUSE_IF_FAILED: Final = '"$@" || { printf "Press enter to go back. "; read -r _; exit 1; }'
-_SHELL_WITH_TEXT: Final = 'printf "%s\\n" "$@"; exec "${SHELL:-sh}"'
+_SHELL_WITH_TEXT: Final = 'printf "%s\\n" "$@"; "${SHELL:-sh}"; true'
 
 
 class Guide(Line):
@@ -36,14 +39,21 @@ class Guide(Line):
         super().__init__(id="guide")
         self._main = main
         self._missing: Missing | None = None
-        self._inventory: tuple[int, Inventory] | None = None
+        self._inventory: tuple[int, Inventory | None] = 0, None
+        self._checked = 0.0
 
     def on_mount(self) -> None:
         if self._main.context.options.guide:
             self.set_timer(FIRST_CHECK, self.check, name="guide-first")
-            self.set_interval(INTERVAL, self.check, name="guide")
+            self.set_interval(INTERVAL, self._poll, name="guide")
+
+    async def _poll(self) -> None:
+        changed = await asyncio.to_thread(_changed, self._main.context.options.inventory)
+        if changed != self._inventory[0] or monotonic() - self._checked > MAX_AGE:
+            await self.check()
 
     async def check(self) -> None:
+        self._checked = monotonic()
         context = self._main.context
         self._missing = await asyncio.to_thread(self._find_missing, context.options.inventory)
         parts = self._hint(self._missing) if self._may_supply else []
@@ -60,13 +70,12 @@ class Guide(Line):
         from plasmatui.inventory.loader import load
         from plasmatui.setup.missing import Missing, find_missing
 
-        try:
-            changed = path.stat().st_mtime_ns
-            if self._inventory is None or self._inventory[0] != changed:
+        if (changed := _changed(path)) != self._inventory[0]:
+            self._inventory = changed, None
+            with contextlib.suppress(InventoryError):  # the engine reports it
                 self._inventory = changed, load(path)
-        except (OSError, InventoryError):  # the engine reports it
-            return Missing()
-        return find_missing(self._inventory[1]) if os.access(path, os.W_OK) else Missing()
+        inventory = self._inventory[1]
+        return find_missing(inventory) if inventory is not None and os.access(path, os.W_OK) else Missing()
 
     def _hint(self, missing: Missing) -> list[Part]:
         if not missing.builtin:
@@ -158,3 +167,10 @@ class Guide(Line):
         await self.check()
         if status == 0:
             then()
+
+
+def _changed(path: Path) -> int:
+    try:
+        return path.stat().st_mtime_ns
+    except OSError:
+        return 0

@@ -83,7 +83,7 @@ def undo(settings: Settings, yes: bool) -> int:
     """Remove what `setup` installed and wrote.
 
     Stops and removes the units, and deletes the fetched installer. Inventory, password, key and flake are moved into
-    a directory beside them. The engine's history stays.
+    a directory below ~/.config/plasmatui. The engine's history stays.
     """
     from plasmatui.cli.setup.undo import undo_setup
 

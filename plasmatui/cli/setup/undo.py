@@ -47,7 +47,9 @@ def undo_setup(settings: Settings, questions: Questions) -> int:
         if servers is not None:
             with contextlib.suppress(FileNotFoundError):
                 shutil.rmtree(servers)
-            boot_states(files.inventory).unlink(missing_ok=True)  # nothing stays pending
+            states = boot_states(files.inventory)
+            for each in states.parent.glob(f"{states.stem}.*"):  # nothing stays pending
+                each.unlink()
         kept = files.take_back()
     result(clean(f"undone{f'; the files are now in {kept}' if kept else ''}"))
     note(clean(f"the engine's history stays in {engine_paths(files.inventory).state}"))

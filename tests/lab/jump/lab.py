@@ -7,7 +7,7 @@ import re
 import shlex
 import shutil
 import subprocess
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -21,6 +21,9 @@ JUMP_HOST = debian.cached("jump", (HERE / "build.sh", SOURCES / "constraints.txt
 JUMP_ADDRESS, BMC_ADDRESS, ROUTER = "10.0.10.2", "10.0.10.51", "10.0.100.1"
 SUDO_PASSWORD, BMC_USER, BMC_PASSWORD = "sudo-secret", "lab", "bmc-secret"
 MACS = ("52:54:00:aa:00:01", "52:54:00:aa:00:02")
+
+SHELL = r"[$#]\Z"
+"""The end of a shell's prompt."""
 
 _SSH = """
     ssh -F none -i key -o BatchMode=yes -o LogLevel=error -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null
@@ -77,7 +80,7 @@ class Terminal:
         self.questions: list[str] = []
         """Those that `run` has answered."""
         lab.run(*self._tmux, "new-session", "-d", "-x", "120", "-y", "40", shlex.join(SSH)).check_returncode()
-        self.wait_for(r"\$\Z")
+        self._wait(SHELL, self._up_to_cursor)
 
     def _call(self, *words: str) -> str:
         done = subprocess.run([*self._tmux, *words], cwd=self._lab.directory, capture_output=True, text=True)
@@ -85,37 +88,43 @@ class Terminal:
         return done.stdout
 
     def screen(self) -> str:
-        return self._call("capture-pane", "-p", "-J").rstrip()
+        return self._call("capture-pane", "-p")
+
+    def _up_to_cursor(self) -> str:
+        """The screen down to the cursor's line, which is empty once a question is answered."""
+        row, *lines = self._call("display-message", "-p", "#{cursor_y}", ";", "capture-pane", "-p").splitlines()
+        return "\n".join(lines[: int(row) + 1])
 
     def press(self, *keys: str) -> None:
         self._call("send-keys", *keys)
 
-    def type(self, line: str) -> None:
-        self._call("send-keys", "-l", "--", line)
-        self.press("Enter")
+    def wait_for(self, pattern: str) -> str:
+        """Return the screen when it shows `pattern`."""
+        return self._wait(pattern, self.screen)
 
-    def wait_for(self, pattern: str, before: str = "") -> str:
-        """Return the screen when it shows `pattern`, and is no longer `before`."""
-        shown = [""]
+    def _wait(self, pattern: str, read: Callable[[], str], before: str = "") -> str:
+        shown = before
 
         def matches() -> bool:
-            shown[0] = self.screen()
-            return shown[0] != before and re.search(pattern, shown[0]) is not None
+            nonlocal shown
+            shown = read()
+            return shown != before and re.search(pattern, shown) is not None
 
         try:
             self._lab.wait_for(matches, f"{pattern!r} on the screen")
         except LabError as error:
-            raise LabError(f"{error}\n{shown[0]}") from None
-        return shown[0]
+            raise LabError(f"{error}\n{shown}") from None
+        return shown
 
-    def run(self, command: str, answers: Mapping[str, str], until: str = r"\$\Z") -> str:
-        """Type a command and answer its questions, which are patterns of the last line. Return the last screen."""
+    def run(self, command: str, answers: Mapping[str, str], until: str = SHELL) -> str:
+        """Type a command, and answer its questions, which are patterns of the cursor's line. Return the screen when it
+        shows the shell's prompt or `until`."""
         prompts = {rf"{question}[^\n]*\Z": answer for question, answer in answers.items()}
         line = command
         while True:
-            before = self.screen()
-            self.type(line)
-            screen = self.wait_for("|".join((until, r"\$\Z", *prompts)), before)
+            before = self._up_to_cursor()
+            self.press("-l", "--", f"{line}\r")
+            screen = self._wait("|".join((until, SHELL, *prompts)), self._up_to_cursor, before)
             prompt = next((each for each in prompts if re.search(each, screen)), None)
             if prompt is None:
                 return screen

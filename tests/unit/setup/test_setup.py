@@ -121,6 +121,14 @@ def test_units_of_another_inventory_are_neither_replaced_nor_removed(host):
     assert contents(host.units) == before
 
 
+def test_secrets_stay_out_of_the_directory_of_an_inventory_elsewhere(host):
+    assert host.setup(*OPTIONS, "-i", "repository/rack.yaml") == 0
+    assert list(contents(Path("repository"))) == [Path("rack.yaml")]
+    assert load(Path("repository/rack.yaml")).bmcs["node01"].password.reveal() == PASSWORD
+    assert host.setup("undo", "--yes", "-i", "repository/rack.yaml") == 0
+    assert not contents(Path("repository"))
+
+
 def test_undo_removes_the_units_and_keeps_key_and_password_aside(host):
     assert host.setup(*OPTIONS) == 0
     before, images = contents(host.inventory.parent), Path(load(host.inventory).pxe.assets)
