@@ -31,6 +31,12 @@ _HOSTS: Final = {"ssh": "system", "installer": "installer", "dhcp": "DHCP reques
 NEW_HARDWARE: Final = ("changed", "differs")
 """Kinds of contradictions that a replaced machine causes."""
 
+_PROVEN: Final = ("crossed", "mac", "boots", "on")
+"""Kinds of contradictions in which the machine is shown to be another node's. No new board or name causes them."""
+
+_SHARED: Final = 2
+"""Nodes up to which one more or less that reports the same value can change what it proves."""
+
 _FILLER_UUIDS: Final = ("03000200-0400-0500-0006-000700080009", "12345678-1234-5678-90ab-cddeefaabbcc")
 """Defaults of AMI's firmware that board makers ship unchanged."""
 
@@ -75,7 +81,7 @@ class Evidence:
     silent: bool = False
 
     def earlier(self, source: str) -> Identity | None:
-        """Return the accepted reading that a new one must match."""
+        """Return the accepted reading that a new one must match: the newest by the same protocol."""
         if not (self.accepted.confirmed or self._same_route(source)):
             return None
         accepted = [each for each in self.accepted.identities if each.source == source]
@@ -127,6 +133,16 @@ class Contradiction:
     def kind(self) -> str:
         return self.key.partition(":")[0]
 
+    @property
+    def is_about_bmc(self) -> bool:
+        """Whether the node's BMC itself reports another machine."""
+        return self.key == "changed:bmc" or self.kind == "crossed"
+
+    @property
+    def proven(self) -> bool:
+        """Whether only a correction of the inventory can end it."""
+        return self.kind in _PROVEN
+
 
 class Rack:
     """The evidence of all nodes, indexed by value, so that one node is judged in constant time."""
@@ -134,21 +150,46 @@ class Rack:
     def __init__(self) -> None:
         self.nodes: dict[str, Evidence] = {}
         self._holders: dict[tuple[str, str], set[str]] = {}
+        self._keys: dict[str, set[tuple[str, str]]] = {}
+        self._changed: set[str] = set()
+        self._changed_keys: set[tuple[str, str]] = set()
 
     def put(self, evidence: Evidence) -> None:
         """Add or replace a node's evidence."""
         name = evidence.node.name
-        self.remove(name)
         self.nodes[name] = evidence
-        for key in _keys(evidence):
-            self._holders.setdefault(key, set()).add(name)
+        self._index(name, _keys(evidence))
 
     def remove(self, name: str) -> None:
-        if (evidence := self.nodes.pop(name, None)) is not None:
-            for key in _keys(evidence):
-                self._holders[key].discard(name)
-                if not self._holders[key]:
-                    del self._holders[key]
+        if self.nodes.pop(name, None) is not None:
+            self._index(name, set())
+            del self._keys[name]
+
+    def _index(self, name: str, keys: set[tuple[str, str]]) -> None:
+        before, self._keys[name] = self._keys.get(name, set()), keys
+        for key in before - keys:
+            self._holders[key].discard(name)
+            if not self._holders[key]:
+                del self._holders[key]
+        for key in keys - before:
+            self._holders.setdefault(key, set()).add(name)
+        self._changed.add(name)
+        self._changed_keys |= before ^ keys
+
+    def take_affected(self) -> set[str]:
+        """Return the nodes whose contradictions may have changed since the last call."""
+        found, keys, self._changed, self._changed_keys = self._changed, self._changed_keys, set(), set()
+        if any(source.startswith("agreeing ") and self.count(source, value) <= len(found) for source, value in keys):
+            return set(self.nodes)  # the first or last machine of a model, which says something about all others
+        for _ in range(2):  # a rule also asks whether the other node agrees with itself, which a third can change
+            values = {value for _, value in keys} | {value for name in found for _, value in self._keys.get(name, ())}
+            holders = (
+                self._holders.get((source, value), ()) for source in ("bmc", "host", *_HOSTS) for value in values
+            )
+            found = found.union(*(each for each in holders if len(each) <= _SHARED))
+        if ("alive", "") in self._holders or ("alive", "") in keys:
+            found.update(name for name, evidence in self.nodes.items() if evidence.silent)
+        return found & self.nodes.keys()
 
     def count(self, source: str, value: str) -> int:
         """Return for how many nodes a source gives this value."""
@@ -184,7 +225,7 @@ def contradictions(name: str, rack: Rack, system: str = "") -> tuple[Contradicti
         *_differs(own, rack),
         *_renamed(own, system),
     )
-    return tuple({each.key: each for each in found if each.key not in own.accepted.waived}.values())
+    return tuple({each.key: each for each in found if each.proven or each.key not in own.accepted.waived}.values())
 
 
 def agreeing(own: Evidence, rack: Rack) -> str:
@@ -211,7 +252,10 @@ def learned(own: Evidence, rack: Rack) -> Accepted:
 def waivers(name: str, rack: Rack) -> tuple[str, ...]:
     """Return the keys that a person accepts by declaring that the node is the machine that is seen now."""
     ssh = rack.nodes[name].reading("ssh")
-    return (*(each.key for each in contradictions(name, rack)), *([f"name:{_short(ssh.hostname)}"] if ssh else []))
+    return (
+        *(each.key for each in contradictions(name, rack) if not each.proven),
+        *([f"name:{_short(ssh.hostname)}"] if ssh else []),
+    )
 
 
 def describe(name: str, rack: Rack) -> str:
@@ -228,7 +272,7 @@ def machine_and_proof(name: str, rack: Rack) -> tuple[str, str]:
     ssh = own.reading("ssh")
     if source := agreeing(own, rack):
         proof = f"BMC and {_HOSTS[source]} agree"
-    elif ssh is not None and _short(ssh.hostname) == _short(name):
+    elif ssh is not None and _is_named(name, ssh.hostname):
         proof = "its system has this name" + ("; its BMC is not confirmed" if own.routes.get("bmc") else "")
     else:
         proof = "identity not confirmed"
@@ -256,14 +300,14 @@ def _misaddressed(own: Evidence, rack: Rack) -> Iterator[Contradiction]:
             continue
         where = f"the {_HOSTS[source]} at its address"
         host = _short(reading.hostname) if source == "ssh" else ""
-        other = rack.only("name", host) if host not in (*_GENERIC_NAMES, _short(name)) else None
+        other = _namesake(name, reading.hostname, rack) if host not in _GENERIC_NAMES else None
         if other is not None and not _is_clone(reading, other):
             text = f"{where} calls itself {reading.hostname}"
             yield Contradiction(f"host:{host}", f"{text}: {_swapped('addresses', own, other)}")
         # A host also lists the cards of its macvtap guests, so it takes a card of its own that is missing.
         if own.node.macs and (found := _foreign_card(reading, own, rack)):
             text = f"{where} has {found[1].node.name}'s MAC {found[0]}, not {own.node.macs[0]}"
-            lines = "`mac` lines" if host == _short(name) or _agrees(own, source, rack) else "addresses"
+            lines = "`mac` lines" if _is_named(name, reading.hostname) or _agrees(own, source, rack) else "addresses"
             yield Contradiction(f"mac:{found[0]}", f"{text}: {_swapped(lines, own, found[1])}")
 
 
@@ -373,6 +417,9 @@ def _keys(evidence: Evidence) -> set[tuple[str, str]]:
     marks = evidence.marks
     keys = {(source, value) for source, each in marks.items() for value in each.values()}
     keys |= {("name", _short(evidence.node.name)), *(("mac", mac) for mac in evidence.node.macs)}
+    keys.add(("whole name", _spellings(evidence.node.name)[0]))
+    if (ssh := evidence.reading("ssh")) is not None and ssh.hostname:
+        keys.add(("host", _short(ssh.hostname)))
     if "uuid" in marks["bmc"] and marks["bmc"]["uuid"] == marks["ssh"].get("uuid") and evidence.model:
         keys |= {("agreeing model", evidence.model), (f"agreeing by {evidence.protocol}", evidence.model)}
     if evidence.alive and "off:" not in evidence.accepted.waived:
@@ -385,10 +432,28 @@ def _agrees(own: Evidence, source: str, rack: Rack) -> bool:
     return any(host.get(kind) == value and rack.count("bmc", value) == 1 for kind, value in own.marks["bmc"].items())
 
 
+def _spellings(hostname: str) -> list[str]:
+    """Return the node names that a host name may stand for, the longest first: web1-ams-example, web1-ams, web1."""
+    labels = hostname.lower().split(".")
+    return ["-".join(labels[:count]) for count in range(len(labels), 0, -1)]
+
+
+def _is_named(node: str, hostname: str) -> bool:
+    return _spellings(node)[0] in _spellings(hostname) or _spellings(hostname)[0] in _spellings(node)
+
+
+def _namesake(node: str, hostname: str, rack: Rack) -> Evidence | None:
+    """Return the other node that a host name belongs to. Names are shortened only as far as needed."""
+    if _is_named(node, hostname):
+        return None
+    whole = (other for each in _spellings(hostname) if (other := rack.only("whole name", each)) is not None)
+    return next(whole, None) or (rack.only("name", _short(hostname)) if _short(hostname) != _short(node) else None)
+
+
 def _is_clone(reading: Identity, other: Evidence) -> bool:
     """Whether `other` is another machine with the same host name, as after a copy of its disk."""
     theirs = other.reading("ssh")
-    if theirs is None or _short(theirs.hostname) != _short(reading.hostname):
+    if theirs is None or not _is_named(theirs.hostname, reading.hostname):
         return False
     mine, marks = marks_of(reading), other.marks["ssh"]
     return any(marks.get(kind, value) != value for kind, value in mine.items())

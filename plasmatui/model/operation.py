@@ -74,6 +74,9 @@ class Basis(msgspec.Struct, frozen=True, omit_defaults=True):
         bmc, system: the machine that its BMC and its system report.
         use: "idle" if nothing ran on it, where the order would cut work off.
         answers: the installer that its profile names, with the answer files.
+        protocol: by which `bmc` was read; no digest.
+        running: the system that it runs and boots next, for orders that change or boot it.
+        lock: its lock, or that it has none.
     """
 
     entry: str = ""
@@ -83,6 +86,9 @@ class Basis(msgspec.Struct, frozen=True, omit_defaults=True):
     system: str = ""
     use: str = ""
     answers: str = ""
+    protocol: str = ""
+    running: str = ""
+    lock: str = ""
 
 
 class Summary(msgspec.Struct, frozen=True):

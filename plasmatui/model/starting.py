@@ -8,8 +8,8 @@ from plasmatui.model.orders.boot import BootOrder
 from plasmatui.model.orders.power import BootDeviceOrder, IdentifyOrder, PowerOrder
 from plasmatui.model.requests import RetryOperation, StartOrder
 
-_TO_BMCS = (PowerOrder, BootDeviceOrder, IdentifyOrder, RestartBmcOrder, BootOrder, SetBiosOrder, SetBmcPasswordOrder)
-"""Orders whose record lists the nodes that the plan left out as failed, with the finding."""
+TO_BMCS = (PowerOrder, BootDeviceOrder, IdentifyOrder, RestartBmcOrder, BootOrder, SetBiosOrder, SetBmcPasswordOrder)
+"""Orders that go to BMCs. Their record lists the nodes that the plan left out as failed, with the finding."""
 
 
 def start_request(
@@ -17,7 +17,7 @@ def start_request(
 ) -> StartOrder:
     """Return the request that starts exactly this plan. For the arguments, see `StartOrder`; `guards` is its
     `override`."""
-    nodes = tuple(node.node for node in plan.nodes if not node.skipped or isinstance(plan.order, _TO_BMCS))
+    nodes = tuple(node.node for node in plan.nodes if not node.skipped or isinstance(plan.order, TO_BMCS))
     return StartOrder(plan.order, nodes, plan.pace, override, break_lock, bases_of(plan), unattended, guards)
 
 

@@ -1,10 +1,11 @@
-"""Reads which machine answers at a node's address and what it runs: one round trip, without sudo."""
+"""Reads which machine answers at a node's address and what it runs: one round trip."""
 
 from __future__ import annotations
 
 import json
 import re
 import time
+import weakref
 from typing import TYPE_CHECKING, Final
 
 from plasmatui.model.command import CommandError
@@ -48,17 +49,27 @@ FACTS_ARGV: Final = ("sh", "-c", _SCRIPT)
 _SECTIONS: Final = _SCRIPT.count("echo --") + 1
 _MAC: Final = re.compile(r"[0-9a-f]{2}(:[0-9a-f]{2}){5}")
 
+_REFUSING: Final[weakref.WeakSet[Host]] = weakref.WeakSet()
+"""Hosts whose sudo has refused. They are not asked again: each refusal is logged there, or mailed to an admin."""
+
 Links = dict[str, tuple[float, str]]
 """Time and target of symbolic links, by path."""
 
 
 async def read_facts(host: Host) -> tuple[Identity, SystemFacts]:
-    """Return the identity and the system of the machine that answers.
+    """Return the identity and the system of the machine that answers. Only root may read the UUID, so sudo is used
+    where the node has it.
 
     Raises:
         CommandError: it cannot be reached, or its answer is not understood.
     """
-    ran = await host.run(FACTS_ARGV, limit=TIMEOUT, sudo=False, most=MAX_BYTES)
+    try:
+        ran = await host.run(FACTS_ARGV, limit=TIMEOUT, sudo=False if host in _REFUSING else None, most=MAX_BYTES)
+    except CommandError as error:
+        if error.id != "sudo-refused":
+            raise
+        _REFUSING.add(host)
+        return await read_facts(host)
     output = ran.out.decode(errors="replace")
     if (found := parse_facts(output, time.time())) is None:
         shown = clean_line(ran.err.decode(errors="replace") or output, 120)

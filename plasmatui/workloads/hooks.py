@@ -92,5 +92,5 @@ class Hooks:
 
     def _check(self, hook: str, node: str) -> None:
         words = self._hooks[hook].command
-        if why := placeholders.misspelt(words) or placeholders.missing(words, self._nodes[node]):
+        if why := placeholders.missing(words, self._nodes[node]):
             raise WorkloadError(f"{label(self.name, hook)}: {why}", id="inventory", lasting=True)

@@ -112,7 +112,8 @@ class PlasmaVmc:
             lines = [f"VM {vm.id} has no place: {why}" for vm, why in placement.homeless]
             lines += [f"{node}: {why}" for why in (_placeless(listed),) if why]
             moved = Work(len(placement.moves), "VM", tuple(sorted({move.target for move in placement.moves})))
-            found[node] = Preview((moved,) if moved.count else (), tuple(lines))
+            details = tuple(f"VM {_name(move.vm)} goes to {move.target}" for move in placement.moves)
+            found[node] = Preview((moved,) if moved.count else (), tuple(lines), details)
         return found
 
     async def cordon(self, node: str) -> tuple[str, ...]:

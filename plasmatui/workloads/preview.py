@@ -14,18 +14,23 @@ from plasmatui.model.operation import NodePlan
 
 @dataclass(frozen=True)
 class Preview:
-    """`moves`: the work that leaves the node. `notes`: what may hold the drain up."""
+    """`moves`: the work that leaves the node. `notes`: what may hold the drain up. `details`: each move."""
 
     moves: tuple[Work, ...] = ()
     notes: tuple[str, ...] = ()
+    details: tuple[str, ...] = ()
 
 
 def with_drain(plan: NodePlan, vms: Preview | None, clusters: Iterable[WorkloadFacts]) -> NodePlan:
     """Return a plan with what its drain moves, what it waits for, and whose cordon stays."""
     node, vms = plan.node, vms or Preview()
-    moves, notes = list(vms.moves), [*plan.notes, *vms.notes]
+    moves, notes, details = list(vms.moves), [*plan.notes, *vms.notes], [*plan.details, *vms.details]
     for facts in (each for each in clusters if not each.problem):  # the guard says that
-        stays = "; that stays as it is" if facts.cordoned and not facts.ours else ""
-        notes += [f"{node}: {facts.service}: {facts.summary}{stays}", *(f"{node}: {item}" for item in facts.work[:2])]
+        if facts.cordoned and not facts.ours:
+            notes.append(f"{node}: {facts.service}: {facts.summary}; that stays as it is")
+        else:
+            details.append(f"{node}: {facts.service}: {facts.summary}")
+        notes += [f"{node}: {item}" for item in facts.work[:2]]
         moves += [Work(facts.count, facts.noun)] if facts.count else []
-    return replace(plan, notes=tuple(notes), consequences=replace(plan.consequences, moves=tuple(moves)))
+    consequences = replace(plan.consequences, moves=tuple(moves))
+    return replace(plan, notes=tuple(notes), details=tuple(details), consequences=consequences)

@@ -98,13 +98,13 @@ async def test_node_without_the_value_of_a_placeholder_is_left_out(site, command
 
 
 @pytest.mark.parametrize("word", ["{nod}", "{ndoe}", "{Node}", "{ node }", "{hostname}", "ssh {adress} true"])
-async def test_misspelt_placeholder_is_not_run(site, command, word):
+async def test_near_miss_of_a_placeholder_is_run_with_a_warning(site, command, word):
     await site(("echo", word))
     code, output = await command("run own n1 -y")
-    assert code == 1
+    assert code == 0
     assert "inventory.yaml:5:" in output
     assert "which is no placeholder; did you mean {" in output
-    assert "nothing was ordered" in (await command("audit"))[1]
+    assert f"{word}\n" in (await command("ops log 1 n1"))[1]
 
 
 async def test_braces_of_other_programs_stay(site, command):

@@ -12,7 +12,9 @@ import pytest
 
 from plasmatui.engine.health import effects
 from plasmatui.model import wire
+from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.operation import (
+    BootDeviceOrder,
     BootOrder,
     DrainOrder,
     InstallOrder,
@@ -24,6 +26,7 @@ from plasmatui.model.operation import (
     UndrainOrder,
     UpdateOrder,
 )
+from plasmatui.model.orders.bmc import RestartBmcOrder, SetBmcPasswordOrder
 from plasmatui.model.orders.members import AcceptOrder
 from plasmatui.model.orders.own import OwnOrder
 from plasmatui.model.words import OperationState, PowerAction
@@ -32,6 +35,7 @@ from tests.support.mistakes import (
     carry_out,
     confirm,
     lost_uuids,
+    move_bmcs,
     no_uuids,
     power_orders,
     slow_logins,
@@ -167,6 +171,60 @@ def test_new_board_stops_orders_after_a_restart_until_it_is_accepted(rack):
     assert "accept node04" in refused.err
     assert carry_out(rack, operator.plan(AcceptOrder(), "node04")).state is DONE
     assert carry_out(rack, operator.plan(OFF, "node04")).state is DONE
+
+
+@pytest.mark.parametrize("few", [32, 1])
+def test_bmc_whose_address_has_moved_since_the_plan_is_not_obeyed_or_accepted(rack, monkeypatch, few):
+    operator = started(rack)
+    operator.plan(OFF, "node02", "node04")
+    monkeypatch.setattr("plasmatui.engine.identity.survey.FEW", few)
+    plan = operator.plan(OFF, "node04", "node05")
+    move_bmcs(rack, "node02", "node04")
+    assert [node.error for node in carry_out(rack, plan).nodes] == ["identity-mismatch", ""]
+    assert "accept" not in operator.plan(OFF, "node04").nodes[0].skipped
+    assert [node.error for node in operator.run(AcceptOrder(), "node04").nodes] == ["identity-mismatch"]
+    assert [node.error for node in operator.run(AcceptOrder(), "node02", "node04").nodes] == ["identity-mismatch"] * 2
+    assert operator.plan(OFF, "node04").nodes[0].error == "identity-mismatch"
+    assert power_orders(rack) == {"node05": 1}
+    move_bmcs(rack, "node02", "node04")
+    time.sleep(10)
+    assert carry_out(rack, operator.plan(OFF, "node04")).state is DONE, "the finding ends with its cause"
+
+
+def test_bmc_whose_address_moves_during_an_operation_is_not_switched(rack):
+    operator = started(rack)
+    number = operator.start(ReprovisionOrder(), "node04")
+    operator.wait(number, "the drain", lambda record: record.nodes[0].disturbed)
+    operator.ask(wire.HoldOperation(number))
+    time.sleep(10)
+    move_bmcs(rack, "node02", "node04")
+    operator.ask(wire.ReleaseOperation(number))
+    assert operator.ended(number).nodes[0].error == "identity-mismatch"
+    assert power_orders(rack) == {}
+
+
+@pytest.mark.parametrize(
+    "order",
+    [BootDeviceOrder(BootDevice(Device.PXE)), SetBmcPasswordOrder(), RestartBmcOrder()],
+    ids=lambda order: order.brief(),
+)
+def test_no_setting_goes_to_a_swapped_bmc(rack, order):
+    swap(rack, "node02", "node04", "bmc")
+    operator = started(rack)
+    number = operator.ask(wire.StartOrder(order, ("node04",))).operation.number
+    assert operator.ended(number).nodes[0].error == "identity-mismatch"
+
+
+@pytest.mark.parametrize("refused", [False, True])
+def test_swap_is_found_with_the_sudo_that_a_node_has(rack, refused):
+    rack.inventory.write_text(rack.inventory.read_text().replace("  user: root", "  user: admin\n  sudo: true", 1))
+    swap(rack, "node02", "node04", "bmc")
+    if refused:
+        rack.rack.fault("node05", "sudo-refused")
+    operator = started(rack)
+    swapped, other = operator.plan(OFF, "node04", "node05").nodes
+    assert swapped.error == "identity-mismatch"
+    assert ("its system has this name" if refused else "BMC and system agree") in other.summary.machine
 
 
 @pytest.mark.parametrize("uuids", [True, False])

@@ -2,18 +2,22 @@
 
 from __future__ import annotations
 
+import time
+
 import pytest
+from msgspec.structs import replace
 
 from plasmatui.model import wire
 from plasmatui.model.consequences import GuardName, Reboot
-from plasmatui.model.operation import DrainOrder, PowerOrder, RebootOrder, RollbackOrder, UndrainOrder
+from plasmatui.model.operation import DrainOrder, PowerOrder, RebootOrder, RollbackOrder, UndrainOrder, UpdateOrder
 from plasmatui.model.words import Lifecycle, OperationState, PowerAction
-from tests.support.mistakes import carry_out, confirm, power_orders, switch_off
+from tests.support.mistakes import carry_out, confirm, deploy_elsewhere, power_orders, switch_off
 from tests.support.operator import Operator, told
 from tests.support.quicksite import quick_site
-from tests.support.updates import VOTERS, quorum_kept, system_of
+from tests.support.updates import VOTERS, quorum_kept, release, system_of
 
 OFF, CYCLE = PowerOrder(PowerAction.OFF), PowerOrder(PowerAction.CYCLE)
+UPDATE = UpdateOrder(drain=False, soak=1, confirm=3600)
 ROLLBACK = RollbackOrder(drain=False, soak=1, confirm=3600)
 DONE = OperationState.DONE
 
@@ -85,6 +89,31 @@ def test_two_people_who_confirm_one_rollback_go_back_once(rack, operator):
         operator.ended(number)
     operator.ended(operator.begin(second))  # a script that names no basis
     assert system_of(rack, "node04").current is meant
+
+
+@pytest.mark.parametrize("order", [UPDATE, replace(UPDATE, next_boot=True), ROLLBACK], ids=("now", "later", "back"))
+@pytest.mark.parametrize("answered", [False, True], ids=("at its question", "held"))
+def test_order_does_not_undo_what_was_deployed_since_its_plan(rack, operator, order, answered):
+    release(rack, 1)
+    plan = operator.plan(order, "node04", "node05")
+    if answered:
+        number = confirm(rack, plan)
+        operator.ask(wire.HoldOperation(number))
+    fix = deploy_elsewhere(rack, "node05")
+    time.sleep(6)
+    if answered:
+        operator.ask(wire.ReleaseOperation(number))
+        assert "its system has been changed" in operator.ended(number).nodes[1].message
+    else:
+        assert confirm(rack, plan).differences == ("node05: its system has been changed",)
+    assert system_of(rack, "node05").current.version == fix
+
+
+@pytest.mark.slow
+def test_named_node_that_is_off_is_not_healthy(rack, operator):
+    operator.run(OFF, "node04")
+    time.sleep(30)
+    assert [rack.cli("health", nodes).code for nodes in ("node04", "node[04-05]", "@worker")] == [3, 3, 0]
 
 
 @pytest.mark.slow

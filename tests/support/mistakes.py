@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import re
+import time
 
 from plasmatui.bmc.controller import BmcError
 from plasmatui.model import wire
@@ -12,9 +13,11 @@ from plasmatui.model.operation import OperationRecord, Plan
 from plasmatui.model.starting import start_request
 from plasmatui.model.words import PowerAction
 from plasmatui.remote.opener import Opener
+from plasmatui.sim.host.system import Generation, make_toplevel
 from tests.support.operator import Operator
 from tests.support.rackengine import Bmc
 from tests.support.site import Site
+from tests.support.updates import system_of
 
 
 def swap(site: Site, one: str, other: str, *keys: str) -> None:
@@ -27,6 +30,24 @@ def swap(site: Site, one: str, other: str, *keys: str) -> None:
         parts = text[: first[0]], text[slice(*second)], text[first[1] : second[0]], text[slice(*first)]
         text = "".join(parts) + text[second[1] :]
     site.inventory.write_text(text)
+
+
+def move_bmcs(site: Site, one: str, other: str) -> None:
+    """Let two BMCs change addresses while the engine runs, as new DHCP leases do. No session notices it."""
+    routes, nodes = site._engines._bmcs._by_address, site.rack.rack.nodes
+    first, second = ((nodes[name].entry.address, nodes[name].entry.port) for name in (one, other))
+    routes[first], routes[second] = routes[second], routes[first]
+
+
+def deploy_elsewhere(site: Site, node: str) -> str:
+    """Give a node a new system, as a colleague does with another tool. Return its version."""
+    system = system_of(site, node)
+    number = max(system.generations) + 1
+    build = make_toplevel(node, f"25.05.2026{number:04}.fffffff", system.current.kernel, system.current.services)
+    system.generations[number], system.store[build.path] = Generation(number, time.time(), build), build
+    system.profile, system.current = number, build
+    system.set_boot_default(build.path)
+    return build.version
 
 
 async def switch_off(machine) -> None:

@@ -40,6 +40,9 @@ CLOSE_LIMIT: Final = 5.0
 _STANDING: Final = frozenset({"bmc-unreachable", "bmc-auth", "bmc-session-limit", "bmc-reset", "timeout"})
 _GOALS: Final = {PowerAction.ON: Power.ON, PowerAction.OFF: Power.OFF}
 
+JUST_READ = 0.5
+"""Seconds during which the answer to a request for the power also says which machine this is."""
+
 
 class RedfishController:
     """`Controller` for Redfish. `ipmi` creates the controller for the serial console, which Redfish does not
@@ -65,6 +68,7 @@ class RedfishController:
         self._closings = 0
         self._path = ""
         self._known: parse.System | None = None
+        self._known_at = 0.0
         self._light_timer: asyncio.Task[None] | None = None
         self._light_pending = False
         self._console_refused: BmcError | None = None
@@ -271,7 +275,8 @@ class RedfishController:
         return await self._run("event log", lambda: self._read(logs.sel), slow=True)
 
     async def identity(self, *, full: bool = False) -> Identity:
-        if (system := self._known) is None:  # otherwise a poll has just read it
+        system = self._known
+        if system is None or time.monotonic() - self._known_at > JUST_READ:
             system = await self._run("identity", self._system)
         assert system is not None
         return Identity("bmc", time.time(), system.uuid, system.serial, model=system.model, protocol="redfish")
@@ -429,7 +434,7 @@ class RedfishController:
         if self._on_progress and known is not None and found.progress not in ("", known.progress):
             # After the caller has taken the power from the same answer: a boot begins with that.
             asyncio.get_running_loop().call_soon(self._on_progress, self.target.node, found.progress)
-        self._known = found
+        self._known, self._known_at = found, time.monotonic()
         return found
 
     async def _managed_system(self) -> parse.System:

@@ -15,7 +15,7 @@ from plasmatui.cli.completion import complete_set
 from plasmatui.cli.engine_link import Watcher, engine, expect, run_async
 from plasmatui.cli.failure import DONE, FAILED, SOME_FAILED
 from plasmatui.cli.output import LiveLine, coloured, json_error, note, print_json, result, table
-from plasmatui.cli.sets import ALL, fold, pick
+from plasmatui.cli.sets import ALL, fold, pick, plain_names
 from plasmatui.cli.settings import Settings
 from plasmatui.cli.show.systems import node_json, node_troubles, replication_json
 from plasmatui.cli.show.workloads import cluster_lines, cordon_lines, workloads_json
@@ -33,7 +33,7 @@ from plasmatui.model.health import (
     state_word,
 )
 from plasmatui.model.node import NodeState
-from plasmatui.model.words import Health
+from plasmatui.model.words import Health, Power
 from plasmatui.report import health as report
 from plasmatui.report.glyphs import PLAIN
 
@@ -70,7 +70,8 @@ def health(
 ) -> int:
     """Show the health of the cluster's services.
 
-    Default of SET: @all. Exit code 0: all is ok; 1: something failed; 3: something is degraded or unknown.
+    Default of SET: @all. Exit code 0: all is ok; 1: something failed; 3: something is degraded or unknown,
+    or a node that SET names is off.
     """
     if as_json and watch:
         raise click.UsageError("--json and --watch exclude each other")
@@ -98,7 +99,12 @@ class _Seen(Watcher):
         self.systems: dict[str, NodeSystem] = {}
         self.replications: tuple[Replication, ...] = ()
         self.written = 0.0
+        self.named: frozenset[str] = frozenset()
         self.on_events = self._take
+
+    def excuses(self, state: NodeState) -> bool:
+        """Whether a node counts as ok whatever its health. One that was asked for by name must not be off."""
+        return is_excused(state) and not (state.name in self.named and state.power.value is Power.OFF)
 
     async def look(self, names: tuple[str, ...], wanted: _Wanted) -> None:
         """Make the engine check everything, then return the state."""
@@ -142,6 +148,7 @@ async def _health(settings: Settings, node_set: str, wanted: _Wanted) -> int:
     async with engine(settings, read_only=not wanted.replication) as client:
         names = pick(node_set, client.welcome.nodes)
         seen = _Seen(client)
+        seen.named = frozenset(plain_names(node_set))
         await seen.look(names, wanted)
         if wanted.as_json:
             print_json(_json(seen, names, wanted))
@@ -176,7 +183,7 @@ def _of(seen: _Seen, names: Iterable[str]) -> list[NodeServices]:
 def _code(seen: _Seen, names: Iterable[str]) -> int:
     """Return the exit code. Nodes that were switched off, are drained or are being changed are no failure."""
     nodes = [seen.states[each.node] for each in _of(seen, names)]
-    states = [Health.OK if is_excused(state) else state.health for state in nodes]
+    states = [Health.OK if seen.excuses(state) else state.health for state in nodes]
     states += [group.health for group in seen.groups]
     states += [Health.OK if each.ok else Health.FAILED for each in seen.replications]
     if Health.FAILED in states:
@@ -254,15 +261,16 @@ def _folded(lines: Sequence[tuple[str, str]]) -> str:
 
 
 def _json(seen: _Seen, names: tuple[str, ...], wanted: _Wanted) -> dict[str, Any]:
-    nodes = {name: _node_json(seen.states[name], seen.services.get(name), seen.systems.get(name)) for name in names}
+    nodes = {name: _node_json(seen, name) for name in names}
     found: dict[str, Any] = {"nodes": nodes, "groups": {group.name: _group_json(group) for group in seen.groups}}
     return found | {"replication": replication_json(seen.replications)} if wanted.replication else found
 
 
-def _node_json(state: NodeState, services: NodeServices | None, system: NodeSystem | None) -> dict[str, Any]:
+def _node_json(seen: _Seen, name: str) -> dict[str, Any]:
+    state, services, system = seen.states[name], seen.services.get(name), seen.systems.get(name)
     known = services.services if services is not None else ()
     odd = next((each for each in known if each.askable and each.status is not Health.OK), None)
-    ok = state.health is Health.OK or not known or is_excused(state)
+    ok = state.health is Health.OK or not known or seen.excuses(state)
     error = None
     if not ok:
         id_ = odd.finding if odd is not None and odd.finding else "service-unhealthy"
@@ -271,6 +279,8 @@ def _node_json(state: NodeState, services: NodeServices | None, system: NodeSyst
         where = f"{odd.service}: {odd.message}" if odd is not None else "no service of it can be asked from here"
         if state_word(state) == "down":
             id_, where = POWER_LOST, LOST
+        elif state.power.value is Power.OFF:
+            where = "it is off"
         error = json_error(id_, f"{state.name}: {where}")
     return {
         "ok": ok,

@@ -27,7 +27,7 @@ ACCEPTED: Final = "identity:"
 """Journal key prefix, before a node's name."""
 
 BATCH: Final = 0.5
-"""Seconds during which new evidence is collected before the findings of all nodes are updated."""
+"""Seconds during which new evidence is collected before the findings are updated."""
 
 OLD_SIGNAL: Final = 300.0
 """Seconds after which a log line says nothing about today's hardware."""
@@ -49,6 +49,7 @@ class KnownMachines:
         self._alive: dict[str, tuple[str, float]] = {}  # what answered, and since when the BMC has said off
         self._silent: dict[str, float] = {}  # nothing answered, and since when the BMC has said on
         self._moving = False  # readings of old addresses are being dropped, and nothing may be learned from them
+        self._reported: set[str] = set()  # the nodes that have the finding
         self._timer: asyncio.TimerHandle | None = None
 
     @property
@@ -149,8 +150,12 @@ class KnownMachines:
         self._blank(node, sources)
         self.update(node)
 
-    def accept(self, node: str) -> None:
-        """Take the node to be the machine that is seen now, whatever contradicts that."""
+    def accept(self, node: str, before: Accepted) -> None:
+        """Take the node to be the machine that is seen now, unless that is proven to be another node's. Then return to
+        what was accepted `before`."""
+        if any(each.proven for each in self.contradictions(node)):
+            self._keep(node, before)
+            return
         learned = identity.learned(self.rack.nodes[node], self.rack)
         self._keep(node, msgspec.structs.replace(learned, waived=()))
         self._keep(node, msgspec.structs.replace(learned, waived=identity.waivers(node, self.rack)))
@@ -201,7 +206,10 @@ class KnownMachines:
         self.close()
         self._timer = None
         kind, now = FINDINGS[FINDING], time.time()
-        for node in self._store.nodes:
+        due, self._reported = self.rack.take_affected() | self._reported | self._alive.keys(), set()
+        for node in sorted(due & self._store.nodes.keys()):
             lines = tuple(each.text for each in self.contradictions(node))
+            if lines:
+                self._reported.add(node)
             found = {FINDING: Finding(kind.id, kind.severity, kind.cause, kind.remedy, now, lines)} if lines else {}
             self._raised.settle(node, (FINDING,), found)

@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import importlib
+import math
 import time
 from collections.abc import Callable, Collection, Coroutine
 from typing import TYPE_CHECKING, Any, Final
@@ -84,6 +85,7 @@ class Survey:
         self._logins: dict[str, tuple[str, float, bool]] = {}  # route, monotonic time, whether it answered
         self._unanswered: dict[str, tuple[object, ...]] = {}  # in which session a BMC let a reading time out
         self._connecting: dict[str, Host] = {}  # an old connection may lead to a machine that has died since
+        self._read_at: dict[str, float] = {}  # monotonic time when each BMC last said which machine it has
         self._voters_due = 0.0
         self._was_on: set[str] = set()
 
@@ -91,12 +93,15 @@ class Survey:
 
     async def survey(self, nodes: Collection[str], depth: Depth, among: int) -> None:
         nodes = [node for node in nodes if node in self._store.nodes]
+        if among > FEW and depth in (Depth.GLANCE, Depth.BMC) and len(nodes) > 1:  # each BMC is read at its turn
+            await _within(None, self._ask_voters(depth))
+            return
         readings = (False, True) if depth is Depth.FULL and among <= FEW else (False,)  # the UUID must not wait
         bmcs = [task for node in nodes for full in readings if (task := self._ask_bmc(node, full=full))]
         for_bmc = SLOW if len(nodes) == 1 and depth is not Depth.SSH else PATIENCE  # one slow BMC delays no other node
         if among > FEW and depth in (Depth.GLANCE, Depth.BMC):
             await _within(None, self._ask_voters(depth))
-            await _within(for_bmc if len(nodes) == 1 else 0.0, bmcs)
+            await _within(for_bmc, bmcs)
             return
         if depth in (Depth.SSH, Depth.FULL):
             await asyncio.gather(_within(for_bmc, bmcs), self._ask_systems(nodes, depth, own=True))
@@ -105,6 +110,18 @@ class Survey:
             await self._ask_systems([node for node in nodes if self._in_doubt(node)], depth, own=False)
         if depth is not Depth.SSH and (doubtful := [node for node in nodes if self._may_be_another(node)]):
             await self._find_owners(doubtful, set(nodes), depth)
+
+    async def reread_bmc(self, node: str, since: float) -> None:
+        evidence = self._known.rack.nodes.get(node)
+        for _ in range(2):  # one lost answer may be chance
+            if evidence is None or not evidence.marks["bmc"] or self._read_at.get(node, -math.inf) >= since:
+                return
+            if self._machines.unusable(node) is not None:
+                return
+            task = self._spawn(node, "bmc False", lambda: self._read_bmc(node, full=False))
+            await _within(SLOW, [task])
+            if not task.done():
+                return
 
     def _ask_voters(self, depth: Depth) -> list[asyncio.Task[None]]:
         """Confirm the voters for an order that is too large for logging in everywhere: they are few, and none of its
@@ -150,6 +167,10 @@ class Survey:
         marks = evidence.marks if evidence is not None else {}
         return marks.get("bmc", {}).get("uuid", ""), marks.get("ssh", {}).get("uuid", "")
 
+    def protocol(self, node: str) -> str:
+        evidence = self._known.rack.nodes.get(node)
+        return evidence.protocol if evidence is not None else ""
+
     def wiped(self, node: str, *, replaced: bool) -> None:
         self._known.forget(node, ("ssh", "dhcp", "bmc") if replaced else ("ssh",))
         self._logins.pop(node, None)
@@ -157,9 +178,10 @@ class Survey:
             self._sessions.pop(node, None)
 
     async def accept(self, node: str) -> None:
+        before = self._known.rack.nodes[node].accepted
         self._known.forget(node, ("bmc", "console", "ssh", "installer", "dhcp"))
         await self.read_all((node,))
-        self._known.accept(node)
+        self._known.accept(node, before)
 
     # --- for the engine -------------------------------------------------------------------------------------------
 
@@ -349,9 +371,12 @@ class Survey:
             return Power.UNKNOWN
 
     def _ask_bmc(self, node: str, *, full: bool = False) -> asyncio.Task[None] | None:
-        """Read a BMC once in each session. `full`: also serial number and model, which take IPMI some more requests."""
+        """Read a BMC once in each session, and again while it is in doubt. `full`: also serial number and model, which
+        take IPMI some more requests."""
         session = self._session(node)
         done = self._sessions.get(node) in ((*session, True), (*session, full))
+        if done and time.monotonic() - self._read_at.get(node, math.inf) >= FRESH:
+            done = not any(each.is_about_bmc for each in self._known.contradictions(node))  # it may have moved back
         if done or not session[0] or self._machines.unusable(node) is not None:
             return None
         return self._spawn(node, f"bmc {full}", lambda: self._read_bmc(node, full=full))
@@ -361,6 +386,18 @@ class Survey:
         return self._route(node, "bmc"), state.bmc.since if state is not None else 0.0
 
     async def _read_bmc(self, node: str, *, full: bool) -> None:
+        """If the BMC reports what another node's did, ask that one again: the two may have changed addresses."""
+        before = self.marks(node)[0]
+        await self._read_one_bmc(node, full=full)
+        uuid = self.marks(node)[0]
+        if uuid != before and self._known.rack.count("bmc", uuid) == 2:
+            other = next(each.node.name for each in self._known.rack.all("bmc", uuid) if each.node.name != node)
+            if self._machines.unusable(other) is None:
+                with contextlib.suppress(TimeoutError):
+                    async with asyncio.timeout(PATIENCE):
+                        await self._read_one_bmc(other, full=False)
+
+    async def _read_one_bmc(self, node: str, *, full: bool) -> None:
         route = self._route(node, "bmc")
         try:
             reading = await self._machines.controller(node).identity(full=full)
@@ -373,11 +410,17 @@ class Survey:
             return
         if route != self._route(node, "bmc"):
             return
-        self._sessions[node] = (*self._session(node), full)
+        self._read_at[node] = time.monotonic()
+        if full or self._sessions.get(node) != (*self._session(node), True):
+            self._sessions[node] = (*self._session(node), full)
         before = self._known.rack.nodes[node].reading("bmc")
         if before is not None and before.uuid == reading.uuid:
             reading = replace(reading, serial=reading.serial or before.serial, model=reading.model or before.model)
-        self._store.tell(node, "bmc", FactsSeen(reading))
+        elif before is not None and not full and before.protocol == reading.protocol:
+            self._sessions[node] = (*self._session(node), False)  # another machine has another serial number
+        known = self._store.states[node].facts.identity("bmc")
+        if known is None or replace(known, at=reading.at) != reading:
+            self._store.tell(node, "bmc", FactsSeen(reading))
 
     def _spawn(self, node: str, source: str, read: Callable[[], Coroutine[Any, Any, None]]) -> asyncio.Task[None]:
         """Return the task that reads a source; the one that does already, if there is one."""

@@ -58,6 +58,10 @@ class BmcDefaults(BmcOptions, _Login):
     """Settings from `bmc_defaults`. A node's own `bmc` may override them."""
 
     power: PowerCommands | None = None
+    # By keyword only, so that `power` keeps the place among the arguments that it had before these existed.
+    timeout: int = field(default=0, kw_only=True)
+    jump: str = field(default="", kw_only=True)
+    quirks: tuple[tuple[str, bool], ...] = field(default=(), kw_only=True)
 
 
 def read_bmc_settings(section: Section, base: BmcDefaults, directory: Path) -> BmcDefaults:

@@ -28,7 +28,7 @@ def read_actions(top: Section, source: Source) -> dict[str, OwnCommand]:
     return {name: command for name, command in read.items() if command is not None}
 
 
-def read_hooks(top: Section, source: Source, nodes: Collection[Machine]) -> dict[str, OwnCommand]:
+def read_hooks(top: Section, source: Source, nodes: Collection[Machine] = ()) -> dict[str, OwnCommand]:
     section = source.section(top, "hooks", HOOKS)
     given = {name: node for name in HOOKS if (node := section.at(name)) is not None}
     read = {name: read_own(node, f"hooks.{name}", source.problems, HOOK_KEYS) for name, node in given.items()}
@@ -44,7 +44,7 @@ def read_own(node: Node, label: str, problems: Problems, known: tuple[str, ...])
     """Read one command: a list of words, or a mapping with `command`. Return None if there is no valid command."""
     own = _read_own(node, label, problems, known)
     if own is not None and (why := placeholders.misspelt(own.command)):
-        problems.warning(node, f"{label}: {why} It is not run until this is corrected")
+        problems.warning(node, f"{label}: {why} It is passed on as it is")
     return own
 
 

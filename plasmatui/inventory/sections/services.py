@@ -62,10 +62,10 @@ def _bios(section: Section) -> tuple[tuple[str, str], ...]:
 
 
 def read_services(
-    top: Section, source: Source, profiles: dict[str, Profile], nodes: Sequence[Node]
+    top: Section, source: Source, profiles: dict[str, Profile] | None = None, nodes: Sequence[Node] = ()
 ) -> dict[str, Service]:
     """Read the services. `kubernetes`, `slurm` and `ceph` need no entry, and their entry needs no kind."""
-    services = dict(catalogue.SERVICES)
+    services, profiles = dict(catalogue.SERVICES), profiles or {}
     port = fields.integer(1, 65535)
     for name, value in source.named(top, "services"):
         given = Section(value, f"services.{name}", source.problems)

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
+from plasmatui.model.identity import FINDING
 from plasmatui.model.operation import NodePlan, Order, Step
 from plasmatui.model.orders.members import AcceptOrder
 from plasmatui.model.step import Effect, Phase
 from plasmatui.operations.kind import does
+from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.ports import Depth
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.work import NodeWork
@@ -31,7 +33,8 @@ async def look(order: AcceptOrder, plans: tuple[NodePlan, ...], site: Site) -> t
 
 
 def _notes(node: str, site: Site) -> tuple[str, ...]:
-    waived = (f"{node}: accepted although {each.text}" for each in site.identities.contradictions(node))
+    verb = {False: "accepted although", True: "not accepted as long as"}
+    waived = (f"{node}: {verb[each.proven]} {each.text}" for each in site.identities.contradictions(node))
     return (f"{node}: {_machine(node, site)}", *waived)
 
 
@@ -40,7 +43,15 @@ async def accept(work: NodeWork, order: AcceptOrder) -> None:
     """Run the step."""
     identities = work.site.identities
     work.update(before="; ".join(each.text for each in identities.contradictions(work.node)) or "no contradiction")
-    await work.act("accept", lambda: identities.accept(work.node))
+
+    async def read_again() -> None:
+        await identities.accept(work.node)
+        if proven := [each for each in identities.contradictions(work.node) if each.proven]:
+            raise NodeFailedError(
+                FINDING, f"{work.node}: not accepted, because {proven[0].text}. Correct the inventory"
+            )
+
+    await work.act("accept", read_again)
     work.update(after=f"accepted: {_machine(work.node, work.site)}")
 
 

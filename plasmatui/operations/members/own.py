@@ -51,7 +51,7 @@ def words_for(own: OwnCommand, node: str, inventory: Inventory) -> tuple[str, ..
 
 def unusable(label: str, own: OwnCommand, node: str, inventory: Inventory) -> str:
     """Return why a placeholder of the command `label` cannot be replaced for a node, "" if all can."""
-    why = placeholders.misspelt(own.command) or placeholders.missing(own.command, inventory.nodes[node])
+    why = placeholders.missing(own.command, inventory.nodes[node])
     return why and f"{node}: {label}: {why}"
 
 

@@ -14,8 +14,9 @@ import msgspec
 
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.identity import FINDING, NEW_HARDWARE
-from plasmatui.model.node import NodeState
+from plasmatui.model.node import NodeLock, NodeState
 from plasmatui.model.operation import Basis, NodePlan, Order, Step
+from plasmatui.model.starting import TO_BMCS
 from plasmatui.model.wire import Problem
 from plasmatui.operations.kinds import kind_of
 from plasmatui.operations.runner.locking import building_from
@@ -25,6 +26,8 @@ from plasmatui.operations.runner.usage import Use, drains, in_use, known_use, ob
 
 WIPED: Final = "wiped:"
 """Journal key prefix, before a node's name: the mark of the last operation that destroyed data on it."""
+
+UNLOCKED: Final = "-"
 
 IDLE, BUSY = "idle", "busy"
 
@@ -38,6 +41,7 @@ _CHANGES: Final = {
     "data": "another operation has wiped or restored it",
     "bmc": "its BMC reports another machine",
     "system": "another machine answers at its address",
+    "running": "its system has been changed",
 }
 """What a difference in each digest of a basis means."""
 
@@ -55,6 +59,8 @@ class Contract:
         self._kind = kind_of(order)
         self._site = site = building_from(site, order)
         self._count = count
+        self.on_system = self._kind.on_system
+        self.to_bmc = self._kind.bmc or self._kind.powers or isinstance(order, TO_BMCS)
         self._retry = retry
         self._neutral = dataclasses.replace(
             site, machines=cast(Machines, _AnyBmc()), state=NodeState, cordoned=frozenset
@@ -64,12 +70,12 @@ class Contract:
 
     async def observe(self, nodes: Collection[str]) -> None:
         """Read which machines the nodes are and, before data is destroyed, whether they are in use."""
-        disturbed = [node for node in nodes if self._disturbs(node)]
-        if not disturbed:
+        asked = [node for node in nodes if self._needs_identity(node)]
+        if not asked:
             return
-        destroyed = [node for node in disturbed if self._destroys(node)]
-        depth = Depth.GLANCE if self._kind.urgent else Depth.BMC if self._kind.bmc else Depth.SSH
-        survey = self._site.identities.survey(disturbed, Depth.FULL if destroyed else depth, self._count)
+        destroyed = [node for node in asked if self._destroys(node)]
+        depth = Depth.GLANCE if self._kind.urgent else Depth.BMC if self.to_bmc else Depth.SSH
+        survey = self._site.identities.survey(asked, Depth.FULL if destroyed else depth, self._count)
         if not destroyed:
             await survey
             return
@@ -79,14 +85,32 @@ class Contract:
 
     def contradiction(self, node: str, system: str = "") -> Problem | None:
         """Return why the order might reach another machine than the one that was meant, or None."""
-        if not (self._kind.powers or self._disturbs(node)):
+        if not self._needs_identity(node):
             return None
         found = self._site.identities.contradictions(node, system)
         first = next((each for each in found if not (self._kind.replaces and each.kind in NEW_HARDWARE)), None)
         if first is None:
             return None
-        remedy = f"Correct the inventory; if it is right, plasmatui accept {node} accepts this machine"
-        return Problem(FINDING, f"{node}: {first.text}. {remedy}")
+        accept = (
+            ""
+            if any(each.proven for each in found)
+            else f"; if it is right, plasmatui accept {node} accepts this machine"
+        )
+        return Problem(FINDING, f"{node}: {first.text}. Correct the inventory{accept}")
+
+    async def another_bmc(self, node: str, since: float) -> Problem | None:
+        """Ask the node's BMC which machine it has. Return why that is not the node's, or None.
+
+        Args:
+            since: an answer after this monotonic time is new enough.
+        """
+        identities = self._site.identities
+        await identities.reread_bmc(node, since)
+        found = (each for each in identities.contradictions(node) if each.is_about_bmc)
+        first = next((each for each in found if not (self._kind.replaces and each.kind in NEW_HARDWARE)), None)
+        if first is None:
+            return None
+        return self.contradiction(node) or Problem(FINDING, f"{node}: {first.text}")
 
     def objection(self, node: str, system: str = "") -> Problem | None:
         """Return why the order must not be carried out on a node, whatever was confirmed, or None."""
@@ -113,7 +137,7 @@ class Contract:
         site = self._site
         if node not in site.inventory().nodes:
             return Basis(entry=_digest(None))
-        same = self._disturbs(node) and not self._kind.replaces
+        same = self._needs_identity(node) and not self._kind.replaces
         bmc, system = (mark and _digest(mark) for mark in (site.identities.marks(node) if same else ("", "")))
         return Basis(
             entry=_digest(_entry((site.latest or site.inventory)(), node)),
@@ -123,21 +147,32 @@ class Contract:
             bmc=bmc,
             system=system,
             use=self._use_word(node),
+            protocol=site.identities.protocol(node) if bmc else "",
+            running=running_of(site.state(node)) if self._kind.on_system else "",
+            lock=UNLOCKED if (lock := _lock_of(site.state(node))) is None else _digest((lock.uid, lock.since)),
         )
 
-    def differences(self, node: str, confirmed: Basis) -> tuple[str, ...]:
+    def differences(self, node: str, confirmed: Basis, system: str = "") -> tuple[str, ...]:
         """Return in words how the node differs from what was confirmed. What is unknown on either side is no
-        difference, and neither is work that has left the node."""
-        now = self.basis(node)
+        difference, and neither is work that has left the node, a lock that has ended, or that somebody has given the
+        node the very `system` that it is to get."""
+        now, state = self.basis(node), self._site.state(node)
+        if now.protocol != confirmed.protocol:
+            now = msgspec.structs.replace(now, bmc="")
+        if (facts := state.facts.system) is not None and system and facts.base == facts.next == system:
+            now = msgspec.structs.replace(now, running="")
         parts = ((getattr(confirmed, name), getattr(now, name), text) for name, text in _CHANGES.items())
         found = [text for before, after, text in parts if before and after and before != after]
         if (confirmed.use, now.use) == (IDLE, BUSY):
             found.append(f"it was idle, and now runs {', '.join(self._use(node).running)}")
+        if confirmed.lock not in ("", now.lock) and (lock := _lock_of(state)) is not None:
+            found.append(f"{lock.who} has locked it: {lock.reason}")
         return tuple(found)
 
     def completed(self, node: str, confirmed: Basis) -> Basis:
-        """Return a confirmed basis with its unknown parts as they are now."""
-        return msgspec.structs.replace(self.basis(node), **msgspec.to_builtins(confirmed))
+        """Return a confirmed basis with its unknown parts as they are now. The last reading of its system may be
+        old, so that stays unknown."""
+        return msgspec.structs.replace(self.basis(node), **{"running": ""} | msgspec.to_builtins(confirmed))
 
     def wiped(self, node: str) -> None:
         """Note that the node's data is being destroyed."""
@@ -155,6 +190,9 @@ class Contract:
             return BUSY if use.services or use.work else IDLE
         return "" if not use.counted or self._destroys(node) else BUSY if use.work else IDLE
 
+    def _needs_identity(self, node: str) -> bool:
+        return self.to_bmc or self.on_system or self._disturbs(node)
+
     def _disturbs(self, node: str) -> bool:
         return any(step.disruptive or step.destroys for step in self.steps_of(node))
 
@@ -168,6 +206,17 @@ class Contract:
             steps = self._kind.steps(self.order, node, self._neutral) if node in inventory.nodes else ()
             known = self._steps[node] = self.order, inventory, steps
         return known[2]
+
+
+def running_of(state: NodeState) -> str:
+    """Return `Basis.running` for a node as it was last read."""
+    facts = state.facts.system
+    return _digest((facts.running, facts.next)) if facts is not None and facts.running else ""
+
+
+def _lock_of(state: NodeState) -> NodeLock | None:
+    lock = state.lock
+    return lock if lock is not None and (not lock.until or lock.until > time.time()) else None
 
 
 def entry_is_outdated(node: str, site: Site) -> bool:

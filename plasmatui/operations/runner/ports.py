@@ -167,6 +167,13 @@ class Identities(Protocol):
     async def survey(self, nodes: Collection[str], depth: Depth, among: int) -> None:
         """Read what is missing, for a few seconds at most. `among`: number of nodes of the whole order."""
 
+    async def reread_bmc(self, node: str, since: float) -> None:
+        """Ask a BMC which machine it has, unless it has said so after the monotonic time `since`, or never did. Its
+        address may lead to another one by now."""
+
+    def protocol(self, node: str) -> str:
+        """Return by which protocol the BMC's mark was read."""
+
     def contradictions(self, node: str, system: str = "") -> tuple[Contradiction, ...]:
         """See `identity.contradictions`."""
 
@@ -180,7 +187,7 @@ class Identities(Protocol):
         """Forget the node's old system, and its old hardware if that is `replaced`."""
 
     async def accept(self, node: str) -> None:
-        """Read the node again, and take it to be that machine from now on."""
+        """Read the node again, and take it to be that machine from now on, unless a proven contradiction stays."""
 
 
 class NoIdentities:
@@ -188,6 +195,12 @@ class NoIdentities:
 
     async def survey(self, nodes: Collection[str], depth: Depth, among: int) -> None:
         pass
+
+    async def reread_bmc(self, node: str, since: float) -> None:
+        pass
+
+    def protocol(self, node: str) -> str:
+        return ""
 
     def contradictions(self, node: str, system: str = "") -> tuple[Contradiction, ...]:
         return ()

@@ -303,6 +303,7 @@ class Run:
             contract=self._contract,
             unattended=record.unattended,
             overridden=frozenset(record.overridden),
+            break_lock=record.break_lock,
         )
         return NodeWork(node, steps, self._site, context, disturbed=node.node in self._disturbed)
 

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Awaitable, Callable
 from typing import Final
 
 from plasmatui.model.operation import Basis
 from plasmatui.operations.runner.context import OperationContext
+from plasmatui.operations.runner.contract import FRESH
 from plasmatui.operations.runner.endings import STOP, NodeFailedError
 from plasmatui.operations.runner.site import Site
 
@@ -33,12 +35,24 @@ class TurnCheck:
         self._contract = context.contract
         self._unattended = context.unattended
         self._ask = ask
+        self._origin, self._break_lock = context.origin, context.break_lock
+        self._begun = time.monotonic()
+
+    async def before_bmc(self) -> None:
+        """Return unless the node's BMC now reports another machine.
+
+        Raises:
+            NodeFailedError: "identity-mismatch".
+        """
+        since = max(self._begun, time.monotonic() - FRESH)
+        if (problem := await self._contract.another_bmc(self._node, since)) is not None:
+            raise NodeFailedError(problem.id, problem.message)
 
     async def before_disturbing(self, basis: Basis, accept: Callable[[Basis], None]) -> None:
         """Return when the node is as `basis` describes it, or a person has accepted the difference.
 
         Raises:
-            NodeFailedError: "identity-mismatch", "refused".
+            NodeFailedError: "identity-mismatch", "locked", "refused".
             NodeLeftError: the operation was cancelled during the question.
         """
         node = self._node
@@ -47,7 +61,9 @@ class TurnCheck:
             await self._contract.observe((node,))
             if (problem := self._contract.objection(node, self.system)) is not None:
                 raise NodeFailedError(problem.id, problem.message)
-            differences = self._contract.differences(node, basis)
+            if basis.lock and not self._break_lock and (locked := self._site.locked((node,), self._origin)):
+                raise NodeFailedError("locked", f"{locked}; it was not disturbed")
+            differences = self._contract.differences(node, basis, self.system)
             if not differences:
                 return
             basis = self._contract.basis(node)

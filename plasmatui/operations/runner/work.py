@@ -10,7 +10,7 @@ import contextlib
 import functools
 import time
 from collections import deque
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterable, Iterator
 from typing import Final, TypeVar, cast
 
 import msgspec
@@ -20,9 +20,10 @@ from plasmatui.model.command import CommandError
 from plasmatui.model.event import Payload
 from plasmatui.model.operation import Basis, NodeRecord, Step, StepRecord
 from plasmatui.model.phases import Phases
-from plasmatui.model.step import record_of
+from plasmatui.model.step import Phase, record_of
 from plasmatui.model.system import flake_of
 from plasmatui.model.words import OperationState, StepResult
+from plasmatui.operations.runner.checked_bmc import CheckedBmc
 from plasmatui.operations.runner.context import OperationContext
 from plasmatui.operations.runner.endings import (
     AGAIN,
@@ -110,6 +111,7 @@ class NodeWork:
         self._met: set[str] = set()
         self._check = TurnCheck(self.node, site, context, functools.partial(self.ask, undisturbed=True))
         self._untouched = not any(self.history.was_begun(step.id) for step in steps if step.disruptive or step.destroys)
+        self._switching = [step for step in steps if step.phase is Phase.SWITCH and context.contract.on_system]
         self._guard = GuardCheck(
             self.node,
             site.guard,
@@ -186,9 +188,12 @@ class NodeWork:
                     self._guard.resume()
                 return
             await self.check_records()
+            if self._context.contract.to_bmc and not self._has_begun(self._steps.values()):
+                with self._cancellable():
+                    await self._check.before_bmc()
             if step.disruptive:
                 await self._pass_guard(step, restores=restores)
-            elif step.destroys:
+            elif step.destroys or (step in self._switching and not self._has_begun(self._switching)):
                 await self.check_plan()
             if step.destroys and not restores:
                 self.check_identity()
@@ -222,7 +227,7 @@ class NodeWork:
             effective = True
         except NodeFailedError as error:
             if self.record.steps[-1].result is StepResult.FAILED:  # a command that fails may have begun a reboot
-                effective = error.id not in ("rejected", "unsupported")
+                effective = error.id not in ("rejected", "unsupported", "identity-mismatch")
             raise
         finally:
             self.site.guard.act_ends(self.node, effective=effective)
@@ -258,13 +263,8 @@ class NodeWork:
 
         Raises: as `look`.
         """
-        try:
+        with self._cancellable():
             await self._may_go_on()
-        except asyncio.CancelledError:
-            if not self._is_left():
-                raise
-            self._uncancel()
-            raise NodeLeftError(self._left()) from None
 
     async def check_records(self) -> None:
         """Check that everything the node's steps write can be written. Skip this once the node is disturbed:
@@ -322,7 +322,7 @@ class NodeWork:
     def controller(self) -> Controller:
         """Return the node's controller, used on behalf of the user who gave the order. Raises `BmcError` without a
         BMC."""
-        return self.site.machines.controller(self.node, self.by)
+        return cast(Controller, CheckedBmc(self.site.machines.controller(self.node, self.by), self._check.before_bmc))
 
     # --- for the runner -------------------------------------------------------------------------------------------
 
@@ -365,7 +365,32 @@ class NodeWork:
         """Wait while the operation is held. Then compare the node with the plan, unless it is disturbed already."""
         await self._open_gate()
         if self._untouched:
-            await self._check.before_disturbing(self.record.basis or Basis(), lambda now: self.update(basis=now))
+            await self._check.before_disturbing(self._basis(), lambda now: self.update(basis=now))
+
+    def _basis(self) -> Basis:
+        """Return what must still hold. Once the node is being given its system, that is its own doing. A lock does not
+        stop an order halfway that has no step to disturb the node with."""
+        basis, steps = self.record.basis or Basis(), self._steps.values()
+        if self._has_begun(self._switching):
+            basis = msgspec.structs.replace(basis, running="")
+        if not any(step.effect.disturbs for step in steps) and self._has_begun(steps):
+            basis = msgspec.structs.replace(basis, lock="")
+        return basis
+
+    def _has_begun(self, steps: Iterable[Step]) -> bool:
+        """Whether this run or an earlier one has begun one of these steps that changes something."""
+        return any(step.effect.changes and self.history.begun(step.id) for step in steps)
+
+    @contextlib.contextmanager
+    def _cancellable(self) -> Iterator[None]:
+        """Let a cancel of the operation end a wait between two steps with `NodeLeftError`."""
+        try:
+            yield
+        except asyncio.CancelledError:
+            if not self._is_left():
+                raise
+            self._uncancel()
+            raise NodeLeftError(self._left()) from None
 
     async def _begin(self, step: Step, begin: float = 0.0) -> StepRecord:
         await self._open_gate()
@@ -449,13 +474,8 @@ class NodeWork:
             NodeFailedError: "refused".
             NodeLeftError: the operation was cancelled.
         """
-        try:
+        with self._cancellable():
             refusal = await self._guard.ask(self._patience(), restores=restores, step=step)
-        except asyncio.CancelledError:
-            if not self._is_left():
-                raise
-            self._uncancel()
-            raise NodeLeftError(self._left()) from None
         if refusal:
             self._audit(step, f"refused: {refusal}")
             raise NodeFailedError("refused", f"{self.node}: {refusal}")

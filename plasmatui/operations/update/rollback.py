@@ -169,7 +169,7 @@ async def _chosen_by_version_020(work: NodeWork) -> int:
     return (await observe_nixos(work.node, work.site)).generation
 
 
-@does(RollbackOrder, steps, bmc=False, look=look, waves=_waves)
+@does(RollbackOrder, steps, bmc=False, look=look, waves=_waves, on_system=True)
 async def rollback(work: NodeWork, order: RollbackOrder) -> None:
     """Roll the node back to the generation, or leave it as it was."""
     target, good = await remember_target(work, order.to, _targets(order).get(work.node))

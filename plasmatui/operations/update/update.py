@@ -69,7 +69,7 @@ async def _look(plan: NodePlan, site: Site) -> NodePlan:
     return msgspec.structs.replace(plan, notes=(*plan.notes, note))
 
 
-@does(UpdateOrder, steps, bmc=False, look=look, waves=_waves)
+@does(UpdateOrder, steps, bmc=False, look=look, waves=_waves, on_system=True)
 async def update(work: NodeWork, order: UpdateOrder) -> None:
     """Update the node to its new system, or leave it as it was."""
     if order.ssh_port:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+import random
 import uuid
 
 import pytest
@@ -110,11 +111,45 @@ WRONG = {
 
 
 @pytest.mark.parametrize("name", WRONG)
-def test_contradiction_is_found_and_can_be_waived(name):
+def test_contradiction_is_found_and_can_be_waived_unless_it_proves_a_swap(name):
     first, *others = WRONG[name]
     assert kinds(first, *others) == [name.split()[0]]
     accepted = identity.Accepted(waived=identity.waivers("n1", rack(first, *others)))
-    assert kinds(dataclasses.replace(first, accepted=accepted), *others) == []
+    proven = [kind for kind in kinds(first, *others) if kind in ("crossed", "mac", "boots", "on")]
+    assert kinds(dataclasses.replace(first, accepted=accepted), *others) == proven
+    stored = identity.Accepted(waived=tuple(each.key for each in contradictions("n1", rack(first, *others))))
+    assert kinds(dataclasses.replace(first, accepted=stored), *others) == proven, "as an older version accepted it"
+
+
+@pytest.mark.parametrize(
+    ("own", "other", "hostname", "found"),
+    [
+        ("web1-ams", "web1", "web1.ams.example.com", []),
+        ("web1", "web1-ams", "web1.ams.example.com", []),
+        ("web1.ams", "web1", "web1", []),
+        ("web1.ams", "web1.fra", "web1.fra.example.com", ["host"]),
+        ("db1", "web1-ams", "web1.ams.example.com", ["host"]),
+        ("db1", "web1.example.com", "web1", ["host"]),
+    ],
+)
+def test_host_names_are_compared_whole_first(own, other, hostname, found):
+    assert kinds(node(own, ssh={"hostname": hostname}), node(other)) == found
+
+
+def test_only_nodes_that_new_evidence_affects_are_judged_again():
+    dice, names = random.Random(1), [f"n{number}" for number in range(30)]
+    uuids = [str(uuid.uuid5(uuid.NAMESPACE_DNS, name)) for name in names]
+    known = rack(*(node(name, bmc=value, ssh=value) for name, value in zip(names, uuids, strict=True)))
+    reported, judged = {}, 0
+    for _ in range(400):
+        ssh = {"uuid": dice.choice(uuids[:6]), "hostname": dice.choice(names[:6]), "model": dice.choice(("", "R650"))}
+        new = node(dice.choice(names[:6]), bmc=dice.choice(uuids[:6]), ssh=ssh)
+        known.put(dataclasses.replace(new, alive=dice.choice(("", "", "SSH answers")), silent=dice.random() < 0.3))
+        due = known.take_affected() | {name for name, found in reported.items() if found}
+        reported |= {name: contradictions(name, known) for name in due}
+        assert reported == {name: contradictions(name, known) for name in names}
+        judged += len(due)
+    assert judged < 400 * len(names) / 2
 
 
 def test_system_of_another_host_is_a_contradiction_even_if_that_is_no_node():

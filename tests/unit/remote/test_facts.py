@@ -74,7 +74,7 @@ class Shell:
         return Completed(done.returncode, done.stdout, done.stderr)
 
     async def run(self, argv, *, sudo, **_):
-        assert sudo is False
+        assert sudo is None, "as the inventory says"
         return self._run(argv)
 
 

@@ -1,0 +1,28 @@
+"""A node's BMC for the steps of an operation, which may come hours after the node was compared with the plan."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+
+from plasmatui.bmc.controller import Controller
+from plasmatui.model.bmc import BootDevice
+from plasmatui.model.words import PowerAction
+
+
+class CheckedBmc:
+    """A `Controller` that awaits `check` before it changes the power or the boot device."""
+
+    def __init__(self, controller: Controller, check: Callable[[], Awaitable[None]]) -> None:
+        self._controller = controller
+        self._check = check
+
+    async def order_power(self, action: PowerAction) -> str:
+        await self._check()
+        return await self._controller.order_power(action)
+
+    async def set_boot_device(self, boot: BootDevice) -> None:
+        await self._check()
+        await self._controller.set_boot_device(boot)
+
+    def __getattr__(self, name: str) -> object:
+        return getattr(self._controller, name)
