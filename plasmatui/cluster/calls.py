@@ -13,7 +13,12 @@ _REMOVE: Final = {"etcd": "POST /v3/cluster/member/remove ", "consul": "DELETE /
 
 def running_services(inventory: Inventory) -> frozenset[str]:
     """Return the services that some node runs. A profile that no node has counts for nothing."""
-    used = inventory.profiles.keys() & {node.profile for node in inventory.nodes.values()}
+    unused = set(inventory.profiles)
+    for node in inventory.nodes.values():
+        unused.discard(node.profile)
+        if not unused:  # this is asked for each node of an order
+            break
+    used = inventory.profiles.keys() - unused
     return frozenset(name for profile in used for name in inventory.profiles[profile].services)
 
 

@@ -103,3 +103,12 @@ async def test_a_long_engine_forgets_as_well(start: Start, monkeypatch: pytest.M
         await until(lambda: not (directory / "2").exists(), 60.0)  # noqa: B023
         assert not (directory / "1").exists()
         assert (directory / "3").exists()
+
+
+def test_old_output_makes_room_by_bytes(tmp_path, monkeypatch):
+    monkeypatch.setattr(step_logs, "KEPT_BYTES", 250)
+    for number in range(1, 6):
+        (tmp_path / str(number) / "n1").mkdir(parents=True)
+        (tmp_path / str(number) / "n1" / "log").write_bytes(b"x" * 100)
+    step_logs.prune_by_bytes(tmp_path, frozenset({1}))
+    assert sorted(each.name for each in tmp_path.iterdir()) == ["1", "4", "5"]

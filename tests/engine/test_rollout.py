@@ -115,3 +115,26 @@ async def test_copies_wait_for_a_place_and_for_the_link() -> None:
     hold.set()
     await asyncio.gather(*tasks)
     assert sorted(order) == ["a", "b", "c"]
+
+
+@pytest.mark.simulated_time
+async def test_nodes_far_from_their_turn_report_nothing_and_still_get_it():
+    nodes = [f"n{index}" for index in range(30)]
+    turns, reports, order = Turns(waves(nodes, (), (), 1)), [], []
+
+    async def part(node):
+        turns.ready(node)
+        await turns.turn(node, reports.append)
+        order.append(node)
+        await asyncio.sleep(1.5)
+        turns.ended(NodeRecord(node, OperationState.DONE))
+
+    for node in nodes[:3]:  # the next canary comes from far behind
+        turns.withdraw(node)
+    parts = asyncio.gather(*map(part, nodes[3:]))
+    await asyncio.sleep(0.1)
+    for node in reversed(nodes[:3]):
+        turns.ended(NodeRecord(node, OperationState.CANCELLED))
+    await asyncio.wait_for(parts, 100)
+    assert order == nodes[3:]
+    assert len(reports) < 6 * len(nodes)

@@ -134,9 +134,10 @@ class ConsoleHub:
         return self.always and bool(self._lines)
 
     def refresh_soon(self) -> None:
-        """Schedule one `refresh` for many changes."""
+        """Schedule one `refresh` for many changes. It looks at every node, so a large rack collects them for longer."""
         if self._refreshing is None:
-            self._refreshing = asyncio.get_running_loop().call_soon(self.refresh)
+            delay = len(self._lines) // 100 * 0.01
+            self._refreshing = asyncio.get_running_loop().call_later(delay, self.refresh)
 
     def refresh(self) -> None:
         """Update which consoles must be open, after readers or operations changed."""

@@ -33,6 +33,9 @@ FLUSH = 0.3
 KEPT = 500
 """Number of recent operations whose logs and jobs are kept. Unfinished ones are always kept."""
 
+KEPT_BYTES = 1_000_000_000
+"""The same in bytes, for logs and for jobs. The newest operation is kept whatever its size."""
+
 TIDY_PACE = 3600.0
 """Seconds between two cleanups, because an engine may run for months."""
 
@@ -141,22 +144,39 @@ class OperationLogs:
 
 def prune(directory: Path, unfinished: frozenset[int], kept: int = KEPT) -> None:
     """Remove the logs of old operations by their numbers. Never raises."""
-    try:
-        numbers = sorted(int(entry.name) for entry in directory.iterdir() if entry.name.isdigit())
-    except OSError:
-        return
+    numbers = _numbers(directory)
     for number in numbers[: max(0, len(numbers) - kept)]:
         if number not in unfinished:
             shutil.rmtree(directory / str(number), ignore_errors=True)
 
 
+def prune_by_bytes(directory: Path, unfinished: frozenset[int]) -> None:
+    """Same as `prune`, with as many as fit into `KEPT_BYTES`. This looks at every file, so no start waits for it."""
+    total = kept = 0
+    for number in reversed(_numbers(directory)[-KEPT:]):
+        for folder, _, names in os.walk(directory / str(number)):
+            with contextlib.suppress(OSError):  # a job removes its files while they are counted
+                total += sum(os.lstat(os.path.join(folder, name)).st_size for name in names)
+        if kept and total > KEPT_BYTES:
+            break
+        kept += 1
+    prune(directory, unfinished, kept)
+
+
+def _numbers(directory: Path) -> list[int]:
+    try:
+        return sorted(int(entry.name) for entry in directory.iterdir() if entry.name.isdigit())
+    except OSError:
+        return []
+
+
 async def tidy(directories: Iterable[Path], unfinished: Callable[[], Iterable[int]]) -> None:
-    """Call `prune` for these directories periodically, until cancelled. `unfinished` returns the numbers of running
-    operations."""
+    """Call `prune_by_bytes` for these directories periodically, until cancelled. `unfinished` returns the numbers of
+    running operations."""
     while True:
         await asyncio.sleep(TIDY_PACE)
         for directory in directories:
-            await asyncio.to_thread(prune, directory, frozenset(unfinished()))
+            await asyncio.to_thread(prune_by_bytes, directory, frozenset(unfinished()))
 
 
 def _write(batch: dict[Path, bytearray]) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections.abc import Callable, Collection, Sequence
+from itertools import islice
 from typing import Final
 
 from plasmatui.model.operation import NodeRecord
@@ -41,9 +42,11 @@ class Turns:
         self._unready = set(self._place)
         self._left = [set(wave) for wave in waves]
         self._gates = [asyncio.Event() for _ in waves]
+        self._near = [asyncio.Event() for _ in waves]  # set when the wave before has its turn
         self._withdrawn: set[str] = set()
         self._spared: set[str] = set()
         self._stopped = ""
+        self._current = 0
 
     @property
     def stopped(self) -> str:
@@ -95,13 +98,16 @@ class Turns:
         elif node.state is not OperationState.DONE and not self._stopped:
             word = "failed" if node.state is OperationState.FAILED else "was cancelled"
             self._stopped = f"not begun, since {node.node} {word}"
-            for gate in self._gates:
+            for gate in (*self._gates, *self._near):
                 gate.set()
         self._advance()
 
     async def turn(self, node: str, say: Callable[[str], None]) -> str:
         """Wait for a node's turn. Return "", or why its turn will never come. `say` is called repeatedly with what
-        it waits for."""
+        it waits for, once its wave is the next: a thousand nodes must not each report every node that ends."""
+        if (index := self._place[node]) > 1 and not self._near[index].is_set():
+            say(f"wave {index + 1} of {len(self._waves)}")
+            await self._near[index].wait()
         while not (gate := self._gates[self._place[node]]).is_set():
             say(self.ahead(node))
             with contextlib.suppress(TimeoutError):
@@ -115,13 +121,17 @@ class Turns:
         if self._waves[0] == (node,) and (canary := next(waiting, None)) is not None:
             self._left[self._place[canary]].discard(canary)
             self._left[0].add(canary)
-            self._place[canary] = 0
+            self._near[self._place[canary]].set()
+            self._place[canary] = self._current = 0
             self._waves = ((canary,), *(tuple(each for each in wave if each != canary) for wave in self._waves[1:]))
 
     def _advance(self) -> None:
         if self._unready:
             return
-        for gate, left in zip(self._gates, self._left, strict=True):
-            gate.set()
+        for index, left in enumerate(islice(self._left, self._current, None), self._current):
+            self._current = index
+            self._gates[index].set()
+            for near in self._near[index : index + 2]:
+                near.set()
             if left:
                 return
