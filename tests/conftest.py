@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import pytest_asyncio
 from hypothesis import HealthCheck, settings
 from hypothesis.internal.conjecture import providers
 
@@ -30,7 +31,7 @@ providers._get_local_constants = providers.Constants
 
 REQUIRE_LAB = os.environ.get("PLASMATUI_REQUIRE_LAB") == "1"
 
-pytest_plugins = ("tests.support.tiers",)
+pytest_plugins = ("tests.support.hangs", "tests.support.tiers")
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -48,12 +49,30 @@ def pytest_configure(config: pytest.Config) -> None:
     )
 
 
+SIMULATED = tuple(Path(__file__).parent / folder for folder in ("engine", "ui", "unit/bmc"))
+"""Folders whose asynchronous tests run on simulated time, unless they are marked `real_time`."""
+
+
+def _is_on_simulated_time(item: pytest.Item) -> bool:
+    if item.get_closest_marker("real_time"):
+        return False
+    return bool(item.get_closest_marker("simulated_time")) or any(map(item.path.is_relative_to, SIMULATED))
+
+
 def pytest_asyncio_loop_factories(item: pytest.Item) -> dict[str, Callable[[], asyncio.AbstractEventLoop]]:
-    if item.get_closest_marker("simulated_time"):
+    if _is_on_simulated_time(item):
         from tests.support.quickloop import QuickLoop
 
         return {"simulated": QuickLoop}
     return {"real": asyncio.new_event_loop}
+
+
+@pytest.fixture(autouse=True)
+def _simulated_time(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
+    if pytest_asyncio.is_async_test(request.node) and _is_on_simulated_time(request.node):
+        from tests.support.quickloop import simulate_time
+
+        simulate_time(monkeypatch)
 
 
 def _is_there(name: str) -> bool:

@@ -47,7 +47,7 @@ class Server:
 
     def fetch(self, ip: str, path: str, status: int = 200, size: int = 1000) -> None:
         """A machine's iPXE fetches a file."""
-        stamp = time.strftime("%d/%b/%Y:%H:%M:%S +0000", time.gmtime())
+        stamp = time.strftime("%d/%b/%Y:%H:%M:%S +0000", time.gmtime(time.time()))
         line = f'{ip} - - [{stamp}] "GET {path} HTTP/1.1" {status} {size} "-" "iPXE/1.21.1"'
         self.write(self.http, line)
 

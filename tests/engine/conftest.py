@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import dataclasses
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack
@@ -15,10 +14,12 @@ from plasmatui.cli.main import run
 from plasmatui.engine.engine import Engine
 from plasmatui.engine.process.process import make_directories
 from plasmatui.inventory.inventory import Inventory
+from plasmatui.model.words import Power
 from plasmatui.paths import engine_paths
 from tests.engine.bootserver import IPS, MACS, Server
 from tests.engine.fakes import FakeBackend, rack
 from tests.engine.running import Running, Start, until
+from tests.support.quickloop import in_thread
 
 __all__ = ("Running", "Start", "until")
 
@@ -28,7 +29,9 @@ async def start(private_directories: Path) -> AsyncIterator[Start]:
     """Starts engines, which end with the test."""
     async with AsyncExitStack() as stack:
 
-        async def make(count: int = 3, *, inventory: Inventory | None = None, idle: float | None = None) -> Running:
+        async def make(
+            count: int = 3, *, inventory: Inventory | None = None, idle: float | None = None, on: tuple[str, ...] = ()
+        ) -> Running:
             inventory = inventory or rack(count, private_directories / "inventory.yaml")
             paths = engine_paths(inventory.path)
             make_directories(paths)
@@ -36,6 +39,8 @@ async def start(private_directories: Path) -> AsyncIterator[Start]:
 
             def backend(*arguments: object) -> FakeBackend:
                 made.append(FakeBackend(*arguments))  # type: ignore[arg-type]
+                for node in on:
+                    made[-1].machines[node].power_is = Power.ON
                 return made[-1]
 
             engine = await Engine.start(paths, inventory, backend, idle=idle)  # type: ignore[arg-type]
@@ -53,7 +58,7 @@ def command(private_directories, capsys):
     path.touch()  # before the engine starts: it would read a file that changes later
 
     async def give(line):
-        code = await asyncio.to_thread(run, ["-i", str(path), *line.split()])
+        code = await in_thread(run, ["-i", str(path), *line.split()])
         return code, "".join(capsys.readouterr())
 
     return give

@@ -15,8 +15,6 @@ from plasmatui.client import EngineClient, EngineError, EngineUnreachableError, 
 from plasmatui.model import wire
 from tests.engine.conftest import Start, until
 
-pytestmark = pytest.mark.simulated_time
-
 
 async def test_a_lost_engine_fails_what_waits_and_is_told_once(start: Start) -> None:
     running = await start(1)

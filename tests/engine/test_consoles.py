@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import errno
 import os
+import threading
 import time
 from collections.abc import AsyncIterator
 from pathlib import Path
@@ -238,10 +239,14 @@ async def test_nodes_without_a_console(rig: Rig) -> None:
     assert rig.hub.state("b").status is ConsoleStatus.CLOSED
 
 
+@pytest.mark.real_time
 async def test_a_slow_disk_never_holds_up_the_loop(tmp_path: Path) -> None:
+    writing, free = threading.Event(), threading.Event()
+
     class Slow(SegmentFiles):
         def write(self, chunk: object) -> object:  # type: ignore[override]
-            time.sleep(0.3)
+            writing.set()
+            free.wait()
             return super().write(chunk)  # type: ignore[arg-type]
 
     rig = Rig(tmp_path)
@@ -250,14 +255,16 @@ async def test_a_slow_disk_never_holds_up_the_loop(tmp_path: Path) -> None:
     reader = Reader()
     await rig.hub.read("a", 1, reader, 0)
     rig.hub.on_data("a", b"x")
-    await asyncio.sleep(0.05)
-    begin = asyncio.get_running_loop().time()
-    rig.hub.on_data("a", b"y")
-    await until(lambda: reader.text == b"xy")
-    assert asyncio.get_running_loop().time() - begin < 0.2
+    try:
+        await until(writing.is_set)
+        rig.hub.on_data("a", b"y")
+        await until(lambda: reader.text == b"xy")
+    finally:
+        free.set()
     await rig.hub.close()
 
 
+@pytest.mark.real_time
 async def test_reading_the_past_while_it_is_written_doubles_nothing(rig: Rig) -> None:
     whole = b""
     for number in range(20):
@@ -271,6 +278,7 @@ async def test_reading_the_past_while_it_is_written_doubles_nothing(rig: Rig) ->
     assert [path.read_bytes() for path in (rig.directory / "a").glob("*.raw")] == [whole]
 
 
+@pytest.mark.real_time
 async def test_a_cancelled_read_loses_no_bytes_of_the_recording(rig: Rig) -> None:
     rig.hub.on_data("a", b"first ")
     await rig.hub.tail("a", 0.0, 100)

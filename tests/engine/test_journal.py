@@ -17,6 +17,8 @@ from plasmatui.model.operation import NodeRecord, OperationRecord, Pace, PowerOr
 from plasmatui.model.words import OperationState, Power, PowerAction
 from tests.engine.conftest import until
 
+pytestmark = pytest.mark.real_time
+
 
 def line(number: int, node: str = "n1", text: str = "power on") -> tuple[EventLine, Event]:
     return EventLine(number, float(number), node, "ipmi", "power", text), Event(
@@ -273,21 +275,20 @@ async def test_a_row_that_sqlite_never_takes_does_not_block_the_rest(tmp_path: P
 async def test_writing_never_waits_for_the_disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     import threading
 
-    stuck = threading.Event()
+    stuck, committed = threading.Event(), []
     real = sqlite._commit
 
     def commit(connection: sqlite3.Connection, work: sqlite._Work) -> int:
         if work.rows:
-            stuck.wait(5)
+            stuck.wait(60)
+            committed.append(work)
         return real(connection, work)
 
     monkeypatch.setattr(sqlite, "_commit", commit)
     journal = await opened(tmp_path / "journal.db")
-    loop = asyncio.get_running_loop()
-    begin = loop.time()
     for number in range(1, 2001):
         journal.add_event(*line(number))
-    assert loop.time() - begin < 0.5
+    assert not committed, "adding waited until the disk gave up"
     stuck.set()
     assert await journal.flush()
     await journal.close()

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import dataclasses
 import json
 import re
@@ -31,6 +30,7 @@ from plasmatui.model.operation import DrainOrder, NodeRecord, OperationRecord, P
 from plasmatui.model.words import BmcStatus, Health, OperationState, Severity, Stage
 from tests.engine.conftest import Running, Start
 from tests.engine.fakes import rack
+from tests.support.quickloop import in_thread
 
 ROOT = Path(__file__).parents[2]
 DASHBOARD, ALERTS = ROOT / "docs/grafana/plasmatui.json", ROOT / "docs/prometheus/plasmatui-alerts.yml"
@@ -205,14 +205,14 @@ def scrape(port: int, path: str = "/metrics") -> str:
 async def test_an_engine_is_read_at_its_port_and_only_where_it_was_asked_for(start: Start) -> None:
     port = free_port()
     running: Running = await start(inventory=measured(port))
-    text = await asyncio.to_thread(scrape, port)
+    text = await in_thread(scrape, port)
     assert "plasmatui_engine_info" in text
     assert "# TYPE plasmatui_boots_total counter" in text
     with pytest.raises(urllib.error.HTTPError, match="404"):
-        await asyncio.to_thread(scrape, port, "/nowhere")
+        await in_thread(scrape, port, "/nowhere")
     await running.close()
     with pytest.raises(OSError, match="refused"):
-        await asyncio.to_thread(scrape, port)
+        await in_thread(scrape, port)
 
 
 async def test_a_port_that_is_taken_is_said_and_costs_nothing_else(start: Start) -> None:

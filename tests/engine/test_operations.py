@@ -33,8 +33,6 @@ from plasmatui.text import is_clean
 from tests.engine.conftest import until
 from tests.engine.fakes import FakeBackend, FakeMachine, make_site, rack
 
-pytestmark = pytest.mark.simulated_time
-
 DONE, FAILED, CANCELLED = OperationState.DONE, OperationState.FAILED, OperationState.CANCELLED
 
 

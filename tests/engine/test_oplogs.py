@@ -13,8 +13,6 @@ from plasmatui.model.operation import NodeRecord, OperationRecord, Pace, PowerOr
 from plasmatui.model.words import OperationState, PowerAction
 from tests.engine.conftest import Start, until
 
-pytestmark = pytest.mark.simulated_time
-
 
 def texts(page: str) -> list[str]:
     return [line.partition(" ")[2] for line in page.splitlines()]

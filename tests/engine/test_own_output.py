@@ -11,6 +11,8 @@ from plasmatui.engine.operations import step_logs
 from plasmatui.inventory.loader import load
 from plasmatui.operations.runner import local_jobs
 
+pytestmark = pytest.mark.real_time
+
 SECRET = "made-up'Pass42"
 
 

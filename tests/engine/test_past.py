@@ -166,6 +166,7 @@ async def test_an_hour_is_told_through_the_engine_and_stepped_by_events(start: S
         walls = []
         for value in (Power.ON, Power.OFF, Power.ON):
             machine.turn(value)
+            await asyncio.sleep(0.02)
             walls.append(time.time())
             await asyncio.sleep(0.02)
         powers = [(await _past(client, wall)).states[0].power.value for wall in walls]
@@ -247,6 +248,7 @@ async def test_a_console_is_told_as_it_was(start: Start) -> None:
         at = time.time()
         await asyncio.sleep(0.15)
         running.backend.on_console("n1", b"login: ")
+        await asyncio.sleep(0.15)
         chunk = await client.ask(wire.ConsoleAt("n1", at))
         assert isinstance(chunk, wire.ConsoleChunk)
         assert chunk.data == b"firmware "

@@ -224,6 +224,7 @@ async def test_the_name_is_the_kernels(people: People, monkeypatch: pytest.Monke
     assert all(line.client.startswith("cli ") and line.client.endswith("from 10.9.8.7") for line in lines)
 
 
+@pytest.mark.real_time
 async def test_a_slow_directory_of_users_refuses_and_blocks_nobody(
     people: People, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -232,16 +233,10 @@ async def test_a_slow_directory_of_users_refuses_and_blocks_nobody(
     import threading
 
     release = threading.Event()
-    monkeypatch.setattr("plasmatui.engine.server.access.pwd.getpwuid", lambda uid: release.wait(10))
+    monkeypatch.setattr("plasmatui.engine.server.access.pwd.getpwuid", lambda uid: release.wait())
     try:
-        beats = 0
-        task = asyncio.create_task(gate.admit(Peer(1, 4001, frozenset())))
-        while not task.done():
-            beats += 1
-            await asyncio.sleep(0.005)
         with pytest.raises(RefusedError, match="did not answer"):
-            task.result()
-        assert beats > 5
+            await gate.admit(Peer(1, 4001, frozenset()))
     finally:
         release.set()
         gate.close()

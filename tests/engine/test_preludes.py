@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import time
 
 import msgspec
@@ -115,6 +116,7 @@ async def test_a_machine_that_was_off_while_its_bmc_was_silent_begins_a_new_boot
     await until(lambda: stage(running, "n1") is S.DHCP_LOADER)
     for power in (Power.UNKNOWN, Power.OFF, Power.ON):
         running.backend.tell("n1", PowerSeen(power))
+    await asyncio.sleep(2)
     server.boot("n1")
     await until(lambda: stage(running, "n1") is S.HTTP_INITRD)
     new, old = await boots(running, "n1")

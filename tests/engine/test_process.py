@@ -42,6 +42,8 @@ from plasmatui.sim.rack import Rack, RackOptions
 from tests.engine.conftest import until
 from tests.engine.fakes import FakeBackend, rack
 
+pytestmark = pytest.mark.real_time
+
 SOURCE = Path(__file__).parents[2]
 
 INVENTORY = """\

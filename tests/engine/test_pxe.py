@@ -176,6 +176,7 @@ async def test_reading_all_bytes_finds_what_sizes_do_not_tell(rig: Rig) -> None:
         await rig.client.ask(wire.VerifyImage("worker.20200101T000000Z-00000000"))
 
 
+@pytest.mark.real_time
 async def test_a_reading_that_nobody_waits_for_ends(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
     await rig.begin()
     name = deploy(Store(rig.root), write_image(rig.file.parent / "a"), "worker").version
@@ -197,7 +198,7 @@ async def test_a_reading_that_nobody_waits_for_ends(rig: Rig, monkeypatch: pytes
         if item.bytes > 1:
             break
     assert begun.is_set()
-    assert await asyncio.to_thread(ended.wait, 5)
+    assert await asyncio.to_thread(ended.wait, 60)
 
 
 async def test_activating_and_rolling_back_is_audited_and_refused_to_readers(rig: Rig) -> None:

@@ -11,13 +11,14 @@ from plasmatui.bmc.controller import BmcError
 from plasmatui.cli import direct
 from plasmatui.cli.show import power_status
 from plasmatui.model.words import Power
+from tests.support.quickloop import in_thread
 
 
 @pytest.fixture
 def quick(private_directories, capsys):
     async def give(line):
         (path := private_directories / "inventory.yaml").touch()
-        code = await asyncio.to_thread(direct.power_status, ["-i", str(path), *line.split()])
+        code = await in_thread(direct.power_status, ["-i", str(path), *line.split()])
         return code, "".join(capsys.readouterr())
 
     return give

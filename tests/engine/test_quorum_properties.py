@@ -44,8 +44,6 @@ from plasmatui.operations.runner.work import NodeWork
 from tests.engine.fakes import FakeBackend, make_site, rack, told
 from tests.engine.test_operations import Ledger
 
-pytestmark = pytest.mark.simulated_time
-
 VOTERS = ("n1", "n2", "n3", "n4", "n5")
 WORKER = "n6"
 GROUPS = {"chainfire": VOTERS, "flaredb": VOTERS[:3]}

@@ -26,6 +26,8 @@ from plasmatui.paths.lock import Holder, boot_id, holder, this_process
 from tests.engine.conftest import Start, until
 from tests.engine.test_process import INVENTORY, SOURCE
 
+pytestmark = pytest.mark.real_time
+
 RELEASED = """
 import fcntl, os, signal, sys
 lock = open(sys.argv[1], "w")

@@ -15,7 +15,7 @@ from plasmatui.model.words import OperationState, PowerAction
 from tests.engine.conftest import Start, until
 from tests.engine.test_service import Seen, order
 
-pytestmark = pytest.mark.simulated_time
+pytestmark = pytest.mark.real_time
 
 
 class StuckDisk:

@@ -33,8 +33,6 @@ from tests.engine.conftest import until
 from tests.engine.fakes import FakeBackend, FakeGuard, make_site, rack
 from tests.engine.test_operations import Ledger
 
-pytestmark = pytest.mark.simulated_time
-
 DONE, FAILED, HELD = OperationState.DONE, OperationState.FAILED, OperationState.HELD
 ORDER = RollbackOrder()
 EFFECTS = {"wipe": Effect.DESTROYS, "reboot": Effect.STOPS_MACHINE, "copy": Effect.HARMLESS}

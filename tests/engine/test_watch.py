@@ -64,7 +64,7 @@ async def test_two_nodes_boot_through_the_same_logs(start: Start, inventory: Inv
 async def test_an_engine_that_begins_in_the_middle_of_a_boot_goes_on_with_it(
     start: Start, inventory: Inventory, server: Server, rotated: bool
 ) -> None:
-    running = await start(inventory=inventory)
+    running = await start(inventory=inventory, on=("n1",))
     await following(running)
     server.boot("n1", upto=1)
     await until(lambda: stage(running, "n1") is S.IPXE_SCRIPT)
@@ -76,7 +76,7 @@ async def test_an_engine_that_begins_in_the_middle_of_a_boot_goes_on_with_it(
         server.http.rename(server.http.with_suffix(".log.1"))
     server.fetch(IPS["n1"], "/initrd", size=50_000_000)
 
-    running = await start(inventory=inventory)
+    running = await start(inventory=inventory, on=("n1",))
     assert stage(running, "n1") is S.IPXE_SCRIPT, "what was known is there at once"
     await until(lambda: stage(running, "n1") is S.HTTP_INITRD)
     (boot,) = await boots(running, "n1")

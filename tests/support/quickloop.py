@@ -9,13 +9,24 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import contextvars
+import math
 import selectors
 import socket
 import threading
 import time
 from collections.abc import Callable, Coroutine
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager
 from typing import Any, TypeVar
+
+import pytest
+
+from plasmatui.bmc.consoles import ConsoleKeeper
+from plasmatui.bmc.fleet import Fleet
+from plasmatui.bmc.ipmi import decoders
+from plasmatui.engine.boots import boots
+from plasmatui.engine.process.standstill import Standstills
+from plasmatui.journal.sqlite import SqliteJournal
 
 T = TypeVar("T")
 
@@ -53,16 +64,19 @@ class QuickLoop(asyncio.SelectorEventLoop):
         self.programs = 0
         self._real: dict[asyncio.Future[Any], Life | None] = {}
         self._clocks = time.monotonic, time.time, time.sleep
+        self._restored = False
         self._thread = threading.get_ident()
-        monotonic, wall = time.monotonic(), time.time()
-        time.monotonic = lambda: monotonic + self.passed
-        time.time = lambda: wall + self.passed
+        # From a whole second on: many logs have only whole seconds, so the fraction would decide the order of lines.
+        monotonic, wall = math.ceil(time.monotonic()), math.ceil(time.time())
+        # Whoever keeps one of these beyond the loop's end, such as a default argument, gets the real time from it.
+        time.monotonic = lambda: self._clocks[0]() if self._restored else monotonic + self.passed
+        time.time = lambda: self._clocks[1]() if self._restored else wall + self.passed
         time.sleep = self._sleep
         super().__init__(_Selector(self))
         self.outside = contextvars.copy_context()
 
     def _sleep(self, seconds: float) -> None:
-        if threading.get_ident() != self._thread:
+        if self._restored or threading.get_ident() != self._thread:
             self._clocks[2](seconds)
         elif self.is_running():
             self.passed += seconds
@@ -75,6 +89,7 @@ class QuickLoop(asyncio.SelectorEventLoop):
 
     def close(self) -> None:
         super().close()
+        self._restored = True
         time.monotonic, time.time, time.sleep = self._clocks
 
     @property
@@ -104,7 +119,12 @@ class QuickLoop(asyncio.SelectorEventLoop):
         self.programs -= 1
 
     def run_in_executor(self, executor: Any, func: Callable[..., T], *args: Any) -> asyncio.Future[T]:  # type: ignore[override]
-        """Done at once: a thread would only be waited for."""
+        """Done at once: a thread would only be waited for. Only pyghmi's decoders get one, since they wait for us."""
+        if executor is not None and executor is decoders._pool:
+            self.programs += 1
+            running = super().run_in_executor(executor, func, *args)
+            running.add_done_callback(self._program_ended, context=self.outside)
+            return running
         future: asyncio.Future[T] = self.create_future()
         try:
             future.set_result(func(*args))
@@ -123,6 +143,42 @@ class QuickLoop(asyncio.SelectorEventLoop):
         handle = super().call_at(when, callback, *args, context=context)
         _end_if_dead(handle, context)
         return handle
+
+
+async def in_thread(call: Callable[..., T], *args: Any) -> T:
+    """Call what blocks until the running loop answers it, such as a command. No time is skipped meanwhile."""
+    loop = asyncio.get_running_loop()
+    if not isinstance(loop, QuickLoop):
+        return await asyncio.to_thread(call, *args)
+    loop.programs += 1
+    threads = ThreadPoolExecutor(1)
+    try:
+        return await asyncio.wrap_future(threads.submit(call, *args))
+    finally:
+        threads.shutdown(wait=False)
+        loop.programs -= 1
+
+
+def _awaited_really(call: Callable[..., Any]) -> Callable[..., Any]:
+    async def wait(*arguments: Any) -> Any:
+        work = asyncio.ensure_future(call(*arguments))
+        if isinstance(loop := asyncio.get_running_loop(), QuickLoop):
+            loop.wait_really(work)
+        return await work
+
+    return wait
+
+
+def simulate_time(patch: pytest.MonkeyPatch) -> None:
+    """Take the real clock from the parts that would go on using it: the journal's thread, and default arguments."""
+    patch.setitem(Fleet.__init__.__kwdefaults__, "mono", lambda: time.monotonic())
+    for user in (Fleet, ConsoleKeeper):
+        patch.setitem(user.__init__.__kwdefaults__, "wall", lambda: time.time())
+    for name in ("open", "flush"):
+        patch.setattr(SqliteJournal, name, _awaited_really(getattr(SqliteJournal, name)))
+    patch.setattr(SqliteJournal, "late", "")
+    patch.setattr(boots, "SHARE", 1)  # it would pause for a multiple of the real time that its work took
+    patch.setattr(Standstills, "_look", lambda _: None)  # it compares real clocks, on which a busy host is slow
 
 
 def _end_if_dead(handle: asyncio.Handle, context: contextvars.Context | None) -> None:

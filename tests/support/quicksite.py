@@ -7,12 +7,10 @@ concerns them, signals or the start of programs needs `site`.
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 import os
 import signal
 from collections.abc import Callable, Coroutine, Iterator
-from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from typing import Any, TypeVar
 
@@ -20,7 +18,7 @@ import pytest
 
 from plasmatui.model.operation import OperationRecord
 from plasmatui.sim.rack import Rack, RackOptions
-from tests.support.quickloop import QuickLoop
+from tests.support.quickloop import QuickLoop, in_thread
 from tests.support.rackengine import Engines, Programs, printing
 from tests.support.site import DIRECTORIES, LIMIT, Done, RackThread, Site, write_hardware
 
@@ -76,15 +74,7 @@ class QuickSite(Site):
             yield
 
     def call(self, ask: Callable[[], T]) -> T:
-        async def wait() -> T:
-            self._loop.programs += 1  # it takes real time
-            try:
-                with ThreadPoolExecutor(1) as threads:
-                    return await asyncio.wrap_future(threads.submit(ask))
-            finally:
-                self._loop.programs -= 1
-
-        return self.do(wait())
+        return self.do(in_thread(ask))
 
     def cli(self, *arguments: str, **options: Any) -> Done:
         return self.call(partial(super().cli, *arguments, **options))

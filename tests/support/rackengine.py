@@ -26,11 +26,9 @@ from plasmatui.base.files import write_atomic
 from plasmatui.bmc.controller import BmcError, BmcTarget, Controller, target_of
 from plasmatui.engine.engine import Engine
 from plasmatui.engine.process.process import make_directories
-from plasmatui.engine.process.standstill import Standstills
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.loader import load
 from plasmatui.inventory.secrets import Secret
-from plasmatui.journal.sqlite import SqliteJournal
 from plasmatui.model import wire
 from plasmatui.model.bios import Bios
 from plasmatui.model.bmc import BootDevice
@@ -49,7 +47,7 @@ from plasmatui.sim.rack import Rack
 from plasmatui.sim.tools import nix as sim_nix
 from plasmatui.sim.tools import sshclient
 from plasmatui.sim.tools.program import execute
-from tests.support.quickloop import Life, QuickLoop
+from tests.support.quickloop import Life, QuickLoop, simulate_time
 
 LOOK = 0.5
 """Seconds between two looks at the power of all machines."""
@@ -393,15 +391,6 @@ class Programs:
 # --- the engines ----------------------------------------------------------------------------------------------------
 
 
-def _awaited_really(loop: QuickLoop, call: Callable[..., Any]) -> Callable[..., Any]:
-    async def wait(*arguments: Any) -> Any:
-        work = asyncio.ensure_future(call(*arguments))
-        loop.wait_really(work)
-        return await work
-
-    return wait
-
-
 class Engines:
     """One engine after the other on the same rack and journal."""
 
@@ -412,9 +401,7 @@ class Engines:
         self._loop = loop
         self.number = 0
         self.engine: Engine | None = None
-        for name in ("open", "flush"):
-            patch.setattr(SqliteJournal, name, _awaited_really(loop, getattr(SqliteJournal, name)))
-        patch.setattr(Standstills, "_look", lambda _: None)  # it compares real clocks, on which a busy host is slow
+        simulate_time(patch)
         self.life: Life | None = None
         self._rows: dict[int, dict[str, NodeRecord]] = {}
 

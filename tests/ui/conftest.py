@@ -19,7 +19,6 @@ from plasmatui.ui.dialogs.act import ActDialog
 from plasmatui.ui.lines import Line
 from plasmatui.ui.options import TuiOptions
 from plasmatui.ui.screens.main import MainScreen
-from tests.support.quickloop import QuickLoop
 from tests.support.rackengine import printing
 from tests.ui import clocks, quick
 from tests.ui.fake import FakeWorld, make_app
@@ -84,10 +83,6 @@ class Cockpit:
 
     def toasts(self) -> list[str]:
         return [notification.message for notification in self.app._notifications]
-
-
-def pytest_asyncio_loop_factories() -> dict[str, type[QuickLoop]]:
-    return {"simulated": QuickLoop}
 
 
 @pytest.fixture(autouse=True)

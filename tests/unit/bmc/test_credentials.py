@@ -11,6 +11,8 @@ from plasmatui.bmc import credentials
 from plasmatui.bmc.credentials import reveal
 from plasmatui.inventory.secrets import Secret, SecretError
 
+pytestmark = pytest.mark.real_time
+
 
 def counting(path: Path, then: str = "echo secret") -> Secret:
     return Secret(command=("sh", "-c", f"echo x >> {path}; {then}"))

@@ -44,6 +44,7 @@ async def test_a_rack_is_found() -> None:
     assert heard == [1, 2, 3, 4]
 
 
+@pytest.mark.real_time
 async def test_what_is_found_is_an_inventory(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:

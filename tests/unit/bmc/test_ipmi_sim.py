@@ -16,7 +16,7 @@ from plasmatui.model.words import Power, PowerAction
 from tests.lab.ipmi_sim_rig import BOOT_LINES, PASSWORD, USER, ipmi_sim_rig
 from tests.unit.bmc.conftest import until
 
-pytestmark = [pytest.mark.lab, pytest.mark.needs("ipmi_sim")]
+pytestmark = [pytest.mark.lab, pytest.mark.real_time, pytest.mark.needs("ipmi_sim")]
 
 
 @pytest.mark.parametrize("driver", [IpmiController, PyghmiController])

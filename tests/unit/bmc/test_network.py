@@ -15,8 +15,6 @@ from plasmatui.model.words import Power
 from plasmatui.sim.rack import RackOptions
 from tests.unit.bmc.conftest import LabRack, until
 
-pytestmark = pytest.mark.simulated_time
-
 
 class Relay(asyncio.DatagramProtocol):
     """Passes datagrams between one client and a BMC; `spoil` makes packets to the client out of each that passes."""

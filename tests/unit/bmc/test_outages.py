@@ -12,7 +12,6 @@ from plasmatui.sim.rack import RackOptions
 from tests.support.bmc_watch import watched_rack
 from tests.unit.bmc.conftest import LabRack
 
-pytestmark = pytest.mark.simulated_time
 DRIVERS = pytest.mark.parametrize("driver", ["ipmi", "redfish"])
 
 

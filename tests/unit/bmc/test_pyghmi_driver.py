@@ -14,6 +14,8 @@ from tests.support.bmc_watch import watched_rack
 from tests.unit.bmc.conftest import LabRack
 from tests.unit.bmc.test_field_behaviour import CONTROL, done, refused_for
 
+pytestmark = pytest.mark.real_time
+
 ONE = RackOptions(nodes=1, on=1, speed=50)
 
 
@@ -49,7 +51,6 @@ async def test_console_returns_after_the_process_died():
         assert await node.bmc.power() is Power.ON
 
 
-@pytest.mark.simulated_time
 async def test_only_an_unclear_refusal_suggests_pyghmi():
     async with LabRack(ONE) as rack:
         for status, suggested in ((0x42, True), (0x0D, False)):

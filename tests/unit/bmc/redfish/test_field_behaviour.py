@@ -16,8 +16,6 @@ from plasmatui.model.words import BmcStatus, Power, PowerAction
 from tests.support.bmc_watch import watched
 from tests.unit.bmc.redfish.stub import PASSWORD, RESET, SYSTEM, USER, Reply, Stub, error, serving
 
-pytestmark = pytest.mark.simulated_time
-
 MANAGER = "/redfish/v1/Managers/1"
 CD, LOG, TASK = f"{MANAGER}/VirtualMedia/CD", f"{MANAGER}/LogServices/SEL", "/redfish/v1/TaskService/Tasks/1"
 INSERT = f"{CD}/Actions/VirtualMedia.InsertMedia"

@@ -116,7 +116,6 @@ async def test_a_task_that_fails_says_why(stub: Stub, make: Make) -> None:
     assert "\x1b" not in caught.value.message
 
 
-@pytest.mark.simulated_time
 async def test_a_task_for_the_next_start_is_not_waited_for(stub: Stub, make: Make) -> None:
     stub.on("PATCH", SYSTEM, Reply(202, {}, {"Location": TASK}))
     stub.resources[TASK] = {"TaskState": "Pending"}
@@ -124,7 +123,6 @@ async def test_a_task_for_the_next_start_is_not_waited_for(stub: Stub, make: Mak
     assert len(stub.seen("GET", TASK)) <= tasks.TASK_LIMIT / tasks.TASK_POLL + 1
 
 
-@pytest.mark.simulated_time
 async def test_a_monitor_that_has_gone_was_done(stub: Stub, make: Make) -> None:
     stub.on("PATCH", SYSTEM, Reply(202, {}, {"Location": TASK}))
     await make().set_boot_device(PXE)

@@ -161,7 +161,6 @@ async def test_an_address_that_is_none(make: Make, address: str) -> None:
     assert caught.value.id == "bmc-unreachable"
 
 
-@pytest.mark.simulated_time
 async def test_a_bmc_that_never_answers(stub: Stub, make: Make) -> None:
     stub.on("GET", "/redfish/v1/", Reply(hang=True))
     with pytest.raises(BmcError, match="timed out after 60 s") as caught:
@@ -169,7 +168,6 @@ async def test_a_bmc_that_never_answers(stub: Stub, make: Make) -> None:
     assert caught.value.id == "bmc-unreachable"
 
 
-@pytest.mark.simulated_time
 async def test_a_bmc_that_answers_for_ever(stub: Stub, make: Make) -> None:
     stub.on("GET", "/redfish/v1/", Reply(raw=b"{", headers={"Content-Length": "1000"}))
     with pytest.raises(BmcError, match="timed out after 60 s") as caught:
