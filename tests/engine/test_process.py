@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import importlib
 import logging
 import os
 import signal
@@ -336,6 +337,8 @@ def paths_of(base: Path) -> EnginePaths:
 
 
 async def test_a_settled_engine_has_loaded_all_orders(monkeypatch: pytest.MonkeyPatch) -> None:
+    # Importing it again also binds the new module in its package, where later tests would patch it in vain.
+    monkeypatch.setattr("plasmatui.operations.power.power", importlib.import_module("plasmatui.operations.power.power"))
     monkeypatch.delitem(KINDS, PowerOrder, raising=False)
     monkeypatch.delitem(sys.modules, "plasmatui.operations.power.power", raising=False)
     await load_rest(after=0)
