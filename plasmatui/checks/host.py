@@ -16,7 +16,7 @@ from plasmatui import units
 from plasmatui.base import process
 from plasmatui.checks.context import Context
 from plasmatui.checks.found import FAILED, OK, UNKNOWN, WARNING, Found, skipped, together
-from plasmatui.inventory.inventory import Inventory
+from plasmatui.inventory.inventory import BUILTIN, Inventory
 from plasmatui.model.boot import SourceState
 from plasmatui.model.command import CommandError
 from plasmatui.nix import flake as flakes
@@ -31,6 +31,7 @@ from plasmatui.nix.tools import (
     parse_version,
     tool_path,
 )
+from plasmatui.pxe.builtin.status import read_status
 from plasmatui.text import clean_line
 
 VERSION_LIMIT = 20.0
@@ -39,7 +40,7 @@ FLAKE_LIMIT = 150.0
 ROOM_JOURNAL, ROOM_ASSETS, ROOM_STORE = 1 << 30, 4 << 30, 16 << 30
 """Bytes that should be free: for a week of recordings; for images of a few profiles and their next versions; for a
 build."""
-_UNITS = {"kea": "kea-dhcp4-server", "dhcpd": "isc-dhcp-server"}
+_UNITS = {"kea": "kea-dhcp4-server", "dhcpd": "isc-dhcp-server", BUILTIN: "plasmatui-serve"}
 """Debian's systemd units by DHCP server. The others run in dnsmasq's unit."""
 _NO_LOGS = "the inventory names no logs"
 RECENT = 7 * 86400.0
@@ -207,6 +208,8 @@ async def log_recent(context: Context) -> Found:
 
 async def dhcp_port(context: Context) -> Found:
     """Check that something listens on UDP port 67, if this host is the PXE server."""
+    if context.inventory.pxe.builtin:
+        return await asyncio.to_thread(_builtin_servers, context.inventory)
     server = context.inventory.pxe.server
     if server is None:
         return skipped("the inventory names no PXE server (pxe.server)")
@@ -222,6 +225,18 @@ async def dhcp_port(context: Context) -> Found:
         "nothing listens on UDP port 67",
         f"systemctl status {dhcp_unit(context.inventory.pxe.dhcp)}",
     )
+
+
+def _builtin_servers(inventory: Inventory) -> Found:
+    status = read_status(inventory.pxe)
+    if (fault := status.error or next(iter(status.faults), None)) is not None:
+        return Found(WARNING if fault.warning else FAILED, fault.cause, fault.remedy)
+    return Found(OK, status.summary) if status.ready else Found(UNKNOWN, "it is looking for other DHCP servers")
+
+
+def tftp_unit(inventory: Inventory) -> str:
+    """Return Debian's unit of the TFTP server."""
+    return _UNITS[BUILTIN] if inventory.pxe.builtin else inventory.pxe.tftp.engine
 
 
 def dhcp_unit(server: str) -> str:

@@ -13,9 +13,10 @@ from typing import TYPE_CHECKING
 from plasmatui.checks.context import Context
 from plasmatui.checks.found import FAILED, OK, UNKNOWN, WARNING, Found, skipped, together
 from plasmatui.checks.host import http_unit
+from plasmatui.pxe.images.choice import published_name
 from plasmatui.pxe.preflight.loader import is_kernel
 from plasmatui.pxe.render.netboot import NetbootError, parse_netboot
-from plasmatui.pxe.render.site import IMAGES, SCRIPT, Site, SiteError, make_site
+from plasmatui.pxe.render.site import FALLBACK_IMAGE, IMAGES, SCRIPT, Site, SiteError, make_site
 from plasmatui.text import clean_line
 
 if TYPE_CHECKING:
@@ -195,7 +196,35 @@ async def loaders(context: Context) -> Found:
 
 
 def _profiles(context: Context) -> tuple[str, ...]:
-    return _site(context).profiles
+    """Return the images that nodes boot. Only `plasmatui serve` falls back on the general installer."""
+    site, inventory = _site(context), context.inventory
+    root, served = Path(site.http_root), inventory.pxe.boot_service or http_unit(inventory) != "nginx"
+    if not (inventory.pxe.builtin or (served and (root / IMAGES / FALLBACK_IMAGE).exists())):
+        return site.profiles
+    nodes = {node.profile: node for node in inventory.nodes.values() if not inventory.installer_of(node.name)}
+    return tuple(dict.fromkeys(published_name(node, inventory, root) for node in nodes.values()))
+
+
+async def images(context: Context) -> Found:
+    """Whether the server has kernel and initrd of every image that a node boots."""
+    try:
+        profiles = _profiles(context)
+    except _NothingError as nothing:
+        return skipped(str(nothing))
+
+    async def one(profile: str) -> Found:
+        answers = await asyncio.gather(
+            *(_head(context, f"{IMAGES}/{profile}/{file}") for file in ("bzImage", "initrd"))
+        )
+        found = next((each for each in answers if isinstance(each, Found)), Found(OK))
+        fix = (
+            "plasmatui images fetch"
+            if context.inventory.pxe.builtin
+            else f"plasmatui images deploy --profile {profile} BUILD"
+        )
+        return Found(FAILED, found.reason, fix) if found.state is FAILED else found
+
+    return together(await context.each(profiles, one), "{} images are served", "no image is used")
 
 
 async def _per_profile(context: Context, file: str, judge: bool) -> Found:
@@ -295,7 +324,10 @@ async def assets(context: Context) -> Found:
     root = Path(site.http_root)
     if not await asyncio.to_thread(root.is_dir):
         return skipped(f"{root} is not on this host")
-    files = [SCRIPT, *(f"{IMAGES}/{each}/{file}" for each in site.profiles for file in ("bzImage", "initrd"))]
+    files = [f"{IMAGES}/{each}/{file}" for each in _profiles(context) for file in ("bzImage", "initrd")]
+    inventory = context.inventory
+    if http_unit(inventory) == "nginx" and not inventory.pxe.boot_service:  # the boot service makes its own script
+        files.insert(0, SCRIPT)
 
     async def one(path: str) -> Found:
         answer = await _head(context, path)

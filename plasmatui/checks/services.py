@@ -33,20 +33,22 @@ _BOOTED: Final = Path("/run/systemd/system")
 async def services(context: Context) -> tuple[PxeService, ...]:
     """Return all services in the inventory, in the order in which a boot needs them."""
     pxe = context.inventory.pxe
-    if pxe.server is None:
+    if pxe.server is None and not pxe.builtin:
         return ()
     units = {
         "dhcp": host.dhcp_unit(pxe.dhcp),
-        "tftp": pxe.tftp.engine,
+        "tftp": host.tftp_unit(context.inventory),
         "http": host.http_unit(context.inventory),
         "boot-service": "plasmatui-serve",
     }
-    states = await unit_states(tuple(units.values())) if await asyncio.to_thread(host.is_here, str(pxe.server)) else {}
+    here = pxe.builtin or await asyncio.to_thread(host.is_here, str(pxe.server))
+    states = await unit_states(tuple(units.values())) if here else {}
     work = {
         "dhcp": (pxe.dhcp, host.dhcp_port),
         "tftp": (pxe.tftp.engine, lambda context: tftp.answers(context, ANSWER_LIMIT)),
         "http": (units["http"], _http),
         "boot-service": (pxe.boot_service, http.boot_service_health),
+        "images": ("", http.images),
     }
 
     async def one(name: str) -> PxeService:
@@ -56,7 +58,8 @@ async def services(context: Context) -> tuple[PxeService, ...]:
                 found = await look(context)
         except TimeoutError:
             found = Found(UNKNOWN, f"no answer within {LIMIT:g} s")
-        found = _together(found, units[name], states.get(units[name], ""), _heard(context, name))
+        if name in units:
+            found = _together(found, units[name], states.get(units[name], ""), _heard(context, name))
         return PxeService(name, software, found.state, clean_line(found.reason, 600), clean_line(found.fix, 400))
 
     names = tuple(name for name in work if name != "boot-service" or pxe.boot_service)

@@ -6,7 +6,7 @@ import asyncio
 
 from plasmatui.checks.context import Context
 from plasmatui.checks.found import FAILED, OK, SKIPPED, UNKNOWN, WARNING, Found, skipped, together
-from plasmatui.checks.host import listens
+from plasmatui.checks.host import listens, tftp_unit
 from plasmatui.pxe.preflight import loader
 from plasmatui.pxe.preflight.tftp import LIMIT, Fetched, TftpError, fetch
 
@@ -24,7 +24,9 @@ async def _one(context: Context, name: str, limit: float = LIMIT, *, whole: bool
     except TftpError as error:
         return Found(FAILED, f"{where}: {error}", f"ls -l {root} on the PXE server; it must be there for all to read")
     except TimeoutError:
-        return Found(FAILED, f"{where} does not answer", f"systemctl status {pxe.tftp.engine} on the PXE server")
+        return Found(
+            FAILED, f"{where} does not answer", f"systemctl status {tftp_unit(context.inventory)} on the PXE server"
+        )
     except OSError as error:
         return Found(FAILED, f"{where}: {error.strerror or error}", "check the route to the PXE server, its firewall")
     except ValueError as error:

@@ -12,6 +12,7 @@ COMMANDS: Final = {
     "check": "site.check",
     "import": "site.imports",
     "discover": "site.discover",
+    "enrol": "site.enrol",
     "pin": "site.pin",
     "certs": "site.certs",
     "sshkeys": "site.ssh_keys",

@@ -85,6 +85,7 @@ GROUPS: Final = {
         "check": "List the mistakes of the inventory; --online: of the rack.",
         "import": "Make an inventory from a spreadsheet or another tool's list.",
         "discover": "Make an inventory from the BMCs of a network.",
+        "enrol": "Give a node a MAC address, or add a machine.",
         "pin": "Show and pin the certificates of Redfish BMCs.",
         "render": "Write the configuration of DHCP, TFTP and HTTP servers.",
         "images": "Fetch, build, check and publish netboot images.",

@@ -41,7 +41,7 @@ from plasmatui.engine.process.process import EngineStartError, notify, watchdog_
 from plasmatui.engine.process.rivals import engine_id, other_engine
 from plasmatui.engine.process.standstill import Standstills
 from plasmatui.engine.process.tasks import Tasks
-from plasmatui.engine.pxe import PxeRequests
+from plasmatui.engine.pxe import PxeRequests, boot_servers_notice
 from plasmatui.engine.server.access import Gatekeeper
 from plasmatui.engine.server.requests import RequestHandler
 from plasmatui.engine.server.server import Server
@@ -527,6 +527,7 @@ class Engine:
         self._heritage.beat()
         self._store.notice("journal behind", self._journal.late)
         self._store.notice("another engine", self._other_engine())
+        self._store.notice("boot servers", boot_servers_notice(self._inventory.current))
         if self._watchdog and time.monotonic() - self._signalled >= self._watchdog:
             self._signalled = time.monotonic()
             notify("WATCHDOG=1")

@@ -173,6 +173,8 @@ class PxeRequests:
     # --- drift ----------------------------------------------------------------------------------------------------
 
     async def _look_drift(self) -> wire.Drift:
+        if self._inventory().pxe.builtin:  # no file is rendered for these servers
+            return wire.Drift("", time.time())
         await asyncio.to_thread(_import_pxe)
         return await asyncio.to_thread(_drift, self._inventory().path)
 
@@ -183,6 +185,16 @@ class PxeRequests:
                 return await asyncio.to_thread(_diff, self._inventory().path, body.relative)
         except TimeoutError:
             raise ProblemError("timeout", f"{body.relative} was not compared within {LIMIT:g} s") from None
+
+
+def boot_servers_notice(inventory: Inventory) -> str:
+    """Return the worst fault of the built-in servers with its remedy, "" for none."""
+    if not inventory.pxe.builtin:
+        return ""
+    from plasmatui.pxe.builtin.status import read_status
+
+    status = read_status(inventory.pxe)
+    return str(status.error or next(iter(status.faults), ""))
 
 
 def _import_pxe() -> None:

@@ -10,6 +10,7 @@ import time
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 
+from plasmatui.base.cards import read_card
 from plasmatui.engine.operations.ordered import OrderedNodes
 from plasmatui.engine.ports import ProblemError
 from plasmatui.engine.state.store import Store
@@ -46,7 +47,7 @@ class UsedInventory:
     ) -> None:
         self.current = self.latest = inventory
         self._path = path
-        self._version = _version_of(path())
+        self._version = self._version_now()
         self._invalid: tuple[object, str] | None = None  # a version of the file, and its errors
         self._shared = inventory.policy.shared
         self._store = store
@@ -71,13 +72,13 @@ class UsedInventory:
 
     async def refresh(self) -> bool:
         """Read the inventory again if the file has changed. Return whether it had. Raises: as `reload`."""
-        if _version_of(self._path()) == self._version:
+        if self._version_now() == self._version:
             return False
         return await asyncio.shield(self._refresh())  # a cancelled plan or node must not leave it half applied
 
     async def _refresh(self) -> bool:
         async with self._reloading:
-            version = _version_of(self._path())
+            version = self._version_now()
             if version == self._version:
                 return True
             if self._invalid is not None and self._invalid[0] == version:
@@ -89,13 +90,18 @@ class UsedInventory:
                 raise
             return True
 
+    def _version_now(self) -> tuple[object, ...]:
+        """Return what the inventory is made of: the file, and the card of the built-in servers."""
+        card = read_card(self.latest.pxe.interface) if self.latest.pxe.builtin else None
+        return *_version_of(self._path()), card and (card.address, card.gateway)
+
     async def refresh_if_valid(self) -> None:
         """As `refresh`, for operations that run already: a file that is half written does not stop them."""
         with contextlib.suppress(ProblemError):
             await self.refresh()
 
     async def _read(self, otherwise: str, changed: frozenset[str] = frozenset()) -> None:
-        version = _version_of(self._path())
+        version = self._version_now()
         try:
             self.latest = await asyncio.to_thread(load, self._path())
         except (InventoryError, OSError) as error:

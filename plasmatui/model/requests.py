@@ -283,7 +283,8 @@ class MakeBundle(msgspec.Struct, frozen=True, tag="bundle"):
 
 
 class EnrolNode(msgspec.Struct, frozen=True, tag="enrol"):
-    """Add a machine to the inventory. Reply: `EnrolReply` with the diff; written only with `apply`."""
+    """Add a machine to the inventory, or a card to a node. Reply: `EnrolReply` with the diff; written only with
+    `apply`."""
 
     name: str
     mac: str

@@ -49,6 +49,7 @@ class Kind:
         replaces: the node may be new hardware.
         on_system: the plan names the system that the node runs, and holds only for that.
         leaves: returns how the order leaves a node.
+        by_hand: returns whether a person switches a node on, so that it needs no BMC.
     """
 
     act: Callable[[Any, Any], Awaitable[None]]
@@ -69,6 +70,7 @@ class Kind:
     replaces: bool = False
     on_system: bool = False
     leaves: Callable[[Any], Leaves] = lambda _: Leaves.IN_SERVICE
+    by_hand: Callable[[str, Site], bool] | None = None
 
 
 KINDS: dict[type, Kind] = {}

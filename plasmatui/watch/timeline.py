@@ -26,6 +26,7 @@ QUIET = 10.0
 Usual = Callable[[str, Stage], float | None]
 _NOBODY: frozenset[str] = frozenset()
 _WAITS = SignalKind.CONSOLE_WAITS
+_ADDRESSED = (SignalKind.DHCP_ACK, SignalKind.PXE_ADDRESS, SignalKind.IPXE_ADDRESS, SignalKind.HTTP_REQUEST)
 _ENDS = (SignalKind.POWER_OFF, SignalKind.REBOOT, SignalKind.PANIC, SignalKind.NO_BOOT_DEVICE, SignalKind.IPXE_SHELL)
 
 
@@ -192,6 +193,12 @@ class Correlator:
         """Fingerprints of SSH host keys that the node's console showed in its current boot."""
         track = self._tracks.get(node)
         return frozenset(track.current.host_keys) if track is not None else frozenset()
+
+    def address(self, node: str) -> str:
+        """Return the IPv4 address that the node had last in its current boot, "" if none was seen."""
+        track = self._tracks.get(node)
+        marks = [mark for mark in track.current.find(*_ADDRESSED) if "." in mark.last.ip] if track is not None else []
+        return max(marks, key=lambda mark: mark.last_order).last.ip if marks else ""
 
     def unknown_clients(self) -> tuple[UnknownClient, ...]:
         """Return machines that sent requests but are not in the inventory."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from types import SimpleNamespace
 from typing import cast
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -112,5 +113,6 @@ async def test_sshd_that_starts_after_the_wait_for_its_key_is_waited_for(monkeyp
     work._offered = not_yet
     monkeypatch.setattr(boot, "KEY_WAIT", 0.0)
     monkeypatch.setattr(boot, "installer", lambda _: SimpleNamespace(wait_up=wait_up))
-    await boot._ssh(cast("NodeWork", work))
+    work.site.inventory = lambda: SimpleNamespace(ssh=SimpleNamespace(host_keys="strict"))
+    await boot._ssh(cast("NodeWork", work), AsyncMock())
     assert (len(refusals), work.asked) == (3, None)

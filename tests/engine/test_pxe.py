@@ -243,7 +243,7 @@ async def test_services_are_told_with_what_is_wrong(rig: Rig, monkeypatch: pytes
     reply = await rig.client.ask(wire.AskPxeServices())
     assert isinstance(reply, wire.PxeServices)
     found = {service.name: service for service in reply.services}
-    assert list(found) == ["dhcp", "tftp", "http", "boot-service"]
+    assert list(found) == ["dhcp", "tftp", "http", "boot-service", "images"]
     assert found["boot-service"].state is CheckState.FAILED
     assert "127.0.0.1 port 1" in found["boot-service"].reason
     assert {found["http"].state, found["tftp"].state} == {CheckState.FAILED}

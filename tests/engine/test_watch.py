@@ -204,8 +204,14 @@ async def test_machines_that_nobody_knows_are_listed_and_enrolled(
         await client.ask(wire.EnrolNode("n10", "52:54:00:00:00:98"))
         with pytest.raises(EngineError, match="--read-only"):
             await client.ask(wire.EnrolNode("n10", "52:54:00:00:00:98", apply=True))
-        with pytest.raises(EngineError, match="in the inventory already"):
-            await client.ask(order)
+    async with await running.client() as client:
+        await client.ask(wire.EnrolNode("n9", "52-54-00-00-00-98", provisioning_ip="10.0.100.98", apply=True))
+        assert (store.nodes["n9"].macs, store.nodes["n9"].provisioning_ip) == (
+            (STRANGER, "52:54:00:00:00:98"),
+            "10.0.100.98",
+        )
+        with pytest.raises(EngineError, match="which n9 has already"):
+            await client.ask(wire.EnrolNode("n10", STRANGER))
 
 
 async def test_logs_in_pages_searched_and_followed(start: Start, inventory: Inventory, server: Server) -> None:

@@ -197,7 +197,7 @@ def test_operations_say_who_is_to_be_installed(tmp_path: Path) -> None:
         assert state() == "installed"
         record = operator.run(BootOrder(), "node01")
         assert record.state is OperationState.DONE, told(record)
-        assert state() == "pending"
+        assert state() == "installed"  # the order's offer has ended with it
         record = operator.run(ProvisionOrder(), "node01")
         assert record.state is OperationState.DONE, told(record)
         assert state() == "installed"

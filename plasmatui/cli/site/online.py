@@ -75,6 +75,7 @@ def _progress(asked: Sequence[Check], waiting: Iterable[Check]) -> str:
 async def _probe(settings: Settings, interface: str) -> CheckAnswer:
     """Probe from this process instead of the engine: this needs root, and root would have another engine."""
     from plasmatui.cli.inventories import load_inventory
+    from plasmatui.pxe.builtin.status import Mode, last_status
     from plasmatui.pxe.preflight.dhcp import probe
 
     inventory = load_inventory(settings)
@@ -85,7 +86,7 @@ async def _probe(settings: Settings, interface: str) -> CheckAnswer:
     except PermissionError:
         state, reason = CheckState.UNKNOWN, "only root may send DHCP requests"
         path = shlex.quote(str(settings.inventory_path(start_rack=False)))
-        fix = f"sudo plasmatui -i {path} check --online --only {DHCP_SERVERS.id} --dhcp-probe {interface}"
+        fix = f"sudo $(command -v plasmatui) -i {path} check --online --only {DHCP_SERVERS.id} --dhcp-probe {interface}"
     except OSError as error:
         state, reason, fix = CheckState.UNKNOWN, f"{interface}: {error.strerror or error}", "ip link"
     else:
@@ -95,15 +96,22 @@ async def _probe(settings: Settings, interface: str) -> CheckAnswer:
             for offer in offers
         ]
         reason = "; ".join(texts) or f"no server answered on {interface}"
-        strange = [offer for offer in offers if ours is not None and offer.server != ours]
+        proxy = inventory.pxe.dhcp == "dnsmasq-proxy" or (
+            inventory.pxe.builtin and last_status(inventory.pxe).mode is not Mode.DHCP
+        )
+        others = [offer for offer in offers if ours is not None and offer.server != ours]
+        strange = others[1:] if proxy else others  # a proxy needs one server beside it
         if not offers:
             state, fix = CheckState.FAILED, "systemctl status the DHCP server; check VLAN and relay"
         elif strange:
             state = CheckState.FAILED
-            fix = (
-                f"switch off the DHCP server at {strange[0].server}; its MAC address: ip neigh show {strange[0].server}"
-            )
-        elif len(offers) > 1:
+            other, key = strange[0].server, "pxe.proxy: true" if inventory.pxe.builtin else "pxe.dhcp: dnsmasq-proxy"
+            fix = f"switch off the DHCP server at {other}; its MAC address: ip neigh show {other}"
+            if not proxy:
+                fix = f"if {other} is the network's router, leave it on, and use the proxy: set {key}. Otherwise {fix}"
+        elif proxy and not others:
+            state, fix = CheckState.WARNING, "a proxy gives out no addresses: check the network's own DHCP server"
+        elif len(offers) > 1 and not proxy:
             state, fix = CheckState.WARNING, "only one DHCP server should answer where machines boot"
     return CheckAnswer(DHCP_SERVERS.id, DHCP_SERVERS.group, DHCP_SERVERS.what, state, clean(reason), clean(fix))
 

@@ -254,6 +254,10 @@ class BootWatch:
         """Return the SSH host keys (SHA256:...) that the machine printed on its serial console in the current boot."""
         return self._correlator.host_keys(node)
 
+    def address(self, node: str) -> str:
+        """See `operations.runner.ports.Boots`."""
+        return self._correlator.address(node)
+
     def vouch(self, node: str, fingerprint: str, text: str) -> None:
         """Store that a user accepted this host key for the node's current boot."""
         evidence = Evidence("operation", 0, text)

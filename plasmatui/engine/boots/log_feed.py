@@ -13,6 +13,7 @@ import msgspec
 from msgspec.structs import replace
 
 from plasmatui.engine.boots.boots import BootWatch
+from plasmatui.engine.boots.probes import Probes
 from plasmatui.inventory.inventory import LogSource as LogEntry
 from plasmatui.journal.records import UNREADABLE
 from plasmatui.model.boot import Signal, SourceState
@@ -92,6 +93,7 @@ class LogFeed:
         self._on_lines = on_lines
         self._parser = make_parser(entry.format, name)
         self._prefix = PrefixReader()
+        self._probes = Probes(entry)
         self._last = 0.0
         self._begun = time.time()
         self._latest = 0.0
@@ -179,7 +181,7 @@ class LogFeed:
                 own, node = self._told(parser, decode(line.raw), line.number)
                 nodes.append(node)
                 walls.append(line.wall if line.wall is not None else own)
-            self._lines.append(self.name, lines, now, walls, nodes)
+            self._keep(lines, now, walls, nodes)
             self._on_lines()
             await asyncio.sleep(0)
 
@@ -203,10 +205,17 @@ class LogFeed:
             walls.append(wall)
             nodes.append(node)
         if batch.lines:
-            self._lines.append(self.name, batch.lines, batch.arrived, walls, nodes)
+            self._keep(batch.lines, batch.arrived, walls, nodes)
             self._last = walls[-1] or batch.arrived
         self.moved = True
         self._on_lines()
+
+    def _keep(self, lines: Sequence[LogLine], arrived: float, walls: list[float | None], nodes: list[str]) -> None:
+        """Store lines, without those of our own checks. The store takes runs of consecutive lines."""
+        probes = [index for index, line in enumerate(lines) if not nodes[index] and self._probes.wrote(line.raw)]
+        for before, end in zip((-1, *probes), (*probes, len(lines)), strict=True):
+            if (run := slice(before + 1, end)).start < end:
+                self._lines.append(self.name, lines[run], arrived, walls[run], nodes[run])
 
     def _read(self, line: LogLine, arrived: float) -> tuple[float | None, str]:
         """Return a line's own time and its node, and pass its signals to the boots."""

@@ -29,12 +29,14 @@ class _PowerEvents:
     """Events before a boot.
 
     `after` is the number of the boot shown when they began. `ordered`: we ordered the boot, so it has no earlier
-    signals. `quiet`: the machine still runs, and its current boot stays visible.
+    signals. `quiet`: the machine still runs, and its current boot stays visible. `over`: it was switched off again
+    before it gave a sign.
     """
 
     after: int
     ordered: bool = False
     quiet: bool = False
+    over: bool = False
     override: StageSpan | None = None
     power: StageSpan | None = None
 
@@ -54,7 +56,7 @@ class PowerEvents:
     def override(self, node: str, wall: float, told: Evidence, shown: int, *, failed: bool) -> None:
         """Record that a boot device was set and read back. `failed`: the BMC reports another device. `shown`: number
         of the last boot."""
-        prelude = _PowerEvents(shown)
+        prelude = _PowerEvents(self._last_with_signals(node, shown))
         end = None if failed else wall
         prelude.override = StageSpan(Stage.OVERRIDE_SET, wall, end, "failed" if failed else "done", (told,))
         self._waiting[node] = prelude
@@ -63,7 +65,9 @@ class PowerEvents:
         """Record that the machine is being powered on, or (`on`) has power. `runs`: it is on and will be powered off
         first."""
         joined = self._joined.get(node)
-        prelude = self._waiting.get(node)
+        prelude, shown = self._waiting.get(node), self._last_with_signals(node, shown)
+        if prelude is not None and prelude.over:
+            prelude = self._waiting[node] = _PowerEvents(shown)
         if prelude is None and joined is not None and _is_running(joined[1].power):
             prelude = joined[1]
         if prelude is None:
@@ -91,9 +95,16 @@ class PowerEvents:
 
     def off(self, node: str, shown: int) -> None:
         """Record that the machine has no power. Its boots up to number `shown` are over."""
-        self._over[node] = shown
-        if node in self._waiting:
-            self._waiting[node].quiet = False
+        self._over[node] = self._last_with_signals(node, shown)
+        if (waiting := self._waiting.get(node)) is not None:
+            waiting.quiet = False
+            waiting.over = waiting.power is not None and not _is_running(waiting.power)
+
+    def _last_with_signals(self, node: str, shown: int) -> int:
+        """Return the number of the last boot that is more than a power-on. The next boot takes over the number of one
+        that stayed silent."""
+        waiting = self._waiting.get(node)
+        return min(shown, waiting.after) if waiting is not None and waiting.power is not None else shown
 
     def failed(self, node: str, told: Evidence) -> None:
         """Record that a power-on order failed. A boot that still runs is not affected."""
@@ -152,6 +163,8 @@ class PowerEvents:
             if known.power is not None:
                 prelude.power = known.power
         self._joined[node] = (number, prelude)
+        if prelude.over:
+            self._over[node] = number
 
 
 def _is_running(span: StageSpan | None) -> bool:

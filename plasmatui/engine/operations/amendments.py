@@ -23,7 +23,7 @@ class Amendments:
         """See `operations.site.Site.amend`."""
         async with self._lock:
             edit = await asyncio.to_thread(self._write, change)
-            if edit.before == edit.after:
+            if edit.before == edit.after and not edit.nodes:  # otherwise a person may have made the change meanwhile
                 return ""
             try:
                 await self._reload(edit.nodes)

@@ -146,21 +146,31 @@ class WatchRequests:
         async with self._enrolling:
             try:
                 editor = await asyncio.to_thread(Editor, self._hub.inventory.path)
-                await asyncio.to_thread(editor.add_node, body.name, values)
+                known = body.name in editor.nodes
+                await asyncio.to_thread(_fill if known else Editor.add_node, editor, body.name, values)
                 edit = editor.edit()
-                if body.apply:
+                if body.apply and edit.before != edit.after:
                     await asyncio.to_thread(edit.apply)
             except EditError as error:
                 raise ProblemError("inventory", str(error)) from None
-            if body.apply:
+            if body.apply and edit.before != edit.after:
                 self._store.audit(
                     session.id.user,
                     body.name,
                     f"enrol with MAC {body.mac}",
                     "done",
                     origin=session.id.origin,
-                    before="not in the inventory",
+                    before="without this MAC" if known else "not in the inventory",
                     after=" / ".join(line for line in edit.diff().splitlines() if line.startswith("+ "))[:500],
                 )
                 await self._control.reload()
         return wire.EnrolReply(edit.diff(), body.apply)
+
+
+def _fill(editor: Editor, name: str, values: dict[str, Any]) -> None:
+    """Give a node of the inventory another card, and the other values."""
+    editor.add_card(name, values["mac"], values.get("provisioning_ip", ""))
+    if "profile" in values:
+        editor.set_field(name, "profile", values["profile"])
+    if "bmc" in values:
+        editor.set_bmc_address(name, values["bmc"])

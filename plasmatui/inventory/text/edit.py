@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from plasmatui.base.files import sync_directory
+from plasmatui.base.macs import parse_mac
 from plasmatui.inventory.checks import cross_check
 from plasmatui.inventory.inventory import Inventory, InventoryError
 from plasmatui.inventory.loader import Reading, decode, read, read_text
@@ -167,6 +168,22 @@ class Editor:
         except EditError:
             self._text, self._reading = before
             raise
+
+    def add_card(self, name: str, mac: str, address: str = "") -> None:
+        """Add a MAC to those of a node, and set its `provisioning_ip` unless `address` is empty. What the node has
+        already is not written again."""
+        before = self._text, self._reading
+        if (node := self._reading.inventory.nodes.get(name)) is None:
+            raise EditError(f"{shown(name)} is not in the inventory")
+        try:
+            if (parse_mac(mac) or mac) not in node.macs:
+                self.set_field(name, "mac", [*node.macs, mac] if node.macs else mac)
+            if address and address != node.provisioning_ip:
+                self.set_field(name, "provisioning_ip", address)
+        except EditError:
+            self._text, self._reading = before
+            raise
+        self._changed.add(name)
 
     def fill_nodes(self, fields: Dictionary[str, Dictionary[str, Value]]) -> None:
         """Add missing fields to nodes. Nodes outside ranges are changed together, in one step."""

@@ -5,27 +5,31 @@ from __future__ import annotations
 
 import asyncio
 import time
+from functools import partial
 from typing import TYPE_CHECKING
 
 from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.boot import BootTimeline
 from plasmatui.model.command import CommandError
-from plasmatui.model.operation import BootOrder, NodePlan, Order, Step
-from plasmatui.model.step import Effect
+from plasmatui.model.operation import BootOrder, NodePlan, Order, Step, without_node
+from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import Power, PowerAction, Severity, Stage, StepResult
 from plasmatui.operations.kind import does
-from plasmatui.operations.power.boot_after import boot_after
+from plasmatui.operations.power import netboot
+from plasmatui.operations.power.boot_after import boot_after, remember_boot
 from plasmatui.operations.power.bootdev import IN_POST, KEPT, in_mode, override, override_steps
-from plasmatui.operations.power.netboot import offer_installer, without_installers
+from plasmatui.operations.power.learning import Learner
 from plasmatui.operations.power.power import ON_LIMIT, restart, restart_from
 from plasmatui.operations.runner.endings import STOP, NodeFailedError, NodeLeftError
 from plasmatui.operations.runner.limits import ASK_LIMIT, CYCLE_LIMIT
+from plasmatui.operations.runner.polling import Polls
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import installer
 from plasmatui.operations.runner.work import NodeWork
 
 if TYPE_CHECKING:
     from plasmatui.remote.hostkeys import Fingerprint
+    from plasmatui.remote.waiting import Try
 
 BOOT_LIMIT = 1800.0
 """Seconds from power-on to the installer or login prompt: memory tests and DHCP timeouts can take minutes."""
@@ -38,10 +42,16 @@ KEY_WAIT = 25.0
 """Seconds that the console gets to show the host key before a person is asked."""
 
 GRACE = 15.0
-"""Seconds that a stalled boot gets to continue without help: firmware and iPXE retry their servers."""
+"""Seconds that a boot with an error must stand still before the order fails. iPXE scripts retry after 10 s."""
+
+DHCP_GRACE = 35.0
+"""The same until a boot script runs: firmware retries DHCP after up to 32 s (PXE 2.1), and then tries its next card."""
 
 SETTLED = 3.0
-"""Same as `GRACE`, from the iPXE script on. Nothing retries there, but another log may still show the cause."""
+"""The same after a panic. Nothing retries there, but another log may still show the cause."""
+
+LOOP_LIMIT = 180.0
+"""Seconds after which a boot that keeps moving without getting past its error counts as a loop."""
 
 _TRIED_AGAIN = frozenset(
     (Stage.OVERRIDE_SET, Stage.POWERING_ON, Stage.FIRMWARE, Stage.DHCP_LOADER, Stage.TFTP_LOADER, Stage.DHCP_IPXE)
@@ -52,6 +62,8 @@ TRUST = "trust"
 
 SIGN = 20.0
 """Seconds within which a machine that was switched on prints to its console, or its BMC reports power on."""
+
+PRESS = "press its power button now"
 
 PROBE = 10.0
 """Seconds between two SSH attempts while logs and console are silent."""
@@ -72,8 +84,29 @@ def installer_device(uefi: bool | None, image: str) -> BootDevice:
     return BootDevice(Device.CD, uefi=uefi, image=image) if image else BootDevice(Device.PXE, uefi=uefi)
 
 
+def is_by_hand(node: str, site: Site) -> bool:
+    """Whether a person switches the node on. Only the built-in servers are sure to see it boot."""
+    inventory = site.inventory()
+    return (
+        inventory.pxe.builtin and node in inventory.nodes and node not in inventory.bmcs and node not in inventory.power
+    )
+
+
 def power_steps(boot: BootDevice, node: str, site: Site) -> tuple[Step, ...]:
     """Return the steps that set the override and switch the machine on, or off and on."""
+    if is_by_hand(node, site):
+        text = f"Ask you to press its power button, and to let it boot from {boot.device}"
+        step = Step(
+            "power-up",
+            text,
+            "by hand",
+            ASK_LIMIT,
+            delayed=True,
+            effect=Effect.STOPS_MACHINE,
+            phase=Phase.BOOT,
+            repeatable=True,
+        )
+        return (step,)
     describe = site.machines.describe
     return (
         *override_steps(boot, node, site),
@@ -107,10 +140,10 @@ def _watch_step(id_: str, goal: str) -> Step:
 
 async def look(order: BootOrder, plans: tuple[NodePlan, ...], site: Site) -> tuple[Order, tuple[NodePlan, ...]]:
     """Leave out nodes that have nothing harmless to boot from the network."""
-    return order, plans if order.disk or order.image else without_installers(plans, site, "that wipes at once")
+    return order, plans if order.disk or order.image else netboot.without_installers(plans, site, "that wipes at once")
 
 
-@does(BootOrder, steps, powers=True, downloads=True, look=look)
+@does(BootOrder, steps, powers=True, downloads=True, look=look, by_hand=is_by_hand)
 async def boot(work: NodeWork, order: BootOrder) -> None:
     """Boot the node and watch it come up."""
     if order.disk:
@@ -125,14 +158,18 @@ async def boot(work: NodeWork, order: BootOrder) -> None:
 async def power_up(work: NodeWork, boot_device: BootDevice) -> None:
     """Run the steps of `power_steps`."""
     again = work.history.was_begun("power-up")
+    if not again:
+        await work.check_plan()  # a build may have taken hours, and these steps prepare the next boot
+    if boot_device.device is Device.PXE and not work.site.inventory().installer_of(work.node):
+        await netboot.offer_installer(work, 2 * BOOT_LIMIT)
+    if is_by_hand(work.node, work.site):
+        await work.act("power-up", lambda: _ask_for_power(work))
+        return
     told = ""
     if again:  # the earlier boot has used up the override
         for id_ in ("read-boot", "set-boot", "verify-boot"):
             work.done_before(id_)
     else:
-        await work.check_plan()  # a build may have taken hours, and these steps prepare the next boot
-        if boot_device.device is Device.PXE:
-            await offer_installer(work)
         if told := await override(work, boot_device, lambda **_: None, restarts=True):
             work.log(told)
         if told == KEPT:
@@ -157,20 +194,28 @@ async def power_up(work: NodeWork, boot_device: BootDevice) -> None:
         )
 
 
+async def _ask_for_power(work: NodeWork) -> None:
+    remember_boot(work)
+    work.site.boots.cycled(work.node, "a person was asked to start it")
+    work.log(f"{work.node}: {PRESS}")
+
+
 async def to_installer(work: NodeWork, boot_device: BootDevice) -> None:
     """Run the steps of `power_steps` and `watch_steps`."""
     while True:
         await power_up(work, boot_device)
-        await work.look("wait-installer", lambda: watch(work, "installer-up"))
-        if await work.look("wait-ssh", lambda: _ssh(work)):
+        learner = Learner(work, work.history.begun("power-up"))
+        await work.look("wait-installer", partial(watch, work, "installer-up", learner))
+        if await work.look("wait-ssh", partial(_ssh, work, learner)):
             break
         text = "its console showed the host key while no engine ran: it is booted again"
         work.amend(StepResult.SKIPPED, text)
         work.log(text)
+    await netboot.end_offer(work)
     work.site.boots.stage(work.node, Stage.SSH_READY, "done", "the installer answers on SSH")
 
 
-async def watch(work: NodeWork, goal: str) -> None:
+async def watch(work: NodeWork, goal: str, learner: Learner | None = None) -> None:
     """Wait until the boot that follows the power order reaches `goal` ("installer-up", "healthy").
 
     Raises:
@@ -179,9 +224,10 @@ async def watch(work: NodeWork, goal: str) -> None:
     """
     probe = asyncio.create_task(_probe(work, goal), name=f"probe {work.node}")
     try:
-        stopped = 0.0
+        standstill = Standstill()
         while True:
             work.check_identity()
+            deciding = learner is not None and await learner.poll()
             boot = _current(work)
             if probe.done() or (boot is not None and (boot.outcome == goal or _is_up_somehow(boot))):
                 return
@@ -189,13 +235,13 @@ async def watch(work: NodeWork, goal: str) -> None:
                 _report(work, boot)
                 if boot.outcome in ("installer-up", "healthy"):
                     raise _other(work, boot, goal)
-            if boot is None or boot.outcome != "stopped":
-                stopped = 0.0
-            elif not stopped:
-                stopped = time.monotonic()
-            elif (left := stopped + _grace(boot) - time.monotonic()) <= 0:
+            elif is_by_hand(work.node, work.site):
+                work.progress(PRESS)
+            if boot is None or boot.outcome != "stopped" or deciding:
+                standstill = Standstill()
+            elif (left := standstill.left(boot)) <= 0:
                 raise why_stopped(work, boot)
-            else:
+            elif boot.stages:
                 work.progress(f"stopped at {boot.stages[-1].stage.words}, fails in {left:.0f} s unless it goes on")
             await work.site.boots.news(work.node, 1.0)
     finally:
@@ -208,9 +254,22 @@ def _is_up_somehow(boot: BootTimeline) -> bool:
     return boot.outcome == "healthy" and any(span.stage is Stage.DISK_BOOT and span.inferred for span in boot.stages)
 
 
-def _grace(boot: BootTimeline) -> float:
-    """Return how many seconds a stalled boot gets to continue without help."""
-    return GRACE if not boot.stages or boot.stages[-1].stage in _TRIED_AGAIN else SETTLED
+class Standstill:
+    """Decides when a boot with an error has failed: not on one line, but when nothing more happens."""
+
+    def __init__(self) -> None:
+        self._began = self._moved = time.monotonic()
+        self._signs: object = None
+
+    def left(self, boot: BootTimeline) -> float:
+        """Return the seconds that the boot still has to go on."""
+        now = time.monotonic()
+        signs = boot.number, [(span.stage, span.state, span.percent, span.evidence) for span in boot.stages]
+        if signs != self._signs:
+            self._signs, self._moved = signs, now
+        early = not boot.stages or boot.stages[-1].stage in _TRIED_AGAIN
+        grace = SETTLED if boot.halted else DHCP_GRACE if early else GRACE
+        return min(self._moved + grace, self._began + LOOP_LIMIT) - now
 
 
 def _current(work: NodeWork) -> BootTimeline | None:
@@ -221,16 +280,14 @@ def _current(work: NodeWork) -> BootTimeline | None:
 async def _booted(work: NodeWork) -> bool | None:
     """Whether an interrupted power order took effect. A boot that began after it shows that it did. A machine that
     is off, or whose override is still set, did not boot."""
-    end = time.monotonic() + SIGN
-    while _current(work) is None:
-        if time.monotonic() >= end:
-            controller = work.controller()
-            if await controller.power() is Power.OFF:
-                return False
-            left = await controller.boot_device()
-            return None if left is None or left.persistent or left.device is Device.NONE else False
-        await work.site.boots.news(work.node, 1.0)
-    return True
+    async for _ in Polls(0.5, SIGN):
+        if _current(work) is not None:
+            return True
+    controller = work.controller()
+    if await controller.power() is Power.OFF:
+        return False
+    left = await controller.boot_device()
+    return None if left is None or left.persistent or left.device is Device.NONE else False
 
 
 def _report(work: NodeWork, boot: BootTimeline) -> None:
@@ -264,31 +321,49 @@ def _other(work: NodeWork, boot: BootTimeline, goal: str) -> NodeFailedError:
     )
 
 
-async def _ssh(work: NodeWork) -> bool:
+async def _ssh(work: NodeWork, learner: Learner) -> bool:
     """Wait until the installer answers with a trusted host key. Return False if that takes another boot."""
     begin = time.monotonic()
     end = begin + work.limit("wait-ssh") * 0.9
     while True:
-        left = max(1.0, end - time.monotonic())
+        await learner.poll()
+        keyless = _key_may_come(work)
         try:
-            await installer(work).wait_up(left, on_try=lambda each: work.progress(f"SSH: {each.reason}"))
+            await _wait_up(work, learner, max(1.0, end - time.monotonic()))
             return True
         except CommandError as error:
             work.progress(f"SSH: {error.message}")
             late = time.monotonic() >= end
-            if _key_may_come(error) and time.monotonic() >= begin + KEY_WAIT:
+            if keyless and time.monotonic() >= begin + KEY_WAIT:
                 if work.former_boot is None and not work.history.was_begun("check-installer"):
                     return False  # an earlier engine began this boot, and nothing was done in the installer yet
                 try:
                     await _vouch(work)
-                except CommandError:  # sshd has not started, so there is no key to ask about yet
+                except CommandError as unanswered:  # sshd has not started, so there is no key to ask about yet
                     if late:
-                        raise
+                        raise _elsewhere(work) or unanswered from None
                 else:
                     end = time.monotonic() + KEY_WAIT  # the answer may have come after the old end
-            elif late or (error.lasting and not _key_may_come(error)):
-                raise
+            elif late or (error.lasting and not keyless):
+                raise _elsewhere(work) or error from None
         await work.site.boots.news(work.node, 1.0)
+
+
+async def _wait_up(work: NodeWork, learner: Learner, timeout: float) -> None:
+    """Wait for SSH, and keep learning: the host follows the node's address in the inventory."""
+
+    def report(attempt: Try) -> None:
+        elsewhere = _elsewhere(work)
+        work.progress(f"SSH: {attempt.reason}" if elsewhere is None else without_node(elsewhere.message, work.node))
+
+    waiting = asyncio.create_task(installer(work).wait_up(timeout, on_try=report), name=f"SSH of {work.node}")
+    try:
+        while not (await asyncio.wait((waiting,), timeout=1.0))[0]:
+            await learner.poll()
+        waiting.result()
+    finally:
+        waiting.cancel()
+        await asyncio.gather(waiting, return_exceptions=True)
 
 
 async def _vouch(work: NodeWork) -> None:
@@ -332,22 +407,39 @@ async def _answer_when_seen(work: NodeWork, fingerprint: str) -> None:
     work.log(f"the console showed {fingerprint} meanwhile")
 
 
-def _key_may_come(error: CommandError) -> bool:
-    """Whether the console may still print the fingerprint."""
-    return "serial console" in error.message
+def _key_may_come(work: NodeWork) -> bool:
+    """Whether the login waits for a fingerprint that the console may still print."""
+    return work.site.inventory().ssh.host_keys != "accept-new" and not work.site.boots.fingerprints(work.node)
+
+
+def _elsewhere(work: NodeWork) -> NodeFailedError | None:
+    """Return the failure if the node booted with another address than the one at which SSH looks for it."""
+    inventory, seen = work.site.inventory(), work.site.boots.address(work.node)
+    own, expected = inventory.ssh_entries.get(work.node), inventory.nodes[work.node].provisioning_ip
+    if seen in ("", expected) or (own is not None and own.address) or (expected and inventory.pxe.builtin):
+        return None
+    cure = "give it a provisioning_ip in the inventory, and reserve that on the DHCP server"
+    if expected:
+        cure = f"reserve {expected} for its MAC on the DHCP server, or write {seen} as its provisioning_ip"
+    text = (
+        f"{work.node}: its installer is up, but booted with the address {seen}{expected and f' instead of {expected}'}"
+    )
+    return NodeFailedError("ssh-refused", f"{text}: {cure}")
 
 
 async def _probe(work: NodeWork, goal: str) -> None:
     """Wait until SSH answers at the installer's address. This detects machines that boot with a silent console.
     Whether it is an installer, and the right one, is checked afterwards."""
-    from plasmatui.remote.target import Role
+    from plasmatui.remote.target import NoAddressError, Role
 
     while goal != "installer-up" or _current(work) is None:
         await work.site.boots.news(work.node, PROBE)
-    while True:
-        await asyncio.sleep(PROBE)
+    await asyncio.sleep(PROBE)
+    async for _ in Polls(PROBE):
         try:
             await work.site.hosts().offered(work.node, Role.INSTALLER)
+        except NoAddressError:
+            continue  # it may be learnt yet
         except CommandError as error:
             work.log_attempt(error.message)
         else:

@@ -4,15 +4,19 @@ from __future__ import annotations
 
 import asyncio
 import os
-from collections.abc import Iterable
+import time
+from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING
+
+import msgspec
 
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.operation import NodePlan
 from plasmatui.paths import boot_states
-from plasmatui.pxe.installers.offers import Offers
-from plasmatui.pxe.service.once import INSTALLED, PENDING, BootStates, StateFileError
+from plasmatui.pxe.installers.arrivals import Arrival, Arrivals
+from plasmatui.pxe.installers.offers import Offer, Offers
+from plasmatui.pxe.service.once import INSTALLED, BootStates, StateFileError
 
 if TYPE_CHECKING:
     from plasmatui.operations.runner.site import Site
@@ -20,17 +24,6 @@ if TYPE_CHECKING:
 
 UNIT_STATES = Path("/var/lib/plasmatui-serve/plasmatui/serve")
 """Where a boot service keeps its states under the unit that the manual of 0.2.0 gave."""
-
-
-def out_of_reach(inventory: Inventory) -> str:
-    """Return a warning for plans if the inventory names a boot service that cannot be told anything, else ""."""
-    named = inventory.pxe.boot_service or any(log.format == "plasmatui-serve" for log in inventory.logs)
-    if not named or _state_files(inventory):
-        return ""
-    return (
-        "the boot service cannot be told who gets the installer: it runs on another host, as another user or with "
-        "another state directory. Run `plasmatui serve pending SET` there before, and `serve installed SET` afterwards"
-    )
 
 
 def without_installers(plans: Iterable[NodePlan], site: Site, why: str) -> tuple[NodePlan, ...]:
@@ -60,27 +53,49 @@ def withdraw(inventory: Inventory, node: str, mark: str) -> str:
         for path in _state_files(inventory):
             Offers(path).change(node, lambda offer: None if offer is None or offer.owner == mark else offer)
     except StateFileError as error:
-        return f"its answers are served until their time is over: {error}"
+        return f"the boot service offers its installer until the offer's time is over: {error}"
     return ""
 
 
-async def offer_installer(work: NodeWork) -> None:
-    """Offer the installer, whatever the node's state: it is booted from the network on purpose."""
-    await _say(work, PENDING)
+def arrivals_of(inventory: Inventory) -> tuple[Arrival, ...]:
+    """Return the machines that asked the boot service while orders waited."""
+    return tuple(each for path in _state_files(inventory) for each in Arrivals(path).all())
+
+
+async def offer_installer(work: NodeWork, seconds: float) -> None:
+    """Offer the node its netboot image for so long, whatever its state. The runner withdraws the offer when the node's
+    part ends, at the latest."""
+    await _change_offer(work, lambda _: Offer(work.mark, time.time() + seconds, learns=True))
+
+
+async def end_offer(work: NodeWork) -> None:
+    """Withdraw the offer, since the installer runs."""
+    await _change_offer(work, lambda _: None)
+
+
+async def dismiss(work: NodeWork, mac: str) -> None:
+    """Let the boot service know that a card is not the node's."""
+    await _change_offer(work, lambda offer: offer and msgspec.structs.replace(offer, dismissed=(*offer.dismissed, mac)))
+
+
+async def _change_offer(work: NodeWork, change: Callable[[Offer | None], Offer | None]) -> None:
+    """Does nothing if no boot service ever served this inventory here. Never fails."""
+    for path in _state_files(work.site.inventory()):
+        try:
+            with work.uncancelled():  # so that nothing is written after the runner has withdrawn the offer
+                await asyncio.to_thread(Offers(path).change, work.node, change)
+        except StateFileError as error:
+            work.log(f"the boot service cannot be notified: {error}")
 
 
 async def leave_to_disk(work: NodeWork) -> None:
-    """Send an installed node to its disk: firmware that tries the network first must not install it again."""
-    await _say(work, INSTALLED)
-
-
-async def _say(work: NodeWork, state: str) -> None:
-    """Update the boot service's state. Does nothing if no boot service ever served this inventory here. Never fails."""
+    """Send an installed node to its disk: firmware that tries the network first must not install it again. Does
+    nothing if no boot service ever served this inventory here. Never fails."""
     inventory = work.site.inventory()
     macs = inventory.nodes[work.node].macs
     for path in _state_files(inventory) if macs else ():
         try:
-            if await asyncio.to_thread(BootStates(path).set, macs, state, f"operation {work.number}"):
-                work.log(f"the boot service was notified that {work.node} is {state}")
+            if await asyncio.to_thread(BootStates(path).set, macs, INSTALLED, f"operation {work.number}"):
+                work.log(f"the boot service was notified that {work.node} is {INSTALLED}")
         except StateFileError as error:
-            work.log(f"the boot service cannot be notified that {work.node} is {state}: {error}")
+            work.log(f"the boot service cannot be notified that {work.node} is {INSTALLED}: {error}")

@@ -69,14 +69,16 @@ async def _plan(order: Order, nodes: tuple[str, ...], pace: Pace, site: Site, lo
         off = () if kind.powers else await is_off([plan.node for plan in looked if plan.skipped], site)
         plans = tuple(plan if plan.skipped else in_use(_if_off(next(found), off, kind), locks) for plan in plans)
     plans = tuple(_objected(plan, contract.objection(plan.node)) if plan.node in taking else plan for plan in plans)
+    boot_notes: tuple[str, ...] = ()
+    if kind.downloads or kind.vacant:
+        from plasmatui.operations.power.boot_check import bootable
+
+        plans, boot_notes = await bootable(order, plans, site.inventory(), boots=kind.downloads)
     disturbed = tuple(plan.node for plan in plans if any(step.disruptive for step in plan.steps))
     refused, notes, verdict = await _judged(order, plans, disturbed, site)
     if (disturbed or kind.powers) and (other := site.other_engine()):
         notes = (other, *notes)
-    if (kind.downloads or kind.vacant) and any(plan.steps for plan in plans):
-        from plasmatui.operations.power.netboot import out_of_reach
-
-        notes += tuple(filter(None, [out_of_reach(site.inventory())]))
+    notes += boot_notes
     notes += (unlocked,) if unlocked else ()
     notes += await _agent_note(plans, site) if disturbed else ()
     contract.order = order = with_flake(order, flake)
@@ -118,6 +120,7 @@ def phrase_of(kind: Kind, order: Order, nodes: tuple[str, ...]) -> str:
 
 def obstacle(kind: Kind, node: str, site: Site) -> Problem | None:
     """Return why `node` would be left out of the operation, or None."""
+    by_hand = kind.by_hand is not None and kind.by_hand(node, site)
     if not kind.bmc and kind.powers and node not in site.inventory().bmcs:
         return Problem("no-bmc", f"{node} has no BMC in the inventory")
     if held := site.coordinator.held(node):
@@ -125,7 +128,7 @@ def obstacle(kind: Kind, node: str, site: Site) -> Problem | None:
     if entry_is_outdated(node, site):
         text = "has changed in the inventory, and an operation still uses its old entry"
         return Problem("busy", f"{node} {text}; give the order again when that has ended")
-    return site.machines.unusable(node) if kind.bmc else None
+    return site.machines.unusable(node) if kind.bmc and not by_hand else None
 
 
 def queued(node: str, holder: int) -> str:

@@ -130,6 +130,9 @@ class Boots(Protocol):
     def fingerprints(self, node: str) -> frozenset[str]:
         """Return the SSH host keys (SHA256:...) that the machine printed on its serial console in the current boot."""
 
+    def address(self, node: str) -> str:
+        """Return the IPv4 address that the machine had last in its current boot, "" if none was seen."""
+
     def vouch(self, node: str, fingerprint: str, text: str) -> None:
         """Trust this host key for the node's current boot, because a person confirmed it; `text` says who."""
 

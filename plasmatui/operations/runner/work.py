@@ -738,6 +738,19 @@ class NodeWork:
         """Record a new fact about the node."""
         self.site.ledger.tell(self.node, f"operation {self.number}", payload)
 
+    def audit(self, text: str, *, before: str, after: str) -> None:
+        """Audit a change that no step of the plan could name."""
+        self.site.ledger.audit(
+            self.by,
+            self.node,
+            text,
+            "done",
+            origin=self._context.origin,
+            operation=self.number,
+            before=before,
+            after=after,
+        )
+
     def _end(self, started: StepRecord, result: StepResult, message: str) -> None:
         last = self.record.steps[-1]
         ended = msgspec.structs.replace(last, end=time.time(), result=result, message=clean_text(message))

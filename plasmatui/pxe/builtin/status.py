@@ -32,6 +32,9 @@ class Fault(msgspec.Struct, frozen=True):
     remedy: str
     warning: bool = False
 
+    def __str__(self) -> str:
+        return f"{self.cause} {self.remedy}"
+
 
 NOT_RUNNING: Final = Fault(
     "boot-servers-stopped",

@@ -16,8 +16,10 @@ from plasmatui.inventory.builtin import log_file
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.pxe.builtin import settings
 from plasmatui.pxe.builtin.child import NO_PRIVILEGE, Dnsmasq, find_dnsmasq, missing_programs, port_fault
+from plasmatui.pxe.builtin.requests import Requests
 from plasmatui.pxe.builtin.status import Fault, Mode, Status, last_status, lock, write_status
 from plasmatui.pxe.builtin.survey import Survey, survey
+from plasmatui.pxe.installers.arrivals import Arrivals
 from plasmatui.pxe.installers.offers import Offers
 from plasmatui.pxe.render.quoting import RefusedError
 from plasmatui.pxe.render.site import Site
@@ -129,7 +131,11 @@ class Supervisor:
             write_atomic(self._directory / settings.CONFIGURATION, configuration.encode(), durable=False)
             hosts = self._write_hosts(status.mode, None)
             child = await Dnsmasq.start(program, self._directory / settings.CONFIGURATION, log)
-            try:
+            async with contextlib.AsyncExitStack() as stack:
+                stack.push_async_callback(child.stop)
+                if status.mode is Mode.PROXY:
+                    requests = Requests(self._source, Arrivals(self._offers.states))
+                    stack.callback((await requests.listen(site.interface)).close)
                 while child.exit_code is None:
                     if child.started:
                         self._publish(status)
@@ -141,8 +147,6 @@ class Supervisor:
                         return
                     if settings.configuration(self._site(), status.mode, self._directory) != configuration:
                         return
-            finally:
-                await child.stop()
             cause = f"dnsmasq ended with exit code {child.exit_code}: {child.last_line}"
         except (OSError, RefusedError) as error:
             cause = f"dnsmasq cannot run: {error}"
@@ -184,7 +188,7 @@ class Supervisor:
 
     def _write_hosts(self, mode: Mode, before: str | None) -> str:
         try:
-            strangers = bool(self._offers.waiting())
+            strangers = any(offer.learns for offer in self._offers.waiting().values())
         except StateFileError:
             strangers = False
         hosts = settings.hosts(self._source.inventory, self._site(), mode, strangers=strangers)
@@ -199,7 +203,7 @@ class Supervisor:
         with contextlib.suppress(OSError):  # a full disk must not stop boots
             write_status(self._pxe, status)
         for fault in status.faults:
-            self._note(f"{'warning' if fault.warning else 'error'}: {fault.cause} {fault.remedy}")
+            self._note(f"{'warning' if fault.warning else 'error'}: {fault}")
         if status.ready:
             self._note(f"{self._pxe.interface}: {status.summary}")
 

@@ -35,6 +35,12 @@ ROUTE: Final = "/answers"
 REPORT, REPORT_FAILURE = "report/done", "report/failed"
 """Paths below `ROUTE/NODE/TOKEN/` to which an installer posts its end."""
 
+_BOOTING_CARD: Final = "BOOTIF=01-${mac:hexhyp}"
+"""Names the card that booted, as pxelinux does. Without it, an installer with several cards asks, or waits for all. It
+comes first, because what follows `---` is kept for the installed system."""
+_NAMES_CARD: Final = re.compile(
+    r"(?:^| )(?:BOOTIF=|(?:rd\.bootif|bond|team|vlan|bootdev|ksdevice)=|ip=\S*:|(?:netcfg/choose_)?interface=(?!auto))"
+)
 _ARGUMENT: Final = re.compile(r"(?<!\$)\{(\w+)\}")  # ${uuid} is iPXE's
 _NEEDS: Final = {"domain": "cluster.domain", "disk": "disks", "ssh_key": "ssh.key"}
 
@@ -157,7 +163,8 @@ def _arguments(installer: Installer, values: Mapping[str, str], label: str) -> s
             raise AnswersError(f"{label}: the value of {name} is not one plain word")
         return values[name]
 
-    return _ARGUMENT.sub(value, installer.args)
+    arguments = _ARGUMENT.sub(value, installer.args)
+    return arguments if _NAMES_CARD.search(arguments) else f"{_BOOTING_CARD} {arguments}"
 
 
 def _script(installer: Installer, server: str, arguments: str) -> str:

@@ -1,8 +1,10 @@
-"""What an operation and the boot service agree on while a node is installed: one private file per node.
+"""What an operation and the boot service agree on while a node boots an installer: one private file per node.
 
-Such an installer wipes as soon as it runs. So an operation first announces the node, which then waits in iPXE. When the
-operation has seen it ask and has checked it, it releases script and answers. The script is handed out once; the answers
-are served until the installer reports, the operation ends, or their time is over.
+A node that is announced gets its netboot image, until the operation withdraws the offer or its time is over.
+
+An installer with answers wipes as soon as it runs. So its node first waits in iPXE. When the operation has seen it ask
+and has checked it, it releases script and answers. The script is handed out once; the answers are served until the
+installer reports, the operation ends, or their time is over.
 """
 
 from __future__ import annotations
@@ -40,6 +42,7 @@ class Offer(msgspec.Struct, frozen=True):
         asked: when the node last asked for its script; 0: never. since: when the phase began.
         refused: the last address that asked in the node's name and is not known to be its.
         report: what the installer posted.
+        learns: the operation learns the node's cards. dismissed: MACs that it has found not to be the node's.
     """
 
     owner: str
@@ -52,6 +55,8 @@ class Offer(msgspec.Struct, frozen=True):
     script: str = ""
     files: dict[str, str] = {}
     report: str = ""
+    learns: bool = False
+    dismissed: tuple[str, ...] = ()
 
     def __repr__(self) -> str:
         return f"<offer {self.phase}>"

@@ -26,7 +26,8 @@ MOST: Final = 256
 _HEADER: Final = struct.Struct("!BBBBIHH4s4s4s4s16s64s128s")
 _COOKIE: Final = b"\x63\x82\x53\x63"
 _TYPE, _SERVER, _VENDOR, _BOOT_FILE, _END = 53, 54, 60, 67, 255
-_DISCOVER, _OFFER = 1, 2
+_REQUESTED = 50
+_DISCOVER, _OFFER, _REQUEST = 1, 2, 3
 _CLIENT: Final = b"PXEClient:Arch:00007:UNDI:003016"
 
 
@@ -78,6 +79,18 @@ def read_offer(data: bytes, mac: bytes, transaction: int) -> Offer | None:
         IPv4Address(following),
         clean_line(name.partition(b"\0")[0].decode("utf-8", "replace"), 200),
     )
+
+
+def read_request(data: bytes) -> tuple[str, IPv4Address] | None:
+    """Return the MAC of a client's REQUEST, and the address that it wants. None for anything else. Never raises."""
+    if len(data) < _HEADER.size + 4 or data[_HEADER.size : _HEADER.size + 4] != _COOKIE:
+        return None
+    op, *_, hardware, _, _ = _HEADER.unpack_from(data)
+    options = _options(data[_HEADER.size + 4 :])
+    wanted = options.get(_REQUESTED, b"")
+    if op != 1 or options.get(_TYPE) != bytes([_REQUEST]) or len(wanted) != 4:
+        return None
+    return hardware[:6].hex(":"), IPv4Address(wanted)
 
 
 def _options(data: bytes) -> dict[int, bytes]:

@@ -6,6 +6,7 @@ local disk after a timeout. Otherwise a machine that always boots from the netwo
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Mapping, Sequence
 
 from plasmatui.pxe.render.netboot import Netboot
@@ -47,6 +48,13 @@ def boot_script(
         pending=frozenset(pending),
         tries=TRIES,
     )
+
+
+def pending_in(script: str) -> frozenset[str] | None:
+    """Return the machines that a script of `boot_script` installs. None for any other script."""
+    if not all(f"\n:{label}\n" in script for label in ("known", "menu", "given-up", "local")):
+        return None
+    return frozenset(re.findall(r"set hostname (\S+) .*&& set pending yes", script))
 
 
 def _parameters(image: Netboot) -> tuple[str, ...]:

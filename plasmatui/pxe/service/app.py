@@ -23,6 +23,7 @@ from starlette.types import ASGIApp, Receive, Scope, Send
 from plasmatui import units
 from plasmatui.base.macs import parse_go_mac
 from plasmatui.pxe.installers.answers import ROUTE
+from plasmatui.pxe.installers.arrivals import Arrivals
 from plasmatui.pxe.installers.offers import Offers
 from plasmatui.pxe.render.site import SCRIPT
 from plasmatui.pxe.service.answers import BOOTSTRAP, JSON, Answer, Source, Terms
@@ -33,6 +34,7 @@ from plasmatui.pxe.service.installations import Installations
 from plasmatui.pxe.service.machines import InventorySource
 from plasmatui.pxe.service.meters import Meters
 from plasmatui.pxe.service.neighbours import servers_here
+from plasmatui.pxe.service.newcomers import Newcomers
 from plasmatui.pxe.service.once import INSTALLED, BootStates, StateFileError
 from plasmatui.pxe.service.peers import own_address, sender
 from plasmatui.pxe.service.pending import left_to_disk
@@ -126,6 +128,10 @@ class BootApp:
         """Return the machine's script, or one that boots its disk."""
         await self.source.refresh()
         query = _query(request)
+        if self.states is not None and isinstance(self.source, InventorySource):
+            newcomers = Newcomers(self.source, Offers(self.states.path), Arrivals(self.states.path))
+            if (waiting := await newcomers.hold(query, request)) is not None:
+                return waiting
         installations = self._installations()
         if installations is not None and (offered := await installations.script(query, request)) is not None:
             return offered
@@ -193,7 +199,7 @@ class BootApp:
                 "publish images under a new name, and rename them"
             )
 
-        return FileResponse(file, request.headers, wire.abort if wire is not None else None, broken)
+        return FileResponse(file, request.headers, wire, broken)
 
     async def loader(self, request: Request) -> Response:
         """Return iPXE for UEFI HTTP boot, from the directory of its package."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import asyncio
 import fcntl
+import os
 import resource
 import socket
 import struct
@@ -17,6 +18,7 @@ from uvicorn.config import Config
 from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol, RequestResponseCycle
 from uvicorn.server import ServerState
 
+from plasmatui.pxe.service.exchange import SentByKernel
 from plasmatui.pxe.service.peers import is_of_this_host
 
 HEAD_LARGEST: Final = 32 * 1024
@@ -28,7 +30,7 @@ OF_AN_ADDRESS: Final = 512
 proxy may run there."""
 MOST: Final = 16_384
 """Most connections at once. The limit is lower if the process may open fewer files, since each connection may need
-one for itself and one to send."""
+two for itself and one to send."""
 _RESERVE: Final = 64
 HEAD_LIMIT: Final = 20.0
 """Timeout in seconds for the head of a request."""
@@ -70,6 +72,7 @@ class Connection(HttpToolsProtocol):
         self._unsent = 0
         self._buffered = 0
         self._lost_with: int | None = None
+        self._writable = asyncio.Event()
 
     @property
     def lost(self) -> bool:
@@ -84,6 +87,7 @@ class Connection(HttpToolsProtocol):
         for cycle in self._cycles:  # uvicorn notifies only the newest of several pipelined requests
             cycle.disconnected = not cycle.response_complete
         self._cycles.clear()
+        self._writable.set()
         super().connection_lost(exc)
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
@@ -128,6 +132,34 @@ class Connection(HttpToolsProtocol):
         self._no_body = 0
         super().on_body(body)
 
+    async def send_file(self, descriptor: int, offset: int, length: int) -> SentByKernel:
+        """Let the kernel send up to `length` bytes of a file. It sends none if the file ends there, the connection is
+        lost, or the file system does not support this. Pass the result on as the body of an ASGI message."""
+        await asyncio.sleep(0)  # a fast client must not hold up the others
+        while not self.transport.is_closing():
+            endpoint = self.transport.get_extra_info("socket").fileno()
+            try:
+                if not self.transport.get_write_buffer_size():
+                    sent = os.sendfile(endpoint, descriptor, offset, length)
+                    self._active_at = time.monotonic()
+                    return SentByKernel(sent)
+            except BlockingIOError:
+                pass
+            except OSError:  # the transport finds out at its next write if the connection is the cause
+                break
+            await self._wait_writable(endpoint)
+        return SentByKernel(0)
+
+    async def _wait_writable(self, endpoint: int) -> None:
+        copy = os.dup(endpoint)  # asyncio refuses a writer on the descriptor of a transport
+        self._writable.clear()
+        self.loop.add_writer(copy, self._writable.set)
+        try:
+            await self._writable.wait()
+        finally:
+            self.loop.remove_writer(copy)
+            os.close(copy)
+
     def unsent(self) -> int:
         """Return the written bytes that the client has not acknowledged. After a disconnect, it never will."""
         if self._lost_with is not None:
@@ -164,7 +196,7 @@ class Connection(HttpToolsProtocol):
 
 def _most() -> int:
     files, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
-    return MOST if files == resource.RLIM_INFINITY else max(1, min(MOST, (files - _RESERVE) // 2))
+    return MOST if files == resource.RLIM_INFINITY else max(1, min(MOST, (files - _RESERVE) // 3))
 
 
 class _Capitals:
@@ -177,7 +209,9 @@ class _Capitals:
         self.is_closing = transport.is_closing
         self.close = transport.close
 
-    def write(self, data: bytes) -> None:
+    def write(self, data: bytes | SentByKernel) -> None:
+        if isinstance(data, SentByKernel):
+            return
         if self._head and not data.startswith(b"HTTP/1.1 100 "):
             self._head = False
             status, *fields = data.split(b"\r\n")

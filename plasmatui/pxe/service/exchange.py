@@ -22,6 +22,16 @@ class ClientGoneError(Exception):
     """The client has disconnected."""
 
 
+@dataclass(frozen=True)
+class SentByKernel:
+    """Stands for bytes of a body that are on their way already, so that server and log count them."""
+
+    length: int
+
+    def __len__(self) -> int:
+        return self.length
+
+
 class Wire(Protocol):
     """The connection of an exchange."""
 
@@ -34,6 +44,17 @@ class Wire(Protocol):
 
     def abort(self) -> None:
         """Reset the connection at once."""
+
+    async def send_file(self, descriptor: int, offset: int, length: int) -> SentByKernel:
+        """Let the kernel send up to `length` bytes of a file."""
+
+
+async def settle(wire: Wire, unsent: int = _NEARLY) -> None:
+    """Wait until the client has received all written bytes but `unsent`."""
+    pause = 0.001
+    while not wire.lost and wire.unsent() > unsent:
+        await asyncio.sleep(pause)
+        pause = min(pause * 2, _LONGEST_PAUSE)
 
 
 @dataclass(eq=False)
@@ -103,10 +124,8 @@ class Exchange:
         The kernel buffers megabytes. Without this wait, an answer would count as sent long before it is, and a client
         that disconnects in the middle would count as having received everything.
         """
-        pause = 0.001
-        while self.wire is not None and not self.wire.lost and self.wire.unsent() > _NEARLY:
-            await asyncio.sleep(pause)
-            pause = min(pause * 2, _LONGEST_PAUSE)
+        if self.wire is not None:
+            await settle(self.wire)
 
     def end(self) -> None:
         """Record the end of the answer, complete or not."""

@@ -17,9 +17,12 @@ from starlette.datastructures import Headers
 from starlette.responses import PlainTextResponse, Response
 from starlette.types import Receive, Scope, Send
 
+from plasmatui.pxe.service.exchange import SentByKernel, Wire, settle
 from plasmatui.pxe.service.ranges import Plan, Version, plan
 
 CHUNK: Final = 256 * 1024
+KERNEL_CHUNK: Final = 4 << 20
+"""Most bytes of one call of sendfile(2), which spares copying them through this process."""
 _TYPES: Final = {".ipxe": "text/plain; charset=utf-8", ".cfg": "text/plain; charset=utf-8"}
 _OPEN_NAMES: Final = frozenset({".treeinfo", ".discinfo", ".disk", ".buildstamp"})
 """Hidden files that Anaconda and debian-installer request from an installation tree."""
@@ -124,15 +127,13 @@ class FileResponse(Response):
     """Answers a GET or HEAD with a file, or part of it; closes the file.
 
     Args:
-        abort: resets the connection, so that the client sees that the answer is incomplete.
+        wire: the connection, None without a real one.
         broken: called if the file was changed while it was being sent.
     """
 
-    def __init__(
-        self, file: OpenFile, headers: Headers, abort: Callable[[], None] | None, broken: Callable[[], None]
-    ) -> None:
+    def __init__(self, file: OpenFile, headers: Headers, wire: Wire | None, broken: Callable[[], None]) -> None:
         self._file = file
-        self._abort = abort
+        self._wire = wire
         self._broken = broken
         self._plan = plan({name: headers[name] for name in headers}, file.version, file.size)
         self.status_code = self._plan.status
@@ -166,17 +167,26 @@ class FileResponse(Response):
                 await self._send_bytes(send)
         except BrokenFileError:
             self._broken()
-            if self._abort is None:
+            if self._wire is None:
                 raise
-            self._abort()
+            self._wire.abort()  # so that the client sees that the answer is incomplete
             await asyncio.sleep(0)  # let a lost connection be noticed before the answer is aborted
         finally:
             self._file.close()
 
     async def _send_bytes(self, send: Send) -> None:
-        at, end = self._plan.begin, self._plan.end
+        at, end, file, wire = self._plan.begin, self._plan.end, self._file, self._wire
+        data: bytes | memoryview | SentByKernel
         while at < end:
-            data = await read(self._file, at, min(CHUNK, end - at))
+            data = b""
+            length = min(KERNEL_CHUNK, end - CHUNK - at)
+            if wire is not None and length > 0 and _is_cached(file.descriptor, at, length):
+                data = await wire.send_file(file.descriptor, at, length)
+                _check_unchanged(file)
+            elif wire is not None and length <= 0 and at > self._plan.begin:
+                # The kernel reads a file as late as it sends it. Only then does the check of the last part cover all.
+                await settle(wire, 0)
+            data = data or await read(file, at, min(CHUNK, end - at))
             at += len(data)
             await send({"type": "http.response.body", "body": data, "more_body": at < end})
 
@@ -195,9 +205,24 @@ async def read(file: OpenFile, at: int, length: int) -> bytes | memoryview:
             got = await asyncio.to_thread(_read_all, file.descriptor, buffer, at, got)
         except OSError as error:
             raise BrokenFileError(str(error)) from error
-    if got < length or _version(os.fstat(file.descriptor)) != file.version:
-        raise BrokenFileError("the file was changed while it was sent")
+    if got < length:
+        raise BrokenFileError("the file was truncated while it was sent")
+    _check_unchanged(file)
     return memoryview(buffer)
+
+
+def _check_unchanged(file: OpenFile) -> None:
+    if _version(os.fstat(file.descriptor)) != file.version:
+        raise BrokenFileError("the file was changed while it was sent")
+
+
+def _is_cached(descriptor: int, at: int, length: int) -> bool:
+    """Whether both ends of a part are in the page cache, so that sendfile(2) is unlikely to block for the disk. File
+    systems that cannot tell, such as tmpfs and overlayfs, count as cached."""
+    try:
+        return all(os.preadv(descriptor, [bytearray(1)], each, os.RWF_NOWAIT) for each in (at, at + length - 1))
+    except OSError as error:
+        return error.errno == errno.EOPNOTSUPP
 
 
 def _read_cached(descriptor: int, buffer: bytearray, at: int) -> int:

@@ -14,6 +14,7 @@ from starlette.responses import PlainTextResponse, Response
 
 from plasmatui.model.node import Node
 from plasmatui.pxe.installers.answers import REPORT, REPORT_FAILURE
+from plasmatui.pxe.installers.arrivals import HOLD
 from plasmatui.pxe.installers.offers import Offer, Offers, Phase
 from plasmatui.pxe.service.complaints import Complaints
 from plasmatui.pxe.service.files import not_found
@@ -21,8 +22,6 @@ from plasmatui.pxe.service.machines import InventorySource
 from plasmatui.pxe.service.peers import sender
 from plasmatui.pxe.service.query import Query
 
-HOLD: Final = 20.0
-"""Seconds that a request for a script waits for its release. Then the node is told to ask again."""
 INTERVAL: Final = 0.25
 MAX_REPORT: Final = 65536
 REPORT_TIMEOUT: Final = 30.0
@@ -45,7 +44,9 @@ class Installations:
         if node is None or not self.source.has_installer(node):
             return None
         offer = self.offers.get(node.name)
-        if offer is None or not offer.waits or request.method != "GET" or not await self._is_node(node, request):
+        if offer is None or not offer.waits or offer.learns or request.method != "GET":
+            return None
+        if not await self._is_node(node, request):
             return None
         asked = time.time()
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Container, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from ipaddress import AddressValueError, IPv4Address
 from pathlib import Path
@@ -12,6 +12,7 @@ from typing import Any, Final
 from plasmatui.inventory.inventory import Inventory, InventoryError
 from plasmatui.inventory.loader import load
 from plasmatui.model.node import Node
+from plasmatui.pxe.images.choice import image_name
 from plasmatui.pxe.installers.answers import missing_files
 from plasmatui.pxe.render.ipxe import CONSOLES, RESCUE, boot_script
 from plasmatui.pxe.render.netboot import Netboot, NetbootError, parse_netboot
@@ -240,16 +241,6 @@ class InventorySource:
             site = None
             warnings.append(Problem(str(self._path), 0, f"{error}; scripts have no menu", warning=True))
         return _State(inventory, by_mac, None, tuple(warnings), images, site)
-
-
-def image_name(node: Node, inventory: Inventory, images: Container[str]) -> str:
-    """Return which image a node boots: that of its profile, or else the general installer. `images`: those that
-    exist."""
-    if node.profile and (node.profile in images or inventory.installer_of(node.name)):
-        return node.profile
-    if FALLBACK_IMAGE in images:
-        return FALLBACK_IMAGE
-    return node.profile or (FALLBACK_IMAGE if inventory.pxe.builtin else "")
 
 
 def _as_seen_from(site: Site, host: str) -> Site:

@@ -159,6 +159,8 @@ def _version(context: Context, version: wire.ImageVersion, versions: Sequence[wi
 def _drift(context: Context) -> list[TextLine]:
     told = context.store.pxe.drift
     title = "Drift of rendered files"
+    if told is not None and not told.directory and not told.problem:  # the built-in servers have none
+        return []
     if told is None:
         return [_heading(context, title, wire.AskDrift, None), _nothing("drift", "not known yet")]
     lines = [_heading(context, title, wire.AskDrift, told.at, (f"  {told.directory}", "role-muted"))]

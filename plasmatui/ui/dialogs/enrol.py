@@ -46,7 +46,7 @@ class EnrolDialog(Confirm[wire.EnrolNode]):
 
     def _invite(self) -> None:
         self._shown = None
-        text = "Only the name is needed."
+        text = "Name a node that gets this MAC, or a new one. A new one needs a profile, or the fetched installer."
         self.question((text_line((text, "role-muted")),), 1, missing="Enter shows the change of the inventory file.")
 
     def _request(self, apply: bool) -> wire.EnrolNode:

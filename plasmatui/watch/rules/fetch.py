@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import re
 from dataclasses import dataclass
 
 from plasmatui.model.boot import Signal, SignalKind
 from plasmatui.model.words import Stage
 from plasmatui.watch.facts import Mark, is_boot_client
-from plasmatui.watch.names import Role, name_of, path_of
+from plasmatui.watch.names import Role, is_optional, name_of, path_of
 from plasmatui.watch.rules import remedies
 from plasmatui.watch.rules.diagnosis import Case, Hit, Rule, file_of, open_marks
 from plasmatui.watch.rules.ipxe_errors import (
@@ -20,6 +19,7 @@ from plasmatui.watch.rules.ipxe_errors import (
     is_image_refused,
     is_no_memory,
     is_nothing_to_boot,
+    san_device,
     tls_fault,
     was_started,
 )
@@ -38,7 +38,6 @@ from plasmatui.watch.stages import ORDER
 K = SignalKind
 _STAGE = {Role.SCRIPT: Stage.IPXE_SCRIPT, Role.KERNEL: Stage.HTTP_KERNEL, Role.INITRD: Stage.HTTP_INITRD}
 _GONE = frozenset({400, 401, 403, 404, 410})
-_SAN_DEVICE = re.compile(r"boot from san device (?P<drive>0x[0-9a-f]+) failed")
 PATIENCE = 30.0
 """Seconds that a program started by iPXE may be silent."""
 
@@ -71,7 +70,7 @@ def _failure(case: Case, role: Role) -> _Failure | None:
     for mark in reading.facts.find(K.HTTP_REQUEST, K.HTTP_ERROR, K.TFTP_ERROR):
         status, code = mark.first.status, mark.first.code
         bad = status in _GONE if mark.kind is K.HTTP_REQUEST else code in ("not-found", "denied")
-        if not bad or (role is Role.SCRIPT and _went_on(case, mark)):
+        if not bad or is_optional(mark.first.file) or (role is Role.SCRIPT and _went_on(case, mark)):
             continue
         if reading.role(mark.first.file) is role and not _past(case, stage, mark) and _is_boot(mark):
             server.append(mark.first)
@@ -174,7 +173,7 @@ def _unsupported(case: Case) -> Hit | None:
         if (
             failed_with(mark, Errno.ENOTSUP)
             and not tls_fault(mark)
-            and _san_device(mark) is None
+            and san_device(mark) is None
             and not case.reading.overcome(mark, Stage.IPXE_SCRIPT)
         ):
             file = file_of(case, mark)
@@ -292,18 +291,15 @@ def _hung(case: Case) -> Hit | None:
     return None
 
 
-def _san_device(mark: Mark) -> re.Match[str] | None:
-    return _SAN_DEVICE.search(f"{_said(mark)} {mark.last.text} {mark.last.evidence.text}".lower())
-
-
 def _no_disk(errors: list[Mark]) -> Hit | None:
     """Find a failed boot from the machine's own disk: `sanboot` reports `Boot from SAN device 0x80 failed` for
     these, too (ipxe: src/usr/autoboot.c)."""
     for mark in reversed(errors):
-        if (found := _san_device(mark)) is not None:
+        if (found := san_device(mark)) is not None:
             code = f" ({mark.first.code})" if mark.first.code else ""
             cause = f"The boot script boots from disk {found['drive']}, but iPXE finds nothing to start there{code}."
             remedy = (
+                "If the machine was to be installed, the script must offer it the installer: use plasmatui boot. "
                 "To boot from the machine's own disk, end the script with `exit` on UEFI and put the disk next in the "
                 "boot order; for a disk of the network, check the address that `sanboot` names."
             )
@@ -314,7 +310,7 @@ def _no_disk(errors: list[Mark]) -> Hit | None:
 def _script_error(case: Case) -> Hit | None:
     reading = case.reading
     stage = Stage.IPXE_SCRIPT
-    bad = [(mark, file) for mark, file, meant in _bad_images(case) if not meant and not _san_device(mark)]
+    bad = [(mark, file) for mark, file, meant in _bad_images(case) if not meant and not san_device(mark)]
     if bad:
         mark, file = bad[0]
         sent = [m.last for m in reading.facts.find(K.HTTP_REQUEST) if path_of(m.first.file) == path_of(file)]

@@ -6,6 +6,7 @@ between BIOS and EFI builds (ipxe: src/include/errno.h).
 
 from __future__ import annotations
 
+import re
 from enum import IntEnum
 
 from plasmatui.watch.facts import Mark
@@ -72,6 +73,7 @@ UNREACHABLE = frozenset(
     }
 )
 
+_SAN_DEVICE = re.compile(r"boot from san device (?P<drive>0x[0-9a-f]+) failed", re.I)
 _AUTOBOOT = 0x03E
 _HTTP = 0x0C6
 _TLS = 0x0DE
@@ -219,3 +221,8 @@ def http_answer(mark: Mark) -> str:
     if source_of(mark.first.code) != _HTTP or not failed_with(mark, Errno.EIO):
         return ""
     return {4: "4xx", 5: "5xx"}.get(detail_of(mark.first.code), "")
+
+
+def san_device(mark: Mark) -> re.Match[str] | None:
+    """Return the match with the `drive`, if this is an error of `sanboot`."""
+    return _SAN_DEVICE.search(" ".join(f"{each.text} {each.evidence.text}" for each in (mark.first, mark.last)))

@@ -162,7 +162,9 @@ def tftp_slow(case: Case) -> Hit | None:
     if span is None or span.begin is None or span.end is None or not case.reading.facts.has(K.TFTP_REQUEST):
         return None
     usual = case.usual(case.reading.node, Stage.TFTP_LOADER) if case.usual is not None else None
-    seconds = span.end - span.begin
+    # Firmware that tries again fetches the loader again: the transfer ended when iPXE first ran.
+    ran = [m.first.wall for m in case.reading.facts.find(K.IPXE_START, K.HTTP_REQUEST) if m.first.wall is not None]
+    seconds = min([span.end, *(wall for wall in ran if wall >= span.begin)]) - span.begin
     if seconds < max(60.0, 5.0 * (usual or 0.0)):
         return None
     lines = [s for m in loader_requests(case)[:1] for s in (m.first, m.last)]

@@ -19,6 +19,7 @@ from plasmatui.watch.rules.ipxe_errors import (
     is_certificate,
     is_name_unknown,
     name_fault,
+    san_device,
     tls_fault,
 )
 from plasmatui.watch.stages import ORDER
@@ -50,6 +51,8 @@ def sent_of(case: Case, file: str) -> list[Mark]:
 def http_unreachable(case: Case) -> Hit | None:
     reading = case.reading
     for mark in reading.facts.find(K.IPXE_ERROR):
+        if san_device(mark) is not None:  # a disk's error, although it has the class of a download's
+            continue
         file = file_of(case, mark)
         stage = _STAGE.get(reading.role(file), Stage.IPXE_SCRIPT)
         if ("://" in file and not file.startswith(("http:", "https:"))) or not file or reading.overcome(mark, stage):

@@ -109,4 +109,4 @@ def test_without_root_it_says_so(
 
     monkeypatch.setattr(dhcp, "probe", probe)
     assert run([*inventory, "--online", "--only", "dhcp-servers", "--dhcp-probe", "eth0"]) == 1
-    assert "sudo plasmatui" in capsys.readouterr().out
+    assert "sudo $(command -v plasmatui)" in capsys.readouterr().out

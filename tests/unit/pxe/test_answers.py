@@ -112,6 +112,21 @@ def test_a_trial_runs_no_command(tmp_path: Path) -> None:
     assert not (tmp_path / "ran").exists()
 
 
+@pytest.mark.parametrize(
+    ("own", "added"),
+    [
+        ("ip=dhcp interface=auto", True),
+        ("BOOTIF=01-{mac}", False),
+        ("interface=eno2", False),
+        ("bond=bond0:a,b", False),
+        ("ip=10.0.0.5::10.0.0.1:24:n:eno1:none", False),
+    ],
+)
+def test_the_booting_card_is_named_unless_the_arguments_choose_one(tmp_path: Path, own: str, added: bool) -> None:
+    script = filled(tmp_path, "{{ disk }}", args=f"url={{answers}} {own} --- quiet").script
+    assert ("BOOTIF=01-${mac:hexhyp} url=" in script) == added
+
+
 def test_the_script_has_all_files_and_leaves_ipxe_its_settings(tmp_path: Path) -> None:
     (tmp_path / "meta-data").write_text("instance-id: {{ node }}\n")
     answers = filled(
@@ -124,7 +139,7 @@ def test_the_script_has_all_files_and_leaves_ipxe_its_settings(tmp_path: Path) -
     assert answers.script.splitlines() == [
         "#!ipxe",
         "imgfree",
-        "kernel http://10.0.100.10:8080/boot/os/linux initrd=initrd initrd=firmware.gz "
+        "kernel http://10.0.100.10:8080/boot/os/linux initrd=initrd initrd=firmware.gz BOOTIF=01-${mac:hexhyp} "
         f"autoinstall ds=nocloud-net;s={URL} id=${{uuid}}",
         "initrd http://10.0.100.10:8080/boot/os/initrd",
         "initrd http://mirror.example/firmware.gz",

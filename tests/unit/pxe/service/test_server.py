@@ -170,7 +170,7 @@ async def test_a_file_that_is_changed_in_place_is_broken_off(running: Running, h
     got = await rest_of(reader)
     writer.close()
     assert len(got) < SIZE
-    assert OLD.startswith(got)
+    assert how == "overwritten" or OLD.startswith(got)  # the kernel sends what the file holds by then
     assert len(running.told) == 2  # no internal error
     assert running.told[1].startswith("/images/initrd was changed while it was sent, transfers were broken off: ")
     line = await running.logged(r'"GET /images/initrd HTTP/1.1" 200')

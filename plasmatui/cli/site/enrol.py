@@ -1,0 +1,40 @@
+"""`plasmatui enrol`: give a node a MAC address, or add a machine to the inventory."""
+
+from __future__ import annotations
+
+import click
+
+from plasmatui.cli.completion import complete_node
+from plasmatui.cli.engine_link import engine, expect, require_writable, run_async
+from plasmatui.cli.failure import DONE
+from plasmatui.cli.output import note, verbatim
+from plasmatui.cli.settings import Settings
+from plasmatui.model import wire
+
+
+@click.command()
+@click.argument("node", shell_complete=complete_node)
+@click.argument("mac")
+@click.option("--address", default="", metavar="IP", help="Its provisioning_ip.")
+@click.option("--profile", default="", metavar="NAME", help="Its profile.")
+@click.option("--bmc", default="", metavar="ADDRESS", help="The address of its BMC.")
+@click.option("--write", "write_it", is_flag=True, help="Change the inventory.")
+@click.pass_obj
+def enrol(settings: Settings, node: str, mac: str, address: str, profile: str, bmc: str, write_it: bool) -> int:
+    """Give NODE the network card MAC, and show the change of the inventory.
+
+    A node keeps the cards that it has. A name that is not in the inventory adds a node.
+    """
+    if write_it:
+        require_writable(settings)
+
+    async def ask() -> wire.EnrolReply:
+        async with engine(settings) as client:
+            return expect(await client.ask(wire.EnrolNode(node, mac, profile, bmc, address, write_it)), wire.EnrolReply)
+
+    if diff := run_async(ask()).diff:
+        verbatim(diff.rstrip("\n"))
+        note("the inventory is changed" if write_it else "the inventory is as it was; --write changes it")
+    else:
+        note("the inventory says so already")
+    return DONE

@@ -1,0 +1,23 @@
+"""Recognise the lines that plasmatui's own checks leave in the logs of the boot servers."""
+
+from __future__ import annotations
+
+import re
+
+from plasmatui.base.cards import cards
+from plasmatui.inventory.inventory import LogSource
+
+
+class Probes:
+    """Access logs name our user agent. TFTP servers and nginx's error log name only the client: a machine never boots
+    with an address of this host."""
+
+    def __init__(self, entry: LogSource) -> None:
+        own = "|".join(re.escape(each) for each in ("127.0.0.1", *(str(card.address.ip) for card in cards())))
+        pattern = rf"tftp.*\b(?:from|to|for) (?:::ffff:)?(?:{own})(?![\d.])"
+        if entry.kind == "http":
+            pattern = rf"client: (?:{own})," if entry.format == "nginx-error" else '"plasmatui"'
+        self._search = re.compile(pattern.encode()).search
+
+    def wrote(self, line: bytes) -> bool:
+        return self._search(line) is not None

@@ -1,0 +1,40 @@
+"""Overhear which addresses booting nodes get from the network's own DHCP server.
+
+That server may give firmware, iPXE and the installer three addresses, since each names itself differently. A proxy is
+not told, but a client broadcasts its choice (RFC 2131, section 3.1).
+"""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+import time
+
+from plasmatui.pxe.installers.arrivals import Arrival, Arrivals
+from plasmatui.pxe.preflight.dhcp import read_request
+from plasmatui.pxe.service.machines import InventorySource
+from plasmatui.pxe.service.query import make_query
+
+
+class Requests(asyncio.DatagramProtocol):
+    """Reports the requests of known cards as arrivals."""
+
+    def __init__(self, source: InventorySource, arrivals: Arrivals) -> None:
+        self._source = source
+        self._arrivals = arrivals
+
+    def datagram_received(self, data: bytes, addr: object) -> None:
+        if (request := read_request(data)) is not None and self._source.node(make_query({"mac": request[0]})):
+            self._arrivals.add(Arrival(request[0], time.time(), str(request[1])))
+
+    async def listen(self, interface: str) -> asyncio.BaseTransport:
+        """Listen until the returned transport is closed. Raises OSError."""
+        sock = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
+        try:
+            sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            sock.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, interface.encode())
+            sock.bind(("255.255.255.255", 67))  # broadcasts reach every socket, so dnsmasq misses nothing
+        except OSError:
+            sock.close()
+            raise
+        return (await asyncio.get_running_loop().create_datagram_endpoint(lambda: self, sock=sock))[0]

@@ -1,0 +1,32 @@
+"""Which netboot image a node boots from the boot service."""
+
+from __future__ import annotations
+
+from collections.abc import Container
+from pathlib import Path
+
+from plasmatui.inventory.inventory import Inventory
+from plasmatui.model.node import Node
+from plasmatui.pxe.images.store import INITRD, KERNEL, SCRIPT
+from plasmatui.pxe.render.site import FALLBACK_IMAGE, IMAGES
+
+
+def image_name(node: Node, inventory: Inventory, images: Container[str]) -> str:
+    """Return the image of the node's profile, else the general installer, else "". `images`: those that exist."""
+    if node.profile and (node.profile in images or inventory.installer_of(node.name)):
+        return node.profile
+    if FALLBACK_IMAGE in images:
+        return FALLBACK_IMAGE
+    return node.profile or (FALLBACK_IMAGE if inventory.pxe.builtin else "")
+
+
+def published_name(node: Node, inventory: Inventory, root: Path) -> str:
+    """Return `image_name` for the images below an HTTP root."""
+    images = [name for name in (node.profile, FALLBACK_IMAGE) if (root / IMAGES / name / SCRIPT).is_file()]
+    return image_name(node, inventory, images)
+
+
+def missing_image(node: Node, inventory: Inventory, root: Path) -> Path | None:
+    """Return a file of the node's image that is not below an HTTP root, or None."""
+    folder = root / IMAGES / published_name(node, inventory, root)
+    return next((folder / name for name in (SCRIPT, KERNEL, INITRD) if not (folder / name).is_file()), None)

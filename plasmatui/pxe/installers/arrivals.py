@@ -1,0 +1,64 @@
+"""Machines that asked the boot servers while an order waited for a boot. `serve` writes them to one file, and the order
+learns MAC and address of its node from it."""
+
+from __future__ import annotations
+
+import contextlib
+import time
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from plasmatui.base.files import write_atomic
+
+MAX_ARRIVALS: Final = 256
+"""The oldest ones are dropped, since anybody in the network can add more."""
+
+HOLD: Final = 20.0
+"""Seconds that a request for a script is held back. Then the machine is told to ask again."""
+
+
+class Arrival(msgspec.Struct, frozen=True):
+    """The last request of one network card.
+
+    Attributes:
+        at: Unix seconds. address: the card's; "" if the request may have come from elsewhere.
+        uuid, serial: of the machine, as iPXE read them from SMBIOS.
+    """
+
+    mac: str
+    at: float
+    address: str = ""
+    uuid: str = ""
+    serial: str = ""
+
+    @property
+    def waits(self) -> bool:
+        """Whether the machine may still be waiting for its script."""
+        return time.time() - self.at < HOLD * 1.5
+
+
+@dataclass(frozen=True)
+class Arrivals:
+    """The arrivals beside a boot service's state file."""
+
+    states: Path
+
+    def all(self) -> tuple[Arrival, ...]:
+        """Return them, the newest last. A file that cannot be read counts as empty."""
+        try:
+            return msgspec.json.decode(self._path.read_bytes(), type=tuple[Arrival, ...])
+        except (OSError, msgspec.DecodeError, UnicodeError):
+            return ()
+
+    def add(self, arrival: Arrival) -> None:
+        """Replace the card's earlier request. A full disk must not stop the boots of known machines."""
+        kept = [each for each in self.all() if each.mac != arrival.mac][1 - MAX_ARRIVALS :]
+        with contextlib.suppress(OSError):
+            write_atomic(self._path, msgspec.json.encode([*kept, arrival]), durable=False)
+
+    @property
+    def _path(self) -> Path:
+        return self.states.with_suffix(".arrivals")

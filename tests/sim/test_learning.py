@@ -1,0 +1,257 @@
+"""An order boots a node whose MAC nobody typed: the engine, the real boot service and simulated machines. The rack's
+own DHCP server stands in for dnsmasq, which `tests/lab/test_builtin_servers.py` runs."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+import re
+import shutil
+from collections.abc import Iterator
+from pathlib import Path
+
+import httpx
+import pytest
+
+from plasmatui.inventory.loader import load
+from plasmatui.inventory.text.edit import Edit, EditError, Editor
+from plasmatui.model import wire
+from plasmatui.model.bmc import Device
+from plasmatui.model.operation import BootOrder, PowerOrder
+from plasmatui.model.words import OperationState, PowerAction
+from plasmatui.paths import boot_states
+from plasmatui.pxe.builtin import status
+from plasmatui.pxe.builtin.status import Fault, Mode, Status
+from plasmatui.pxe.service.files import Images
+from plasmatui.pxe.service.machines import InventorySource
+from plasmatui.pxe.service.once import BootStates
+from plasmatui.pxe.service.server import BootService, listen
+from plasmatui.sim.bmc.boot_flags import BootFlags
+from plasmatui.sim.machine.identity import BOOT_SERVER
+from plasmatui.sim.servers.services import ServiceOptions
+from tests.sim.test_boot_service import make_images
+from tests.support.operator import Operator, told
+from tests.support.quicksite import QuickSite, quick_site
+
+STRANGER = "02:00:00:00:00:77"
+
+
+class Lab:
+    def __init__(self, site: QuickSite, port: int) -> None:
+        self.site, self.port = site, port
+        self.operator = Operator(site)
+        self.machines = site.rack.rack.machines
+
+    def inside(self, do):
+        """Call a function with the site's directories."""
+
+        async def run():
+            return do()
+
+        return self.site.do(run())
+
+    def entry(self, node: str) -> tuple[tuple[str, ...], str]:
+        found = self.inside(lambda: load(self.site.inventory)).nodes[node]
+        return found.macs, found.provisioning_ip
+
+    def truth(self, node: str) -> tuple[tuple[str, ...], str]:
+        identity = self.machines[node].identity
+        return identity.macs[:1], str(identity.provisioning)
+
+    def publish(self, now: Status) -> None:
+        self.inside(lambda: status.write_status(load(self.site.inventory).pxe, now))
+
+    async def script(self, mac: str, uuid: str = "", sender: str = "127.30.0.77") -> httpx.Response:
+        async with httpx.AsyncClient(trust_env=False, timeout=None, verify=False) as client:
+            url = f"http://{BOOT_SERVER}:{self.port}/ipxe?mac={mac}&uuid={uuid}"
+            return await client.get(url, headers={"x-real-ip": sender})
+
+    def question(self, number: int) -> str:
+        return self.operator.wait(number, "a question", lambda record: record.nodes[0].question).nodes[0].question
+
+    def answer(self, number: int, node: str, answer: str) -> None:
+        self.operator.ask(wire.ReleaseOperation(number, node, answer))
+
+    def done(self, number: int) -> None:
+        record = self.operator.ended(number)
+        assert record.state is OperationState.DONE, told(record)
+
+
+@contextlib.contextmanager
+def started(changes: dict[str, dict[str, object]], mode: Mode = Mode.DHCP) -> Iterator[Lab]:
+    """A rack of two workers with the built-in servers. `changes`: fields of nodes, None to remove one."""
+    listener = listen(str(BOOT_SERVER), 0)
+    port = listener.getsockname()[1]
+    boot = ServiceOptions(boot_url=f"http://{BOOT_SERVER}:{port}/boot.ipxe")
+    with quick_site(nodes=2, on=0, boot=boot, speed=10.0) as site:
+        lab, images = Lab(site, port), make_images(site.directory / "http")
+        (images / "nixos/worker").rename(images / "nixos/installer")
+        shutil.rmtree(images / "nixos/control-plane")
+        pxe = f"pxe: {{dhcp: builtin, interface: sim0, server: {BOOT_SERVER}, http_port: {port}, assets: {images}}}\n"
+        text = re.sub(r"pxe:\n(  .*\n)+", pxe, site.inventory.read_text()).replace("nodes:\n", "nodes:  # rack 1\n")
+        site.inventory.write_text(text)
+
+        def change() -> None:
+            editor = Editor(site.inventory)
+            for node in ("node01", "node02"):
+                for key, value in {"profile": None, **changes.get(node, {})}.items():
+                    editor.set_field(node, key, value)
+            editor.edit().apply()
+
+        async def serve() -> tuple[asyncio.Task[None], int]:
+            states, pxe = BootStates(boot_states(site.inventory)), load(site.inventory).pxe
+            states.prepare()
+            Path(pxe.directory).mkdir()  # noqa: ASYNC240
+            source, log = InventorySource(site.inventory, images), Path(pxe.directory, "http.log")
+            service = BootService(source, Images(images), states, listener, print, log)
+            return asyncio.create_task(service.run()), status.lock(pxe)
+
+        async def end() -> None:
+            service.cancel()
+            await asyncio.gather(service, return_exceptions=True)
+
+        lab.inside(change)
+        service, lock = site.do(serve())
+        try:
+            lab.publish(Status(mode, ready=True))
+            site.engine()
+            yield lab
+        finally:
+            os.close(lock)
+            site.do(end())
+
+
+BLANK = {"mac": None, "provisioning_ip": None}
+UNSEEN = {**BLANK, "bmc": None}
+
+
+def test_one_order_learns_two_nodes_and_leaves_them_to_their_disks_afterwards() -> None:
+    with started({"node01": BLANK, "node02": {**BLANK, "console": "none"}}) as lab:
+        lab.site.inventory.write_text(
+            lab.site.inventory.read_text().replace("ssh:\n", "ssh:\n  host_keys: accept-new\n")
+        )
+        number = lab.operator.start(BootOrder(), "node01", "node02")
+        lab.done(number)
+        for node in ("node01", "node02"):
+            assert lab.entry(node) == lab.truth(node)
+            assert "set pending yes" not in lab.site.do(lab.script(lab.truth(node)[0][0])).text
+        assert "# rack 1" in lab.site.inventory.read_text()
+        audit = lab.site.cli("audit").out
+        assert audit.count("learn MAC and address") == 2, audit
+        assert lab.site.do(lab.script(STRANGER)).status_code == 404
+
+
+def test_a_stranger_that_boots_meanwhile_is_a_question_and_never_the_node() -> None:
+    with started({"node01": BLANK}) as lab:
+        lab.site.rack.fault("node01", "no-dhcp-answer")
+        number = lab.operator.start(BootOrder(), "node01")
+        lab.operator.wait(
+            number, "the boot", lambda record: any(s.id == "wait-installer" for s in record.nodes[0].steps)
+        )
+        asking = lab.inside(lambda: asyncio.ensure_future(lab.script(STRANGER, "4c4c4544-0009-4a10-8031-b7c04f393509")))
+        assert STRANGER in lab.question(number)
+        lab.answer(number, "node01", "no")
+
+        async def refused() -> int:
+            return (await asking).status_code
+
+        assert lab.site.do(refused()) == 404
+        assert lab.operator.ended(number).state is OperationState.FAILED
+        assert lab.entry("node01") == ((), "")
+
+
+def test_a_machine_without_bmc_is_switched_on_and_confirmed_by_a_person() -> None:
+    with started({"node01": UNSEEN}) as lab:
+        lab.site.inventory.write_text(
+            lab.site.inventory.read_text().replace("ssh:\n", "ssh:\n  host_keys: accept-new\n")
+        )
+        number = lab.operator.start(BootOrder(), "node01")
+        lab.operator.wait(
+            number, "the request", lambda r: r.nodes[0].steps and "power button" in r.nodes[0].steps[-1].progress
+        )
+        machine = lab.machines["node01"]
+        lab.inside(lambda: (machine.set_flags(BootFlags.of(Device.PXE)), machine.order(PowerAction.ON)))
+        assert machine.identity.serial in lab.question(number)
+        lab.answer(number, "node01", "yes")
+        lab.done(number)
+        assert lab.entry("node01") == lab.truth("node01")
+
+
+def test_a_second_card_and_the_routers_address_are_taken() -> None:
+    with started(
+        {"node01": {"mac": STRANGER, "provisioning_ip": None}, "node02": {"provisioning_ip": None}}, Mode.PROXY
+    ) as lab:
+        macs, address = lab.truth("node01")
+        lab.operator.ask(
+            wire.EnrolNode("node01", STRANGER, provisioning_ip=address.rpartition(".")[0] + ".9", apply=True)
+        )
+        lab.done(lab.operator.start(BootOrder(), "node01", "node02"))
+        assert lab.entry("node01") == ((STRANGER, *macs), address)
+        assert lab.entry("node02")[1] == lab.truth("node02")[1]
+
+
+def test_the_lines_are_shown_where_the_inventory_cannot_be_written(monkeypatch: pytest.MonkeyPatch) -> None:
+    def refuse(edit: Edit) -> None:
+        raise EditError(f"{edit.path} cannot be written")
+
+    with started({"node01": BLANK}) as lab:
+        monkeypatch.setattr(Edit, "apply", refuse)
+        number = lab.operator.start(BootOrder(), "node01")
+        (mac,), address = lab.truth("node01")
+        assert f"mac: ['{mac}'] and provisioning_ip: {address}" in lab.question(number)
+        editor = lab.inside(lambda: Editor(lab.site.inventory))
+        lab.inside(lambda: editor.add_card("node01", mac, address))
+        lab.site.inventory.write_bytes(editor.edit().after)
+        lab.answer(number, "node01", "continue")
+        lab.done(number)
+
+
+def test_a_plan_refuses_what_cannot_boot_and_a_cancel_ends_the_offer() -> None:
+    with started({}) as lab:
+        mac = lab.truth("node01")[0][0]
+        number = lab.operator.start(BootOrder(), "node01")
+        lab.operator.wait(
+            number, "the boot", lambda record: any(s.id == "wait-installer" for s in record.nodes[0].steps)
+        )
+        assert "set pending yes" in lab.site.do(lab.script(mac)).text
+        lab.operator.ask(wire.CancelOperation(number))
+        lab.operator.ended(number)
+        assert "set pending yes" not in lab.site.do(lab.script(mac)).text
+        lab.operator.run(PowerOrder(PowerAction.OFF), "node01")
+        lab.done(lab.operator.start(BootOrder(), "node01"))
+
+        (lab.site.directory / "http/nixos/installer/initrd").unlink()
+        assert "images fetch" in lab.operator.plan(BootOrder(), "node01").nodes[0].skipped
+        lab.publish(Status(faults=(Fault("boot-servers-port", "The port is taken.", "Stop the other."),)))
+        assert "The port is taken. Stop the other." in lab.operator.plan(BootOrder(), "node01").nodes[0].skipped
+        assert not lab.operator.plan(BootOrder(disk=True), "node01").nodes[0].skipped
+
+
+@pytest.mark.parametrize("booted_before", [False, True])
+@pytest.mark.parametrize("switched_off", [False, True])
+def test_a_boot_that_was_cut_off_while_the_firmware_was_silent_does_not_hide_the_next(
+    booted_before: bool, switched_off: bool
+) -> None:
+    with quick_site(nodes=1, on=0, speed=10.0) as site:
+        site.engine()
+        operator = Operator(site)
+        if booted_before:
+            operator.run(BootOrder(), "node01")
+            record = operator.run(PowerOrder(PowerAction.OFF), "node01", override="sim")
+            assert record.state is OperationState.DONE, told(record)
+            site.do(asyncio.sleep(5))
+        site.rack.fault("node01", "console-silent")
+        site.rack.fault("node01", "no-dhcp-answer")
+        number = operator.start(BootOrder(), "node01", override="sim")
+        operator.wait(number, "the boot", lambda record: any(s.id == "wait-installer" for s in record.nodes[0].steps))
+        site.do(asyncio.sleep(5))
+        operator.ask(wire.CancelOperation(number))
+        operator.ended(number)
+        if switched_off:
+            operator.run(PowerOrder(PowerAction.OFF), "node01", override="sim")
+        site.do(asyncio.sleep(5))
+        site.rack.clear("node01")
+        record = operator.ended(operator.start(BootOrder(), "node01", override="sim"), 100)
+        assert record.state is OperationState.DONE, told(record)
+        assert operator.boots("node01")[0].outcome == "installer-up"
