@@ -25,6 +25,8 @@ _PLAIN: Final = (
 )
 """Signature algorithms with their key types (RFC 8709, 5656, 8332), best first."""
 
+_CHECK: Final = "validate_server_host_key"
+
 _OLD: Final = ("ssh-rsa",)
 """Offered only if `HostKeyAlgorithms` names it."""
 
@@ -76,26 +78,38 @@ class Judge(asyncssh.SSHClient):
         self.algorithms = [name for name in (*signed, *plain) if not allowed or name in allowed]
 
     def connection_made(self, conn: asyncssh.SSHClientConnection) -> None:
-        """Get between asyncssh and its check: its own callbacks show neither known keys nor certificates."""
-        check = conn.validate_server_host_key
-        conn.validate_server_host_key = lambda key_data: self._validate(key_data, check)  # type: ignore[method-assign]
+        """Get between asyncssh and its check, because its callbacks show no certificate. That method is no promise of
+        asyncssh's: 2.25 added an argument, and `accepted` does without it."""
+        check = getattr(conn, _CHECK, None)
+
+        def validate(blob: bytes, *more: object, **named: object) -> asyncssh.SSHKey:
+            assert check is not None
+            return self._validate(blob, lambda: check(blob, *more, **named))
+
+        setattr(conn, _CHECK, validate)
 
     def connection_lost(self, exc: Exception | None) -> None:
         self.on_lost()
 
-    def accepted(self) -> asyncssh.SSHKey:
-        """Return the host key after a login. Raises `ConnectError` if asyncssh has not let us judge it."""
-        if self._accepted is None:
-            text = f"ssh to {self._target}: its host key was not checked; install another version of asyncssh"
-            raise ConnectError("ssh-refused", text, Why.UNKNOWN_KEY, lasting=True)
-        return self._accepted
+    def accepted(self, conn: asyncssh.SSHClientConnection) -> asyncssh.SSHKey:
+        """Return the host key after a login. Raises `ConnectError` if it is forbidden."""
+        if self._accepted is not None:
+            return self._accepted
+        key, rules = conn.get_server_host_key(), self._target.settings.rules
+        assert key is not None
+        self._offered, self._forbidden = key, forbidden(Presented(key.public_data), rules)
+        if rules.revoked and key not in self.known[0] and self.known[1]:
+            self._forbidden = "has a certificate that this version of asyncssh does not let us check (RevokedHostKeys)"
+        if self._forbidden:
+            raise self.refusal()
+        return key
 
     @property
     def may_lack_algorithm(self) -> bool:
         """Whether the server has shown no key, while the settings forbid some usual types."""
         return self._offered is None and not set(self.algorithms) >= set(algorithms(()))
 
-    def _validate(self, blob: bytes, check: Callable[[bytes], asyncssh.SSHKey]) -> asyncssh.SSHKey:
+    def _validate(self, blob: bytes, check: Callable[[], object]) -> asyncssh.SSHKey:
         try:
             presented = Presented(blob)
         except ValueError as error:
@@ -109,17 +123,16 @@ class Judge(asyncssh.SSHClient):
             self._forbidden = "is not the one that is known for its IP address (CheckHostIP); remove the wrong line"
         if self._forbidden:
             raise asyncssh.HostKeyNotVerifiable(self._forbidden)
-        weak = rules.signatures and presented.signature_algorithm not in rules.signatures
         try:
-            self._accepted = check(key.public_data if weak else blob)
+            check()
+            if presented.authority is not None and rules.signatures and presented.signature not in rules.signatures:
+                raise asyncssh.HostKeyNotVerifiable("its signature is of a kind that CASignatureAlgorithms forbids")
         except asyncssh.HostKeyNotVerifiable as error:
-            if presented.authority is None:
+            self._bad_certificate = error.reason if presented.authority is not None else ""
+            if presented.authority is None or key not in self.known[0]:  # as ssh, accept a known key in any certificate
                 raise
-            self._bad_certificate = (
-                "its signature is of a kind that CASignatureAlgorithms forbids" if weak else error.reason
-            )
-            self._accepted = check(key.public_data)  # as ssh, go on with the key of a certificate that is of no use
-        return self._accepted
+        self._accepted = key
+        return key
 
     def validate_host_public_key(self, host: str, addr: str, port: int, key: asyncssh.SSHKey) -> bool:
         """Check a key that is not among the known ones. Called by asyncssh."""

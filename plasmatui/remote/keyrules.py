@@ -25,7 +25,7 @@ _KEY_TOKENS: Final = ("%f", "%K", "%t")
 
 
 class Presented:
-    """What a server shows as its host key: a plain key, or a certificate.
+    """What a server shows as its host key: a plain key, or a certificate. `signature`: the authority's algorithm.
 
     Raises:
         ValueError: it is neither.
@@ -34,13 +34,13 @@ class Presented:
     def __init__(self, blob: bytes) -> None:
         self.line = f"{decode(_string(blob))} {base64.b64encode(blob).decode()}"
         self.authority: asyncssh.SSHKey | None = None
-        self.signature_algorithm = ""
+        self.signature = ""
         if b"-cert-" in _string(blob):
             certificate = asyncssh.import_certificate(self.line)
             self.key, self.authority = certificate.key, certificate.signing_key  # type: ignore[attr-defined]
             assert self.authority is not None
             signature = blob.rpartition(self.authority.public_data)[2]  # the last field (PROTOCOL.certkeys)
-            self.signature_algorithm = decode(_string(_string(signature)))
+            self.signature = decode(_string(_string(signature)))
         else:
             self.key = asyncssh.import_public_key(self.line)
 

@@ -277,7 +277,8 @@ class Opener:
         except (asyncssh.Error, OSError, TimeoutError, ValueError) as error:
             if is_about_host_key(error):
                 raise judge.refusal() from error
-            if isinstance(error, ConnectionError | asyncssh.ConnectionLost) and judge.may_lack_algorithm:
+            ended = isinstance(error, ConnectionError | asyncssh.ConnectionLost | asyncssh.KeyExchangeFailed)
+            if ended and judge.may_lack_algorithm:
                 text = "sshd ended the connection; it may have no key of a type that HostKeyAlgorithms allows"
                 raise ConnectError("ssh-refused", f"ssh to {target}: {text}", Why.DROPPED) from error
             agent = logins.agent_of(target)
@@ -285,7 +286,7 @@ class Opener:
                 raise AgentGoneError(str(target), agent) from error
             raise explained(error, str(target), logins.describe(target), self._limit) from error
         try:
-            return connection, judge.accepted()
+            return connection, judge.accepted(connection)
         except ConnectError:
             connection.abort()
             raise

@@ -9,6 +9,8 @@ from dataclasses import dataclass, field, replace
 from typing import Final
 from urllib.parse import urlsplit
 
+import msgspec
+
 from plasmatui.cluster.clients import ClusterClients
 from plasmatui.cluster.errors import REJECTED, ServiceError, from_network, sorted_out
 from plasmatui.cluster.etcd.client import Body, EtcdClient, EtcdError
@@ -32,6 +34,22 @@ ALARMS: Final = {
     "alarm is disarmed",
     "CORRUPT": "the data of a member are corrupt (alarm CORRUPT)",
 }
+
+
+class _StatusForm(msgspec.Struct):
+    """The nested fields that are read. An answer of another form costs only the member that gave it."""
+
+    header: dict[str, object] = {}
+    errors: list[object] = []
+
+
+class _MemberForm(msgspec.Struct, rename={"client_urls": "clientURLs", "peer_urls": "peerURLs"}):
+    client_urls: list[str] = []
+    peer_urls: list[str] = []
+
+
+class _ListForm(msgspec.Struct):
+    members: list[_MemberForm] = []
 
 
 @dataclass(frozen=True)
@@ -94,6 +112,11 @@ async def read_status(clients: ClusterClients, etcd: EtcdClient, node: str, name
             text = f"its /health says: {why}; a login needs a majority"
             raise ServiceError(REJECTED, node, name, text, down=True) from error
         raise service_error(clients, error, node, name) from error
+    try:
+        msgspec.convert(status, _StatusForm)
+        msgspec.convert(listed, _ListForm)
+    except msgspec.ValidationError as error:
+        raise ServiceError(REJECTED, node, name, f"its answer is not understood: {error}") from None
     alarms = [match[1] for text in status.get("errors", ()) if (match := _ALARM.search(str(text)))]
     return Status(
         node,

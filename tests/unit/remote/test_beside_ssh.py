@@ -172,6 +172,17 @@ async def test_the_key_of_the_inventory_is_offered_first(lab, script):
     assert await lab.refusal() == ""
 
 
+@pytest.mark.parametrize(
+    ("script", "why"),
+    [("cp ca.pub revoked", ""), ("cp host_key.pub revoked", "is revoked"), (f"{CERTIFIED}; touch revoked", "asyncssh")],
+)
+async def test_revoked_keys_are_refused_also_if_asyncssh_renames_its_check(lab, monkeypatch, script, why):
+    monkeypatch.setattr("plasmatui.remote.judge._CHECK", "renamed")
+    await lab.start(script, REVOKED)
+    refusal = await lab.refusal()
+    assert (why in refusal, bool(refusal)) == (True, bool(why))
+
+
 TOKEN = "key token; cat token.pub >>authorized_keys"
 GATE = "Host gate\nIdentityAgent none\nIdentityFile none\nControlPath HERE/master"
 
