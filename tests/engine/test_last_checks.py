@@ -1,0 +1,58 @@
+"""What is checked right before a step that harms, when the plan and all earlier steps were fine."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+
+from plasmatui.model.identity import Contradiction
+from plasmatui.model.operation import Step
+from plasmatui.model.step import Effect
+from plasmatui.operations import kinds
+from plasmatui.operations.kind import Kind
+from tests.engine.conftest import until
+from tests.engine.test_survival import DONE, FAILED, ORDER, Rig, World
+
+STEPS = (
+    Step("boot", "boot", "boot", 30.0, effect=Effect.STOPS_MACHINE),
+    Step("wait", "wait", "wait", 30.0),
+    Step("wipe", "wipe", "wipe", 30.0, effect=Effect.DESTROYS),
+)
+
+
+@pytest.fixture
+async def booted(monkeypatch: pytest.MonkeyPatch):
+    """n1 and n2 are booted, and are wiped as soon as `world.gates["wait"]` is set."""
+    world = World(gates={"wait": asyncio.Event()})
+
+    async def act(work, _) -> None:
+        await work.act("boot", world._effect(work.node, "boot"))
+        await work.look("wait", world.gates["wait"].wait)
+        await work.act("wipe", world._effect(work.node, "wipe"))
+
+    monkeypatch.setitem(kinds.KINDS, type(ORDER), Kind(act, lambda *_: STEPS, lambda _: 3, bmc=False, verb="wipe"))
+    rig = Rig(world)
+    rig.runner.start(ORDER, ("n1", "n2"), "anna")
+    await until(lambda: world.done == {"n1": ["boot"], "n2": ["boot"]})
+    yield rig
+    await rig.runner.close(0.1)
+
+
+async def outcome(rig: Rig) -> dict[str, tuple[object, ...]]:
+    rig.world.gates["wait"].set()
+    return {node.node: (node.state, node.error, *rig.world.done[node.node]) for node in (await rig.ended()).nodes}
+
+
+async def test_a_node_that_turns_out_to_be_another_machine_is_not_wiped(booted, monkeypatch) -> None:
+    found = {"n1": (Contradiction("crossed:n3", "its BMC is that of n3"),)}
+    monkeypatch.setattr(booted.site.identities, "contradictions", lambda node, _="": found.get(node, ()))
+    assert await outcome(booted) == {"n1": (FAILED, "identity-mismatch", "boot"), "n2": (DONE, "", "boot", "wipe")}
+
+
+async def test_a_node_that_another_engine_has_taken_is_not_wiped(booted, monkeypatch) -> None:
+    async def confirm(node: str, number: int, *, destroys: bool) -> str:
+        return "it was given to others" if destroys and node == "n1" else ""
+
+    monkeypatch.setattr(booted.site.coordinator, "confirm", confirm)
+    assert await outcome(booted) == {"n1": (FAILED, "refused", "boot"), "n2": (DONE, "", "boot", "wipe")}
