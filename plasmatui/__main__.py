@@ -22,8 +22,11 @@ def _start() -> None:
     sys.modules["httpx._main"] = None  # type: ignore[assignment]
     arguments = sys.argv[1:]
     if _runs_engine(arguments):
+        gc.disable()  # as below
         from plasmatui.engine.process.main import main as run
 
+        gc.freeze()
+        gc.enable()
         sys.exit(run(arguments))
     if "_PLASMATUI_COMPLETE" in os.environ:
         from plasmatui.cli.quick_completion import answer

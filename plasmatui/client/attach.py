@@ -139,6 +139,15 @@ async def connect_or_start(
         if not waits:
             # No engine yet, or it ended at once, or an ending one still held the lock: start one.
             process = start_engine(paths, idle=idle)
+            await _until_socket(paths, process, deadline)
+        await asyncio.sleep(0.02)
+
+
+async def _until_socket(paths: EnginePaths, process: subprocess.Popen[bytes], deadline: float) -> None:
+    """Wait while a new engine has no socket. A search for it every 20 ms would take a tenth of a core from it."""
+    while process.poll() is None and time.monotonic() < deadline:
+        if _is_seen(paths.socket) or _is_seen(paths.state_socket):
+            return
         await asyncio.sleep(0.02)
 
 
