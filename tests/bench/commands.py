@@ -12,13 +12,29 @@ import time
 from pathlib import Path
 from resource import RUSAGE_CHILDREN
 
+from plasmatui.paths import engine_paths
+from plasmatui.paths.lock import holder
 from tests.bench.rack import rack_process
 from tests.bench.report import Figure, Report, median, own_cpu
+from tests.support.terminal import cpu_seconds
 
 PROGRAM = str(Path(sys.executable).with_name("plasmatui"))
 ROUNDS = 11
 POWER_GOALS = {64: 1.5, 1000: 0.35}
+COLD_GOALS = {64: 8, 1000: 2}
 START_GOAL = 1.5
+RUN_NODES = 128
+
+_WITH_ORPHANS = """
+import contextlib, ctypes, os, subprocess, sys
+ctypes.CDLL(None).prctl(36, 1, 0, 0, 0)  # PR_SET_CHILD_SUBREAPER
+code = subprocess.run(sys.argv[1:]).returncode
+with contextlib.suppress(ChildProcessError):
+    while True:
+        os.wait()
+sys.exit(code)
+"""
+"""Runs a command and waits for the processes that it leaves behind, so that their CPU time counts."""
 
 
 def run(argv, more=None):
@@ -50,7 +66,10 @@ async def power_status(report: Report) -> None:
 def _power_status(report, rack, size):
     ours = [PROGRAM, "-i", str(rack.inventory), "power", "status", "@all"]
     peer = ["ipmipower", "-D", "LAN_2_0", "-h", rack.hosts, "-u", "admin", "-p", "password", "--stat"]
-    first = run(ours)[0] * 1000
+    colds = []
+    for _ in range(3):
+        run([*ours[:3], "engine", "stop"])
+        colds.append(run(ours)[1] + cpu_seconds(holder(engine_paths(rack.inventory)).pid))
     time.sleep(10)  # the new engine opens its consoles
     mine, theirs = in_turns(ours, peer)
     assert all(each[2].endswith(f"{size}]: off\n") for each in mine)
@@ -62,9 +81,38 @@ def _power_status(report, rack, size):
     report.add(
         Figure(f"{name}, engine running", milliseconds(mine, 0), "ms", beside, "ipmipower", POWER_GOALS[size], True)
     )
-    report.add(
-        Figure(f"{name}, no engine yet", first, "ms", beside, "ipmipower", note=f"{len(theirs)} whole runs of it")
-    )
+    cold, beside = median(colds) * 1000, milliseconds(theirs, 1)
+    report.add(Figure(f"{name}, no engine yet", cold, "ms", beside, "ipmipower", COLD_GOALS[size], True, "CPU"))
+
+
+async def run_action(report: Report) -> None:
+    """The CPU time that each further node adds to `run` of `echo`, in all processes, beside pdsh."""
+    await asyncio.to_thread(_run_action, report)
+
+
+def _run_action(report):
+    with tempfile.TemporaryDirectory(prefix="pt-") as directory:
+        inventory = Path(directory, "inventory.yaml")
+        inventory.write_text(
+            "version: 1\ncluster: {name: lab}\nactions: {hello: {command: [echo, 'hello {node}'], disruptive: false}}\n"
+            f"nodes: {{'node[000-{RUN_NODES}]': {{}}}}\n"
+        )
+        ours = f'{PROGRAM} -i {inventory} run hello "$0" -y; code=$?; {PROGRAM} -i {inventory} engine stop; exit $code'
+        # pdsh closes every possible descriptor for each node.
+        peer = 'ulimit -n 1024; pdsh -R exec -f 16 -w "$0" echo hello %h'
+
+        def cpu(script, nodes):
+            before = own_cpu(RUSAGE_CHILDREN)
+            more = {"XDG_STATE_HOME": directory, "XDG_RUNTIME_DIR": directory}
+            command = [sys.executable, "-c", _WITH_ORPHANS, "sh", "-c", script, nodes]
+            subprocess.run(command, capture_output=True, check=True, timeout=300, env=os.environ | more)
+            return own_cpu(RUSAGE_CHILDREN) - before
+
+        mine, theirs = (
+            median([cpu(script, f"node[000-{RUN_NODES}]") - cpu(script, "node000") for _ in range(3)]) / RUN_NODES
+            for script in (ours, peer)
+        )
+    report.add(Figure("run of echo: CPU per node", mine * 1000, "ms", theirs * 1000, "pdsh", 10, True))
 
 
 async def start(report: Report) -> None:

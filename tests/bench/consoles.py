@@ -38,22 +38,22 @@ async def _line_rate(report: Report, count: int, fault: str) -> None:
         os.environ.update(XDG_STATE_HOME=f"{state}/state", XDG_RUNTIME_DIR=state)
         async with rack_process(nodes=count, on=count, speed=1000, console_rate=LINE_RATE) as rack:
             if fault:
-                await _set_faults(rack, names, fault)
+                await set_faults(rack, names, fault)
             client = await connect_or_start(rack.inventory, kind="cli")
             try:
                 cpu, seconds, taken = await _watch(client, count)
             finally:
-                await _stop(client)
-            lost, lines = _check(engine_paths(rack.inventory).consoles)
+                await stop_engine(client)
+            lost, lines = check_lines(engine_paths(rack.inventory).consoles)
     what = f"{count} consoles at {LINE_RATE / 1000:.1f} kB/s{', 3 % loss' if fault else ''}"
+    assert not lost, f"{what}: {lost} of {lines} lines are lost, repeated or garbled"
     goal = 45.0 if count == 64 else None
     report.add(
         Figure(f"{what}: engine's CPU", cpu / seconds * 100, "%", goal=goal, note=f"{taken / seconds / 1e3:.0f} kB/s")
     )
-    report.add(Figure(f"{what}: lines lost, repeated or garbled", lost, "lines", goal=0, note=f"of {lines}"))
 
 
-async def _set_faults(rack: BenchRack, names: list[str], fault: str) -> None:
+async def set_faults(rack: BenchRack, names: list[str], fault: str) -> None:
     reader, writer = await asyncio.open_unix_connection(str(rack.inventory.with_name("control.sock")))
     for name in names:
         writer.write(f"fault {name}={fault}\n".encode())
@@ -83,7 +83,7 @@ async def _received(client: EngineClient) -> int:
     return sum(state.console.end for state in snapshot.states)
 
 
-async def _stop(client: EngineClient) -> None:
+async def stop_engine(client: EngineClient) -> None:
     pid = client.welcome.pid
     await client.ask(wire.StopEngine(force=True))
     await client.close()
@@ -103,7 +103,7 @@ def _gone(pid: int, limit: float) -> None:
     raise TimeoutError(f"process {pid} did not end within {limit:g} s")
 
 
-def _check(consoles: Path) -> tuple[int, int]:
+def check_lines(consoles: Path) -> tuple[int, int]:
     """Lines that are missing, repeated or garbled between the first and the last whole line, and all lines."""
     lost = total = 0
     for directory in consoles.iterdir():

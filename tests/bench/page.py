@@ -9,13 +9,16 @@ import asyncio
 import os
 import platform
 import re
+import subprocess
+import sys
 import traceback
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
 from tests.bench import cockpit, replay
 from tests.bench.__main__ import BENCHES, cancel_on_signals
-from tests.bench.report import Figure, Report, median
+from tests.bench.report import Figure, Report, child_cpu, median
 
 PAGE = Path(__file__).parents[2] / "docs/performance.md"
 COCKPIT = "cockpit of 1000 nodes"
@@ -23,10 +26,11 @@ COCKPIT = "cockpit of 1000 nodes"
 ROWS = {
     "command": {
         "power status, 64 BMCs, engine running": "`power status`, 64 BMCs, engine running",
-        "power status, 64 BMCs, no engine yet": "the same, engine not running",
+        "power status, 64 BMCs, no engine yet": "the same, engine not running: CPU time",
         "power status, 1000 BMCs, engine running": "`power status`, 1000 BMCs, engine running",
-        "power status, 1000 BMCs, no engine yet": "the same, engine not running",
+        "power status, 1000 BMCs, no engine yet": "the same, engine not running: CPU time",
     },
+    "run": {"run of echo: CPU per node": "`run` of `echo`: CPU time for each node"},
     "help": {
         "--help, CPU": "`--help`: CPU time",
         "completion among 1000 nodes, CPU": "complete a name among 1000 nodes: CPU time",
@@ -46,9 +50,10 @@ ROWS = {
         "a change of view at 120x40, the dearest": "output for a change of view, at most",
         "key at 256 kbit/s and 150 ms while 16 nodes boot: p99": "key to paint at 256 kbit/s while 16 nodes boot",
     },
+    "tcp": {"16 TCP consoles: CPU per MB": "16 TCP consoles at full rate: CPU time per MB"},
+    "sol": {"6 SOL consoles, 3 % loss: CPU per MB": "6 SOL consoles, 3 % packet loss: CPU time per MB"},
     "consoles": {
-        "64 consoles at 11.5 kB/s, 3 % loss: engine's CPU": "64 consoles at full rate, 3 % packet loss: engine's CPU",
-        "64 consoles at 11.5 kB/s, 3 % loss: lines lost, repeated or garbled": "the same: lost, repeated or garbled",
+        "64 consoles at 11.5 kB/s, 3 % loss: engine's CPU": "64 of them, with no line lost: engine's CPU",
     },
     "replay": {
         "replay of 1 M lines, 100 machines": "`replay` of a million log lines of 100 machines",
@@ -66,6 +71,36 @@ SHORTER = {
     "replay": partial(replay.large_logs, racks=replay.RACKS[:1]),
 }
 """Long benches without the parts that have no row."""
+
+
+YARDSTICK = """
+import json, re
+for number in range(200_000):
+    line = json.dumps({"node": f"node{number % 1000:03}", "count": number})
+    re.search(r"node(\\d+)", json.loads(line)["node"])
+"""
+"""A fixed piece of Python for the rows without a peer. Other figures are compared with it, so it must not change."""
+BARE = "import asyncio, sqlite3, ssl; print(open('/proc/self/status').read().split('VmRSS:')[1].split()[0])"
+CELLS = 120 * 40
+
+
+def yardsticks() -> dict[str, tuple[str, float]]:
+    """Measure what a figure without a peer is compared with now, by its unit."""
+    seconds = median([child_cpu([sys.executable, "-c", YARDSTICK]) for _ in range(3)])
+    kilobytes = int(subprocess.run([sys.executable, "-c", BARE], capture_output=True, check=True).stdout)
+    return {
+        "s": ("yardstick", seconds),
+        "ms": ("yardstick", seconds * 1000),
+        "%": ("yardstick every 10 s", seconds * 10),
+        "MB": ("bare Python", kilobytes / 1024),
+        "B": ("a byte for each cell", CELLS),
+    }
+
+
+def beside_yardstick(figure: Figure, sticks: dict[str, tuple[str, float]]) -> Figure:
+    if figure.reference or figure.unit not in sticks:
+        return figure
+    return replace(figure, beside=sticks[figure.unit][0], reference=sticks[figure.unit][1])
 
 
 def amount(value: float, unit: str) -> str:
@@ -89,18 +124,21 @@ def table(figures: dict[str, Figure]) -> str:
 async def measure() -> str:
     """Return the section of the page: the machine, and the table."""
     cancel_on_signals()
-    report, loads = Report(), []
+    figures, loads = {}, []
     for bench in ROWS:
         loads.append(os.getloadavg()[0])
+        report = Report()
         try:
             await (BENCHES | SHORTER)[bench](report)
         except Exception:  # its rows are left out, and named; the others are kept
             traceback.print_exc()
+        sticks = await asyncio.to_thread(yardsticks)
+        figures |= {figure.name: beside_yardstick(figure, sticks) for figure in report.figures}
     machine = (
         f"One run on {os.cpu_count()} cores with Python {platform.python_version()}. "
         f"The median load between the benches was {median(loads):.1f}."
     )
-    return f"## Figures\n\n{machine}\n\n{table({figure.name: figure for figure in report.figures})}\n"
+    return f"## Figures\n\n{machine}\n\n{table(figures)}\n"
 
 
 if __name__ == "__main__":

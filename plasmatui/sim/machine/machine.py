@@ -363,6 +363,7 @@ class Machine(Hosting):
         while True:
             await asyncio.sleep(_GRAIN)
             if not self.line.clear_to_send:
+                begin, sent = time.monotonic(), 0  # a serial line does not make up for a pause
                 continue
             budget = (time.monotonic() - begin) * self.console_rate - sent
             burst = bytearray()

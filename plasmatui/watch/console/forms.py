@@ -10,6 +10,8 @@ _CLOCK: Final = re.compile(
     rb"|[A-Z][a-z]{2} [ \d]\d \d\d:\d\d:\d\d)\]?:? "
 )
 """Time that a console server or `ts` adds before a line. The machine itself does not write it."""
+WIDTH: Final = 80
+"""Columns at which BIOS serial redirection breaks lines."""
 COMMAND: Final = re.compile(rb"(?:[#$]|:[~/]\S{0,200}>|^\(initramfs\)) +[a-z./]|login: \w+ *$")
 """A command or a name that was typed at a prompt."""
 OF_SYSTEM: Final = re.compile(rb"\[ *(?:\d+\.\d+|OK|FAILED|DEPEND|\*+) *\]")

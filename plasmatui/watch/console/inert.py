@@ -1,4 +1,4 @@
-"""Find the lines of a running kernel or system that mean nothing to the reader. Nine of ten are such lines, and every
+"""Find the lines of firmware, kernel or system that mean nothing to the reader. Nine of ten are such lines, and every
 boot of every node repeats them with other numbers, so each is judged once, with all its digits set to 0."""
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from plasmatui.knowledge.literals import PIECE
 from plasmatui.knowledge.suspicion import ALARMING
 from plasmatui.knowledge.words import WordIndex, compiled
 from plasmatui.text import clean_line, decode
-from plasmatui.watch.console.forms import COMMAND, OF_SYSTEM, without_clock
+from plasmatui.watch.console.forms import COMMAND, OF_SYSTEM, WIDTH, without_clock
 from plasmatui.watch.console.rule import SYSTEM, Phase, Rule
 from plasmatui.watch.console.rulebook import Rulebook
 
@@ -54,7 +54,7 @@ class InertLines(dict[bytes, Need]):
 
     def _judge(self, raw: bytes) -> Need:
         of_system = OF_SYSTEM.match(raw) is not None
-        if not of_system and (not raw.strip() or raw.startswith(b" * ") or COMMAND.search(raw)):
+        if not of_system and (not raw.strip() or len(raw) == WIDTH or raw.startswith(b" * ") or COMMAND.search(raw)):
             return Need.ALL
         candidates = self._indexes[of_system].candidates(raw)
         if not candidates:
@@ -71,7 +71,7 @@ class InertLines(dict[bytes, Need]):
 
 def _index(rules: Rulebook, *, of_system: bool) -> WordIndex[tuple[str, Rule | None]]:
     """Return the patterns of the rules for zeros, and those of alarming words, which have no rule."""
-    applying = rules.applying(SYSTEM | Phase.UP, of_system=of_system)
+    applying = rules.applying(Phase.FIRMWARE | SYSTEM | Phase.UP, of_system=of_system)
     patterns = [(_for_zeros(rule.regex), rule) for rule in applying]
     # The words of a pattern are there in any case. The empty pattern leaves the rest to the reader.
     return WordIndex(

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from plasmatui.model.boot import Evidence, Signal, SignalKind
 from plasmatui.text import clean_line, decode
-from plasmatui.watch.console.forms import COMMAND, OF_LOADER, OF_SYSTEM, without_clock
+from plasmatui.watch.console.forms import COMMAND, OF_LOADER, OF_SYSTEM, WIDTH, without_clock
 from plasmatui.watch.console.inert import InertLines, Need
 from plasmatui.watch.console.phases import HANDS_OVER, RUNS, Boot, Fields, System
 from plasmatui.watch.console.rule import ANY, BEFORE_KERNEL, SYSTEM, Phase, Rule
@@ -21,8 +21,6 @@ from plasmatui.watch.suspects import BEFORE_PROMPT, LAST
 
 K = SignalKind
 
-_WIDTH: Final = 80
-"""Columns at which BIOS serial redirection breaks lines."""
 _DOTS: Final = re.compile(rb"^ *((?:https?|tftp)://[^\s.]+(?:\.[^\s.]++)*)\.{12,} *$")
 """A download without data for over ten seconds: iPXE prints one dot per second (src/core/monojob.c)."""
 _MANY: Final = 3
@@ -149,7 +147,7 @@ class ConsoleReader:
         raw = self._context(raw, of_system=of_system)
         if self._carry[0]:
             self._joined(raw, line)
-        elif self._phase & BEFORE_KERNEL and len(raw) == _WIDTH and not of_system:
+        elif self._phase & BEFORE_KERNEL and len(raw) == WIDTH and not of_system:
             self._match(raw, line, early=True)
             self._carry = clean_line(decode(raw)), line
         else:
@@ -184,8 +182,9 @@ class ConsoleReader:
             self._one_by_one(lines, first)
 
     def _may_skip(self) -> bool:
-        """Whether inert lines are so now. Before the kernel other rules apply, and a line may continue another."""
-        return not (self._phases() & BEFORE_KERNEL or self._carry[0])
+        """Whether inert lines are so now. For loaders other rules apply, and a line may continue another. A machine
+        that was up before its console was opened counts as in its firmware."""
+        return not (self._phase & (Phase.IPXE | Phase.LOADER) or self._carry[0])
 
     def on_glance(self, raw: bytes, line: int) -> None:
         """See `LineSink.on_glance`."""
@@ -227,7 +226,7 @@ class ConsoleReader:
         """Match a line that firmware broke at the right margin together with its continuation. Its first line number
         counts."""
         joined, began = self._carry[0] + clean_line(decode(raw)), self._carry[1]
-        if len(raw) == _WIDTH and len(joined) < _JOINED_CAP:
+        if len(raw) == WIDTH and len(joined) < _JOINED_CAP:
             self._carry = joined, began
             return
         before = len(self._out)

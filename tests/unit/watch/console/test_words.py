@@ -53,7 +53,7 @@ def test_every_alternative_of_every_rule_passes_the_word_index() -> None:
 def test_no_line_that_a_rule_matches_is_inert() -> None:
     rules = shipped_rules()
     lines = InertLines(rules)
-    for rule in rules.applying(SYSTEM | Phase.UP, of_system=True):
+    for rule in rules.applying(Phase.FIRMWARE | SYSTEM | Phase.UP, of_system=False):
         for text in map(str.rstrip, (*rule.examples, *examples(_parser.parse(rule.regex)))):
             if re.search(rule.regex, text + " " * rule.early):
                 assert list(lines.others(text.encode())) == [(0, Need.ALL)], (rule.regex, text)
