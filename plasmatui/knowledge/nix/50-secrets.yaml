@@ -48,10 +48,11 @@ rules:
     match:
       - '[Ff]ailed to decrypt ''(?:/nix/store/[^-'']*-)?(?P<name>[^'']+)'''
       - Error getting data key
-    cause: 'a secret of sops-nix is not encrypted for this node: {name}'
+    cause: 'the node has no key that decrypts a secret of sops-nix: {name}'
     remedy: >-
-      Add the node's age key (`ssh-keyscan NODE | ssh-to-age`) to .sops.yaml, then `sops updatekeys FILE`. A node that
-      was installed anew has a new host key, unless it gets the old one with the extra files.
+      If a line before says that a key cannot be read, add that key to the node's extra files. Otherwise add the node's
+      age key (`ssh-keyscan NODE | ssh-to-age`) to .sops.yaml, then `sops updatekeys FILE`. A node that was installed anew
+      has a new host key, unless it gets the old one with the extra files.
     example: 'sops-install-secrets: Failed to decrypt ''/nix/store/0-x.yaml'': Error getting data key: 0 successful groups required'
 
   - id: activation-failed

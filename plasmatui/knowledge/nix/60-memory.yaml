@@ -2,19 +2,26 @@
 rules:
   - id: build-failed
     match:
-      - '^(?:\S+: line \d+:\s+\d+ )?Killed\b'
-      - failed due to signal 9
-      - exit code 137
-      - killed by signal 9
-      - SIGKILL
-      - Out of memory
-      - out of memory
+      - '[Oo]ut of memory'
       - std::bad_alloc
       - virtual memory exhausted
     cause: 'HERE ran out of memory during this: {what}'
     remedy: &add-memory-or >-
       Add memory or swap to HERE, or run fewer builds at once: `max-jobs = 1` in nix.conf. Or build on another machine
       (`builders`).
+    example: 'error: std::bad_alloc'
+
+  - id: build-failed
+    match:
+      - '^(?:\S+: line \d+:\s+\d+ )?Killed\b'
+      - failed due to signal 9
+      - exit code 137
+      - killed by signal 9
+      - SIGKILL
+    cause: 'a program was killed, probably because HERE ran out of memory during this: {what}'
+    remedy: >-
+      `dmesg` on HERE shows whether the kernel killed it. If so, add memory or swap, or run fewer builds at once:
+      `max-jobs = 1` in nix.conf. If not, look for a time limit or a person who ended it.
     example: '       Reason: builder failed with exit code 137.'
 
   - id: build-failed
@@ -26,7 +33,7 @@ rules:
       - Cannot allocate memory
       - Killed signal terminated
     source: builder
-    cause: HERE ran out of memory during a build
+    cause: HERE probably ran out of memory during a build
     remedy: *add-memory-or
     example: |-
       error: builder for '/nix/store/0-app.drv' failed with exit code 1;
