@@ -25,7 +25,7 @@ from plasmatui.client.errors import EngineUnreachableError
 from plasmatui.engine.consoles import recording
 from plasmatui.engine.engine import Engine
 from plasmatui.engine.operations import step_logs
-from plasmatui.engine.process.memory import settle_memory
+from plasmatui.engine.process import memory
 from plasmatui.engine.process.process import make_directories
 from plasmatui.inventory.loader import load
 from plasmatui.journal import pruning
@@ -60,11 +60,11 @@ async def updates(report: Report) -> None:
                 cpu, written = cpu_seconds(pid), _written(pid)
                 sent = await _order(inventory, UpdateOrder(), count)
                 costs.append(((cpu_seconds(pid) - cpu) * 1000, (_written(pid) - written) / 1000, sent / 1000))
-            memory = resident_mb(pid)
+            resident = resident_mb(pid)
     for (name, unit), few, many in zip((("CPU", "ms"), ("written", "kB"), ("sent", "kB")), *costs, strict=True):
         what = f"update of {MANY} nodes: {name} for each"
         report.add(Figure(what, many / MANY, unit, few / FEW, f"{FEW} nodes", 1.5, True))
-    report.add(Figure(f"update of {MANY} nodes: memory after it", memory, "MB"))
+    report.add(Figure(f"update of {MANY} nodes: memory after it", resident, "MB"))
 
 
 async def year(report: Report) -> None:
@@ -75,6 +75,7 @@ async def year(report: Report) -> None:
         first = await _start_and_nodes(inventory)
         async with _engine(inventory, "short") as pid:
             held = {}
+            await _order(inventory, PowerOrder(PowerAction.ON), FEW)
             for day in range(1, DAYS + 1):
                 await _order(inventory, UpdateOrder(batch=25), FEW)
                 if day % 7 == 0:
@@ -183,7 +184,7 @@ async def _serve(path: Path) -> None:
 
     kinds.KINDS[UpdateOrder] = dataclasses.replace(kind, act=update, look=None)
     make_directories(paths := engine_paths(path))
-    settle_memory()
+    memory.settle_memory()
     engine = await Engine.start(paths, load(path), backend, idle=0)
     stopped = asyncio.Event()
     asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, stopped.set)
@@ -195,6 +196,7 @@ async def _serve(path: Path) -> None:
 if __name__ == "__main__":
     if sys.argv[2:] == ["short"]:
         pruning.MAX_BYTES //= 10
+        memory.PACE = 1.0  # once a day
         step_logs.KEPT_BYTES, step_logs.TIDY_PACE = 5_000_000, 10.0
         recording.SegmentFiles.__init__.__kwdefaults__["size"] = 4096
     asyncio.run(_serve(Path(sys.argv[1])))

@@ -30,8 +30,14 @@ def settle_memory() -> None:
 
 async def return_memory() -> None:
     """Return free memory to the system every `PACE` seconds. Otherwise glibc keeps it: 11 MB with 1000 nodes, after
-    their first connections and queries."""
+    their first connections and queries.
+
+    The work on a node ends as a reference cycle, after it has grown old. Python searches old objects only after many
+    more were made, which took weeks of daily updates and 100 MB. So they are searched here if any have grown old."""
     trim = getattr(ctypes.CDLL(None), "malloc_trim", None)
-    while trim is not None:
+    while True:
         await asyncio.sleep(PACE)
-        await asyncio.to_thread(trim, 0)
+        if gc.get_count()[2]:
+            gc.collect()
+        if trim is not None:
+            await asyncio.to_thread(trim, 0)
