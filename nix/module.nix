@@ -5,10 +5,12 @@ let
   cfg = config.services.plasmatui;
   home = config.users.users.${cfg.user}.home;
   command = words: utils.escapeSystemdExecArgs ([ (lib.getExe cfg.package) "-i" cfg.inventory ] ++ words);
+  builtin = cfg.bootService.interface != null;
   unit = {
     wantedBy = [ "multi-user.target" ];
     wants = [ "network-online.target" ];
     after = [ "network-online.target" ];
+    environment = mkIf builtin { PLASMATUI_IPXE = "${pkgs.ipxe}"; };
   };
   service = {
     User = cfg.user;
@@ -66,6 +68,22 @@ in
     bootService = {
       enable = mkEnableOption "the boot service of plasmatui";
 
+      interface = mkOption {
+        type = types.nullOr types.str;
+        default = null;
+        example = "eth0";
+        description = ''
+          The card of an inventory with `pxe: {dhcp: builtin, interface: ...}`. The boot service then gets dnsmasq and
+          iPXE, and the firewall lets DHCP, TFTP and HTTP in on this card.
+        '';
+      };
+
+      httpPort = mkOption {
+        type = types.port;
+        default = 8080;
+        description = "The inventory's `pxe.http_port`, which the firewall opens on `interface`.";
+      };
+
       extraArgs = mkOption {
         type = types.listOf types.str;
         default = [ ];
@@ -94,6 +112,13 @@ in
       "d ${home}/.local/state - ${cfg.user} ${cfg.group}"
     ];
 
+    networking.firewall.interfaces = mkIf builtin {
+      ${cfg.bootService.interface} = {
+        allowedUDPPorts = [ 67 68 69 4011 ]; # 68 for the offers of other DHCP servers
+        allowedTCPPorts = [ cfg.bootService.httpPort ];
+      };
+    };
+
     systemd.services.plasmatui = mkIf cfg.enable (unit // {
       description = "plasmatui engine";
       path = [ config.nix.package pkgs.bash pkgs.git ] ++ cfg.extraPackages;
@@ -110,8 +135,12 @@ in
 
     systemd.services.plasmatui-serve = mkIf cfg.bootService.enable (unit // {
       description = "plasmatui boot service";
+      path = lib.optional builtin pkgs.dnsmasq;
       serviceConfig = service // {
-        ExecStart = command ([ "serve" "--log-file" "/var/log/plasmatui-serve/access.log" ] ++ cfg.bootService.extraArgs);
+        # The built-in servers keep their own logs.
+        ExecStart = command ([ "serve" ] ++ (if builtin then [ ] else [ "--log-file" "/var/log/plasmatui-serve/access.log" ])
+          ++ cfg.bootService.extraArgs);
+        RestartSec = 5;
         ReadWritePaths = [ "${home}/.local/state" ];
         LogsDirectory = "plasmatui-serve";
         AmbientCapabilities = [ "CAP_NET_BIND_SERVICE" ];

@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 import plasmatui
+from plasmatui.inventory.builtin import IPXE_VARIABLE
 from tests.support.realnix import private_nix
 
 pytestmark = [pytest.mark.lab, pytest.mark.needs("nix-instantiate")]
@@ -40,7 +41,7 @@ let
   python3Packages = lib.genAttrs (b.fromJSON ''NAMES'') (name: name) // { buildPythonApplication = set: set; };
   pkgs = {
     callPackage = file: _: import file { inherit lib python3Packages; nixos-anywhere = "a"; openssh = "o"; };
-    bash = "bash"; git = "git"; coreutils = "/coreutils";
+    bash = "bash"; git = "git"; coreutils = "/coreutils"; dnsmasq = "dnsmasq"; ipxe = "/ipxe";
   };
   nixpkgs = { inherit lib; legacyPackages.x86_64-linux = pkgs; };
   self = (import ROOT/flake.nix).outputs { inherit self nixpkgs; };
@@ -51,7 +52,7 @@ let
     services.plasmatui = {
       inherit package;
       enable = true; inventory = "/etc/rack.yaml"; user = "plasmatui"; group = "plasmatui"; environmentFile = null;
-      extraPackages = [ ]; bootService = { enable = true; extraArgs = [ ]; };
+      extraPackages = [ ]; bootService = { enable = true; extraArgs = [ ]; interface = null; httpPort = 8080; };
     };
   };
   module = import (b.head (self.nixosModules.default { inherit lib pkgs; }).imports);
@@ -60,6 +61,10 @@ in b.toJSON {
   inherit package;
   app = self.apps.x86_64-linux.default;
   inherit (module { inherit config lib pkgs utils; }) config;
+  builtin = let own = config.services.plasmatui; in (module {
+    inherit lib pkgs utils;
+    config = config // { services.plasmatui = own // { bootService = own.bootService // { interface = "eth0"; }; }; };
+  }).config;
 }
 """
 
@@ -87,3 +92,12 @@ def test_units_run_commands_that_exist(evaluated, unit, command):
     assert " ".join(arguments).startswith(f"-i /etc/rack.yaml {command}")
     done = subprocess.run([sys.executable, "-m", "plasmatui", *arguments, "--help"], capture_output=True, text=True)
     assert (done.returncode, done.stderr) == (0, "")
+
+
+def test_the_built_in_servers_get_their_programs_and_ports(evaluated):
+    config = evaluated["builtin"]
+    unit = config["systemd"]["services"]["plasmatui-serve"]
+    assert (unit["serviceConfig"]["ExecStart"][-1], unit["path"]) == ("serve", ["dnsmasq"])
+    assert unit["environment"] == config["systemd"]["services"]["plasmatui"]["environment"] == {IPXE_VARIABLE: "/ipxe"}
+    assert {67, 69, 4011} <= set(config["networking"]["firewall"]["interfaces"]["eth0"]["allowedUDPPorts"])
+    assert evaluated["config"]["networking"]["firewall"]["interfaces"] is None

@@ -7,6 +7,7 @@ a field that occurs several times is an array of values, values over 4096 bytes 
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import time
 from typing import Final
 
@@ -136,11 +137,15 @@ class JournalSource(Supervised):
     async def _read(self, stream: CommandStream) -> None:
         splitter = LineSplitter(limit=_ENTRY_LIMIT)
         self._say(SourceStatus.RUNNING)
+        asked = False
         while True:
             try:
                 data = await asyncio.wait_for(stream.read(), _LOOK)
             except TimeoutError:
                 self._complain(stream)
+                if not asked and not self.position.cursor:
+                    asked = True
+                    await self._ask_for_access()
                 continue
             if not data:
                 return
@@ -153,6 +158,18 @@ class JournalSource(Supervised):
                 if len(pieces) < _BATCH:
                     break
 
+    async def _ask_for_access(self) -> None:
+        """Find out whether silence means that entries are hidden. With JSON as its output, journalctl does not say."""
+        stream = await self._commands.run(["journalctl", "--lines=0", "--no-pager", f"--unit={self.unit}"])
+        try:
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(_LOOK):
+                    while await stream.read():
+                        pass
+        finally:
+            await stream.close()
+        self._complain(stream)
+
     def _complain(self, stream: CommandStream) -> None:
         """Report a journal that may not be read. Otherwise it would look like one without entries."""
         if any(words in stream.errors for words in _DENIED):
@@ -161,7 +178,7 @@ class JournalSource(Supervised):
     def _denied(self) -> str:
         return (
             f"the journal of {self.unit} on {self._commands.name} may not be read by this user; "
-            "add the user to group systemd-journal"
+            "add the user to group systemd-journal, then plasmatui engine stop from a new login"
         )
 
     def _explain(self, stream: CommandStream) -> None:

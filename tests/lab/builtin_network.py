@@ -1,0 +1,177 @@
+"""`plasmatui serve` with its real dnsmasq, and the devices of its network. Run as a program in a network namespace:
+
+unshare --net python -m tests.lab.builtin_network SCENARIO DIRECTORY
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+import signal
+import socket
+import subprocess
+import sys
+import time
+from collections.abc import Iterator
+from itertools import count
+from pathlib import Path
+
+from plasmatui.inventory.loader import load
+from plasmatui.paths import boot_states
+from plasmatui.pxe.builtin.status import Mode, Status, read_status
+from plasmatui.pxe.installers.arrivals import Arrivals
+from plasmatui.pxe.installers.offers import Offer, Offers
+from plasmatui.pxe.preflight.tftp import fetch
+from tests.support import dhcp_lab
+from tests.support.dhcp_lab import CLIENT_NIC, SERVER, ip
+from tests.support.pxe_clients import GOLDEN
+from tests.support.site import wait_for
+
+NODE, NEW = "52:54:00:aa:00:01", "52:54:00:aa:00:02"
+UEFI = {str(code): data.hex() for code, data in GOLDEN[1].options.items()}
+WAKING = {"53": "03", "50": "0a0064cd"}
+"""A device that wants to keep 10.0.100.205, which it has of another server."""
+SERVE = """import runpy, plasmatui.pxe.preflight.dhcp as dhcp
+dhcp.LISTEN = 3.0
+runpy.run_module("plasmatui", run_name="__main__")"""
+TRANSACTIONS = count(0x5000)
+
+inventory = Path("inventory.yaml")
+
+
+def write(pxe: str = "", node02: str = "") -> None:
+    new = inventory.with_suffix(".new")
+    new.write_text(
+        f"version: 1\ncluster: {{name: lab}}\npxe: {{dhcp: builtin, interface: eth0{pxe}}}\n"
+        f"nodes: {{node01: {{mac: '{NODE}', provisioning_ip: 10.0.100.51}}, node02: {{{node02}}}}}\n"
+    )
+    new.replace(inventory)
+
+
+def until(what: str, met) -> Status:
+    return wait_for(what, lambda: (status := read_status(load(inventory).pxe)) and met(status) and status)
+
+
+def fault(id_: str) -> Status:
+    return until(id_, lambda status: id_ in [each.id for each in status.faults])
+
+
+def ask(mac: str, options: dict[str, str], timeout: float = 20.0) -> dict | None:
+    return dhcp_lab.ask({"mac": mac, "relay": "", "options": options}, next(TRANSACTIONS), timeout)
+
+
+def is_ignored(mac: str, options: dict[str, str]) -> bool:
+    return ask(mac, options, 1.0) is None
+
+
+def order(*, waits: bool) -> None:
+    offer = Offer("mark", time.time() + 600, learns=True) if waits else None
+    Offers(boot_states(inventory)).change("node02", lambda _: offer)
+
+
+@contextlib.contextmanager
+def running(*words: str) -> Iterator[subprocess.Popen[bytes]]:
+    with subprocess.Popen(words) as process:
+        try:
+            yield process
+        finally:
+            process.terminate()
+
+
+def serve(*before: str):
+    return running(*before, sys.executable, "-c", SERVE, "-i", str(inventory), "serve")
+
+
+@contextlib.contextmanager
+def router() -> Iterator[None]:
+    """It shares this namespace, at the other end of the cable."""
+    ip("address", "replace", "10.0.100.1/24", "dev", CLIENT_NIC, "noprefixroute")
+    Path("/proc/sys/net/ipv4/conf/all/accept_local").write_text("1")
+    log = Path("router.log")
+    log.write_text("")
+    words = f"dnsmasq -k -C /dev/null -u root -p 0 -z -i {CLIENT_NIC} --pid-file= -l router.leases --no-ping"
+    with running(*words.split(), f"--log-facility={log.absolute()}", "--dhcp-range=10.0.100.200,10.0.100.240"):
+        wait_for("the router", log.read_text)
+        yield
+
+
+def child_of(process: subprocess.Popen[bytes]) -> int:
+    return int(Path(f"/proc/{process.pid}/task/{process.pid}/children").read_text())
+
+
+def alone() -> None:
+    write()
+    with serve() as process:
+        status = until("the start", lambda status: status.ready)
+        assert (status.mode, status.pool, status.faults) == (Mode.DHCP, ("10.0.100.192", "10.0.100.254"), ())
+        answer = ask(NODE, UEFI)
+        assert answer["address"] == "10.0.100.51"
+        assert asyncio.run(fetch(SERVER, answer["file"])).data.startswith(b"MZ")
+        assert bytes.fromhex(dhcp_lab.fetch(f"http://{SERVER}:8080/boot/ipxe/{answer['file']}")["body"]).startswith(
+            b"MZ"
+        )
+        assert is_ignored(NEW, UEFI)
+
+        order(waits=True)
+        lent = ask(NEW, UEFI)["address"]
+        assert is_ignored(NEW, {})
+        assert is_ignored(NEW, WAKING)
+        order(waits=False)
+
+        write(node02=f"mac: '{NEW}', production_ip: {lent}")
+        assert ask(NEW, {})["address"] != lent, "an address that the inventory uses is not given out"
+
+        os.kill(child_of(process), signal.SIGKILL)
+        fault("boot-servers-dnsmasq")
+        until("the restart", lambda status: status.ready)
+        directory = Path(load(inventory).pxe.directory)
+        assert f"DHCPOFFER(eth0) 10.0.100.51 {NODE}" in (directory / "dhcp.log").read_text()
+        assert "dnsmasq-tftp" in (directory / "tftp.log").read_text()
+
+        process.kill()
+        fault("boot-servers-stopped")
+        wait_for("the end of dnsmasq", lambda: ":0043 " not in Path("/proc/net/udp").read_text())
+    with router(), serve():
+        assert "10.0.100.1" in fault("boot-servers-second-dhcp").error.cause
+        write(", proxy: true")
+        until("the proxy", lambda status: status.ready and status.mode is Mode.PROXY)
+
+
+def beside_a_router() -> None:
+    write()
+    with router(), serve():
+        status = until("the start", lambda status: status.ready)
+        assert (status.mode, status.routers) == (Mode.PROXY, ("10.0.100.1",))
+    with serve():
+        status = fault("boot-servers-no-router")
+        assert (status.ready, status.mode) == (True, Mode.PROXY)
+        assert ask(NODE, UEFI)["address"] == "0.0.0.0"
+        assert is_ignored(NEW, UEFI)
+        order(waits=True)
+        assert ask(NEW, UEFI)["address"] == "0.0.0.0"
+        assert is_ignored(NEW, WAKING)
+        assert is_ignored(NODE, WAKING)
+        arrivals = wait_for("the request", Arrivals(boot_states(inventory)).all)
+        assert [(each.mac, each.address) for each in arrivals] == [(NODE, "10.0.100.205")]
+
+
+def faults() -> None:
+    write()
+    with serve("setpriv", "--bounding-set=-net_bind_service"):
+        fault("boot-servers-privilege")
+    write(", tftp: {root: /nonexistent}")
+    with serve(), socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as other:
+        assert "apt install ipxe" in fault("boot-servers-program").error.remedy
+        other.bind(("", 69))
+        write()
+        assert "UDP 69" in fault("boot-servers-port").error.cause
+        ip("address", "flush", "dev", "eth0")
+        write(node02="rack: r1")
+        fault("boot-servers-card")
+
+
+if __name__ == "__main__":
+    os.chdir(sys.argv[2])
+    dhcp_lab.build(plugged=True)
+    {"alone": alone, "beside_a_router": beside_a_router, "faults": faults}[sys.argv[1]]()

@@ -1,0 +1,30 @@
+"""The built-in boot servers with the real dnsmasq: whom they answer, which mode they choose, and what they report."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+pytestmark = [
+    pytest.mark.lab,
+    pytest.mark.needs("dnsmasq", "unshare", "ip", "setpriv"),
+    pytest.mark.skipif(os.geteuid() != 0, reason="dnsmasq changes its group, which only root may"),
+]
+
+
+@pytest.mark.parametrize("scenario", ["alone", "beside_a_router", "faults"])
+def test_in_a_network_of_their_own(tmp_path: Path, scenario: str) -> None:
+    namespaces = ("unshare", "--net", "--pid", "--mount-proc", "--kill-child")
+    done = subprocess.run(
+        [*namespaces, sys.executable, "-m", "tests.lab.builtin_network", scenario, tmp_path],
+        env={**os.environ, "XDG_STATE_HOME": str(tmp_path / "state")},
+        cwd=Path(__file__).parents[2],
+        capture_output=True,
+        text=True,
+        timeout=240,
+    )
+    assert done.returncode == 0, done.stderr
