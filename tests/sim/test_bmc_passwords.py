@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import math
 import re
 from pathlib import Path
@@ -113,6 +114,20 @@ def test_logins_decide_whatever_the_answer_was(rack):
     assert rack.change(*NODES).state is OperationState.DONE
 
     assert [node for node in NODES if not rack.in_step(node) or rack.accounts[node].password == FIRST] == []
+
+
+def test_the_engine_does_not_poll_a_bmc_while_its_password_is_in_doubt(rack, monkeypatch):
+    seen = []
+
+    @contextlib.contextmanager
+    def paused(_, node):
+        seen.append((node, len(rack.first.sent)))
+        yield
+        seen.append(rack.in_step())
+
+    monkeypatch.setattr(Bmcs, "paused", paused)
+    rack.change()
+    assert seen == [("node01", 0), True]
 
 
 @pytest.mark.parametrize(

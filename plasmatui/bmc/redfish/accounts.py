@@ -23,7 +23,7 @@ async def change_password(http: RedfishHttp, user: str, password: str) -> None:
         except PasswordChangeError:
             await http.go_without_session()
     try:
-        await patch(http, await _own_account(http, user), {"Password": password})
+        await patch(http, await own_account(http, user), {"Password": password})
     except RefusedError as error:
         if not error.has(DELL_FIRST_LOGIN):
             raise
@@ -31,7 +31,7 @@ async def change_password(http: RedfishHttp, user: str, password: str) -> None:
         await patch(http, _DELL_ATTRIBUTES, {"Attributes": {"Users.2.Password": password}}, "")
 
 
-async def _own_account(http: RedfishHttp, user: str) -> str:
+async def own_account(http: RedfishHttp, user: str) -> str:
     """Return the path of a user's account. A new BMC that demands another password names it in each refusal (DSP0266,
     "Password change required handling").
 

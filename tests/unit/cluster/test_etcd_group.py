@@ -56,6 +56,19 @@ def refusal(group: RaftGroup, *targets: str) -> str:
     return "" if found.allowed else found.reason
 
 
+async def test_an_answer_of_another_form_costs_only_its_member(clients: ClusterClients, monkeypatch) -> None:
+    call = EtcdClient.call
+
+    async def odd(etcd, path, *more, **named):
+        answer = await call(etcd, path, *more, **named)
+        return {**answer, "header": None} if "127.0.0.3" in named.get("endpoint", "") else answer
+
+    monkeypatch.setattr(EtcdClient, "call", odd)
+    group = await read_group(clients, "store")
+    assert {member.node: member.healthy for member in group.members} == {"n1": True, "n2": True, "n3": False}
+    assert refusal(group, "n1")
+
+
 async def test_members_are_told_with_their_leader_and_database(clients: ClusterClients) -> None:
     group = await read_group(clients, "store")
     assert {(member.id, member.node, member.healthy, member.voter) for member in group.members} == {

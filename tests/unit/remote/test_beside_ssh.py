@@ -83,6 +83,11 @@ REFUSALS = {
         f"{KEY}\nRequiredRSASize 2048",
         "RequiredRSASize",
     ),
+    "another key for the address": (
+        'sed -i "p; s/127.0.0.1/localhost/" known; sed -i "1s| .*| $(cat ca.pub)|" known',
+        f"{KEY}\nHostName localhost\nCheckHostIP yes",
+        "CheckHostIP",
+    ),
     "only a key that is not accepted": ("ssh-add user_key; key own", f"IdentityFile HERE/own\n{ONLY}", "not accepted"),
 }  # fmt: skip
 
