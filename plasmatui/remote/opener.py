@@ -8,6 +8,7 @@ import contextlib
 from collections import deque
 from collections.abc import Sequence
 from dataclasses import dataclass
+from ipaddress import ip_address
 from pathlib import Path
 from typing import Any, Final
 
@@ -342,7 +343,8 @@ class Opener:
         # For systems that we installed, the engine's file is right: another file may still have the old key.
         judge = Judge(target, trust, [asyncssh.import_public_key(key) for key in installed] or system[0], system[1:])
         judge.name = name.lower()
-        if target.settings.rules.check_ip and peer and not installed:
+        # ssh does not check a loopback address either: there it may be a tunnel to any host.
+        if target.settings.rules.check_ip and peer and not installed and not ip_address(peer).is_loopback:
             judge.keys_of_ip = match(peer, "", port)[0]
         return judge
 

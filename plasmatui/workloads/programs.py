@@ -39,7 +39,7 @@ _GO: Final = {"GOMAXPROCS": "1", "GOGC": "800"}
 _MAX_ERRORS: Final = 16 * 1024
 _NOT_FOUND: Final = 127  # of a shell and of env
 
-_NO_NUMBER: Final = re.compile(rb'("(?:[^"\\]|\\.)*+")|-?\b(?:inf|nan)\b')
+_NO_NUMBER: Final = re.compile(rb'("[^"\\]*(?:\\.[^"\\]*)*"?)|-?\b(?:inf|nan)\b')
 """A string, or what C prints for a float that JSON has no form for. Ceph 18.2 before 18.2.5 does, in `osd dump`."""
 
 _REFUSED: Final = re.compile(

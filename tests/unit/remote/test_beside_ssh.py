@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import dataclasses
 import os
 import subprocess
 
@@ -10,6 +11,7 @@ import pytest
 
 from plasmatui.inventory.loader import load
 from plasmatui.model.command import CommandError
+from plasmatui.remote import opener
 from plasmatui.remote.hosts import Hosts
 from tests.unit.remote.opensshd import SSHD, OpenSshd
 
@@ -82,11 +84,6 @@ REFUSALS = {
         "rm host_key; key host_key rsa 1024; echo \"* $(cat host_key.pub)\" >known",
         f"{KEY}\nRequiredRSASize 2048",
         "RequiredRSASize",
-    ),
-    "another key for the address": (
-        'sed -i "p; s/127.0.0.1/localhost/" known; sed -i "1s| .*| $(cat ca.pub)|" known',
-        f"{KEY}\nHostName localhost\nCheckHostIP yes",
-        "CheckHostIP",
     ),
     "only a key that is not accepted": ("ssh-add user_key; key own", f"IdentityFile HERE/own\n{ONLY}", "not accepted"),
 }  # fmt: skip
@@ -188,6 +185,18 @@ async def test_revoked_keys_are_refused_also_if_asyncssh_renames_its_check(lab, 
     assert (why in refusal, bool(refusal)) == (True, bool(why))
 
 
+async def test_another_key_for_the_ip_address_refuses_with_check_host_ip(lab, monkeypatch):
+    """ssh cannot be asked here: it does not check loopback addresses."""
+    by_tcp = opener.by_tcp
+
+    async def from_afar(*place):
+        return dataclasses.replace(await by_tcp(*place), peer="192.0.2.1")
+
+    monkeypatch.setattr(opener, "by_tcp", from_afar)
+    await lab.start(f'echo "[192.0.2.1]:{lab.server.port} $(cat ca.pub)" >>known', f"{KEY}\nCheckHostIP yes")
+    assert "(CheckHostIP)" in await lab.refusal()
+
+
 TOKEN = "key token; cat token.pub >>authorized_keys"
 GATE = "Host gate\nIdentityAgent none\nIdentityFile none\nControlPath HERE/master"
 
@@ -224,6 +233,6 @@ async def test_a_login_that_only_ssh_manages_is_said_to_be_so(lab):
 
 
 async def test_a_setting_that_would_trust_an_unknown_key_is_named_and_adds_none(lab):
-    await lab.start("rm known", f"{KEY}\nStrictHostKeyChecking accept-new")
+    await lab.start(": >known", f"{KEY}\nStrictHostKeyChecking accept-new")
     assert "does not honour StrictHostKeyChecking" in await lab.refusal()
-    assert not (lab.directory / "known").exists()
+    assert ((lab.directory / "known").read_text(), lab.server.connections) == ("", 0)
