@@ -1,4 +1,5 @@
-"""Draws the real screen on a simulated rack with faults: `python docs/make_screen.py docs/screen.svg [KEYS]`."""
+"""Draws the real screen on a simulated rack: `python docs/make_screen.py docs/screen.svg [KEYS]` has an installation
+with a fault, and `python docs/make_screen.py docs/pipeline.svg 4 --update --size 140x30` an update."""
 
 from __future__ import annotations
 
@@ -14,18 +15,22 @@ FAULTS = {"node09": "kernel-missing"}
 KEYS = ("n",)
 
 
-async def draw(keys: tuple[str, ...], size: tuple[int, int], theme: str, ascii_only: bool) -> str:
+async def draw(keys: tuple[str, ...], size: tuple[int, int], theme: str, ascii_only: bool, update: bool) -> str:
     """Start a rack and an engine, open the screen without a terminal, press the keys, and give back what is drawn."""
     from plasmatui.client import connect_or_start
     from plasmatui.model import wire
-    from plasmatui.model.operation import ProvisionOrder
+    from plasmatui.model.operation import ProvisionOrder, UpdateOrder
     from plasmatui.model.starting import start_request
     from plasmatui.model.words import ConsoleStatus
     from plasmatui.sim.rack import Rack, RackOptions
     from plasmatui.ui.app import PlasmatuiApp
     from plasmatui.ui.options import TuiOptions
 
-    async with Rack(RackOptions(nodes=12, on=6, faults=FAULTS, speed=1.0)) as rack:
+    options = (
+        RackOptions(nodes=12, on=12, speed=2.0) if update else RackOptions(nodes=12, on=6, faults=FAULTS, speed=1.0)
+    )
+    order, first, last = (UpdateOrder(batch=3), 4, 12) if update else (ProvisionOrder(), 7, 10)
+    async with Rack(options) as rack:
         engine = await connect_or_start(rack.inventory_path, kind="cli", read_only=False)
         try:
             app = PlasmatuiApp(TuiOptions(rack.inventory_path, theme=theme, ascii=ascii_only))
@@ -36,12 +41,15 @@ async def draw(keys: tuple[str, ...], size: tuple[int, int], theme: str, ascii_o
                     done = [state for state in store.states.values() if state.console.status is ConsoleStatus.OPEN]
                     if len(done) == 12 and all(store.state(f"node0{n}").facts.system for n in range(1, 7)):
                         break
-                planned = await engine.ask(wire.PlanOrder(ProvisionOrder(), ("node07", "node08", "node09", "node10")))
+                planned = await engine.ask(wire.PlanOrder(order, tuple(f"node{n:02d}" for n in range(first, last + 1))))
                 assert isinstance(planned, wire.PlanReply)
                 await engine.ask(start_request(planned.plan, "", False))
-                for _ in range(2400):
-                    await pilot.pause(0.05)
-                    if any(node.state.ended for record in store.running for node in record.nodes):
+                for _ in range(1200):
+                    await pilot.pause(0.25)
+                    nodes = [node for record in store.running for node in record.nodes]
+                    stages = [store.state(node.node).stage for node in nodes if node.wave == 3]
+                    starts = any(each and each.outcome == "running" and each.stage != "firmware" for each in stages)
+                    if starts if update else any(node.state.ended for node in nodes):
                         break
                 await pilot.pause(0.5)
                 for key in keys:
@@ -77,13 +85,14 @@ def main() -> None:
     parser.add_argument("--size", default="x".join(map(str, SIZE)))
     parser.add_argument("--theme", default="")
     parser.add_argument("--ascii", action="store_true")
+    parser.add_argument("--update", action="store_true")
     options = parser.parse_args()
     width, height = (int(number) for number in options.size.split("x"))
     with tempfile.TemporaryDirectory(prefix="pt-") as directory:
         for name in ("CONFIG_HOME", "STATE_HOME", "CACHE_HOME", "RUNTIME_DIR"):
             os.environ[f"XDG_{name}"] = directory
         os.environ |= {"COLORTERM": "truecolor", "TERM": "xterm-256color"}
-        svg = asyncio.run(draw(tuple(options.keys), (width, height), options.theme, options.ascii))
+        svg = asyncio.run(draw(tuple(options.keys), (width, height), options.theme, options.ascii, options.update))
     options.path.write_text(svg, encoding="utf-8")
 
 

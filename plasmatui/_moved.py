@@ -247,6 +247,8 @@ _ELSEWHERE = {
         (f"plasmatui.watch.console.{name}" for name in ("lastwords", "loaders", "systems", "table", "uboot")),
         "plasmatui.watch.console.rulebook",
     ),
+    **{f"plasmatui.ui.nodes.{name}": f"plasmatui.report.{name}" for name in ("conditions", "standing", "systems")},
+    "plasmatui.ui.dialogs.decision": "plasmatui.report.decision",
     "plasmatui.ui.auditlines": "plasmatui.report.audit",
     "plasmatui.ui.glyphs": "plasmatui.report.glyphs",
     "plasmatui.ui.screens.boot": "plasmatui.ui.boot.view",

@@ -48,6 +48,7 @@ class Entry(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     Attributes:
         remedy: what to do, with the key or command.
+        command: what the screen's key `F` runs, without `plasmatui`; NODE stands for the node.
         seen: what raises the finding, for `explain`.
         example: lines of logs, consoles and programs that come with it.
         console: messages that raise it.
@@ -62,6 +63,7 @@ class Entry(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     example: tuple[str, ...] = ()
     console: tuple[ConsoleCause, ...] = ()
     step_error: bool = False
+    command: str = ""
 
     @property
     def lines(self) -> tuple[str, ...]:

@@ -6,12 +6,14 @@ from plasmatui.model.words import Severity
 
 
 class FindingKind(msgspec.Struct, frozen=True):
-    """An entry of the catalogue. `remedy` is a sentence that says what to do, with the key or command."""
+    """An entry of the catalogue. `remedy` is a sentence that says what to do, with the key or command.
+    `command`: see `catalogue.Entry`."""
 
     id: str
     severity: Severity
     cause: str
     remedy: str
+    command: str = ""
 
 
 class Sign(msgspec.Struct, frozen=True):

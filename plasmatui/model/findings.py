@@ -7,7 +7,8 @@ from plasmatui.model.findingkind import FindingKind
 
 
 def _kinds(*, step_error: bool) -> dict[str, FindingKind]:
-    return {e.id: FindingKind(e.id, e.severity, e.cause, e.remedy) for e in entries() if e.step_error is step_error}
+    chosen = (e for e in entries() if e.step_error is step_error)
+    return {e.id: FindingKind(e.id, e.severity, e.cause, e.remedy, e.command) for e in chosen}
 
 
 FINDINGS: dict[str, FindingKind] = _kinds(step_error=False)

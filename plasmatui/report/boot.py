@@ -8,7 +8,7 @@ from functools import lru_cache
 from plasmatui import units
 from plasmatui.model.boot import BootTimeline, Evidence, StageSpan
 from plasmatui.model.words import Stage
-from plasmatui.report.finding import finding_lines
+from plasmatui.report.finding import finding_lines, of_node
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import Part, TextLine, text_line
 from plasmatui.report.usual import slow
@@ -50,7 +50,8 @@ def recorded_head(boot: BootTimeline, *, last: bool) -> list[Part]:
 def findings(glyph: Glyphs, boot: BootTimeline, *, evidence: bool) -> list[TextLine]:
     """Return why a boot stopped and what to do. With `evidence`, add all log lines that prove it and a link to the
     explanation."""
-    return [line for finding in boot.findings for line in finding_lines(glyph, finding, whole=evidence)]
+    named = (of_node(finding, boot.node) for finding in boot.findings)
+    return [line for finding in named for line in finding_lines(glyph, finding, whole=evidence)]
 
 
 def stages(glyph: Glyphs, now: float | None, boot: BootTimeline, *, evidence: bool) -> list[TextLine]:

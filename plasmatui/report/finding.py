@@ -5,6 +5,8 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
+from msgspec.structs import replace
+
 from plasmatui.base.pages import finding_page
 from plasmatui.model.node import Finding
 from plasmatui.report import glyphs
@@ -69,6 +71,11 @@ def remedy_line(remedy: str, width: int, indent: int = 3) -> TextLine:
 def column(names: Sequence[str]) -> int:
     """Return the width of the column that holds these names."""
     return min(MOST, max(LEAST, *map(len, names)))
+
+
+def of_node(finding: Finding, nodes: str) -> Finding:
+    """Return a finding whose remedy names this node or node set."""
+    return replace(finding, remedy=finding.remedy.replace("NODE", nodes))
 
 
 def finding_lines(glyph: Glyphs, finding: Finding, *, whole: bool = False) -> list[TextLine]:

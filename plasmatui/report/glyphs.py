@@ -5,6 +5,7 @@ from __future__ import annotations
 
 from plasmatui.model.checks import CheckState
 from plasmatui.model.node import NodeState
+from plasmatui.model.step import PhaseState
 from plasmatui.model.words import BmcStatus, ConsoleStatus, Health, OperationState, Power, Severity, StepResult
 
 _UNICODE = {
@@ -14,6 +15,8 @@ _UNICODE = {
     "ok": "✓",
     "busy": "~",
     "wait": "…",
+    "running": "◐",
+    "pending": "·",
     "warning": "▲",
     "error": "✗",
     "none": "-",
@@ -43,6 +46,8 @@ _ASCII = {
     "ok": "+",
     "busy": "~",
     "wait": ".",
+    "running": "~",
+    "pending": ".",
     "warning": "!",
     "error": "x",
     "none": "-",
@@ -129,6 +134,14 @@ STEP = {
     StepResult.SKIPPED: ("none", "muted"),
     StepResult.FAILED: ("error", "error"),
     StepResult.UNCERTAIN: ("warning", "warning"),
+}
+
+PHASE = {
+    PhaseState.PENDING: ("pending", "muted"),
+    PhaseState.RUNNING: ("running", "busy"),
+    PhaseState.DONE: ("ok", "ok"),
+    PhaseState.SKIPPED: ("none", "muted"),
+    PhaseState.FAILED: ("error", "error"),
 }
 
 CHECK = {

@@ -70,7 +70,7 @@ def look(health: Health, word: str) -> tuple[str, str]:
 
 
 def not_booted(state: NodeState) -> str:
-    """Return why a boot stopped: `not booted: http-initrd failed, initrd-missing: The initrd is missing.`"""
+    """Return why a boot stopped: `not booted: loading initrd failed, initrd-missing: The initrd is missing.`"""
     causes = [
         f"{finding.id}: {finding.cause}"
         for finding in state.findings

@@ -19,6 +19,13 @@ def clean_parts(parts: Sequence[Part]) -> tuple[Part, ...]:
     return tuple([(text if is_clean(text) else clean_line(text), style) for text, style in parts])
 
 
+class Cell(msgspec.Struct, frozen=True):
+    """Text of a table's cell, with a style as that of a `Part`."""
+
+    text: str = ""
+    style: str = ""
+
+
 class TextLine(msgspec.Struct, frozen=True):
     """A line. Lines with a `key` are selectable on the screen.
 

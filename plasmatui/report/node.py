@@ -3,24 +3,40 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Iterable
 
-from plasmatui.model.node import NodeState, StageState
+from plasmatui.model.health import GroupState
+from plasmatui.model.node import Node, NodeState, StageState
+from plasmatui.report.conditions import Work
+from plasmatui.report.glyphs import PLAIN
+from plasmatui.report.standing import standing
+from plasmatui.report.systems import load_of, revision_of, role_of
 from plasmatui.report.usual import slow
 
-HEADER = ("NODE", "POWER", "BMC", "STAGE", "LIFECYCLE", "HEALTH", "FINDINGS")
+HEADER = ("NODE", "POWER", "STATE", "TIME", "SYSTEM", "GEN", "ROLE", "LOAD", "FINDINGS", "DETAIL")
+"""Columns of `plasmatui nodes`. The table of the Nodes view has the same; the longest text stands last here."""
 
 
-def row(state: NodeState, now: float | None = None) -> tuple[str, ...]:
-    """Return the cells of a node's row below `HEADER`."""
+def row(node: Node, state: NodeState, now: float, work: Work | None, groups: Iterable[GroupState]) -> tuple[str, ...]:
+    """Return the cells of a node's row below `HEADER`, "" where there is nothing to say."""
+    found, system = standing(state, PLAIN, now, work), state.facts.system
     return (
         state.name,
         state.power.value,
-        state.bmc.status,
-        stage_words(state.stage, now),
-        lifecycle_words(state),
-        state.health,
-        finding_words(state) or "-",
+        found.word,
+        found.time,
+        system_words(state),
+        str(system.generation or "") if system is not None else "",
+        role_of(node, groups),
+        load_of(state),
+        finding_words(state),
+        found.detail.text,
     )
+
+
+def system_words(state: NodeState) -> str:
+    """Return the revision of a node's system, and whether it needs a reboot."""
+    return revision_of(state) + (" reboot" if state.facts.system and state.facts.system.reboot_needed else "")
 
 
 def lifecycle_words(state: NodeState) -> str:
@@ -33,13 +49,13 @@ def finding_words(state: NodeState) -> str:
 
 
 def stage_words(stage: StageState | None, now: float | None = None) -> str:
-    """Describe a stage: `http-initrd 43 %`, `tftp-loader 2.4x usual`, `dhcp-loader failed`."""
+    """Describe a stage: `loading initrd 43 %`, `loading iPXE 2.4x usual`, `asking DHCP failed`."""
     now = time.time() if now is None else now
     if stage is None:
         return "-"
     running = now - stage.since if stage.since and stage.state == "running" else None
     parts = [
-        stage.stage,
+        stage.stage.words,
         "failed" if stage.state == "failed" else "",
         f"{stage.percent:.0f} %" if stage.percent is not None and stage.state == "running" else "",
         slow(running, stage.usual),

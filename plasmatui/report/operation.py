@@ -14,9 +14,10 @@ from plasmatui.model.operation import (
     Order,
     StepRecord,
     UnknownOrder,
+    without_node,
 )
 from plasmatui.model.orders.own import OwnOrder
-from plasmatui.model.step import Effect
+from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import OperationState, StepResult
 from plasmatui.report import glyphs
 from plasmatui.report.glyphs import Glyphs
@@ -89,6 +90,13 @@ def is_queued(node: NodeRecord) -> bool:
     )
 
 
+def watches_boot(step: StepRecord) -> bool:
+    """Return whether the machine's console shows what happens in a step: it boots, or runs an installer of its own,
+    which wipes and installs in one step."""
+    own_installer = step.phase is Phase.INSTALL and step.effect is Effect.DESTROYS
+    return own_installer or step.phase in (Phase.POWER, Phase.BOOT, Phase.REBOOT)
+
+
 def foremost(record: OperationRecord) -> NodeRecord | None:
     """Return the node whose step is shown for the operation: one that works, else one that waits for its turn, else one
     that has not begun."""
@@ -128,7 +136,7 @@ def change(glyph: Glyphs, node: NodeRecord) -> str:
 
 def outcome(glyph: Glyphs, node: NodeRecord) -> list[Part]:
     """Return the result of a node, and the error if there is one."""
-    result, message = change(glyph, node), node.message.removeprefix(f"{node.node}: ")
+    result, message = change(glyph, node), without_node(node.message, node.node)
     error = node.error if node.error != node.state else ""
     parts: list[Part] = [(result, "")] if result else []
     if result and (error or message):
@@ -140,16 +148,16 @@ def outcome(glyph: Glyphs, node: NodeRecord) -> list[Part]:
 
 def reason(node: NodeRecord) -> str:
     """Return why a node failed, without its name and without the remedy, which `remedy` returns."""
-    message = node.message.removeprefix(f"{node.node}: ")
+    message = without_node(node.message, node.node)
     for hint in (node.remedy, _usual_remedy(node.error)):
         for text in filter(None, (hint, hint.replace("NODE", node.node))):
             message = message.replace(text, "").strip()
-    return message or node.message.removeprefix(f"{node.node}: ")
+    return message or without_node(node.message, node.node)
 
 
 def question(node: NodeRecord) -> str:
     """Return the question that a node asks the user."""
-    return node.question.removeprefix(f"{node.node}: ")
+    return without_node(node.question, node.node)
 
 
 def steps(glyph: Glyphs, now: float, node: NodeRecord, indent: int, *, short: bool = False) -> list[TextLine]:
@@ -166,7 +174,7 @@ def steps(glyph: Glyphs, now: float, node: NodeRecord, indent: int, *, short: bo
         parts: list[Part] = [
             (f"{' ' * indent}{glyph[name]} {step.result or 'running':<9} ", f"role-{role}"),
             (f"{step.text}  ", "" if step.result else "bold"),
-            *_times(now, step),
+            *step_times(now, step),
         ]
         if step.result is None and (progress := doing(step)):
             parts.append((f"  {progress}", "bold"))
@@ -175,9 +183,6 @@ def steps(glyph: Glyphs, now: float, node: NodeRecord, indent: int, *, short: bo
         lines.append(text_line(*parts, hang=indent + 12))
         if step.command.strip("-") and not (short and step.result in (StepResult.DONE, StepResult.SKIPPED)):
             lines.append(_indented(indent + 12, step.command, "role-muted"))
-    left = node.planned - len({step.id for step in node.steps})
-    if left > 0 and not node.state.ended:
-        lines.append(_indented(indent, f"{glyph['wait']} {left} more step{'s' * (left > 1)}", "role-muted"))
     return lines
 
 
@@ -196,7 +201,8 @@ def without_store_paths(text: str) -> str:
     return _STORE_PATH.sub(r"\1", text)
 
 
-def _times(now: float, step: StepRecord) -> list[Part]:
+def step_times(now: float, step: StepRecord) -> list[Part]:
+    """Return how long a step took, beside its usual time and, if that is near, its timeout."""
     spent = max(0.0, (step.end or now) - step.begin)
     if step.result is not None and spent < 0.05:
         return []
@@ -214,7 +220,7 @@ def help_lines(glyph: Glyphs, record: OperationRecord, node: NodeRecord, indent:
     """Return what to do about a failed node and the log lines that show the cause, except what its message already
     contains."""
     lines = []
-    if node.state is OperationState.FAILED and reason(node) == node.message.removeprefix(f"{node.node}: "):
+    if node.state is OperationState.FAILED and reason(node) == without_node(node.message, node.node):
         text = remedy(record, node)
         lines.append(_indented(indent, f"{glyph['arrow']} {text}", "role-busy"))
     shown = [line for line in node.evidence if line not in node.message]

@@ -11,11 +11,11 @@ from msgspec import Struct, field
 from textual.dom import DOMNode
 
 from plasmatui.model.words import Role
+from plasmatui.report.conditions import Work, works
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.ui import themes
 from plasmatui.ui.commands.action import Action
 from plasmatui.ui.commands.keymap import Keymap
-from plasmatui.ui.nodes.conditions import Work, works
 from plasmatui.ui.state.past import not_of_the_past
 from plasmatui.ui.state.store import Store
 from plasmatui.ui.terminal.pacing import PacedApp
@@ -43,6 +43,8 @@ class Context(Struct, eq=False):
     hidden: frozenset[str] = frozenset()
     current: str = ""
     ordered: tuple[str, ...] = ()
+    started: int = 0
+    """Number of the last operation that this screen began."""
     order: tuple[str, ...] = ()
     frozen: bool = False
     drawn: bool = False
@@ -58,7 +60,7 @@ class Context(Struct, eq=False):
     def work(self) -> Mapping[str, Work]:
         """Return what operations do on each node, or what has failed there last."""
         if self._work[0] != self.store.operations_seq:
-            self._work = (self.store.operations_seq, works(self.store))
+            self._work = (self.store.operations_seq, works(self.store.operations))
         return self._work[1]
 
     @property

@@ -1,13 +1,15 @@
-"""Introduction on a simulated rack: machines boot, one of them fails, and a line says what to press next."""
+"""Introduction on a simulated rack: machines boot, one of them fails, and a line says what to press next, up to an
+installation, a drain and a rollback."""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, cast
+from typing import TYPE_CHECKING, Final, cast
 
 from plasmatui.model import wire
-from plasmatui.model.operation import BootOrder
-from plasmatui.model.words import BmcStatus
+from plasmatui.model.operation import BootOrder, DrainOrder, InstallOrder, ProvisionOrder, RollbackOrder, UndrainOrder
+from plasmatui.model.words import BmcStatus, Health
 from plasmatui.report.lines import Part
+from plasmatui.report.operation import order_words
 from plasmatui.ui.lines import Line
 from plasmatui.ui.operations.progress import at_work
 
@@ -18,6 +20,14 @@ if TYPE_CHECKING:
 LAST = 45.0
 """Seconds that the last line is shown."""
 
+LESSONS: Final = (
+    ((InstallOrder, ProvisionOrder), "nodes.install", "{} runs the installer.", "install NixOS on it"),
+    ((DrainOrder,), "nodes.drain", "Now take {} out of service.", "drain it: its VMs move away"),
+    ((UndrainOrder,), "nodes.undrain", "{} is drained.", "undrain it"),
+    ((RollbackOrder,), "nodes.rollback", "{} still has its earlier systems.", "roll it back"),
+)
+"""After the boot: the orders that complete a lesson, the action that gives them, and the words for both."""
+
 
 class Tour:
     """Does nothing if there are no nodes to boot (`TuiOptions.tour`). The last of them is set up to fail."""
@@ -27,6 +37,7 @@ class Tour:
         self._nodes = main.context.options.tour
         self._begun = 0.0
         self._past = False
+        self._worker = ""
         self._stopped = False
         self._until = 0.0
         self.line = Line(id="tour")
@@ -66,7 +77,7 @@ class Tour:
         outcome = stage.outcome if stage is not None and stage.since >= self._begun else ""
         self._stopped = self._stopped or outcome == "stopped"
         if self._main.view.SCOPE not in ("nodes", "node"):  # the keys below mean something else there
-            return _line("The boots are in view 1.", (first("global.nodes"), "back")) if not self._past else []
+            return [] if self._until else _line("The tour goes on in view 1.", (first("global.nodes"), "back"))
         if not self._stopped:
             return _line(f"{len(self._nodes)} machines boot from the network. Watch {last}.")
         if outcome == "stopped" and last not in at_work(store):
@@ -74,14 +85,44 @@ class Tour:
             return _line(f"{last} stopped.", again, (first("nodes.evidence"), "evidence"), before)
         if outcome == "stopped":
             return _line(f"{last} stopped.", (first("nodes.evidence"), "evidence"), before)
-        if not self._past:
-            return _line(f"{last} {'boots again' if outcome == 'running' else 'is up'}.", before)
+        if (work := at_work(store).get(last)) is not None and isinstance(work[0].order, BootOrder):
+            return _line(f"{last} boots again.", before)
+        if lesson := self._lesson():
+            return lesson
         self._until = self._until or store.clock() + LAST
         if store.clock() > self._until:
             self._nodes = ()
             return []
         consoles, keys = (first("global.consoles"), "consoles"), (first("global.help"), "all keys")
-        return _line("The rack is yours.", consoles, keys, (":docs", "first steps"))
+        return _line("The rack is yours.", *(() if self._past else (before,)), consoles, keys, (":docs", "first steps"))
+
+    def _lesson(self) -> list[Part]:
+        """Return the line of the first order that was not given yet or still runs, nothing after the last."""
+        context = self._main.context
+        first, records = context.keymap.first, context.store.operations.values()
+        for kinds, action, text, verb in LESSONS:
+            given = [each for each in records if isinstance(each.order, kinds) and each.begin >= self._begun]
+            if any(each.state.ended for each in given):
+                continue
+            if given:
+                return _line(f"The {order_words(given[0].order)} runs.", (first("global.operations"), "see its phases"))
+            node = self._nodes[-1] if kinds is LESSONS[0][0] else self._choose_worker()
+            if not node:
+                break
+            away = "" if context.targets() == (node,) else f" Select {node}."
+            return _line(f"{text.format(node)}{away}", (first(action), verb))
+        return []
+
+    def _choose_worker(self) -> str:
+        """Return a node that ran before the tour, so that it has VMs and an earlier system. Select it once."""
+        store, view = self._main.context.store, cast("NodesView", self._main.view)
+        if not self._worker:
+            others = (name for name in store.nodes if name not in self._nodes and store.state(name).health is Health.OK)
+            self._worker = min(others, key=lambda name: store.nodes[name].voter, default="")
+            if view.SCOPE == "nodes":
+                view.grid.move_to(self._worker)
+                self._main.context.current = view.grid.cursor_key or ""
+        return self._worker
 
 
 def _line(text: str, *keys: tuple[str, str]) -> list[Part]:

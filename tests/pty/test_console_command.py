@@ -275,7 +275,7 @@ def test_ctrl_c_while_following_says_that_it_goes_on(inventory: Path, engine: Fa
     engine.hold = True
     with terminal(inventory, "power", "on", "node01", "--yes") as term:
         assert term.read(LIMIT, b": order it")
-        assert re.search(rb"operation 1, [\d.]+s: 0 of 1 done, node01 \[1/2\] [^\r]*: order it", term.output)
+        assert re.search(rb"operation 1, [\d.]+s: 0 of 1 done, node01 [^\r]*: order it", term.output)
         term.send(b"\x03")
         assert term.wait(LIMIT) == 130
         assert b"Operation 1 continues" in term.output

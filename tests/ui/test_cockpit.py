@@ -22,11 +22,12 @@ from plasmatui.model.operation import (
     RollbackOrder,
     StepRecord,
 )
+from plasmatui.model.step import Effect
 from plasmatui.model.words import Health, Lifecycle, OperationState, Power, Severity, Stage
+from plasmatui.report.conditions import Condition, Work, condition_of, sign_of
 from plasmatui.report.glyphs import Glyphs
+from plasmatui.report.standing import standing
 from plasmatui.ui.dialogs import base
-from plasmatui.ui.nodes.conditions import Condition, Work, condition_of, sign_of
-from plasmatui.ui.nodes.standing import standing
 from plasmatui.ui.screens.bars import quorum_parts
 from plasmatui.ui.state.keeping import Kept, write
 from plasmatui.ui.widgets.cell_layout import Shape, arrange
@@ -286,6 +287,7 @@ async def test_what_happened_while_the_screen_was_closed_is_said(cockpit, tmp_pa
 async def test_a_drain_shows_what_it_waits_for(cockpit) -> None:
     pods = ("pod shop/web-1: budget web allows no disruption", "pod shop/db-0")
     step = StepRecord("drain-k8s", "Evict the pods", "", NOW - 30, progress=f"2 pods left: {pods[0]}", percent=50.0)
+    step = replace(step, effect=Effect.MOVES_WORK, service="k8s")
     world = fleet(12)
     held = WorkloadFacts("k8s", NOW, ready=True, cordoned_by="plasmatui", ours=True, count=2, noun="pod", work=pods)
     world.states["node001"] = replace(world.states["node001"], facts=NodeFacts(workloads=(held,)))

@@ -217,12 +217,12 @@ async def test_after_an_order_the_consoles_of_its_nodes_are_shown(cockpit) -> No
     async with cockpit() as ui:
         order = wire.StartOrder(PowerOrder(PowerAction.ON), ("node04", "node06"))
         ui.main.spawn(ui.main.operations._begin(order), "start")
-        await ui.settle(lambda: ui.context.ordered)
+        await ui.settle(lambda: ui.context.current == "node04")
         await ui.press("2")
         await ui.settle(lambda: ui.world.engine.open == {"node04", "node06"})
         await ui.press("1", "down")
         await ui.press("2")
-        await ui.settle(lambda: "node02" in ui.world.engine.open)
+        await ui.settle(lambda: "node05" in ui.world.engine.open)
 
 
 @pytest.mark.parametrize(

@@ -1,34 +1,141 @@
-"""The summary of a plan stays short for any number of nodes, and hides nothing that is rare."""
+"""A dialog begins with what will happen, in the rows of `--plan`. Its summary stays short for any number of nodes, and
+hides nothing that is rare."""
 
 from __future__ import annotations
 
+import re
+
+import pytest
 from msgspec.structs import replace
 
+from plasmatui.cli.orders.plans import plan_lines
 from plasmatui.model import wire
-from plasmatui.model.operation import NodePlan, NodeRecord, Pace, Plan, Step, Summary
+from plasmatui.model.consequences import (
+    Change,
+    Consequences,
+    GuardName,
+    GuardRefusal,
+    GuardVerdict,
+    Loss,
+    LossKind,
+    Reboot,
+    WayBack,
+    Work,
+)
+from plasmatui.model.operation import NodePlan, NodeRecord, Pace, Plan, PowerOrder, Step, Summary, UpdateOrder
+from plasmatui.model.starting import start_request
 from plasmatui.model.system import Disk
-from plasmatui.model.words import OperationState
+from plasmatui.model.words import OperationState, PowerAction
+from plasmatui.report.decision import decision_lines
+from plasmatui.report.glyphs import PLAIN
 from tests.ui.test_cockpit import fleet
 from tests.ui.test_operations import install
 
 
+def squeezed(lines) -> list[str]:
+    return [" ".join(getattr(line, "plain", line).split()) for line in lines]
+
+
+async def dialog_of(ui, command: str) -> list[str]:
+    ui.main.do(command)
+    await ui.settle(lambda: getattr(ui.dialog, "plan", None) is not None, 200)
+    return squeezed(ui.dialog.body.text.splitlines())
+
+
+async def test_dialogs_of_the_real_planner(rack_cockpit) -> None:
+    async with rack_cockpit(
+        (80, 24),
+        nodes=7,
+        on=5,
+    ) as ui:
+        await ui.settle(lambda: ui.context.store.state("node04").facts.workloads and ui.context.store.groups)
+        rows = await dialog_of(ui, "reboot node04")
+        assert [row.split()[0] for row in rows[:3]] == ["Reboots", "Moves", "Takes"]
+        assert "out of service for perhaps" in rows[2]
+        assert squeezed(plan_lines(ui.dialog.plan))[1:4] == rows[:3], "--plan begins with the same rows"
+        await ui.press("escape")
+
+        text = "\n".join(await dialog_of(ui, "power off node[02-07]"))
+        assert "4 of 6 on, and will be interrupted: node[02-05]" in text
+        assert re.search(r"Loses node\[02-05\] \d+ VMs, stopped without a drain", text)
+        assert "node03 will be refused" in text
+        assert "safe" not in text
+        await ui.press("escape")
+
+        text = "\n".join(await dialog_of(ui, "power on node[06-07]"))
+        assert [row.split()[0] for row in text.splitlines()] == ["Nodes", "Takes"]
+        await ui.press("escape")
+
+        ui.main.orders.give("rollback", ("node06",))
+        await ui.settle()
+        assert (ui.dialog, ui.toasts()[-1]) == (ui.main, "No rollback of node06: the power is off")
+
+
+LINUX = (Change("Linux", "6.12.41", "6.12.58"), Change("initrd"))
+
+
+@pytest.mark.parametrize(
+    ("known", "rows"),
+    [
+        (Consequences(), []),
+        (
+            Consequences(
+                Reboot.YES, LINUX, (Work(2, "VM", ("node05",)),), ("a.service",), 4, 0, WayBack.ONE_TIME_BOOT, 3
+            ),
+            [
+                "Reboots yes: Linux 6.12.41 -> 6.12.58, initrd",
+                "Moves 2 VMs to node05",
+                "Changes 4 packages; restarts a.service",
+                "Way back boots the new system once; generation 3 stays the default until it is healthy",
+            ],
+        ),
+        (
+            Consequences(boot_changes=LINUX[:1], packages=1, growth=2000, way_back=WayBack.NONE, no_way_back="why"),
+            [
+                "Reboots no, so this waits for the next boot: Linux 6.12.41 -> 6.12.58",
+                "Changes 1 package; +2 kB",
+                "Way back NONE: why",
+            ],
+        ),
+        (
+            Consequences(way_back=WayBack.TIMER, phases={"switch": 60.0, "reboot": 600.0}),
+            [
+                "Reboots no",
+                "Way back returns to the present system by itself if the new system is unhealthy",
+                "Takes about 1m",
+            ],
+        ),
+    ],
+)
+def test_consequences_in_words(known: Consequences, rows: list[str]) -> None:
+    plan = Plan(UpdateOrder(), (NodePlan("node04", consequences=known),), Pace(), "", 2)
+    assert squeezed(decision_lines(PLAIN, plan)) == [*rows, "Node node04"]
+
+
+def test_the_pace_says_that_voters_take_turns() -> None:
+    nodes = (NodePlan("n1"), NodePlan("n2"))
+    plan = Plan(PowerOrder(PowerAction.CYCLE), nodes, Pace(), "", 2, verdict=GuardVerdict(voters_take_turns=True))
+    assert "Takes voters one at a time, others all at once" in squeezed(decision_lines(PLAIN, plan))
+
+
 def wipe(number: int) -> NodePlan:
-    name, vms = f"node{number:03d}", f"{number % 2 + 1} VM{'s' * (number % 2)}"
+    name, vms = f"node{number:03d}", Work(number % 2 + 1, "VM")
     summary = Summary(
         f"R650, serial S{number}; BMC and system agree",
-        running=(vms, "prismnet", *(["voter of chainfire"] if number <= 3 else [])),
-        lost=(f"{vms}, stopped without a drain",),
+        losses=(Loss(LossKind.WORK, vms),),
+        work=(vms,),
+        votes=("chainfire",) if number <= 3 else (),
+        services=("prismnet",),
+        agreement="BMC and system agree",
     )
-    notes = (f"VM vm-{number} goes to node{number + 100}", *(["its RAID is degraded"] if number == 33 else []))
+    notes = (f"disk sd{number} may change its name", *(["its RAID is degraded"] if number == 33 else []))
     disk = Disk(f"/dev/disk/by-id/nvme-{number}", "/dev/nvme0n1", "PM9A3", 960 * 10**9, f"DISK{number}", "ext4")
-    return NodePlan(
-        name, (Step("disko", "Wipe the disks", "disko", 60, True, True),), "", notes, (disk,), summary=summary
-    )
+    step = Step("disko", "Wipe the disks", "disko", 60, True, True)
+    return NodePlan(name, (step,), "", notes, (disk,), summary=summary, details=(f"VM vm-{number} stops",))
 
 
 async def test_forty_nodes_fit_into_80x24_and_tab_shows_each(cockpit) -> None:
     world, nodes = fleet(60), [wipe(number) for number in range(1, 41)]
-    nodes[0] = replace(nodes[0], notes=("linux: 6.1 -> 6.2", "krb5: 1.1 -> 1.2", "python3: 3.1 -> 3.2", "x264: 1 -> 2"))
     nodes += [NodePlan(f"node{n:03d}", skipped=f"no answer from 10.0.0.{n}") for n in range(41, 61)]
     world.answers[wire.PlanOrder] = lambda _, body: wire.PlanReply(
         Plan(body.order, tuple(nodes), Pace(), "", 3, phrase="wipe 40")
@@ -36,21 +143,19 @@ async def test_forty_nodes_fit_into_80x24_and_tab_shows_each(cockpit) -> None:
     async with cockpit(world, (80, 24)) as ui:
         await ui.press("a", "I", "i")
         await ui.settle(lambda: ui.dialog.plan is not None)
-        summary = [" ".join(line.split()) for line in ui.dialog.body.text.splitlines()]
-        assert summary[1:7] == [
+        assert squeezed(ui.dialog.body.text.splitlines())[1:] == [
             "Left out node[041-060] no answer from 10.0.0.41 and 19 more like it",
             "Erases 40 disks, not empty on node[001-040]",
             "Loses 60 VMs, stopped without a drain",
+            "Takes up to 16 nodes at a time",
+            "Quorum ✓ safe",
+            "Mind disk sd1 may change its name and 39 more like it",
+            "node033 its RAID is degraded",
             "Running 60 VMs; prismnet",
             "node[001-003] voter of chainfire",
             "Machine BMC and system agree",
         ]
-        assert "60 VMs; prismnet" in ui.text()
-        assert summary[-3:] == [
-            "node001 x264: 1 -> 2",
-            "node[002-040] VM vm-2 goes to node102 and 38 more like it",
-            "node033 its RAID is degraded",
-        ]
+        assert "its RAID is degraded" in ui.text()
         await ui.press("tab")
         assert "Wipe the disks" in ui.dialog.body.text
         await ui.press("tab")
@@ -68,9 +173,24 @@ async def test_replacing_a_healthy_member_needs_its_name(cockpit) -> None:
         assert 'type "node001"' in ui.text()
 
 
-async def test_the_pace_says_that_voters_take_turns(cockpit) -> None:
+@pytest.mark.parametrize(("second", "phrase"), [(("k8s",), "k8s"), ((), "lab")])
+async def test_a_refusal_of_workloads_alone_is_overridden_by_their_names(cockpit, second, phrase: str) -> None:
     world = fleet(2)
-    world.notes = ("voters take turns: the next one waits",)
+    refused = {
+        "node001": GuardRefusal(GuardName.WORKLOADS, "a budget allows no eviction", ("k8s",)),
+        "node002": GuardRefusal(GuardName.WORKLOADS if second else GuardName.QUORUM, "no", second),
+    }
+    world.answers[wire.PlanOrder] = lambda _, body: wire.PlanReply(
+        replace(world.plan(body), refused="no; --override k8s", verdict=GuardVerdict(refused))
+    )
     async with cockpit(world) as ui:
         await ui.press("a", "P", "f")
-        await ui.settle(lambda: "voters one at a time, others up to 16 nodes at a time" in ui.text())
+        await ui.settle(lambda: "(v: override): a budget allows no eviction" in ui.text())
+        await ui.press("v")
+        await ui.type(phrase)
+        await ui.press("enter")
+        await ui.settle(lambda: world.of(wire.StartOrder))
+        guards, cluster = (second, "") if second else ((), "lab")
+        assert world.of(wire.StartOrder) == [
+            start_request(world.plan(world.of(wire.PlanOrder)[0]), cluster, guards=guards)
+        ]

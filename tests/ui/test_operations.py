@@ -23,13 +23,15 @@ from plasmatui.model.operation import (
     UnknownOrder,
     UpdateOrder,
 )
+from plasmatui.model.step import Phase
 from plasmatui.model.words import OperationState, PowerAction, StepResult
 from plasmatui.ui.commands.operations import way_back
 from plasmatui.ui.dialogs import base
 from plasmatui.ui.dialogs.commandlog import CommandLogDialog
 from plasmatui.ui.dialogs.running import AnswerDialog, RetryDialog
-from plasmatui.ui.operations.progress import node_fraction
+from tests.ui import pipelines
 from tests.ui.fake import NOW, FakeWorld
+from tests.ui.pipelines import INSTALL
 
 DONE, FAILED, HELD, RUNNING = (OperationState[name] for name in ("DONE", "FAILED", "HELD", "RUNNING"))
 QUESTION = "node02: Wipe the disks: it was begun, and it is not known whether it was done."
@@ -72,73 +74,15 @@ def rows(ui: Any) -> list[str]:
     return [line.plain for line in ui.main.view.pane.lines]
 
 
-def place(ui: Any, text: str) -> int:
-    return next(i for i, row in enumerate(rows(ui)) if text in row)
-
-
 async def open_view(ui: Any) -> None:
     await ui.press("4")
     await ui.settle(lambda: "1 operation" in ui.text())
 
 
 async def choose(ui: Any, key: str) -> None:
-    ui.main.view.pane.choose(key)
-    ui.main.view._show_log()
+    number, node = key.split("/")
+    ui.main.view.choose(int(number), node)
     await ui.settle()
-
-
-@pytest.mark.parametrize("size", [(80, 24), (120, 40), (200, 60)])
-async def test_problems_come_first_and_what_is_done_is_folded(cockpit, size: tuple[int, int]) -> None:
-    async with cockpit(world(), size=size) as ui:
-        await open_view(ui)
-        order = [place(ui, text) for text in ("▲ held      node02", "✗ failed    node03", "~ running   node01",
-                                              "✓ done      node[04-06]")]  # fmt: skip
-        assert order == sorted(order)
-        head = rows(ui)[0]
-        assert "▲ held      install node[01-06]" in head
-        text = " ".join(" ".join(rows(ui)).split())
-        assert "3/6 done 1 failed 1 held" in text
-        assert "disko-device-missing: no disk has this name [/]" in text
-        assert "Q: answer (again, done, stop)" in text
-        assert "The step install 40s 2.0x usual" in text
-        assert max(len(row) for row in rows(ui)) <= size[0]
-        await choose(ui, "7/node03")
-        ui.main.view._explain()
-        assert "H hold  K cancel" in ui.text()
-        about = " ".join(ui.main.view.about.text.split())
-        assert "disko-device-missing: no disk has this name [/] to fix" in about
-        assert "/dev/disk/by-id/nvme-3: not found" in about
-
-
-async def test_enter_opens_steps_and_folded_nodes(cockpit) -> None:
-    async with cockpit(world()) as ui:
-        await open_view(ui)
-        await choose(ui, "7/node01")
-        await ui.press("enter")
-        text = "\n".join(rows(ui))
-        assert "✓ done      The step disko  30s  usual 30s" in text
-        assert "nixos-anywhere --phases install" in text
-        assert "… 2 more steps" in text
-        await choose(ui, "7/@done")
-        await ui.press("enter")
-        assert place(ui, "node05")
-        await choose(ui, "7/")
-        await ui.press("enter")
-        assert len(rows(ui)) == 1
-
-
-async def test_ended_operations_are_folded_and_tell_what_is_usual(cockpit) -> None:
-    made = world()
-    nodes = (NodeRecord("node01", DONE, after="installed"),)
-    made.operations[5] = OperationRecord(5, InstallOrder(), "bob", "plasmatui install node01", NOW - 900, DONE, nodes,
-                                         Pace(), end=NOW - 600)  # fmt: skip
-    async with cockpit(made) as ui:
-        await ui.press("4")
-        await ui.settle(lambda: "2 operations" in ui.text())
-        assert "usual" not in rows(ui)[0], "one node says nothing about six"
-        made.push(operations=(replace(made.operations[5], number=4, nodes=install().nodes),))
-        await ui.settle(lambda: "usual 5m00s" in ui.main.view.pane.text)
-        assert any("✓ done      install node01" in row for row in rows(ui))
 
 
 async def test_the_newest_operation_stays_open_when_it_failed(cockpit) -> None:
@@ -149,7 +93,7 @@ async def test_the_newest_operation_stays_open_when_it_failed(cockpit) -> None:
         ended = msgspec.structs.replace(install(), state=FAILED, end=NOW, nodes=nodes)
         made.push(operations=(ended,))
         await ui.settle(lambda: any("4: why; F on the node: try again" in toast for toast in ui.toasts()))
-        await ui.settle(lambda: "disko-device-missing" in "\n".join(rows(ui)))
+        await ui.settle(lambda: "no disk has this name" in "\n".join(rows(ui)))
         (toast,) = (toast for toast in ui.toasts() if "try again" in toast)
         assert "node03: no disk has this name [/]" in toast
         assert "node03: node03" not in toast
@@ -274,7 +218,7 @@ async def test_what_another_version_began_can_only_be_cancelled(cockpit, no_guar
     made.operations[7] = replace(install(), order=order, state=HELD, held=why, program="9.1", unknown="migrate")
     async with cockpit(made) as ui:
         await open_view(ui)
-        assert f"held: {why}  (K: release its nodes)" in ui.text()
+        assert f"{why}  (K: release its nodes)" in ui.text()
         await ui.press("H")
         assert any(f"operation 7 is held: {why}" in toast for toast in ui.toasts())
         assert not ui.world.of(wire.ReleaseOperation)
@@ -325,7 +269,7 @@ async def test_a_retry_of_what_was_wiped_already_asks_for_no_phrase(cockpit, no_
         await ui.press("F")
         await ui.settle(lambda: ui.dialog.plan is not None)
         assert "act was done before and is not done again" in ui.text()
-        assert "This can interrupt" in ui.text()
+        assert ui.dialog.level == 2
         await ui.press("y")
         await ui.settle(lambda: ui.world.of(wire.RetryOperation))
 
@@ -348,10 +292,11 @@ async def test_the_log_follows_stands_still_and_counts(cockpit) -> None:
         await open_view(ui)
         await choose(ui, "7/node01")
         await ui.settle(lambda: "line 59" in ui.text())
-        assert "log of node01" in ui.text()
         made.printed(7, "node01", "line 60")
         await ui.settle(lambda: "line 60" in ui.text())
-        await ui.press("l", "k", "k")
+        await ui.press("l")
+        await ui.settle(lambda: "log of node01" in ui.text() and "line 60" in ui.text())
+        await ui.press("k", "k")
         await ui.settle(lambda: "FOLLOW off" in ui.text())
         first = next(line for line in ui.text().splitlines() if "line " in line)
         made.printed(7, "node01", "line 61 [/]", "line 62")
@@ -368,15 +313,11 @@ async def test_the_log_follows_stands_still_and_counts(cockpit) -> None:
 async def test_the_log_is_asked_for_only_while_it_is_seen(cockpit) -> None:
     async with cockpit(world(), size=(80, 24)) as ui:
         await open_view(ui)
-        ui.main.view.log_panel._tick()
-        await ui.settle()
-        assert not ui.world.of(wire.AskOperationLog), "at this size the log is hidden"
         await ui.press("l")
         await ui.settle(lambda: ui.world.of(wire.AskOperationLog))
-        await ui.press("1")
+        await ui.press("l", "3")
         count = len(ui.world.of(wire.AskOperationLog))
-        ui.main.query_one("#oplog")._tick()
-        await ui.settle()
+        await ui.pilot.pause(3)
         assert len(ui.world.of(wire.AskOperationLog)) == count
 
 
@@ -490,21 +431,13 @@ async def test_undo_asks_for_the_nodes_where_it_was_done(cockpit) -> None:
         assert (asked.order, asked.nodes) == (UndrainOrder(), ("node01",))
 
 
-@pytest.mark.parametrize(("reached", "asked"), [("wait-installer", True), ("disko", False)])
+@pytest.mark.parametrize(("reached", "asked"), [(Phase.BOOT, True), (Phase.WIPE, False), (Phase.REBOOT, False)])
 async def test_a_node_is_provisioned_anew_while_others_run_only_if_its_disks_were_not_touched(
     cockpit, reached, asked
 ) -> None:
     made = world()
-    failed = NodeRecord("node01", FAILED, (step(reached, 90, 60, StepResult.FAILED),), error="timeout")
+    failed = pipelines.failed(pipelines.row("node01", INSTALL, NOW - 900), INSTALL, reached, "timeout", "too late")
     made.operations[7] = replace(install(), order=ProvisionOrder(), nodes=(failed, NodeRecord("node02", RUNNING)))
     async with cockpit(made) as ui:
         await ui.press("F")
         assert isinstance(ui.dialog, RetryDialog) is asked
-
-
-def test_progress_is_counted_in_steps_while_no_usual_time_is_known() -> None:
-    steps = tuple(StepRecord(str(n), "", "", NOW - 9, NOW - 8, StepResult.DONE) for n in range(5))
-    node = NodeRecord("node01", OperationState.RUNNING, steps, planned=20)
-    assert node_fraction(node, NOW, 0.0) == 0.25
-    assert node_fraction(node, NOW, 18.0) == 0.5
-    assert node_fraction(NodeRecord("node01", OperationState.RUNNING, steps, planned=6), NOW, 0.0) is None

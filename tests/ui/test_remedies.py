@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import pytest
 
+from plasmatui.client.orders import parse
 from plasmatui.model import wire
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.node import Finding, StageState
+from plasmatui.model.orders import ORDERS
 from plasmatui.model.words import Severity, Stage
 from plasmatui.ui.nodes.remedies import command_of
 from tests.ui.fake import NOW, FakeWorld
@@ -23,11 +25,22 @@ STOPPED = StageState(Stage.HTTP_KERNEL, NOW - 9, state="failed", outcome="stoppe
         ("kernel-missing", ""),
         ("wrong-arch-loader", ""),  # a choice is left
         ("stalled", ""),
+        ("generation-drift", "rollback node04"),
     ],
 )
 def test_the_command_of_a_remedy(finding: str, command: str) -> None:
     kind = FINDINGS[finding]
     assert command_of(Finding(kind.id, kind.severity, kind.cause, kind.remedy, 0.0), "node04") == command
+
+
+def test_every_declared_command_is_an_order_for_a_node_of_any_name() -> None:
+    declared = [kind for kind in FINDINGS.values() if kind.command]
+    assert len(declared) > 10
+    for kind in declared:
+        words = command_of(Finding(kind.id, kind.severity, kind.cause, kind.remedy, 0.0), "GPU-01").split()
+        order = next(each for each, about in ORDERS.items() if " ".join(words).startswith(f"{about.words} "))
+        assert parse(order, words[len(ORDERS[order].words.split()) :])[1] == "GPU-01", kind.id
+        assert f"`plasmatui {kind.command}" in kind.remedy, "the remedy says what the key does"
 
 
 async def test_a_small_screen_explains_in_the_lines_that_are_free(cockpit) -> None:
@@ -47,6 +60,7 @@ async def test_the_key_runs_the_command_that_a_remedy_names(cockpit) -> None:
         finding = Finding(kind.id, kind.severity, kind.cause, kind.remedy, NOW)
         ui.world.change("node01", findings=(finding,))
         await ui.settle(lambda: "F bootdev disk node01" in ui.text())
+        assert "`plasmatui bootdev disk node01`" in ui.main.view.detail.pane.text
         await ui.press("F")
         await ui.settle(lambda: ui.world.of(wire.PlanOrder))
 
@@ -67,10 +81,3 @@ async def test_a_trouble_that_several_nodes_share_is_one_problem(cockpit) -> Non
         await ui.press("exclamation_mark")
         await ui.settle(lambda: "node[01-03]" in ui.text())
         assert ui.text().count("2 of 3") == 1
-
-
-async def test_a_plan_names_first_the_machines_that_run(cockpit) -> None:
-    async with cockpit() as ui:
-        ui.main.view.mark(("node01", "node02", "node04"))  # the first is on
-        await ui.press("B", "i")
-        await ui.settle(lambda: "1 of 3 on, and will be interrupted: node01" in ui.text())

@@ -7,17 +7,20 @@ from collections.abc import Callable
 from typing import Any
 
 import pytest
+from msgspec.structs import replace
 from textual._compositor import Compositor
 from textual.app import App
 
 from plasmatui.model import wire
 from plasmatui.model.operation import InstallOrder, NodeRecord, OperationRecord, Pace, PowerOrder, StepRecord
+from plasmatui.model.step import Phase
 from plasmatui.model.system import Disk
 from plasmatui.model.words import OperationState, PowerAction, StepResult
 from tests.support.quickloop import QuickLoop
 from tests.ui import quick
 from tests.ui.clusters import cluster
 from tests.ui.fake import NOW, FakeWorld, make_app
+from tests.ui.pipelines import INSTALL, failed, operation, row, with_phases
 from tests.ui.test_checks import troubled
 from tests.ui.test_travel import past
 
@@ -110,23 +113,18 @@ def test_power_dialog(snap_compare: Any, size: tuple[int, int], look: str) -> No
 def installing(look: str) -> Any:
     """An installation: one node asks, one failed, one is late, the others are done."""
     made = world()
-    wiped = StepRecord("disko", "Wipe and partition the disks", "nixos-anywhere --phases disko", NOW - 90, NOW - 60,
-                       StepResult.DONE, usual=28.0)  # fmt: skip
-    late = StepRecord("install", "Copy the system", "nixos-anywhere --phases install", NOW - 60, usual=25.0,
-                      progress="copying 12 of 40 paths", percent=30.0)  # fmt: skip
-    lost = StepRecord("disko", "Wipe and partition the disks", "nixos-anywhere --phases disko", NOW - 90, NOW - 60,
-                      StepResult.FAILED, "node03: no disk has this name")  # fmt: skip
-    nodes = (
-        NodeRecord("node01", OperationState.RUNNING, (wiped, late), planned=12),
-        NodeRecord("node02", OperationState.HELD, (wiped,), planned=12, answers=("wipe", "stop"),
+    asks, lost, *done = (row(f"node{i:02d}", INSTALL, NOW - 700, usual=1.0) for i in range(2, 7))
+    asks = replace(asks, state=OperationState.HELD, steps=asks.steps[:5], answers=("wipe", "stop"),
                    question="node02: the inventory names disks by names that may change: /dev/sda is QEMU (S1). "
-                   "Answer wipe to wipe them, stop to leave the node as it is"),
-        NodeRecord("node03", OperationState.FAILED, (lost,), planned=12, error="disko-device-missing",
-                   message="node03: no disk has this name", evidence=("error: nvme-3: not found",)),
-        *(NodeRecord(f"node{i:02d}", OperationState.DONE, (wiped,), after="installed", planned=12) for i in (4, 5, 6)),
-    )  # fmt: skip
-    made.operations[4] = OperationRecord(4, InstallOrder(), "anna", "plasmatui install node[01-06]", NOW - 100,
-                                         OperationState.RUNNING, nodes, Pace())  # fmt: skip
+                   "Answer wipe to wipe them, stop to leave the node as it is")  # fmt: skip
+    lost = failed(lost, INSTALL, Phase.WIPE, "disko-device-missing", "node03: no disk has this name")
+    nodes = [
+        row("node01", INSTALL, NOW - 400, usual=0.4),
+        with_phases(asks, INSTALL),
+        replace(lost, evidence=("error: nvme-3: not found",)),
+        *(replace(each, after="installed") for each in done),
+    ]
+    made.operations[4] = operation(4, InstallOrder(), nodes)
     made.printed(4, "node02", *(f"disko: partition {i} of 40" for i in range(1, 41)), "held: which disk?")
     made.confirm, made.phrase, made.notes = 3, "wipe 2", ("chainfire: 2 of 3 voters remain",)
     made.disks = {
@@ -141,7 +139,7 @@ def installing(look: str) -> Any:
 
 @pytest.mark.parametrize(("size", "look"), LOOKS)
 def test_operations(snap_compare: Any, size: tuple[int, int], look: str) -> None:
-    assert snap_compare(installing(look), terminal_size=size, run_before=prepare("4", "down", "down", "enter"))
+    assert snap_compare(installing(look), terminal_size=size, run_before=prepare("4", "down", "down"))
 
 
 @pytest.mark.parametrize(("size", "look"), LOOKS)

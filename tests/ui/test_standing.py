@@ -6,10 +6,11 @@ import pytest
 
 from plasmatui.model.node import BmcState, Finding, Node, NodeLock, NodeState, PowerState, StageState
 from plasmatui.model.operation import BootOrder, NodeRecord, OperationRecord, Pace, StepRecord
+from plasmatui.model.step import Phase, PhaseRecord, PhaseState
 from plasmatui.model.words import BmcStatus, Health, Lifecycle, OperationState, Power, Severity, Stage
+from plasmatui.report.conditions import Work
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.ui.nodes import columns
-from plasmatui.ui.nodes.conditions import Work
 
 NOW = 1000.0
 ON, OFF = PowerState(Power.ON), PowerState(Power.OFF)
@@ -20,11 +21,12 @@ FIRMWARE = StageState(Stage.FIRMWARE, NOW - 10, usual=5.0, begin=NOW - 12)
 UP = StageState(Stage.INSTALLER_UP, NOW - 10, state="done", outcome="installer-up")
 
 
-def work(state: OperationState, usual: float = 0.0, **fields: object) -> Work:
-    steps = () if state is OperationState.WAITING else (StepRecord("disko", "", "", NOW - 30, progress="wiping"),)
-    node = NodeRecord("n1", state, steps, **fields)  # type: ignore[arg-type]
+def work(state: OperationState, usual: float = 0.0, *later: PhaseRecord, **fields: object) -> Work:
+    step = StepRecord("disko", "", "", NOW - 30, progress="wiping", phase=Phase.WIPE)
+    phases = (PhaseRecord(Phase.WIPE, PhaseState.RUNNING, since=NOW - 30, usual=usual), *later)
+    node = NodeRecord("n1", state, () if state is OperationState.WAITING else (step,), phases=phases, **fields)  # type: ignore[arg-type]
     record = OperationRecord(7, BootOrder(), "ben", "", NOW - 30, OperationState.RUNNING, (node,), Pace())
-    return Work(record.number, record.held, node, usual, "install", installs=True)
+    return Work(record.number, record.held, node, "install", installs=True)
 
 
 def told(state: NodeState, doing: Work | None = None) -> tuple[str, str, str]:
@@ -41,7 +43,7 @@ def told(state: NodeState, doing: Work | None = None) -> tuple[str, str, str]:
          ("", "power off by ben", "1m")),
         (NodeState("n1", ON, health=Health.OK, last_event="operation 4 failed: n1: no space left"),
          ("healthy", "operation 4 failed: no space left", "")),
-        (NodeState("n1", ON, stage=UP, last_event="installer is up", last_event_at=NOW - 9),
+        (NodeState("n1", ON, stage=UP, last_event="installer is up", last_event_kind="stage", last_event_at=NOW - 9),
          ("◇ ready to install", "", "9s")),
         (NodeState("n1", ON, stage=INITRD, findings=(SLOW,)),
          ("◐ loading initrd", "━━━━──── 50% 50 MB of 100 MB, 5 MB/s", "20s of 40s")),
@@ -63,9 +65,12 @@ def test_a_node_by_itself(state: NodeState, words: tuple[str, str, str]) -> None
 @pytest.mark.parametrize(
     ("doing", "words"),
     [
-        (work(OperationState.RUNNING), ("▼ partitioning", "wiping", "30s")),
-        (work(OperationState.RUNNING, 60.0), ("▼ partitioning", "━━━━──── 50% wiping", "30s of 1m00s")),
-        (work(OperationState.RUNNING, 10.0), ("▼ partitioning", "━━━━━━━━ 95% wiping", "30s of 10s")),
+        (
+            work(OperationState.RUNNING, 0.0, PhaseRecord(Phase.INSTALL)),
+            ("▼ partitioning", "━━────── 19% wiping", "30s"),
+        ),
+        (work(OperationState.RUNNING, 60.0), ("▼ partitioning", "━━━━──── 50% wiping", "30s, 30s left")),
+        (work(OperationState.RUNNING, 10.0), ("▼ partitioning", "━━━━━━━━ 95% wiping", "30s")),
         (work(OperationState.WAITING, message="waits for its turn"), ("· queued", "waits for its turn", "")),
         (work(OperationState.HELD, question="n1: Wipe?", answers=("wipe",)), ("▲ needs an answer", "Wipe?", "")),
     ],
@@ -75,8 +80,8 @@ def test_a_node_that_an_operation_works_on(doing: Work, words: tuple[str, str, s
 
 
 def test_progress_of_a_provisioning_is_not_that_of_its_boot() -> None:
-    doing = work(OperationState.RUNNING, planned=20)
-    assert told(NodeState("n1", ON, stage=INITRD), doing)[::2] == ("◐ loading initrd", "30s, step 1/20")
+    doing = work(OperationState.RUNNING, 60.0, PhaseRecord(Phase.INSTALL, usual=120.0))
+    assert told(NodeState("n1", ON, stage=INITRD), doing)[::2] == ("◐ loading initrd", "30s, 2m left")
 
 
 def test_a_node_whose_installation_failed_stays_failed_until_it_is_healthy() -> None:

@@ -26,7 +26,6 @@ from plasmatui.model.operation import (
     ReprovisionOrder,
     RestoreOrder,
     RollbackOrder,
-    Summary,
     UndrainOrder,
     UpdateOrder,
 )
@@ -403,28 +402,6 @@ async def test_a_long_plan_leaves_room_for_the_answers_when_options_appear(cockp
         assert "[ esc: cancel ]" in ui.text()
 
 
-async def test_the_dialog_states_the_decision_in_a_few_lines(cockpit) -> None:
-    world = FakeWorld()
-    summary = Summary("Dell R650, serial 7XK2M93", running=("voter of chainfire", "2 VMs"), lost=("its raft data",))
-
-    def plan(engine, body):
-        made = FakeWorld.plan(world, body)
-        return wire.PlanReply(replace(made, nodes=(replace(made.nodes[0], summary=summary, disks=(DISK,)),)))
-
-    world.answers[wire.PlanOrder] = plan
-    async with cockpit(world) as ui:
-        await ui.press("X", "p")
-        await planned(ui)
-        assert [" ".join(line.split()) for line in ui.dialog.body.text.splitlines()] == [
-            "Node node01 ● on",
-            "Machine Dell R650, serial 7XK2M93",
-            "Running voter of chainfire; 2 VMs",
-            "Loses its raft data",
-            "Erases SAMSUNG MZ [/] 960 GB serial S4EVNX0R now: ext4, 2 partitions nvme-1",
-            "Quorum ✓ safe",
-        ]
-
-
 async def test_a_plan_that_changed_before_its_start_is_shown_and_confirmed_again(cockpit) -> None:
     world = FakeWorld()
 
@@ -456,18 +433,3 @@ async def test_the_new_mac_of_a_replacement_can_be_typed(cockpit) -> None:
         await ui.type("52:54:00:aa:bb:cc")
         await ui.press("enter")
         await ui.settle(lambda: ui.world.of(wire.PlanOrder)[-1].order == ReplaceOrder(mac="52:54:00:aa:bb:cc"))
-
-
-async def test_changes_that_nodes_share_are_shown_for_all_of_them(cockpit) -> None:
-    world = FakeWorld()
-
-    def plan(engine, body):
-        made = FakeWorld.plan(world, body)
-        first = replace(made.nodes[0], notes=("node[01-02]: linux 6.6 -> 6.12",))
-        return wire.PlanReply(replace(made, nodes=(first, *made.nodes[1:])))
-
-    world.answers[wire.PlanOrder] = plan
-    async with cockpit(world) as ui:
-        await ui.press("space", "space", "space", "O")
-        await planned(ui)
-        assert "Note     node[01-02]  linux 6.6 -> 6.12" in ui.text()

@@ -15,6 +15,7 @@ from plasmatui.model import wire
 from plasmatui.model.operation import NodeRecord, OperationRecord
 from plasmatui.model.words import OperationState
 from plasmatui.report.operation import doing, foremost
+from plasmatui.report.pipeline import time_left
 
 
 async def follow(watcher: Watcher, record: OperationRecord, *, unattended: bool = False) -> OperationRecord:
@@ -82,7 +83,7 @@ def interrupted(number: int) -> Failure:
 
 
 def progress(record: OperationRecord) -> str:
-    """Return one line: elapsed time, number of done, failed and held nodes, and the current step of a
+    """Return one line: elapsed time, number of done, failed and held nodes, time left, and phase and step of a
     working one. Changing parts come first, because the terminal may be narrow."""
     ended = [node for node in record.nodes if node.state.ended]
     failed = sum(node.state is not OperationState.DONE for node in ended)
@@ -95,6 +96,8 @@ def progress(record: OperationRecord) -> str:
         counts.append(f"{len(held)} HELD" if held else "HELD")
     if len(running) > 1:
         counts.append(f"{len(running)} running")
+    if left := time_left(record, time.time())[1]:
+        counts.append(left)
     if running and (first := foremost(record)) is not None:
         counts.append(_doing(first))
     return f"operation {record.number}, {units.duration(time.time() - record.begin)}: {', '.join(counts)}"
@@ -104,6 +107,7 @@ def _doing(node: NodeRecord) -> str:
     if not node.steps:
         return f"{node.node} begins"
     step = node.steps[-1]
-    at = f"{node.node} [{node.omitted + len(node.steps)}/{node.planned}]" if node.planned else node.node
+    phases = [each.phase for each in node.phases]
+    at = f" {step.phase} [{phases.index(step.phase) + 1}/{len(phases)}]" if step.phase in phases else ""
     usual = f" of usually {units.duration(step.usual)}" if step.usual else ""
-    return f"{at} {units.duration(time.time() - step.begin)}{usual}: {clean(doing(step) or step.text)}"
+    return f"{node.node}{at} {units.duration(time.time() - step.begin)}{usual}: {clean(doing(step) or step.text)}"

@@ -8,13 +8,14 @@ from typing import Any
 
 from plasmatui import units
 from plasmatui.cli.failure import REFUSED, code_of_results
-from plasmatui.cli.output import clean, collated, json_error, note, print_json, result
+from plasmatui.cli.output import clean, collated, coloured, json_error, note, print_json, result
 from plasmatui.model.node import NodeState
-from plasmatui.model.operation import NodeRecord, OperationRecord, Plan, StepRecord
+from plasmatui.model.operation import NodeRecord, OperationRecord, Plan, StepRecord, without_node
 from plasmatui.model.retries import failed_nodes
 from plasmatui.model.system import flake_of
 from plasmatui.model.words import OperationState
 from plasmatui.report import operation as report
+from plasmatui.report import pipeline
 from plasmatui.report.glyphs import PLAIN
 from plasmatui.report.lines import TextLine, text_line
 from plasmatui.report.plan import pace_text
@@ -24,6 +25,9 @@ SKIPPED = "skipped"
 
 REFUSALS = ("refused", "identity-mismatch")
 """Errors of nodes that a guard kept from being changed."""
+
+PIPELINE_ROWS, PIPELINE_WIDTH = 20, 120
+"""Rows from which on equal nodes share one, and the columns that the pipeline may take."""
 
 NodeJson = Callable[[NodeRecord, "NodeState | None"], dict[str, Any]]
 """Returns what a command adds to a node's JSON output, from its record and current state."""
@@ -55,6 +59,8 @@ def print_outcome(
         }
         print_json({"operation": record.number, "nodes": nodes})
     else:
+        if any(node.phases[1:] for node in record.nodes):
+            note(coloured(phase_lines(record)))
         result(collated({name: describe(node) for name, node in records.items()}))
         if failed:
             many = f"{_missed(records.values())}; details" if len(records) > 1 else "details"
@@ -116,7 +122,7 @@ def describe(node: NodeRecord) -> str:
     if node.state is OperationState.DONE:
         return result or "done"
     if node.error == SKIPPED:
-        return f"left out: {clean(node.message).removeprefix(f'{node.node}: ')}"
+        return f"left out: {without_node(clean(node.message), node.node)}"
     return f"{node.state}: {result}" if result else str(node.state)
 
 
@@ -178,11 +184,12 @@ def operation_lines(record: OperationRecord) -> list[TextLine]:
     now = time.time()
     failed = code_of_results(sum(n.state is not OperationState.DONE for n in record.nodes), len(record.nodes))
     took = units.duration((record.end or now) - record.begin)
+    left = "" if record.end else pipeline.time_left(record, now)[1]
     shown = [
         f"operation {record.number}: {record.state}{', not all nodes done' if failed and record.end else ''}",
         f"command: {record.cli}",
         f"started {units.moment(record.begin)} by {_who(record)}, {'took' if record.end else 'for'} {took}",
-        pace_text(record.pace, record.order),
+        *filter(None, (left, pace_text(record.pace, record.order))),
     ]
     if (flake := flake_of(record.order)) is not None:
         shown.append(f"flake: {flake}")
@@ -190,18 +197,29 @@ def operation_lines(record: OperationRecord) -> list[TextLine]:
         shown.append(f"retry of operation {record.retry_of}")
     if record.override:
         shown.append("the quorum guard was overridden")
+    if record.overridden:
+        shown.append(f"the guards of {', '.join(record.overridden)} were overridden")
     if record.unknown and record.end:
         shown.append(f"started by plasmatui {record.program}; this version cannot read all of it: {record.unknown}")
     lines = [text_line((text, "")) for text in shown]
     lines += [text_line((line, "")) for text in held_words(record) for line in f"HELD: {text}".splitlines()]
+    if phases := phase_lines(record):
+        lines += [text_line(), *phases, text_line()]
     for node in record.nodes:
-        at = f", step {len(node.steps)} of {node.planned}" if node.planned and not node.state.ended else ""
-        lines.append(text_line((f"{node.node}: {describe(node)}{at}", "")))
+        lines.append(text_line((f"{node.node}: {describe(node)}", "")))
         lines += [*report.steps(PLAIN, now, node, 2), *report.help_lines(PLAIN, record, node, 2)]
     again = bool(failed_nodes(record))
     if again and record.end and not record.unknown:
         lines.append(text_line((f"to try the failed nodes again: plasmatui ops retry {record.number}", "")))
     return lines
+
+
+def phase_lines(record: OperationRecord) -> list[TextLine]:
+    """Return the pipeline of the screen's Operations view, empty if the operation's phases are not known."""
+    if not any(node.phases for node in record.nodes):
+        return []
+    rows = pipeline.rows(record.nodes, PIPELINE_ROWS)
+    return pipeline.pipeline_lines(PLAIN, record, rows, time.time(), PIPELINE_WIDTH, notes=False)
 
 
 def held_words(record: OperationRecord) -> list[str]:
@@ -222,4 +240,4 @@ def held_words(record: OperationRecord) -> list[str]:
 
 def _about(node: NodeRecord, text: str) -> str:
     """Return `text` with its node's name in front, but not twice."""
-    return f"{node.node}: {clean(text).removeprefix(f'{node.node}: ')}"
+    return f"{node.node}: {without_node(clean(text), node.node)}"

@@ -221,7 +221,7 @@ def _matrix(seen: _Seen, nodes: Sequence[NodeServices]) -> str:
         alike.setdefault(cells, []).append(node.node)
         urgency[cells] = _OUT if cells[0] in ON_PURPOSE else report.URGENCY[state.health]
     rows = sorted(alike.items(), key=lambda row: urgency[row[0]])
-    header = ("NODES", "HEALTH", *(name.upper() for name in services))
+    header = ("NODE", "HEALTH", *(name.upper() for name in services))
     return table(header, [(fold(names), *cells) for cells, names in rows])
 
 

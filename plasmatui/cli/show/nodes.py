@@ -1,9 +1,10 @@
-"""`plasmatui nodes`: show power, BMC, boot stage, lifecycle, health and findings of nodes."""
+"""`plasmatui nodes`: show the nodes as the table of the screen's first view does."""
 
 from __future__ import annotations
 
 import time
 from collections import deque
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 import click
@@ -19,8 +20,11 @@ from plasmatui.cli.show.workloads import workload_words, workloads_json
 from plasmatui.cli.times import at_option, note_of, past_of
 from plasmatui.model import wire
 from plasmatui.model.event import EventLine
-from plasmatui.model.node import NodeState, StageState
+from plasmatui.model.health import GroupState
+from plasmatui.model.node import Node, NodeState, StageState
+from plasmatui.model.operation import OperationRecord
 from plasmatui.model.words import BmcStatus
+from plasmatui.report.conditions import works
 from plasmatui.report.node import HEADER, row
 
 _NOT_ASKED_YET = (BmcStatus.UNKNOWN, BmcStatus.CONNECTING)
@@ -33,7 +37,7 @@ _NOT_ASKED_YET = (BmcStatus.UNKNOWN, BmcStatus.CONNECTING)
 @at_option
 @click.pass_obj
 def nodes(settings: Settings, node_set: str, as_json: bool, watch: bool, at: str | None) -> int:
-    """Show power, stage, health and findings.
+    """Show power, state, system, role and findings.
 
     Default of SET: @all.
     """
@@ -50,13 +54,14 @@ async def _nodes(settings: Settings, node_set: str, as_json: bool, watch: bool) 
     async with engine(settings, read_only=True) as client:
         names = pick(node_set, client.welcome.nodes)
         watcher = Watcher(client)
-        await watcher.begin()
+        snapshot = await watcher.begin()
         await _first_answers(watcher, names)
         states = [watcher.states[name] for name in names if name in watcher.states]
         if as_json:
             print_json({"nodes": {state.name: node_json(state) for state in states}})
             return DONE
-        result(_table(states))
+        operations = {record.number: record for record in snapshot.operations} | watcher.operations
+        result(_table(client.welcome.nodes, states, operations, snapshot.groups, time.time()))
         if watch:
             await _watch(watcher, frozenset(names))
     return DONE
@@ -72,18 +77,25 @@ async def _nodes_at(settings: Settings, node_set: str, as_json: bool, at: float)
         print_json({"at": past.at, "known": past.silent or past.at, "nodes": nodes})
         return DONE
     note_of(past)
-    result(_table(states, past.at))
+    operations = {record.number: record for record in past.operations}
+    result(_table(client.welcome.nodes, states, operations, past.groups, past.at))
     return DONE
 
 
-def _table(states: list[NodeState], at: float | None = None) -> str:
-    """Return the table. It has a column for workloads if there is something to say about one."""
-    words = [workload_words(state) for state in states]
-    if not any(words):
-        return table(HEADER, [row(state, at) for state in states])
-    return table(
-        (*HEADER, "WORKLOADS"), [(*row(state, at), each or "-") for state, each in zip(states, words, strict=True)]
-    )
+def _table(
+    nodes: Iterable[Node],
+    states: list[NodeState],
+    operations: Mapping[int, OperationRecord],
+    groups: tuple[GroupState, ...],
+    now: float,
+) -> str:
+    """Return the table, without the columns in which no node has anything."""
+    by_name, work = {node.name: node for node in nodes}, works(operations)
+    rows = [row(by_name[state.name], state, now, work.get(state.name), groups) for state in states]
+    *first, detail = zip(HEADER, *rows, strict=True)
+    columns = [*first, ("WORKLOADS", *map(workload_words, states)), detail]
+    header, *cells = zip(*(column for column in columns if any(column[1:]) or column is first[0]), strict=True)
+    return table(header, [[cell or "-" for cell in line] for line in cells])
 
 
 async def _first_answers(watcher: Watcher, names: tuple[str, ...]) -> None:

@@ -11,13 +11,14 @@ import msgspec
 from plasmatui.cli.output import clean
 from plasmatui.model.health import NodeServices, NodeSystem, Replication
 from plasmatui.model.node import NodeState
+from plasmatui.report.finding import of_node
 from plasmatui.report.health import NODE_FINDINGS
 
 
 def node_troubles(state: NodeState) -> list[tuple[str, str]]:
     """Return problems of a node besides its services, as (node, line)."""
     return [
-        (state.name, f"{finding.id}: {clean('; '.join(finding.evidence))} -> {finding.remedy}")
+        (state.name, f"{finding.id}: {clean('; '.join(finding.evidence))} -> {of_node(finding, state.name).remedy}")
         for finding in state.findings
         if finding.id in NODE_FINDINGS
     ]

@@ -131,6 +131,7 @@ findings:
 
   - id: identity-mismatch
     severity: error
+    command: identify NODE
     cause: The node's BMC, address and name are not one machine, or not the machine that they were before.
     remedy: >-
       Correct the lines of the inventory that the evidence names; `plasmatui identify NODE` shows which machine a BMC

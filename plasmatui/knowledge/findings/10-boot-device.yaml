@@ -11,6 +11,7 @@ findings:
 
   - id: wrong-boot
     severity: error
+    command: boot NODE --uefi
     cause: The machine booted from its disk instead of the network.
     remedy: >-
       See the boot order in its firmware, and whether the boot server answered: `plasmatui timeline NODE`. Some BMCs

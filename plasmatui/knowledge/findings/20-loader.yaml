@@ -39,6 +39,7 @@ findings:
 
   - id: loader-cannot-load
     severity: error
+    command: boot NODE
     cause: A boot loader does not find or cannot start its next file.
     remedy: >-
       See where the firmware started the loader: the log shows no server. From a disk: check that it is the disk with

@@ -220,6 +220,7 @@ findings:
 
   - id: initrd-truncated
     severity: error
+    command: boot NODE
     cause: The initial RAM disk is incomplete or damaged.
     remedy: >-
       Compare its size on the server with the size in the web server's log. Check for a proxy or a full disk, publish

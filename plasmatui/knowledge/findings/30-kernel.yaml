@@ -314,6 +314,7 @@ findings:
 
   - id: filesystem-damaged
     severity: error
+    command: boot NODE
     cause: A file system on the machine's disk is damaged.
     remedy: >-
       Boot a rescue system (`plasmatui boot NODE`), check the disk (`smartctl -a`) and copy what matters. Then repair

@@ -61,6 +61,7 @@ findings:
 
   - id: not-an-installer
     severity: error
+    command: boot NODE
     cause: The node does not run a NixOS installer. It may be a system in use, so nothing was wiped.
     remedy: >-
       Boot the installer: `plasmatui boot NODE`. If it is your own image, set `system.nixos.variant_id = "installer"`.

@@ -3,6 +3,7 @@ about: Stages `reboot`, `disk-boot`, `first-boot`, `services-up`, `joining`.
 findings:
   - id: rebooted-to-network
     severity: warning
+    command: bootdev disk NODE
     cause: After the installation, the machine booted from the network again.
     remedy: 'Set the disk first: `plasmatui bootdev disk NODE`, or let the boot script exit for installed machines.'
     seen: >-
@@ -14,6 +15,7 @@ findings:
 
   - id: install-loop
     severity: error
+    command: bootdev disk NODE --persistent
     cause: The machine boots the installer from the network again and again.
     remedy: >-
       Set the disk first: `plasmatui bootdev disk NODE --persistent`, and let the boot script exit for installed

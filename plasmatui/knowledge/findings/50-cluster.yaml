@@ -15,6 +15,7 @@ findings:
 
   - id: power-lost
     severity: error
+    command: power on NODE
     cause: A member of the cluster is off, and no order switched it off.
     remedy: >-
       Look for the reason with `plasmatui sel NODE`, then `plasmatui power on NODE`. If it is meant to stay off, say so
@@ -79,6 +80,7 @@ findings:
 
   - id: certificate-ends-soon
     severity: warning
+    command: certs rotate NODE
     cause: The TLS certificate of a service ends soon.
     remedy: 'Give the node a new one before that: `plasmatui certs rotate NODE`.'
     seen: The certificate of a service expires within 30 days.
@@ -112,6 +114,7 @@ findings:
 
   - id: generation-drift
     severity: warning
+    command: rollback NODE
     cause: The node runs or would boot another system than intended.
     remedy: 'See what it has and runs: `plasmatui generations NODE`; choose one: `plasmatui rollback NODE --to N`.'
     seen: The running system, the boot loader's default and the last installed system differ.

@@ -3,6 +3,7 @@ about: Found by operations on installed nodes.
 findings:
   - id: activation-failed
     severity: error
+    command: rollback NODE
     cause: The new system could not be activated in full.
     remedy: Look at the failed units with `systemctl status UNIT` on the node; go back with `plasmatui rollback NODE`.
     seen: switch-to-configuration ends with status 4 or 100, or lists units that failed.
@@ -27,6 +28,7 @@ findings:
 
   - id: drain-ended
     severity: warning
+    command: drain NODE
     cause: Services run on a drained node, because it was booted or they were started by hand.
     remedy: Stop them again with `plasmatui drain NODE`, or bring it back with `plasmatui undrain NODE`.
     seen: A service of a drained node answers while no operation works on the node.
@@ -64,6 +66,7 @@ findings:
 
   - id: not-recovered
     severity: error
+    command: replace NODE
     cause: No repair that keeps the node's data has helped.
     remedy: Read in the evidence what is wrong and what may help. Replace the node with `plasmatui replace NODE`.
     seen: Every repair that deletes no data was tried, and the node is still unhealthy.

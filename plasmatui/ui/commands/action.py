@@ -10,7 +10,7 @@ from plasmatui.model.words import Role
 
 SCOPES = {
     "global": "Everywhere",
-    "nodes": "Nodes: the cockpit",
+    "nodes": "Nodes",
     "node": "Node detail",
     "consoles": "Consoles",
     "writing": "Writing to a console (after the prefix)",

@@ -207,6 +207,7 @@ class CommandLine:
             "logs": self._logs,
             "health": lambda words: self._view("health", words),
             "replication": self._replication,
+            "pxe": lambda words: self._view("boot", words),
             "events": lambda words: self._view("boot", words),
             "check": self._check,
             "sensors": lambda words: self._node("sensors", words),

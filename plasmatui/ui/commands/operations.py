@@ -9,6 +9,7 @@ from plasmatui.inventory.nodesets import fold
 from plasmatui.model import wire
 from plasmatui.model.operation import BootOrder, OperationRecord, Order, PowerOrder, ProvisionOrder, UnknownOrder
 from plasmatui.model.retries import failed_nodes, order_again
+from plasmatui.model.step import Phase, PhaseState
 from plasmatui.model.words import OperationState, PowerAction
 from plasmatui.report.operation import asks, counts, order_text, reason
 from plasmatui.ui.screens.messages import OrderRequested, Verb
@@ -50,6 +51,7 @@ class OperationActions:
             return
         assert isinstance(reply, wire.OperationReply)
         record = reply.operation
+        self._main.context.started = record.number
         known = self._main.context.store.operations.get(record.number)
         if known is None or not known.state.ended:  # a push may have been faster than the answer
             self._main.context.store.remember_operation(record)
@@ -231,7 +233,11 @@ def _can_start_anew(record: OperationRecord) -> bool:
     """Return whether the failed nodes need not wait for the others. A provisioning that has not reached the disks
     has done nothing that a retry would skip."""
     if isinstance(record.order, ProvisionOrder):
-        return not any(step.id in ("disko", "run-installer") for node in failed_nodes(record) for step in node.steps)
+        failed = failed_nodes(record)
+        disks = [each for node in failed for each in node.phases if each.phase in (Phase.WIPE, Phase.INSTALL)]
+        return all(node.phases for node in failed) and all(
+            each.state is PhaseState.SKIPPED and not each.seconds for each in disks
+        )
     return isinstance(record.order, BootOrder | PowerOrder)
 
 

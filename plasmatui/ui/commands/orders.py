@@ -4,23 +4,31 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Callable
+from time import monotonic
 from typing import TYPE_CHECKING
 
 import msgspec
 
 from plasmatui.client.orders import parse
+from plasmatui.inventory.ranges import fold
 from plasmatui.model import wire
 from plasmatui.model.operation import RollbackOrder
 from plasmatui.model.order import Act, BaseOrder, settings
 from plasmatui.model.orders import ACTS, orders_of
-from plasmatui.report.operation import order_text
+from plasmatui.model.words import Power
+from plasmatui.report.conditions import Condition, condition_of
+from plasmatui.report.operation import is_queued, order_text
 from plasmatui.ui.dialogs.act import ActDialog
+from plasmatui.ui.operations.progress import at_work
 from plasmatui.ui.prompt import PromptUse
 
 if TYPE_CHECKING:
     from plasmatui.ui.commands.operations import OperationActions
     from plasmatui.ui.dialogs.order import OrderDialog
     from plasmatui.ui.screens.host import Host
+
+
+_NO_SYSTEM = {Condition.OFF: "the power is off", Condition.READY: "the installer runs"}
 
 
 def needs(act: Act) -> str:
@@ -41,12 +49,32 @@ class Orders:
 
     def give(self, act: str, targets: tuple[str, ...], order: BaseOrder | None = None) -> None:
         """Open the dialog of an action. `order` contains preset values."""
-        if act == "rollback" and order is None and targets:
+        if act == "rollback" and order is None and (why := self._without_generations(targets)):
+            self._main.refused = monotonic()
+            self._main.tell(why, "warning")
+        elif act == "rollback" and order is None and targets:
             self._pick_generation(targets)
         elif order is None and targets and (needed := needs(ACTS[act])):
             self._ask_for(act, needed, targets)
         else:
             self._ask(targets, lambda hidden: ActDialog(ACTS[act], targets, hidden, order))
+
+    def _without_generations(self, targets: tuple[str, ...]) -> str:
+        """Return why none of these nodes can list its generations now, "" if one may."""
+        store, reasons = self._main.context.store, dict[str, list[str]]()
+        work = at_work(store)
+        for name in targets:
+            state = store.state(name)
+            if name in work and not is_queued(work[name][1]):
+                reason = f"operation {work[name][0].number} ({order_text(work[name][0])}) is at work there"
+            elif (condition := condition_of(state, None)) in _NO_SYSTEM:
+                reason = _NO_SYSTEM[condition]
+            elif state.power.value is Power.OFF:
+                reason = _NO_SYSTEM[Condition.OFF]
+            else:
+                return ""
+            reasons.setdefault(reason, []).append(name)
+        return "\n".join(f"No rollback of {fold(names)}: {reason}" for reason, names in reasons.items())
 
     def _pick_generation(self, targets: tuple[str, ...]) -> None:
         from plasmatui.ui.dialogs.generations import GenerationsDialog

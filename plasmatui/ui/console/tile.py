@@ -8,12 +8,12 @@ from collections.abc import Callable
 from plasmatui import units
 from plasmatui.model import wire
 from plasmatui.paths import UnsafeDirectoryError, make_private, state_root
+from plasmatui.report.conditions import Condition, sign_of
+from plasmatui.report.standing import standing
 from plasmatui.ui.commands.actions import STOP_TYPING, TYPING
 from plasmatui.ui.console.feeds import ConsoleHub
 from plasmatui.ui.context import context_of
-from plasmatui.ui.nodes.conditions import Condition, sign_of
 from plasmatui.ui.nodes.facts import console_notice, console_trouble
-from plasmatui.ui.nodes.standing import standing
 from plasmatui.ui.widgets.console import ConsoleView
 
 SMALL_HZ = 2.0

@@ -9,8 +9,8 @@ from plasmatui.model.order import Act, BaseOrder, Setting, filled, settings
 from plasmatui.model.orders import ORDERS, orders_of
 from plasmatui.report.lines import Part
 from plasmatui.report.node import boot_words
+from plasmatui.report.standing import standing
 from plasmatui.ui.dialogs.order import Option, OrderDialog
-from plasmatui.ui.nodes.standing import standing
 from plasmatui.ui.paragraph import Unit
 from plasmatui.ui.screens.messages import CommandRequested
 

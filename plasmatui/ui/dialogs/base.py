@@ -130,8 +130,6 @@ class Dialog(PacedScreen[Answer], ModalScreen[Answer]):
 class Confirm(Dialog[Answer]):
     """Asks for confirmation. `Cancel` has the focus and enter cancels; the confirm level decides how to accept."""
 
-    WARNS = True
-    """Whether a question of level 2 says that it can interrupt machines."""
     INPUT_KEYS = frozenset(("escape", "tab", "shift+tab", "up", "down", "pageup", "pagedown"))
 
     def __init__(self, title: str) -> None:
@@ -224,9 +222,7 @@ class Confirm(Dialog[Answer]):
             return [(f"{self.context.glyphs['error']} {self.blocked}", "bold role-error")]
         if self.missing:
             return [(self.missing, "bold role-busy")]
-        if self.level == 3:
-            return [("This destroys data.", "bold role-error")]
-        return [("This can interrupt machines.", "bold role-warning")] if self.level == 2 and self.WARNS else []
+        return [("This destroys data.", "bold role-error")] if self.level == 3 else []
 
     def accepted(self) -> None:
         """Called when the user confirmed. Override it."""
@@ -272,8 +268,6 @@ class Confirm(Dialog[Answer]):
 
 class ConfirmDialog(Confirm[bool]):
     """Question with a few lines of text. Level 0 is for questions that change no machine."""
-
-    WARNS = False
 
     def __init__(
         self, title: str, lines: Sequence[str | TextLine], level: int = 1, *, yes: str = "yes", no: str = "cancel"

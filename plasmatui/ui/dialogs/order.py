@@ -19,10 +19,10 @@ from plasmatui.model.starting import start_request
 from plasmatui.model.words import Role
 from plasmatui.report import glyphs
 from plasmatui.report import plan as report
+from plasmatui.report.decision import LABEL, decision_lines, detail_lines, target_lines
 from plasmatui.report.lines import Part, TextLine, text_line
 from plasmatui.report.operation import order_words, without_store_paths
 from plasmatui.ui.dialogs.base import Confirm
-from plasmatui.ui.dialogs.decision import LABEL, decision_lines, target_lines
 from plasmatui.ui.paragraph import Paragraph, Unit
 from plasmatui.ui.screens.work import spawn
 
@@ -94,6 +94,7 @@ class OrderDialog(Confirm[Request]):
     """Requests the plan of the selected options, shows it, and returns the request that starts it.
 
     If the quorum guard refuses a plan, the user must press a separate key and type the cluster's name to accept it.
+    If only workloads refuse it, their names are typed instead, and every other guard stays in force.
     """
 
     PACED = True
@@ -116,6 +117,7 @@ class OrderDialog(Confirm[Request]):
         self._planning: Worker[None] | None = None
         self._overriding = False
         self._override = ""
+        self._guards: tuple[str, ...] = ()
         self._break_lock = False
         self._every = False
         self._page = SUMMARY
@@ -168,7 +170,7 @@ class OrderDialog(Confirm[Request]):
 
     def request(self, plan: Plan, override: str) -> Request:
         """Return the request that starts the accepted plan."""
-        return start_request(plan, override, self._break_lock)
+        return start_request(plan, override, self._break_lock, guards=self._guards)
 
     def now(self, name: str) -> Part:
         """Describe the current value of what the order would change."""
@@ -243,6 +245,7 @@ class OrderDialog(Confirm[Request]):
             line.say_units([((f"{label:<{LABEL - 1}}", "role-muted"),), *units_])
         self._fit()
         self.plan, self._overriding, self._override, self._break_lock = None, False, "", False
+        self._guards = ()
         self.more.say([])
         order = self.order()
         if self._planning is not None:
@@ -285,6 +288,7 @@ class OrderDialog(Confirm[Request]):
         self._offer_steps(plan)
         welcome = self.context.store.welcome
         cluster = welcome.cluster if welcome is not None else ""
+        workloads = _refusing_workloads(plan)
         if all(node.skipped for node in plan.nodes):
             where = plan.nodes[0].node if len(plan.nodes) == 1 else "any of these nodes"
             self.question(lines, plan.confirm, blocked=f"nothing can be done on {where}")
@@ -293,7 +297,11 @@ class OrderDialog(Confirm[Request]):
             self.question(lines, plan.confirm, blocked=f"{way}{plan.locked}")
         elif plan.refused and not self._override and not self._overriding:
             way = f" ({OVERRIDE}: override)" if cluster and self.context.role is Role.ADMIN else ""
-            self.question(lines, plan.confirm, blocked=f"The quorum guard refuses{way}: {report.refusal(plan)}")
+            guard = f"guard of {', '.join(workloads)}" if workloads else "quorum guard"
+            self.question(lines, plan.confirm, blocked=f"The {guard} refuses{way}: {report.refusal(plan)}")
+        elif plan.refused and not self._override and workloads:
+            self.question(lines, 3, phrase=" ".join(workloads))
+            self.verdict.say([("this overrides only the guard that you name: its work may stop", "bold role-error")])
         elif plan.refused and not self._override:
             self.question(lines, 3, phrase=cluster)
             self.verdict.say([("the cluster's name overrides the guard: the cluster may stop", "bold role-error")])
@@ -320,7 +328,7 @@ class OrderDialog(Confirm[Request]):
 
     def _pages(self, plan: Plan) -> list[str]:
         count = max((len(node.steps) for node in plan.nodes), default=0)
-        short, whole = (decision_lines(self.context, plan, self._now, whole=each) for each in (False, True))
+        short, whole = (self._decision(plan, whole=each) for each in (False, True))
         return ["summary", f"{count} step{'s' * (count != 1)}", *(["details"] if short != whole else [])]
 
     def _offer_steps(self, plan: Plan) -> None:
@@ -330,7 +338,11 @@ class OrderDialog(Confirm[Request]):
     def _plan_lines(self, plan: Plan) -> list[TextLine]:
         if self._page == STEP_LIST:
             return self._step_lines(plan)
-        return [*self.reason_lines(), *decision_lines(self.context, plan, self._now, whole=self._page == DETAILS)]
+        return [*self.reason_lines(), *self._decision(plan, whole=self._page == DETAILS)]
+
+    def _decision(self, plan: Plan, *, whole: bool) -> list[TextLine]:
+        lines = decision_lines(self.context.glyphs, plan, self._now, whole=whole)
+        return [*lines, *detail_lines(plan)] if whole else lines
 
     def reason_lines(self) -> list[TextLine]:
         """Return why the question is asked, if the user has not just chosen the order."""
@@ -355,9 +367,17 @@ class OrderDialog(Confirm[Request]):
         if plan is None:
             return
         if self._overriding and not self._override:
-            self._override = self.phrase
+            self._override, self._guards = self.phrase, _refusing_workloads(plan)
             if plan.confirm == 3:  # destructive orders need their own phrase
                 self.phrase_input.value = ""
                 self._show_plan(plan)
                 return
-        self.dismiss(self.request(plan, self._override))
+        self.dismiss(self.request(plan, "" if self._guards else self._override))
+
+
+def _refusing_workloads(plan: Plan) -> tuple[str, ...]:
+    """Return the workloads whose guards refuse a plan, none if the quorum guard refuses a node, too."""
+    refusals = plan.verdict.refused.values()
+    if not all(each.services for each in refusals):
+        return ()
+    return tuple(sorted({service for each in refusals for service in each.services}))

@@ -13,7 +13,7 @@ from plasmatui import units
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.node import Finding
 from plasmatui.report import glyphs
-from plasmatui.report.finding import finding_lines
+from plasmatui.report.finding import finding_lines, of_node
 from plasmatui.report.health import group_lines
 from plasmatui.report.lines import TextLine, text_line
 from plasmatui.ui.dialogs.lists import ListDialog
@@ -89,7 +89,7 @@ class ProblemsDialog(ListDialog[Jump]):
         if key == "l" and found is not None:
             self.dismiss(Jump(found.names[0], found.finding.since, logs=True))
         elif key == "y" and found is not None:
-            self.say(clipboard.copy(self.app, found.finding.remedy))
+            self.say(clipboard.copy(self.app, of_node(found.finding, fold(found.names)).remedy))
         else:
             handled = await super().pressed(key)
             self._explain()
@@ -135,7 +135,7 @@ class ProblemsDialog(ListDialog[Jump]):
         if problem is None:
             return
         finding = msgspec.structs.replace(problem.finding, evidence=tuple(problem.evidence))
-        lines = finding_lines(self.context.glyphs, finding)
+        lines = finding_lines(self.context.glyphs, of_node(finding, fold(problem.names)))
         if len(problem.names) > 1:
             lines.append(text_line((f"   {len(problem.names)} nodes: {fold(problem.names)}", "role-muted")))
         self.about.set_lines(lines)

@@ -11,11 +11,11 @@ from plasmatui.model import wire
 from plasmatui.model.operation import NodeRecord, OperationRecord, Order, Plan
 from plasmatui.model.retries import failed_nodes, plan_of_retry
 from plasmatui.model.starting import retry_request
+from plasmatui.report.decision import LABEL, Row, labelled
 from plasmatui.report.lines import TextLine
 from plasmatui.report.operation import order_text, order_words, question, reason, running_step
 from plasmatui.ui.context import Context
 from plasmatui.ui.dialogs.base import Confirm, ConfirmDialog
-from plasmatui.ui.dialogs.decision import LABEL, Row, labelled
 from plasmatui.ui.dialogs.order import Option, OrderDialog, Request
 from plasmatui.ui.paragraph import Paragraph
 
@@ -122,7 +122,7 @@ class RetryDialog(OrderDialog):
     def request(self, plan: Plan, override: str) -> Request:
         if not self._record.state.ended:  # others of its nodes are at work: these begin anew, by themselves
             return super().request(plan, override)
-        return retry_request(self._record.number, plan, override, self._break_lock)
+        return retry_request(self._record.number, plan, override, self._break_lock, guards=self._guards)
 
     def seen(self, plan: Plan) -> Plan:
         if not self._record.state.ended:
@@ -165,7 +165,7 @@ class ChangedDialog(OrderDialog):
 
     def request(self, plan: Plan, override: str) -> Request:
         if isinstance(self._before, wire.RetryOperation):
-            return retry_request(self._before.number, plan, override, self._break_lock)
+            return retry_request(self._before.number, plan, override, self._break_lock, guards=self._guards)
         return super().request(plan, override)
 
 
@@ -189,7 +189,7 @@ def cancel_dialog(context: Context, record: OperationRecord, only: tuple[str, ..
             "Stops": stops,
             "Skips": [[(f"{fold(waiting)}  ", "bold"), ("not begun", "")]] if waiting else [],
             "Goes on": [[(fold(others), "bold")]] if others else [],
-            "Note": [[(safely, "")]] if doing else [],
+            "How": [[(safely, "")]] if doing else [],
         },
         "cancel",
         *([fold(only)] if only else []),
@@ -201,7 +201,7 @@ def cancel_dialog(context: Context, record: OperationRecord, only: tuple[str, ..
 def hold_dialog(context: Context, record: OperationRecord) -> ConfirmDialog:
     """Ask whether to hold an operation."""
     note = "No other node or step begins; steps in progress are finished. The same key continues it."
-    lines = _about(context, record, {"Note": [[(note, "")]]}, "hold")
+    lines = _about(context, record, {"Effect": [[(note, "")]]}, "hold")
     return ConfirmDialog(f"Hold operation {record.number}", lines, level=1, yes="hold it", no="keep running")
 
 

@@ -11,10 +11,10 @@ from plasmatui.model.words import Health
 from plasmatui.report import glyphs
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.health import NODE_FINDINGS, SIGNS, certificate, clock, look, system
+from plasmatui.report.standing import role
 from plasmatui.text import clean_line
 from plasmatui.ui.context import Context
 from plasmatui.ui.nodes.columns import NARROWEST_NAME, WIDEST_NAME, natural
-from plasmatui.ui.nodes.standing import role
 from plasmatui.ui.widgets.gridlayout import GAP, GUTTER, Cell, Column
 
 WORD = 12

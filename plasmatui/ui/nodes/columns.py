@@ -16,14 +16,14 @@ from plasmatui.model.health import GroupState
 from plasmatui.model.node import Node, NodeState
 from plasmatui.model.words import Health, Power
 from plasmatui.report import glyphs
+from plasmatui.report.conditions import MOVING, Work, sign_of
 from plasmatui.report.glyphs import Glyphs
-from plasmatui.report.node import boot_words, finding_words
+from plasmatui.report.node import boot_words, finding_words, system_words
+from plasmatui.report.standing import Standing as Standing
+from plasmatui.report.standing import bmc_cell, cell, health_cell, lifecycle_cell, standing
+from plasmatui.report.standing import role as role
+from plasmatui.report.systems import load_of, revision_of, role_of
 from plasmatui.text import clean_line
-from plasmatui.ui.nodes.conditions import MOVING, Work, sign_of
-from plasmatui.ui.nodes.standing import Standing as Standing
-from plasmatui.ui.nodes.standing import bmc_cell, cell, health_cell, lifecycle_cell, standing
-from plasmatui.ui.nodes.standing import role as role
-from plasmatui.ui.nodes.systems import load_of, revision_of, role_of
 from plasmatui.ui.widgets.gridlayout import Cell, Column
 
 
@@ -68,10 +68,10 @@ def _stage(node: Node, state: NodeState, glyph: Glyphs) -> Cell:
     if stage is None:
         return cell(glyph["none"], "muted")
     if stage.outcome == "running":
-        return cell(f"{glyph['busy']} {stage.stage}", "busy")
+        return cell(f"{glyph['busy']} {stage.stage.words}", "busy")
     if stage.outcome == "stopped" or stage.state == "failed":
-        return cell(f"{glyph['error']} {stage.stage}", "error")
-    return cell(f"{glyph['ok']} {stage.stage}", "ok")
+        return cell(f"{glyph['error']} {stage.stage.words}", "error")
+    return cell(f"{glyph['ok']} {stage.stage.words}", "ok")
 
 
 def _boot(node: Node, state: NodeState, glyph: Glyphs) -> Cell:
@@ -142,7 +142,7 @@ COLUMNS: tuple[Field, ...] = (
            lambda node, state: state.facts.serial),
     Field("bmc", "BMC", 19, ASKED, lambda node, state, glyph: bmc_cell(state, glyph),
            lambda node, state: str(state.bmc.status)),
-    Field("stage", "STAGE", 16, ASKED, _stage, lambda node, state: str(state.stage.stage) if state.stage else ""),
+    Field("stage", "STAGE", 20, ASKED, _stage, lambda node, state: str(state.stage.stage) if state.stage else ""),
     Field("console", "CONSOLE", 14, ASKED, _console, lambda node, state: str(state.console.status)),
     Field("boot", "BOOT", 16, ASKED, _boot, lambda node, state: boot_words(state)),
     Field("lifecycle", "LIFECYCLE", 14, ASKED, lambda node, state, glyph: lifecycle_cell(state, glyph),
@@ -234,12 +234,12 @@ def row_cells(
     calm = told.word in ("healthy", "on", "off")
     word = "" if told.word == "off" else told.word if calm else f"{sign_of(told.condition, glyph)} {told.word}"
     bar = "" if told.progress is None else bar_text(glyph, told.progress)
-    pending = " reboot" if state.facts.system is not None and state.facts.system.reboot_needed else ""
+    system = system_words(state)
     cells = {
         "state": Cell(word, told.style),
         "detail": Cell(f"{bar}{told.detail.text}", told.detail.style),
         "time": Cell(told.time, told.style if told.condition in MOVING else "role-muted"),
-        "system": cell(revision + pending, "warning" if revision != cluster.revision or pending else "muted"),
+        "system": cell(system, "muted" if system == revision == cluster.revision else "warning"),
         "role": Cell(role_of(node, cluster.groups)),
     }
     return {field.id: cells[field.id] if field.cell is None else field.cell(node, state, glyph) for field in fields}

@@ -6,14 +6,14 @@ from plasmatui import units
 from plasmatui.model.node import NodeState
 from plasmatui.model.words import BmcStatus, ConsoleStatus, Health, Power
 from plasmatui.report import glyphs
-from plasmatui.report.finding import finding_lines, page_line
+from plasmatui.report.conditions import sign_of, style_of
+from plasmatui.report.finding import finding_lines, of_node, page_line
 from plasmatui.report.lines import Part, TextLine, text_line
 from plasmatui.report.node import boot_words, lifecycle_words
+from plasmatui.report.standing import standing, words_of
+from plasmatui.report.systems import revision_of
 from plasmatui.ui.context import Context
 from plasmatui.ui.health import lines as healthlines
-from plasmatui.ui.nodes.conditions import sign_of, style_of
-from plasmatui.ui.nodes.standing import standing, words_of
-from plasmatui.ui.nodes.systems import revision_of
 
 WAITED = 3
 """Pods or jobs that are named while a node is being emptied."""
@@ -155,7 +155,7 @@ def details(context: Context, name: str) -> list[TextLine]:
         rows.append(("operation", [(f"{glyph['busy']} {state.operation} holds this node", "role-busy")]))
     lines = [text_line((f" {title:<12} ", "role-muted"), *parts, hang=14) for title, parts in rows]
     for finding in state.findings:
-        lines += [text_line(("", "")), *finding_lines(glyph, finding), page_line(finding.id)]
+        lines += [text_line(("", "")), *finding_lines(glyph, of_node(finding, name)), page_line(finding.id)]
     return lines
 
 

@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from typing import Final
 
 from plasmatui.model.words import Health, Lifecycle, Power
+from plasmatui.report.conditions import Condition, Work, condition_of
 from plasmatui.ui.context import Context
-from plasmatui.ui.nodes.conditions import Condition, Work, condition_of
 from plasmatui.ui.nodes.remedies import to_fix, way_out
 
 Step = tuple[str, str]

@@ -7,8 +7,8 @@ from collections.abc import Mapping
 from textual.app import ComposeResult
 from textual.containers import Horizontal, Vertical
 
+from plasmatui.report.conditions import Condition
 from plasmatui.ui.context import context_of
-from plasmatui.ui.nodes.conditions import Condition
 from plasmatui.ui.nodes.pane import NodeDetail
 from plasmatui.ui.nodes.tail import Tail
 from plasmatui.ui.nodes.tiles import Tiles

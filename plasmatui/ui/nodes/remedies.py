@@ -2,30 +2,24 @@
 
 from __future__ import annotations
 
-import re
+import shlex
 from collections.abc import Sequence
 
 from plasmatui.model.node import Finding
 from plasmatui.model.words import Health, Lifecycle, OperationState
 from plasmatui.report import glyphs
-from plasmatui.ui.commands.actions import ACTIONS
 from plasmatui.ui.context import Context
 from plasmatui.ui.operations.progress import last_work
 
-_COMMAND = r"`plasmatui ([^`]+)`"
-_PLACEHOLDER = r"\b[A-Z]{2,}\b|\|"
-_ACTING = frozenset(action.word.partition(" ")[0] for action in ACTIONS if action.acts and action.word)
 _VAIN = (OperationState.FAILED, OperationState.CANCELLED)
 
 
 def command_of(finding: Finding, node: str) -> str:
-    """Return the command of a finding's remedy for this node, "" if it has none that changes something or needs a
-    choice."""
-    for found in re.finditer(_COMMAND, finding.remedy):
-        text = found[1].replace("NODE", node)
-        if text.partition(" ")[0] in _ACTING and not re.search(_PLACEHOLDER, text):
-            return text
-    return ""
+    """Return the command that a finding declares, for this node; "" if it has none."""
+    from plasmatui.model.findings import FINDINGS  # a screen without findings need not read the catalogue
+
+    kind = FINDINGS.get(finding.id)
+    return kind.command.replace("NODE", shlex.quote(node)) if kind is not None else ""
 
 
 def worst_of(context: Context, node: str) -> Finding | None:

@@ -10,9 +10,9 @@ from plasmatui.model.node import Finding
 from plasmatui.model.operation import BootOrder, NodeRecord, OperationRecord, StepRecord
 from plasmatui.model.words import OperationState, Severity, Stage
 from plasmatui.report import boot as boot_report
-from plasmatui.report import glyphs
+from plasmatui.report import glyphs, pipeline
 from plasmatui.report import operation as report
-from plasmatui.report.finding import finding_lines
+from plasmatui.report.finding import finding_lines, of_node
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import Part, TextLine, text_line
 from plasmatui.report.operation import order_text
@@ -42,7 +42,7 @@ def status_lines(
     found: list[TextLine] = []
     for finding in sorted(state.findings, key=lambda each: -glyphs.rank(each.severity)):
         if finding.id not in of_boot:
-            found += finding_lines(context.glyphs, finding, whole=evidence)
+            found += finding_lines(context.glyphs, of_node(finding, name), whole=evidence)
     if found and way:
         found.append(text_line((f"   {context.keymap.first('nodes.retry')}", "bold role-busy"), (f" {way}", "bold")))
     last = last_work(context.store, name)
@@ -205,8 +205,10 @@ def part_lines(context: Context, name: str, *, short: bool = False, cause: bool 
     elif told := report.outcome(context.glyphs, node):
         lines.append(text_line(("   ", ""), *told))
     once = tuple(replace(step, message="") if step.message == node.message else step for step in node.steps)
+    if node.phases[1:]:
+        lines.append(text_line(("   ", ""), *pipeline.strip(context.glyphs, node, context.clock()), hang=3))
     if short:
-        return lines + [line for step in once[-1:] for line in _step_lines(context, node, step)]
+        return lines + [line for step in once[-1:] for line in _step_lines(context, step)]
     lines += report.steps(context.glyphs, context.clock(), replace(node, steps=once), 3, short=True)
     earlier = [part for part in parts_of(context.store, name) if part[0].number != record.number]
     if earlier:
@@ -215,13 +217,12 @@ def part_lines(context: Context, name: str, *, short: bool = False, cause: bool 
     return lines
 
 
-def _step_lines(context: Context, node: NodeRecord, step: StepRecord) -> list[TextLine]:
+def _step_lines(context: Context, step: StepRecord) -> list[TextLine]:
     """Return a step in one line, and below it what it does or waits for."""
     sign, role = glyphs.STEP[step.result] if step.result else ("busy", "busy")
-    count = f"{min(len({each.id for each in node.steps}), node.planned)}/{node.planned} " if node.planned else ""
-    head = text_line((f"   {context.glyphs[sign]} {count}", f"role-{role}"), (step.text, ""), cut=True)
+    head = text_line((f"   {context.glyphs[sign]} ", f"role-{role}"), (step.text, ""), cut=True)
     doing = step.message if step.result else report.activity(step)
-    return [head, text_line((f"     {doing}", "bold"), hang=5)] if doing and doing[0] != "{" else [head]
+    return [head, text_line((f"     {doing}", "bold"), hang=5)] if doing and doing != step.value else [head]
 
 
 def _head(context: Context, record: OperationRecord, node: NodeRecord) -> list[Part]:

@@ -12,14 +12,15 @@ from plasmatui.inventory.ranges import fold
 from plasmatui.model.facts import WorkloadFacts, total_load
 from plasmatui.model.health import GroupState
 from plasmatui.model.node import Finding
+from plasmatui.model.operation import without_node
 from plasmatui.model.words import Health
 from plasmatui.report import glyphs
+from plasmatui.report.conditions import URGENT, Condition, sign_of, style_of
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import Part, TextLine, text_line
+from plasmatui.report.standing import words_of
+from plasmatui.report.systems import revisions
 from plasmatui.ui.context import Context
-from plasmatui.ui.nodes.conditions import URGENT, Condition, sign_of, style_of
-from plasmatui.ui.nodes.standing import words_of
-from plasmatui.ui.nodes.systems import revisions
 
 _NAME = 11
 """Width of the first column beside the grid."""
@@ -82,7 +83,7 @@ def _events(context: Context, room: int) -> list[TextLine]:
         text_line(
             (f" {units.clock(event.wall)} ", "role-muted"),
             (f"{event.node} " if event.node else "", ""),
-            (event.text.removeprefix(f"{event.node}: "), "role-muted"),
+            (without_node(event.text, event.node), "role-muted"),
             cut=True,
         )
         for event in shown

@@ -6,9 +6,9 @@ from collections.abc import Collection, Iterable
 
 from rich.cells import cell_len
 
+from plasmatui.report.systems import load_of, revisions
 from plasmatui.ui.context import Context
 from plasmatui.ui.nodes import columns
-from plasmatui.ui.nodes.systems import load_of, revisions
 from plasmatui.ui.widgets.grid import NodeGrid
 from plasmatui.ui.widgets.gridlayout import Cell, Column, Row
 

@@ -1,4 +1,5 @@
-"""The consoles of view 1: that of the selected node, and as many others as fit. These follow what boots or fails."""
+"""The consoles of view 1: that of the selected node, and as many others as fit. These follow what boots or fails.
+While an operation works on a machine that does not boot, its tile shows the steps' output instead."""
 
 from __future__ import annotations
 
@@ -6,16 +7,20 @@ from collections.abc import Callable, Collection, Mapping
 from typing import TYPE_CHECKING
 
 from textual.containers import Container
+from textual.content import Content
 from textual.timer import Timer
 
+from plasmatui.model.node import NodeState
 from plasmatui.model.words import Power
+from plasmatui.report.conditions import MOVING, Condition, Work, condition_of
+from plasmatui.report.operation import watches_boot
 from plasmatui.ui.context import context_of
-from plasmatui.ui.nodes.conditions import MOVING, Condition
 from plasmatui.ui.terminal.pacing import in_background
 from plasmatui.ui.widgets.drawing import Turns
 
 if TYPE_CHECKING:
     from plasmatui.ui.console.tile import Tile
+    from plasmatui.ui.operations.output import StepOutput
 
 NARROWEST, LOWEST = 56, 10
 """Fewest columns and lines of a tile."""
@@ -30,6 +35,8 @@ class Tiles(Container):
     def __init__(self, *, id: str | None = None) -> None:  # noqa: A002 - Textual's word
         super().__init__(id=id)
         self.tiles: list[Tile] = []
+        self.outputs: list[StepOutput] = []
+        self._count = 0
         self._shape = (0, 0)
         self._turns = Turns()
 
@@ -41,6 +48,8 @@ class Tiles(Container):
     def close(self) -> None:
         for tile in self.tiles:
             tile.use(None)
+        for output in self.outputs:
+            output.close()
 
     def on_unmount(self) -> None:
         for tile in self.tiles:
@@ -54,6 +63,23 @@ class Tiles(Container):
         for tile in self.tiles:
             if tile.node in names:
                 tile.retitle()
+        self._choose_sources()
+
+    def _choose_sources(self) -> None:
+        """Show in each place the console or the output, whichever moves."""
+        context = context_of(self)
+        for index, (tile, output) in enumerate(zip(self.tiles, self.outputs, strict=True)):
+            work = context.work.get(tile.node) if tile.node is not None else None
+            prints = work is not None and _prints(work, context.store.state(work.node.node))
+            tile.console.set_class(index >= self._count or prints, "gone")
+            output.set_class(not prints, "gone")
+            if work is not None and prints:
+                output.set_class(work.node.state.ended, "failed")
+                if output.border_title != tile.console.border_title:
+                    output.border_title = Content.from_markup(tile.console.border_title or "")
+                output.show(work.number, work.node.node)
+            else:
+                output.close()
 
     def follow(self, selected: str, conditions: Mapping[str, Condition], width: int, height: int) -> None:
         """Give out the tiles that fit into this room."""
@@ -70,6 +96,7 @@ class Tiles(Container):
         more = sum(rank != IDLE for rank in ranks.values()) - sum(ranks[name] != IDLE for name in chosen)
         for index, tile in enumerate(self.tiles):
             tile.count_others(more if index == len(chosen) else 0)
+        self._choose_sources()
 
     def _ranks(
         self, selected: str, conditions: Mapping[str, Condition], room: int, held: list[str | None]
@@ -93,13 +120,15 @@ class Tiles(Container):
 
     def _show(self, names: list[str | None], columns: int) -> None:
         from plasmatui.ui.console.tile import Tile  # the first frame needs no emulator
+        from plasmatui.ui.operations.output import StepOutput
 
+        self._count = len(names)
         while len(self.tiles) < len(names):
             self.tiles.append(Tile(small=True))
             self.tiles[-1].console.flush.set_timer = self._set_timer
-            self.mount(self.tiles[-1].console)
+            self.outputs.append(StepOutput())
+            self.mount(self.tiles[-1].console, self.outputs[-1])
         for index, tile in enumerate(self.tiles):
-            tile.console.set_class(index >= len(names), "gone")
             tile.here = index == 0
             tile.use(names[index] if index < len(names) else None)
         columns = 1 if len(names) <= 2 else columns
@@ -107,4 +136,12 @@ class Tiles(Container):
         if (columns, len(names)) != self._shape:
             self._shape = (columns, len(names))
             self.styles.grid_size_columns, self.styles.grid_size_rows = columns, rows
-            self.tiles[0].console.styles.column_span = columns * rows - len(names) + 1
+            for widget in (self.tiles[0].console, self.outputs[0]):
+                widget.styles.column_span = columns * rows - len(names) + 1
+
+
+def _prints(work: Work, state: NodeState) -> bool:
+    """Return whether an operation's output tells more of a node than its console: now, or when it failed."""
+    if not work.node.steps or watches_boot(work.node.steps[-1]):
+        return False
+    return not work.node.state.ended or condition_of(state, work) is Condition.FAILED

@@ -11,14 +11,14 @@ from textual.app import ComposeResult
 from textual.containers import Horizontal
 from textual.timer import Timer
 
+from plasmatui.report.conditions import MOVING, URGENT, Condition, Work, condition_of, sign_of, style_of
 from plasmatui.report.lines import Part, text_line
+from plasmatui.report.standing import standing
+from plasmatui.report.systems import load_of, revision_of, role_of
 from plasmatui.ui.lines import Clicked, Line, LinesPane
 from plasmatui.ui.nodes import columns
-from plasmatui.ui.nodes.conditions import MOVING, URGENT, Condition, Work, condition_of, sign_of, style_of
 from plasmatui.ui.nodes.panes import WIDE, Panes
-from plasmatui.ui.nodes.standing import standing
 from plasmatui.ui.nodes.summary import count_parts, health_lines
-from plasmatui.ui.nodes.systems import load_of, revision_of, role_of
 from plasmatui.ui.nodes.table import Table
 from plasmatui.ui.noengine import no_engine_lines
 from plasmatui.ui.screens.filtering import FilteringView
@@ -78,6 +78,7 @@ class NodesView(FilteringView):
         self._zoomed = False
         self._summary_due = False
         self._moved_at = 0.0
+        self._started, self._led_to = 0, ""
         self._detail_timer: Timer | None = None
 
     def compose(self) -> ComposeResult:
@@ -214,6 +215,7 @@ class NodesView(FilteringView):
             by_state = not self.as_table and (self.grouping == "system" or (changed and self.grouping == "state"))
             if by_state or self.table.order_by != "node" or self.filter or self.only_problems or self.only_condition:
                 self._arrange()
+        self._select_ordered()
         self.table.update(names)
         self.cells.renew(names)
         self._summary_due = True
@@ -222,6 +224,17 @@ class NodesView(FilteringView):
         self.panes.update(dirt, conditions_changed=changed)
         if changed:  # the footer depends on the conditions, and the timer of the bars may have run before ours
             self.refresh_bars()
+
+    def _select_ordered(self) -> None:
+        """Move the cursor to the nodes of an order that this screen has just given, unless it is on one."""
+        if self.context.started != self._started:
+            self._started = self.context.started
+            record = self.context.store.operations.get(self._started)
+            ordered = {node.node for node in record.nodes} if record is not None else set()
+            listed = [name for name in self._order if name in ordered]
+            if listed and self.grid.cursor_key not in ordered:
+                self._led_to = listed[0]
+                self._go(listed[0])
 
     def _look_at_work(self) -> frozenset[str]:
         """Update which nodes operations work on. Return those for which it has changed."""
@@ -286,8 +299,7 @@ class NodesView(FilteringView):
         state = store.state(name)
         told = standing(state, glyph, self.context.clock(), self.context.work.get(name))
         if loud or condition in (Condition.QUEUED, Condition.LOCKED):
-            corner = told.time.partition("step")[0].partition(" ")[0].rstrip(",") if condition in MOVING else ""
-            return Face(sign, style, loud, corner, (told.word, told.style), told.detail.text, told.progress)
+            return Face(sign, style, loud, told.spent, (told.word, told.style), told.detail.text, told.progress)
         runs = "" if condition in (Condition.OFF, Condition.READY) else load_of(state) or revision_of(state)
         return Face(sign, style, loud, role_of(store.nodes[name], store.groups), (told.word, told.style), runs)
 
@@ -445,7 +457,9 @@ class NodesView(FilteringView):
     def on_node_grid_cursor_moved(self, event: NodeGrid.CursorMoved) -> None:
         event.stop()
         self._remember()
-        self.context.ordered, self._moved_at = (), time.monotonic()
+        if self.grid.cursor_key != self._led_to:
+            self.context.ordered = ()
+        self._moved_at = time.monotonic()
         if self._detail_timer is not None:
             self._detail_timer.stop()
         self._detail_timer = in_background(self, DETAIL_DELAY, self._follow_cursor, "detail-follow")

@@ -4,12 +4,23 @@ from __future__ import annotations
 
 from plasmatui import units
 from plasmatui.model.operation import NodeRecord, OperationRecord
-from plasmatui.model.words import OperationState, Stage
+from plasmatui.model.step import Effect
+from plasmatui.model.words import OperationState
 from plasmatui.report.lines import Part
-from plasmatui.report.operation import asks, by_urgency, counts, foremost, gives_up, is_held, order_text, running_step
+from plasmatui.report.operation import (
+    asks,
+    by_urgency,
+    counts,
+    foremost,
+    gives_up,
+    is_held,
+    order_text,
+    running_step,
+    watches_boot,
+)
+from plasmatui.report.pipeline import time_left
 from plasmatui.report.usual import slow
 from plasmatui.ui.context import Context
-from plasmatui.ui.operations.progress import fraction, time_left
 
 JOBS_SHOWN = 2
 CELLS = 10
@@ -34,22 +45,22 @@ def job_lines(context: Context, width: int) -> list[tuple[list[Part], list[Part]
     lines = []
     for place, record in enumerate(running[:JOBS_SHOWN]):
         more = len(running) - JOBS_SHOWN if place == JOBS_SHOWN - 1 else 0
-        left, right = job_parts(context, record), _right(context, record, more)
+        part, time = time_left(record, context.clock())
+        left, right = [*job_parts(context, record), *bar_parts(context, part)], _right(context, record, time, more)
         room = width - sum(len(text) for text, _ in (*left, *right))
         lines.append((left + _foremost_parts(context, record, room), right))
     return lines
 
 
 def job_parts(context: Context, record: OperationRecord) -> list[Part]:
-    """Describe a running operation: number, order, nodes that wait for the user, failures, progress."""
+    """Describe a running operation: number, order, nodes that wait for the user, failures."""
     glyph, found = context.glyphs, counts(record)
     parts: list[Part] = [(f" operation {record.number} ", "bold role-busy"), (f"{order_text(record)} ", "")]
     if is_held(record):
         parts += [(f" {glyph['warning']} {_held(record)} ", "reverse role-warning"), (" ", "")]
     if found.failed:
         parts.append((f"{glyph['error']} {found.failed} failed ", "bold role-error"))
-    parts.append((f"{found.done}/{found.total} done ", ""))
-    return parts + bar_parts(context, fraction(context.store, record, context.clock()))
+    return [*parts, (f"{found.done}/{found.total} done ", "")]
 
 
 def _foremost_parts(context: Context, record: OperationRecord, room: int) -> list[Part]:
@@ -58,7 +69,7 @@ def _foremost_parts(context: Context, record: OperationRecord, room: int) -> lis
     if first is None or room < len(first.node) + STEP_LEAST:
         return []
     step = running_step(first)
-    waits = step.progress if step is not None and step.id.startswith("drain-") else ""
+    waits = step.progress if step is not None and step.effect is Effect.MOVES_WORK else ""
     return [(f"{first.node}: ", "role-muted"), *([(waits, "")] if waits else step_parts(context, first))]
 
 
@@ -87,7 +98,7 @@ def step_parts(context: Context, node: NodeRecord) -> list[Part]:
         return [(node.message or ("between two steps" if node.steps else "starting"), "role-muted")]
     doing, begin, usual = step.text, step.begin, step.usual
     stage = context.store.state(node.node).stage
-    if stage is not None and stage.outcome == "running" and step.progress.startswith(tuple(Stage)):
+    if stage is not None and stage.outcome == "running" and watches_boot(step):
         doing, begin, usual = stage.stage.words, stage.since, stage.usual or 0.0  # the step is the whole boot
     spent = max(0.0, context.clock() - begin)
     parts: list[Part] = [(doing, ""), (f" {units.duration(spent)}", "role-muted")]
@@ -100,12 +111,10 @@ def step_parts(context: Context, node: NodeRecord) -> list[Part]:
     return parts
 
 
-def _right(context: Context, record: OperationRecord, more: int) -> list[Part]:
+def _right(context: Context, record: OperationRecord, time: str, more: int) -> list[Part]:
     key = context.keymap.first("global.operations")
     also = f"  and {more} more: {key}" if more > 0 else ""
-    left = time_left(context.store, record, context.clock())
-    time = f"about {units.age(left)} left" if left >= 1 else units.duration(context.clock() - record.begin)
-    return [(f"  {time}{also} ", "role-muted")]
+    return [(f"  {time or units.duration(context.clock() - record.begin)}{also} ", "role-muted")]
 
 
 def held_chip(context: Context, *, wide: bool = True) -> list[Part]:

@@ -1,116 +1,117 @@
-"""Operations as text lines: a title for each, its nodes with problems first, their steps and questions. The selected
-node is explained below the list."""
+"""Operations as text lines: a title for each, and below it its pipeline. What is selected is explained below the
+list."""
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from plasmatui import units
-from plasmatui.inventory.nodesets import fold
 from plasmatui.model.node import Finding
 from plasmatui.model.operation import NodeRecord, OperationRecord
-from plasmatui.model.words import OperationState, Severity, Stage
-from plasmatui.report import glyphs
+from plasmatui.model.step import Phase
+from plasmatui.model.words import OperationState, Severity
+from plasmatui.report import glyphs, pipeline
 from plasmatui.report import operation as report
 from plasmatui.report.finding import finding_lines
 from plasmatui.report.lines import Part, TextLine, text_line
-from plasmatui.report.operation import asks, counts, node_set, order_text, running_step
+from plasmatui.report.operation import counts, is_held, order_text
+from plasmatui.report.pipeline import Row
 from plasmatui.ui.context import Context
-from plasmatui.ui.operations.jobs import bar_parts, step_parts
-from plasmatui.ui.operations.progress import fraction, node_fraction, usual_length, usual_part
+from plasmatui.ui.operations.jobs import bar_parts
 from plasmatui.ui.widgets.drawing import fit
-
-_URGENCY = {
-    OperationState.HELD: 0,
-    OperationState.FAILED: 1,
-    OperationState.RUNNING: 2,
-    OperationState.WAITING: 3,
-    OperationState.PLANNED: 3,
-    OperationState.CANCELLED: 4,
-    OperationState.DONE: 5,
-}
-FOLDED = frozenset((OperationState.WAITING, OperationState.CANCELLED, OperationState.DONE, OperationState.FAILED))
-"""Several nodes in one of these states share a line."""
 
 NARROW = 100
 """Screen width in columns below which optional words are left out."""
+FEWEST_ROWS = 3
+"""Rows that an operation may have before its nodes share any."""
 
 
 @dataclass
 class Opened:
-    """Which entries the user expanded or collapsed. By default, nodes are shown for running operations and for the
-    newest one if it failed, and steps if there is only one node."""
+    """Which entries the user expanded or collapsed. By default, running operations and the newest one are open."""
 
     newest: int = 0
+    operations: dict[int, bool] = field(default_factory=dict)
+    groups: dict[int, set[str]] = field(default_factory=dict)
 
-    operations: set[int] = field(default_factory=set)
-    nodes: set[tuple[int, str]] = field(default_factory=set)
-    groups: set[tuple[int, str]] = field(default_factory=set)
+    def set_open(self, record: OperationRecord, on: bool) -> None:
+        """Expand or collapse an operation, whose nodes then share rows again. The store keeps only a few ended
+        operations whole, so expanding one collapses those that were expanded before."""
+        self.operations = {number: kept for number, kept in self.operations.items() if not (on and kept)}
+        self.operations[record.number] = on
+        self.groups.pop(record.number, None)
 
-    def toggle(self, number: int, name: str) -> None:
-        """Expand or collapse an operation, a group (its name begins with @) or a node."""
-        if not name:
-            self.operations ^= {number}
-        elif name.startswith("@"):
-            self.groups ^= {(number, name)}
-        else:
-            self.nodes ^= {(number, name)}
-
-    def open(self, record: OperationRecord, name: str) -> None:
-        """Expand what contains a node, so that it has its own line."""
-        if not self.shows(record):
-            self.operations ^= {record.number}
-        self.groups |= {(record.number, group_of(node)) for node in record.nodes if node.node == name}
+    def unfold(self, number: int, row: Row) -> None:
+        """Give each node of a row its own."""
+        self.groups.setdefault(number, set()).add(row.group)
 
     def shows(self, record: OperationRecord) -> bool:
         """Return whether the nodes of an operation are listed."""
-        by_itself = not record.state.ended or (record.number == self.newest and counts(record).failed > 0)
-        return by_itself != (record.number in self.operations)
+        return self.operations.get(record.number, not record.state.ended or record.number == self.newest)
 
-    def shows_steps(self, record: OperationRecord, node: NodeRecord) -> bool:
-        """Return whether the steps of a node are listed."""
-        return ((record.number, node.node) in self.nodes) != (len(record.nodes) == 1)
+    def rows(self, operations: Mapping[int, OperationRecord], room: int) -> dict[int, list[Row]]:
+        """Return the rows of the open operations, which share `room` lines."""
+        self.newest = max(operations, default=0)
+        shown = [record for record in operations.values() if self.shows(record)]
+        each = max(FEWEST_ROWS, room // max(1, len(shown)) - 2)
+        return {
+            record.number: pipeline.rows(record.nodes, each, self.groups.get(record.number, ())) for record in shown
+        }
 
 
-def group_of(node: NodeRecord) -> str:
-    """Return the name of the group that a node shares a line with: the same state, and the same error."""
-    return f"@{node.state} {node.error}" if node.state is OperationState.FAILED else f"@{node.state}"
-
-
-def key_of(record: OperationRecord, node: str = "") -> str:
-    """Return the line key of an operation, or of one of its nodes."""
-    return f"{record.number}/{node}"
+def key_of(record: OperationRecord, row: Row | None = None) -> str:
+    """Return the line key of an operation, or of one of its rows."""
+    return f"{record.number}/{'' if row is None else '@' * (len(row.nodes) > 1) + row.nodes[0].node}"
 
 
 def parse_key(key: str) -> tuple[int, str]:
-    """Return operation number and node of a key: "" for the operation itself, "@done" for nodes that share a line.
+    """Return operation number and node of a key: "" for the operation itself, "@node01" for nodes that share a line.
     The number is 0 for other keys."""
     number, _, node = key.partition("/")
     return (int(number), node) if number.isdigit() else (0, "")
 
 
-def operation_lines(context: Context, opened: Opened, width: int) -> list[TextLine]:
-    """Return all operations: running ones, then the others, newest first."""
-    lines: list[TextLine] = []
-    records = context.store.operations.values()
+def operation_lines(
+    context: Context, rows: Mapping[int, Sequence[Row]], chosen: tuple[Row, Phase | None] | None, width: int
+) -> list[TextLine]:
+    """Return all operations: running ones, then the others, newest first. `chosen`: the cell to mark."""
+    records = sorted(context.store.operations.values(), key=lambda each: (each.state.ended, -each.number))
+    names = {each.number: report.node_set(each) for each in records}
     widths = (
         min(width // 5, max((len(order_text(record)) for record in records), default=0)),
-        min(width // 5, max((len(node_set(record)) for record in records), default=0)),
+        min(width // 5, max(map(len, names.values()), default=0)),
     )
-    opened.newest = max(context.store.operations, default=0)
-    for record in sorted(context.store.operations.values(), key=lambda each: (each.state.ended, -each.number)):
-        lines.append(_head(context, record, opened.shows(record), width, widths))
+    lines: list[TextLine] = []
+    for record in records:
+        order, nodes = order_text(record), fit(names[record.number], widths[1])
+        what = (f"{order:<{widths[0]}} ", "bold"), (f"{nodes} ", "")
+        if width < NARROW and not record.state.ended:  # the time left needs the room
+            what = (f"{order} ", "bold"), (f"{nodes.rstrip()}  ", "")
+        lines.append(_head(context, record, what, record.number in rows, width))
         if not record.state.ended and record.held:
             way_on = f"{context.keymap.first('operations.hold')}: continue"
             if record.unknown:
                 way_on = f"{context.keymap.first('operations.cancel')}: release its nodes"
-            why = record.held if record.held.startswith("held") else f"held: {record.held}"
-            lines.append(_indented(4, f"{why}  ({way_on})", "bold role-warning"))
-        if opened.shows(record):
-            lines += _nodes(context, record, opened, width)
-    if lines:
-        return lines
-    return [text_line((" No operations yet", "bold")), *_first_orders(context)]
+            lines.append(text_line((f"   {record.held}  ({way_on})", "bold role-warning")))
+        if record.number in rows:
+            lines += _pipeline(context, record, rows[record.number], chosen, width)
+    return lines or [text_line((" No operations yet", "bold")), *_first_orders(context)]
+
+
+def _pipeline(
+    context: Context, record: OperationRecord, rows: Sequence[Row], chosen: tuple[Row, Phase | None] | None, width: int
+) -> list[TextLine]:
+    return pipeline.pipeline_lines(
+        context.glyphs,
+        record,
+        rows,
+        context.clock(),
+        width - 1,
+        key=lambda row: key_of(record, row),
+        chosen=chosen,
+        indent=3,
+    )
 
 
 def _first_orders(context: Context) -> list[TextLine]:
@@ -127,23 +128,18 @@ def _first_orders(context: Context) -> list[TextLine]:
     return [text_line((f" Choose nodes in view {where}, then press", "role-muted")), *lines]
 
 
-def _head(context: Context, record: OperationRecord, is_open: bool, width: int, widths: tuple[int, int]) -> TextLine:
-    """`widths`: of the columns of order and nodes."""
-    sign, role = glyphs.OPERATION[_state(record)]
-    found, now = counts(record), context.clock()
-    names = node_set(record)
+def _head(context: Context, record: OperationRecord, what: Sequence[Part], is_open: bool, width: int) -> TextLine:
+    state = OperationState.HELD if is_held(record) else record.state
+    sign, role = glyphs.OPERATION[state]
+    found, now, wide = counts(record), context.clock(), width >= NARROW
     parts: list[Part] = [
-        (f" {context.glyphs['down' if is_open else 'closed']} {record.number:>4} ", "bold"),
-        (f"{context.glyphs[sign]} {_state(record):<9} ", f"bold role-{role}"),
-        (f"{order_text(record):<{widths[0]}} ", "bold"),
-        (f"{fit(names, widths[1])}  ", ""),
+        (f" {context.glyphs['down' if is_open else 'closed']} {record.number:>{3 if wide else 2}} ", "bold"),
+        (f"{context.glyphs[sign]} {f'{state:<9} ' if wide else ''}", f"bold role-{role}"),
+        *what,
+        (f"{units.duration((record.end or now) - record.begin):>6}  " if wide or record.end else "", ""),
+        (f"{units.clock(record.begin)}  {record.by:<8} " if width >= NARROW * 3 // 2 else "", "role-muted"),
+        (f"{found.done}/{found.total} done", ""),
     ]
-    parts.append((f"{units.duration((record.end or now) - record.begin):>6}  ", ""))
-    if width >= NARROW:
-        parts.append((f"{units.clock(record.begin)}  {record.by:<8} ", "role-muted"))
-    if not record.state.ended:
-        parts += bar_parts(context, fraction(context.store, record, now), bar=width >= NARROW)
-    parts.append((f"{found.done}/{found.total} done", ""))
     for count, word, name in (
         (found.failed, "failed", "error"),
         (found.held, "held", "warning"),
@@ -151,97 +147,28 @@ def _head(context: Context, record: OperationRecord, is_open: bool, width: int, 
     ):
         if count:
             parts.append((f" {count} {word}", f"role-{name}"))
-    usual = usual_length(context.store, record)
-    if usual:
-        parts.append((f"  usual {units.duration(usual)}", "role-muted"))
-    if record.override:
+    if not record.state.ended:
+        part, left = pipeline.time_left(record, now)
+        parts += [(" ", ""), *bar_parts(context, part, bar=wide), (left, "")]
+    elif NARROW <= width < NARROW * 3 // 2:
+        parts.append((f"  by {record.by} at {units.moment(record.begin, now)}", "role-muted"))
+    if record.override or record.overridden:
         parts.append(("  guard overridden", "role-warning"))
-    return text_line(*parts, key=key_of(record))
+    return text_line(*parts, key=key_of(record), cut=True)
 
 
-def _state(record: OperationRecord) -> OperationState:
-    held = not record.state.ended and (record.held or any(asks(node) for node in record.nodes))
-    return OperationState.HELD if held else record.state
-
-
-def _nodes(context: Context, record: OperationRecord, opened: Opened, width: int) -> list[TextLine]:
-    """Return the nodes, those with problems first. Equal ones share a line."""
-    found: list[tuple[int, list[TextLine]]] = []
-    folded: dict[tuple[str, str], list[NodeRecord]] = {}
-    for node in record.nodes:
-        apart = opened.shows_steps(record, node) or (record.number, group_of(node)) in opened.groups
-        if node.state in FOLDED and not apart:
-            told = report.reason(node).replace(node.node, "NODE") or report.change(context.glyphs, node)
-            folded.setdefault((group_of(node), told), []).append(node)
-        else:
-            lines = _node(context, record, node, opened.shows_steps(record, node), width)
-            found.append((_URGENCY[node.state], lines))
-    for (group, told), nodes in folded.items():
-        state, error = nodes[0].state, nodes[0].error
-        if len(nodes) == 1:
-            found.append((_URGENCY[state], _node(context, record, nodes[0], False, width)))
-            continue
-        sign, role = glyphs.OPERATION[state]
-        parts = [
-            (f"      {context.glyphs[sign]} {state:<9} ", f"role-{role}"),
-            (f"{fold([node.node for node in nodes])}", "bold"),
-            (f"  {len(nodes)} nodes  ", "role-muted"),
-            (f"{error}: " if error and error != state else "", "bold role-error"),
-            (told, ""),
-        ]
-        found.append((_URGENCY[state], [text_line(*parts, key=key_of(record, group), cut=True)]))
-    return [line for _, lines in sorted(found, key=lambda each: each[0]) for line in lines]
-
-
-def _node(context: Context, record: OperationRecord, node: NodeRecord, is_open: bool, width: int) -> list[TextLine]:
-    sign, role = glyphs.OPERATION[node.state]
-    parts: list[Part] = [
-        (f"      {context.glyphs[sign]} {node.state:<9} ", f"role-{role}"),
-        (f"{node.node:<12} ", "bold"),
-    ]
-    if node.state is OperationState.RUNNING:
-        part = node_fraction(node, context.clock(), usual_part(context.store, record))
-        parts += [*bar_parts(context, part), *step_parts(context, node)]
-        if (
-            not is_open
-            and (step := running_step(node)) is not None
-            and step.progress
-            and not step.progress.startswith(tuple(Stage))
-        ):
-            parts.append((f"  {report.activity(step)}", "role-muted"))
-    elif node.state is OperationState.FAILED:
-        parts += [(f"{node.error or 'failed'}: ", "bold role-error"), (report.reason(node), "")]
-    else:
-        parts += report.outcome(context.glyphs, node)
-    lines = [text_line(*parts, key=key_of(record, node.node), cut=True)]
-    if node.question:
-        lines.append(_indented(8, report.question(node), "bold role-warning"))
-        key = context.keymap.first("operations.answer")
-        lines.append(_indented(8, f"{key}: answer ({', '.join(node.answers)})", "role-busy"))
-    if is_open:
-        lines += report.steps(context.glyphs, context.clock(), node, 8, short=width < NARROW)
-    return lines
-
-
-def about_lines(context: Context, record: OperationRecord, node: NodeRecord, *, brief: bool = False) -> list[TextLine]:
-    """Explain the selected node: why it failed, what to do and the log lines that show it, or what it does now.
-    `brief`: its steps follow, so the running one is left out."""
-    glyph = context.glyphs
-    sign, role = glyphs.OPERATION[node.state]
-    title: list[Part] = [(f" {glyph[sign]} {node.node}", f"bold role-{role}"), (f"  {node.state}", f"role-{role}")]
+def about_lines(context: Context, record: OperationRecord, node: NodeRecord) -> list[TextLine]:
+    """Explain a node that needs the user: why it failed, what to do and the lines that show it, or what it asks."""
     if node.state is OperationState.FAILED:
         remedy = report.remedy(record, node)
         evidence = tuple(line for line in node.evidence if line not in node.message)
         found = Finding(node.error or "failed", Severity.ERROR, report.reason(node), remedy, record.begin, evidence)
-        return [text_line((f" {node.node}", "bold")), *finding_lines(glyph, found)]
+        return finding_lines(context.glyphs, found)
     if node.question:
-        return [text_line(*title), _indented(3, report.question(node), "")]
-    step = running_step(node)
-    if step is None or brief:
-        return [text_line(*title, ("  ", ""), *report.outcome(glyph, node))]
-    lines = [text_line(*title, (f"  {step.text}", "bold"), (f"  {report.doing(step)}", ""))]
-    return [*lines, _indented(3, step.command, "role-muted")] if step.command.strip("-") else lines
-
-
-def _indented(indent: int, text: str, style: str) -> TextLine:
-    return text_line((f"{' ' * indent}{text}", style))
+        key = context.keymap.first("operations.answer")
+        return [
+            text_line((f" {context.glyphs['warning']} {report.question(node)}", "bold role-warning"), hang=3),
+            text_line((f"   {key}", "bold role-write"), (f" answer: {', '.join(node.answers)}", "")),
+        ]
+    outcome = report.outcome(context.glyphs, node)
+    return [text_line((" ", ""), *outcome, hang=3)] if outcome else []

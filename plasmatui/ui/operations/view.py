@@ -1,20 +1,26 @@
-"""The Operations view: every operation with its nodes and steps, below the selected node in words and its log."""
+"""The Operations view: every operation as a pipeline, and below it the selected cell with its steps and output."""
 
 from __future__ import annotations
 
 from pathlib import Path
 
+from msgspec.structs import replace
 from textual.app import ComposeResult
 from textual.timer import Timer
 
 from plasmatui.model import wire
 from plasmatui.model.operation import NodeRecord, OperationRecord
+from plasmatui.model.step import Phase
 from plasmatui.model.words import OperationState
-from plasmatui.report.lines import Part
-from plasmatui.report.operation import asks, by_urgency, counts, is_held, steps
-from plasmatui.ui.lines import LinesPane
-from plasmatui.ui.operations.lines import Opened, about_lines, group_of, key_of, operation_lines, parse_key
+from plasmatui.report import pipeline
+from plasmatui.report.lines import Part, TextLine, text_line
+from plasmatui.report.operation import asks, by_urgency, counts, foremost, is_held, steps, watches_boot
+from plasmatui.report.pipeline import Row
+from plasmatui.ui.console.tile import Tile
+from plasmatui.ui.lines import Line, LinesPane
+from plasmatui.ui.operations.lines import Opened, about_lines, key_of, operation_lines, parse_key
 from plasmatui.ui.operations.log_panel import OperationLogPanel
+from plasmatui.ui.operations.output import StepOutput
 from plasmatui.ui.prompt import PromptUse
 from plasmatui.ui.screens.base import View
 from plasmatui.ui.screens.messages import (
@@ -28,69 +34,80 @@ from plasmatui.ui.state.store import OPERATIONS_KEPT, Dirt, Topic
 TICK = 1.0
 """Seconds between two updates of the duration of running steps."""
 
-LOG_ROWS = 30
-"""Terminal height in lines from which on the log is shown by default."""
+AROUND = 4
+"""Lines of the screen outside of the list and the cell below it."""
 
-STEPS_ROWS = 50
-"""Terminal height in lines from which on the steps of the selected node are shown, too."""
+LIST_SHARE = 0.55
+"""Of these lines, the list takes at most this part."""
 
-AROUND = 5
-"""Lines of the screen outside of the list and the text below it."""
+ROOMY = 22
+"""Lines below the list from which on a failure leaves room for the times of the other nodes."""
 
-STEPS_SPARE = 10
-"""Lines that the list leaves free from which on the steps are shown on a lower terminal."""
+BOOT_STEPS = 2
+"""Steps above the console of a node that boots."""
 
 LOG_DELAY = 0.2
-"""Seconds that the cursor must rest before the log follows it."""
+"""Seconds that the cursor must rest before the engine is asked for what it selects."""
 
 """Past operations to fetch."""
 
 
 class OperationsView(View):
-    """See the module. Movement keys apply to the list, or to the log while it is on top."""
+    """See the module. Movement keys apply to the list, or to the log or the commands while they are on top."""
 
     SCOPE = "operations"
+    can_focus = True
 
     def compose(self) -> ComposeResult:
         self.pane = LinesPane(id="oplist", wrap=True)
+        self.title = Line(id="optitle")
         self.about = LinesPane(id="opabout", wrap=True)
         self.about.can_focus = False
+        self.output = StepOutput(id="opoutput")
+        self.tile = Tile(small=True)
         self.log_panel = OperationLogPanel(self)
         self.opened = Opened()
-        self.in_log = False
+        self.in_log = self.in_commands = False
+        self._rows: dict[int, list[Row]] = {}
         self._picked = False
-        self._rows = 0
+        self._followed = ""
+        """The node of the selected row. The cursor stays with it when rows are folded and unfolded."""
+        self._phase: Phase | None = None
+        self._started = 0
+        self._height = 0
         self._at_work: frozenset[int] = frozenset()
+        self._asked: set[int] = set()
         self._fetched = -1.0
         self._resting: Timer | None = None
-        yield self.pane
-        yield self.about
-        yield self.log_panel
+        yield from (self.pane, self.title, self.about, self.output, self.tile.console, self.log_panel)
 
     def on_mount(self) -> None:
         self.set_interval(TICK, self._tick, name="operation-ages")
-        self._share()
 
     def on_resize(self) -> None:
-        self._share()
+        self._height = 0
         self._redraw()
 
     def focus_view(self) -> None:
-        (self.log_panel.pane if self.in_log else self.pane).focus()
+        (self.log_panel.pane if self.in_log else self if self.in_commands else self.pane).focus()
 
     # In sight
 
     def shown(self) -> None:
         super().shown()
-        self._rows = 0
+        self._height = 0
+        self._asked.clear()
         self._fetch_once()
-        self._share()
+        self.log_panel.seen(self.in_log)
         self._redraw()
-        self._show_log()
 
     def hidden(self) -> None:
         super().hidden()
         self.log_panel.seen(False)
+        self._close_cell()
+
+    def on_unmount(self) -> None:
+        self.tile.release()
 
     def _fetch_once(self) -> None:
         """Fetch past operations once per connection."""
@@ -106,13 +123,17 @@ class OperationsView(View):
             if record.number not in self.context.store.operations:
                 self.context.store.remember_operation(record)
 
-    def _share(self) -> None:
-        """Give the log the lower half on a tall screen, the whole view while it is on top, else nothing."""
-        roomy = self.app.size.height >= LOG_ROWS and bool(self.context.store.operations)
-        self.set_class(self.in_log, "log-front")
-        self.set_class(roomy and not self.in_log, "log-below")
-        self.log_panel.seen(self.is_in_sight and (roomy or self.in_log))
-        self._fit()
+    def _load(self, record: OperationRecord | None) -> None:
+        """Fetch the rows and steps that a summary leaves out."""
+
+        async def load(number: int) -> None:
+            whole = await self.context.link.load_operation(number)
+            if whole is not None and not whole.partial:  # else it is asked for again only when the view is opened
+                self._asked.discard(number)
+
+        if record and record.partial and record.number not in self._asked and self.context.store.link.online:
+            self._asked.add(record.number)
+            self.spawn(load(record.number), f"operation {record.number}")
 
     def _tick(self) -> None:
         if self.is_in_sight and self.context.store.running and not self.context.frozen and not self.in_log:
@@ -120,51 +141,138 @@ class OperationsView(View):
 
     def update_view(self, dirt: Dirt) -> None:
         if Topic.LINK in dirt.topics:
+            self._asked.clear()
             self._fetch_once()
         if Topic.OPERATIONS in dirt.topics:
-            self._share()
             self._redraw()
-            self._show_log()
 
     def thawed(self) -> None:
         super().thawed()
+        self.tile.thaw()
         self._tick()
 
-    def _redraw(self) -> None:
-        self.pane.set_lines(operation_lines(self.context, self.opened, self.app.size.width))
-        urgent = by_urgency(self.context.store.running)
-        if urgent and not self._picked and parse_key(self.pane.cursor)[0] != urgent[0].number:
-            self.pane.choose(key_of(urgent[0]))
-        if not self.pane.cursor:
-            self.pane.choose(next((line.key for line in self.pane.lines if line.key), ""))
-        self._fit()
+    def _redraw(self, cursor: str = "") -> None:
+        """`cursor`: the line to select instead of the present one."""
+        most = int((self.app.size.height - AROUND) * LIST_SHARE)
+        operations = self.context.store.operations
+        self._rows = self.opened.rows(operations, most - min(2, len(operations) - 1))
+        cursor = self._keep(cursor or self.pane.cursor)
+        row = self._row(cursor)
+        chosen = (row, self._phase or pipeline.current(row.nodes[0])) if row is not None else None
+        self.pane.set_lines(operation_lines(self.context, self._rows, chosen, self.app.size.width))
+        if cursor != self.pane.cursor:
+            self.pane.choose(cursor)
+        self._fit(most)
         self._explain()
         self.refresh_bars()
 
-    def _fit(self) -> None:
-        """Leave what the list does not need to the log. It shrinks only when an operation begins or ends."""
+    def _keep(self, cursor: str) -> str:
+        """Return the line to select: that of the user, else the last order of this screen, else the most urgent."""
+        store, started = self.context.store, self.context.started
+        if started != self._started and started in store.operations:
+            self._started, self._picked, self._phase, self._followed = started, True, None, ""
+            return f"{started}/"
+        number, name = parse_key(cursor)
+        record = store.operations.get(number)
+        if record is None or not self._picked:
+            first = by_urgency(store.running)[:1] or [store.operations[each] for each in sorted(store.operations)[-1:]]
+            return key_of(first[0]) if first else ""
+        rows = self._rows.get(number, ()) if name else ()
+        same = next((row for row in rows if key_of(record, row) == cursor), None)
+        row = same or next((row for row in rows if any(node.node == self._followed for node in row.nodes)), None)
+        self._followed = row.nodes[0].node if same is not None and row is not None else self._followed
+        return key_of(record, row)
+
+    def _fit(self, most: int) -> None:
+        """Leave what the list does not need to the cell. It shrinks only when an operation begins or ends."""
         running = frozenset(record.number for record in self.context.store.running)
         if running != self._at_work:
-            self._at_work, self._rows = running, 0
-        self._rows = max(self._rows, len(self.pane.lines))
-        below = self.has_class("log-below")
-        self.pane.styles.height = min(self._rows, self.app.size.height // 2) if below else "1fr"
+            self._at_work, self._height = running, 0
+        self._height = max(self._height, len(self.pane.lines))
+        self.pane.styles.height = min(self._height, most) if self.context.store.operations else "1fr"
 
     def _explain(self) -> None:
-        """Show what there is to say about the selected node."""
+        """Show the selected cell."""
         record, node = self.record(), self.node()
-        self.about.display = node is not None and not self.in_log
-        if record is not None and node is not None:
-            rows = self.app.size.height
-            spare = 0 if self.has_class("log-below") else rows - AROUND - self._rows
-            with_steps = (rows >= STEPS_ROWS or spare >= STEPS_SPARE) and not self.opened.shows_steps(record, node)
-            lines = about_lines(self.context, record, node, brief=with_steps)
-            if with_steps:
-                lines += steps(
-                    self.context.glyphs, self.context.clock(), node, 3, short=rows < STEPS_ROWS or not node.state.ended
-                )
-            self.about.set_lines(lines)
-            self.about.styles.height = min(len(self.about.lines), max(4, rows // 3, spare)) + 1
+        if self.is_in_sight and self._resting is None:
+            for each in (record, *(self.context.store.operations[number] for number in self._rows)):
+                self._load(each)
+        if record is None or node is None:
+            self.title.say([])
+            self.about.display = False
+            self._close_cell()
+            return
+        phase, rows = self._phase or pipeline.current(node), self.app.size.height - AROUND
+        below = rows - min(self._height, int(rows * LIST_SHARE))
+        self.title.say(self._title(node, phase), self._keys())
+        self.about.set_lines(self._commands(node, phase) if self.in_commands else self._about(record, node, below))
+        self.about.display = bool(self.about.lines) and not self.in_log
+        most = below if node.state is OperationState.DONE else max(4, below - 4)
+        self.about.styles.height = "1fr" if self.in_commands else min(len(self.about.lines), most)
+        if self.in_log:
+            self._show_log()
+        if not self.is_in_sight or self.in_log or self.in_commands:
+            self._close_cell()
+        elif self._resting is None:
+            self._show_cell(record, node, phase)
+
+    def _show_cell(self, record: OperationRecord, node: NodeRecord, phase: Phase | None) -> None:
+        """Show the steps of the chosen phase, else all so far. The output of a boot is on the console, as long as no
+        later operation has had the node."""
+        work, last = self.context.work.get(node.node), node.steps[-1] if node.steps else None
+        present = work is not None and work.number == record.number
+        boots = present and last is not None and last.phase is phase and watches_boot(last)
+        self.output.styles.height = min(BOOT_STEPS, sum(each.phase is phase for each in node.steps)) if boots else "1fr"
+        self.output.show(record.number, node.node, phase if boots else self._phase)
+        self.tile.console.display = boots
+        self.tile.use(node.node if boots else None)
+        self.tile.retitle()
+
+    def _close_cell(self) -> None:
+        self.output.close()
+        self.tile.use(None)
+        self.tile.console.display = False
+
+    def _commands(self, node: NodeRecord, phase: Phase | None) -> list[TextLine]:
+        shown = replace(node, steps=tuple(step for step in node.steps if phase in (None, step.phase)))
+        return steps(self.context.glyphs, self.context.clock(), shown, 1) or [text_line((" No step has begun.", ""))]
+
+    def _about(self, record: OperationRecord, node: NodeRecord, room: int) -> list[TextLine]:
+        """Explain the node. Where the time went follows if it is done, or if there is `room` beside its failure."""
+        row = self._row(self.pane.cursor) if parse_key(self.pane.cursor)[1] else None
+        lines = about_lines(self.context, record, node)
+        if self._phase is None and (node.state is OperationState.DONE or (record.state.ended and room >= ROOMY)):
+            return [*lines, *self._times(row.nodes if row is not None else record.nodes)]
+        return lines
+
+    def _times(self, nodes: tuple[NodeRecord, ...]) -> list[TextLine]:
+        done = [node for node in nodes if node.state is OperationState.DONE]
+        chart = pipeline.time_chart(self.context.glyphs, done, self.app.size.width)
+        whose = f"  median of {len(done)} nodes" if done[1:] else ""
+        return (
+            [text_line((" Where the time went", "bold"), (whose, "role-muted")), *chart, text_line()]
+            if chart[1:]
+            else []
+        )
+
+    def _title(self, node: NodeRecord, phase: Phase | None) -> list[Part]:
+        rule = self.context.glyphs["line"]
+        parts: list[Part] = [(f"{rule} ", "role-muted"), (f"{node.node} ", "bold"), (f" {phase} " if phase else "", "")]
+        rest = self.app.size.width - sum(len(text) for text, _ in (*parts, *self._keys()))
+        return [*parts, (rule * rest, "role-muted")]
+
+    def _keys(self) -> list[Part]:
+        named = (
+            ("operations.next_phase", "next phase"),
+            ("operations.commands", "pipeline" if self.in_commands else "commands"),
+            ("operations.log", "whole log"),
+        )
+        parts: list[Part] = []
+        for action, word in named:
+            key = self.context.keymap.first(action)
+            shown = self.context.glyphs["arrow"] if key == "right" else key
+            parts += [(f" {shown}", "bold role-busy"), (f" {word} ", "role-muted")] if key else []
+        return parts
 
     # What is chosen
 
@@ -174,16 +282,24 @@ class OperationsView(View):
         number = parse_key(self.pane.cursor)[0] or max(operations, default=0)
         return operations.get(number)
 
-    def node(self) -> NodeRecord | None:
-        """Return the selected node. On an operation's line, return the node with the most important state."""
-        record = self.record()
-        if record is None or not record.nodes:
+    def _row(self, cursor: str) -> Row | None:
+        """Return the row of a line. For an operation's own line, return that of its most important node."""
+        number, name = parse_key(cursor)
+        record, rows = self.context.store.operations.get(number), self._rows.get(number, ())
+        if record is None:
             return None
-        name = parse_key(self.pane.cursor)[1]
         if name:
-            return next((node for node in record.nodes if name in (node.node, group_of(node))), None)
-        order = (OperationState.HELD, OperationState.FAILED, OperationState.RUNNING)
-        return min(record.nodes, key=lambda node: order.index(node.state) if node.state in order else len(order))
+            return next((row for row in rows if key_of(record, row) == cursor), None)
+        first = _most_important(record)
+        return next((row for row in rows if first is not None and any(n.node == first.node for n in row.nodes)), None)
+
+    def node(self) -> NodeRecord | None:
+        """Return the selected node: of a row the first, of an operation the most important."""
+        record = self.record()
+        if record is None or not parse_key(self.pane.cursor)[1]:
+            return _most_important(record) if record is not None else None
+        row = self._row(self.pane.cursor)
+        return row.nodes[0] if row is not None else None
 
     def _show_log(self) -> None:
         record, node = self.record(), self.node()
@@ -193,11 +309,10 @@ class OperationsView(View):
             self.log_panel.show(0, "", over=True)
 
     def targets(self) -> tuple[str, ...]:
-        name = parse_key(self.pane.cursor)[1]
-        if name in self.context.store.nodes:
-            return (name,)
         record = self.record()
-        return tuple(node.node for node in record.nodes if node.node in self.context.store.nodes) if record else ()
+        row = self._row(self.pane.cursor) if parse_key(self.pane.cursor)[1] else None
+        nodes = row.nodes if row is not None else record.nodes if record is not None else ()
+        return tuple(node.node for node in nodes if node.node in self.context.store.nodes)
 
     def copy_source(self) -> str:
         node = self.node()
@@ -242,8 +357,9 @@ class OperationsView(View):
     def action_move(self, steps: int) -> None:
         if self.in_log:
             self.log_panel.move(steps)
+        elif self.in_commands:
+            self.about.move(steps)
         else:
-            self._picked = True
             self.pane.move(steps)
             self._rest()
 
@@ -251,75 +367,97 @@ class OperationsView(View):
         if self.in_log:
             self.log_panel.page(pages)
         else:
-            self.pane.page(pages)
+            (self.about if self.in_commands else self.pane).page(pages)
 
     def action_ends(self, direction: int) -> None:
         if self.in_log:
             self.log_panel.ends(direction)
+        elif self.in_commands:
+            self.about.ends(direction)
         else:
-            self._picked = True
             self.pane.ends(direction)
             self._rest()
 
+    def action_phase(self, step: int) -> None:
+        """Select the next phase. Past the last one, the selection follows the node again."""
+        if (node := self.node()) is not None and not self.in_log:
+            phases = [None, *(each.phase for each in node.phases)]
+            here = self._phase or pipeline.current(node)
+            self._phase = phases[((phases.index(here) if here in phases else 0) + step) % len(phases)]
+            self._picked = True
+            self._redraw()
+
     def _rest(self) -> None:
-        """Explain the selected node at once, and show its log after the cursor has rested."""
-        self._explain()
-        self.refresh_bars()
+        """Explain the selected node at once, and ask for its output after the cursor has rested."""
+
+        def rested() -> None:
+            self._resting = None
+            self._explain()
+
+        self._picked, self._phase = True, None
         if self._resting is not None:
             self._resting.stop()
-        self._resting = self.set_timer(LOG_DELAY, self._show_log, name="oplog-follow")
+        self._resting = self.set_timer(LOG_DELAY, rested, name="oplog-follow")
+        self._redraw()
 
     def choose(self, number: int, node: str = "", *, log: bool = False) -> None:
         """Select an operation or one of its nodes. With `log`, show its log on top."""
-        self._picked = True
-        record = self.context.store.operations[number]
-        if node:
-            self.opened.open(record, node)
-        self._redraw()
-        self.pane.choose(key_of(record, node))
-        self._bring(log)
-        self.focus_view()
+        self._picked, self._started, self._followed, self._phase = True, self.context.started, node, None
+        self.opened.set_open(self.context.store.operations[number], True)
+        self._redraw(f"{number}/{node}")
+        if node and (row := self._row(self.pane.cursor)) is not None and row.nodes[1:]:
+            self.opened.unfold(number, row)
+            self._redraw(f"{number}/{node}")
+        self._bring(log=log)
 
     def action_open(self) -> None:
-        number, name = parse_key(self.pane.cursor)
-        record = self.record()
+        record, row = self.record(), self._row(self.pane.cursor)
         if record is None or self.in_log:
             return
-        self.opened.toggle(number or record.number, name)
-        cursor = self.pane.cursor
+        self._picked, self._height = True, 0
+        if self.in_commands or (parse_key(self.pane.cursor)[1] and row is not None and not row.nodes[1:]):
+            self.action_commands()
+        elif parse_key(self.pane.cursor)[1] and row is not None:
+            self.opened.unfold(record.number, row)
+        else:
+            self.opened.set_open(record, not self.opened.shows(record))
         self._redraw()
-        self.pane.choose(cursor)
 
     def on_lines_pane_chosen(self, event: LinesPane.Chosen) -> None:
         event.stop()
         if event.pane is not self.pane:
             return
-        self._picked = True
-        self.action_open()
-        self._show_log()
+        self._rest()
+        if parse_key(event.key)[1][:1] in ("", "@"):
+            self.action_open()
 
     def back(self) -> bool:
         if self.in_log and self.log_panel.pattern:
             self.log_panel.forget_search()
-        elif self.in_log:
-            self.action_log()
+        elif self.in_log or self.in_commands:
+            self._bring()
         else:
             return False
         return True
 
-    # The log
+    # The log and the commands
 
     def action_log(self) -> None:
-        self._bring(not self.in_log)
-        self.focus_view()
+        self._bring(log=not self.in_log)
 
-    def _bring(self, front: bool) -> None:
-        """Show the log on top of the list, or the list again."""
+    def action_commands(self) -> None:
+        self._bring(commands=not self.in_commands and self.node() is not None)
+
+    def _bring(self, *, log: bool = False, commands: bool = False) -> None:
+        """Show the log or the commands on top of the list, or the list again."""
+        self.in_log, self.in_commands = log, commands
+        self.set_class(log, "log-front")
+        self.set_class(commands, "commands-front")
+        self.about.begin(follow=False)
         self._show_log()
-        self.in_log = front
-        self._share()
-        self._explain()
-        self.refresh_bars()
+        self.log_panel.seen(log and self.is_in_sight)
+        self._redraw()
+        self.focus_view()
 
     def zoom(self, on: bool) -> None:
         if on != self.in_log:
@@ -335,7 +473,7 @@ class OperationsView(View):
         self.request(
             PromptRequested(PromptUse("/", self.log_panel.search))
         )  # it has the focus before the list loses it
-        self._bring(True)
+        self._bring(log=True)
 
     def action_hit(self, step: int) -> None:
         self.log_panel.hit(step)
@@ -407,3 +545,11 @@ class OperationsView(View):
                 self.copy(texts[key])
 
         self.app.push_screen(MenuDialog(f"Copy from operation {record.number}", items), chosen)
+
+
+def _most_important(record: OperationRecord) -> NodeRecord | None:
+    """Return a node that is held, else one that failed, else one at work, else the first."""
+    urgent = (
+        node for state in (OperationState.HELD, OperationState.FAILED) for node in record.nodes if node.state is state
+    )
+    return next(urgent, None) or foremost(record) or next(iter(record.nodes), None)

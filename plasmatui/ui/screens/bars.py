@@ -40,7 +40,7 @@ def status_parts(context: Context, fresh: int, width: int) -> tuple[list[Part], 
     if context.role is not Role.ADMIN:
         left.append((f" {context.role} ", "reverse role-busy"))
     if width >= WIDE:
-        left.append((f" {len(store.nodes)} nodes ", ""))
+        left.append((f" {len(store.nodes)} node{'s' * (len(store.nodes) != 1)} ", ""))
     left += quorum_parts(context.glyphs, store.groups)
     severities = Counter(finding.severity for state in store.states.values() for finding in state.findings)
     for severity in reversed(glyphs.SEVERITY):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from plasmatui.ui.nodes.conditions import condition_of
+from plasmatui.report.conditions import condition_of
 from plasmatui.ui.prompt import PromptUse
 from plasmatui.ui.screens.base import View
 from plasmatui.ui.screens.messages import (

@@ -104,4 +104,4 @@ def _severity(text: str) -> str:
     begin = text[:40].lower()
     if "error" in begin or "failed" in begin:
         return "error"
-    return "warning" if begin.startswith(("warning", "held:")) else ""
+    return "warning" if begin.startswith("warning") else ""

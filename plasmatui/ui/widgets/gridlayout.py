@@ -10,6 +10,7 @@ from rich.segment import Segment
 from rich.style import Style
 from textual.strip import Strip
 
+from plasmatui.report.lines import Cell as Cell
 from plasmatui.ui.widgets.drawing import Align, fit
 
 GAP: Final = 1
@@ -17,13 +18,6 @@ GAP: Final = 1
 
 GUTTER: Final = 2
 """Cells before the first column: the mark and a blank."""
-
-
-class Cell(msgspec.Struct, frozen=True):
-    """Text of a cell. `style` is a name for `Styles`, such as `node-up` or `bold error`."""
-
-    text: str = ""
-    style: str = ""
 
 
 class Column(msgspec.Struct, frozen=True):

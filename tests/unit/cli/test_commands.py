@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import signal
 import socket
 import subprocess
@@ -32,10 +33,9 @@ DEAD = {"id": "bmc-unreachable", "message": "node04: the BMC at 10.0.10.54:623 d
 def test_nodes_table(cli: Cli, engine: FakeEngine) -> None:
     outcome = cli("nodes")
     assert outcome.code == 0
-    assert outcome.out.splitlines()[0].split() == ["NODE", "POWER", "BMC", "STAGE", "LIFECYCLE", "HEALTH", "FINDINGS"]
-    assert outcome.out.splitlines()[4].split() == [
-        "node04", "unknown", "waiting", "-", "enrolled", "unknown", "bmc-unreachable",
-    ]  # fmt: skip
+    header, *rows = (re.split(r"  +", line) for line in outcome.out.splitlines())
+    assert header == ["NODE", "POWER", "STATE", "TIME", "FINDINGS", "DETAIL"], "only columns that say something"
+    assert [*rows[3][:3], rows[3][4]] == ["node04", "unknown", "BMC unreachable", "bmc-unreachable"]
     assert outcome.err == ""
 
 
@@ -398,7 +398,7 @@ def test_health_says_once_why_a_node_did_not_boot(cli: Cli, engine: FakeEngine) 
     engine.answers[wire.LookHealth] = wire.Done()
     lines = cli("health", "node[01-02]").out.splitlines()
     assert [line for line in lines if line.startswith(("node01:", "node02:"))] == [
-        f"node01: not booted: http-initrd failed, initrd-missing: {kind.cause} -> plasmatui timeline node01",
+        f"node01: not booted: loading initrd failed, initrd-missing: {kind.cause} -> plasmatui timeline node01",
         "node02: iam: no connection to port 1 in time",
         "node02: dns: no connection to port 1 in time",
     ]

@@ -54,7 +54,7 @@ def test_show_of_a_running_operation(cli: Cli, engine: FakeEngine) -> None:
     engine.asks["node02"] = (QUESTION, ("wipe", "stop"))
     begin(cli, engine, "node01", "node02")
     out = cli("ops", "show", "1").out
-    assert "node01: running, step 1 of 2" in out
+    assert "node01: running" in out
     assert "  usual 1m30s  43%  formatting" in out
     assert "HELD: node02: the inventory names disks by names that may change" in out
     assert "\n  plasmatui ops release 1 node02 wipe\n  plasmatui ops release 1 node02 stop\n" in out
@@ -126,7 +126,7 @@ def test_progress_line_begins_with_what_moves(cli: Cli, engine: FakeEngine) -> N
     line = progress(engine.operations[1])
     assert re.fullmatch(
         r"operation 1, [\d.]+s: 0 of 3 done, 1 HELD, 2 running, "
-        r"node01 \[1/2\] [\d.]+s of usually 1m30s: 43%  formatting",
+        r"node01 [\d.]+s of usually 1m30s: 43%  formatting",
         line,
     )
 

@@ -208,15 +208,15 @@ def test_plan_shows_everything_and_does_nothing(cli: Cli, engine: FakeEngine) ->
         "only if: the disks are those that were confirmed",
         "done when: the phase's own result",
         "    waits for the end of operation 7",
-        f"! WIPES node01       PM9A3  1.92 TB  now: GPT, 3 partitions  serial S-node01  {SYSTEM}",
+        f"Erases   node01  PM9A3  1.92 TB  serial S-node01  now: GPT, 3 partitions  {SYSTEM}",
         "node04: left out: SSH to 10.0.100.54: no route to host",
-        "    chainfire: 3 of 3 voters are healthy",
+        "chainfire: 3 of 3 voters are healthy",
         "to confirm: --confirm node01",
     ):
         assert text in outcome.out
     assert "at a time" not in outcome.out, "one node has no pace"
     two = cli("install", "node01,node02", "--plan", "--parallel", "2")
-    assert "Up to 2 nodes at a time, 3 per rack, network boots 1 Gbit/s together" in two.out
+    assert "up to 2 nodes at a time, 3 per rack, network boots 1 Gbit/s together" in two.out
     assert engine.asked(wire.StartOrder) == []
 
 

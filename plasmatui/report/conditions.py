@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from enum import StrEnum
 from typing import Final
 
@@ -22,8 +23,6 @@ from plasmatui.model.operation import (
 from plasmatui.model.words import Health, Lifecycle, OperationState, Power, Severity, Stage
 from plasmatui.report import glyphs
 from plasmatui.report.operation import is_queued, order_words
-from plasmatui.ui.operations.progress import usual_part
-from plasmatui.ui.state.store import Store
 
 
 class Condition(StrEnum):
@@ -81,25 +80,24 @@ class Work(msgspec.Struct, frozen=True):
     changes whenever any of its nodes makes progress.
 
     Attributes:
-        number, held: fields of the operation.
-        usual: usual duration of such a part in seconds, 0 if unknown.
+        number, held, begin: fields of the operation.
         order: the order in a few words. installs, boots: its kind.
     """
 
     number: int
     held: str
     node: NodeRecord
-    usual: float = 0.0
     order: str = ""
     installs: bool = False
     boots: bool = False
+    begin: float = 0.0
 
 
-def works(store: Store) -> dict[str, Work]:
+def works(operations: Mapping[int, OperationRecord]) -> dict[str, Work]:
     """Return what operations do on each node, or what has failed there last. One that works on a node comes before
     those that wait for it."""
     found: dict[str, tuple[OperationRecord, NodeRecord]] = {}
-    for _, record in sorted(store.operations.items()):
+    for _, record in sorted(operations.items()):
         for node in record.nodes:
             known = found.get(node.node)
             if known is None or known[1].state.ended or node.state in (OperationState.RUNNING, OperationState.HELD):
@@ -109,10 +107,10 @@ def works(store: Store) -> dict[str, Work]:
             record.number,
             "" if node.state.ended else record.held,
             node,
-            0.0 if node.state.ended else usual_part(store, record),
             order_words(record.order),
             isinstance(record.order, _INSTALLS),
             isinstance(record.order, BootOrder),
+            record.begin,
         )
         for name, (record, node) in found.items()
         if node.state not in (OperationState.DONE, OperationState.CANCELLED)
@@ -147,7 +145,8 @@ def _is_retried(state: NodeState, work: Work | None) -> bool:
     if work is None or work.node.state.ended or not (work.installs or work.boots):
         return False
     steps = work.node.steps
-    return stage is not None and stage.outcome == "stopped" and (not steps or stage.since < steps[0].begin)
+    begun = bool(steps) and stage is not None and stage.since >= (work.begin if work.node.omitted else steps[0].begin)
+    return stage is not None and stage.outcome == "stopped" and not begun
 
 
 def _moving(state: NodeState, work: Work | None) -> Condition | None:

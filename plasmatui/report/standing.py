@@ -7,15 +7,16 @@ import msgspec
 from plasmatui import units
 from plasmatui.model.health import ON_PURPOSE, state_word
 from plasmatui.model.node import Finding, NodeState, StageState
-from plasmatui.model.words import BmcStatus, Health, Lifecycle, Power, Stage
+from plasmatui.model.step import Effect, Phase, StepRecord
+from plasmatui.model.words import BmcStatus, Health, Lifecycle, Power
 from plasmatui.report import glyphs
+from plasmatui.report.conditions import MOVING, Condition, Work, condition_of
 from plasmatui.report.glyphs import Glyphs
-from plasmatui.report.operation import activity, asks, question, reason, running_step
+from plasmatui.report.lines import Cell
+from plasmatui.report.operation import activity, asks, question, reason, running_step, watches_boot
+from plasmatui.report.progress import OVERDUE, estimate, spent
 from plasmatui.report.usual import SLOW, ratio_of, times
 from plasmatui.text import clean_line
-from plasmatui.ui.nodes.conditions import MOVING, Condition, Work, condition_of
-from plasmatui.ui.operations.progress import ALMOST, steps_done
-from plasmatui.ui.widgets.gridlayout import Cell
 
 _CHANGING = frozenset(
     (Lifecycle.DEPLOYING, Lifecycle.JOINING, Lifecycle.DRAINING, Lifecycle.UPDATING, Lifecycle.ROLLING_BACK)
@@ -23,23 +24,22 @@ _CHANGING = frozenset(
 
 _USUAL = frozenset((Lifecycle.ACTIVE, Lifecycle.READY, Lifecycle.ENROLLED))
 _DOING = {
-    "build": "building",
-    "disko": "partitioning",
-    "install": "copying system",
-    "copy": "copying system",
-    "reboot": "rebooting",
-    "wait-back": "rebooting",
-    "wait-first-boot": "first boot",
-    "move-vms": "moving VMs",
-    "drain-*": "draining",
-    "stop-*": "stopping services",
-    "start-*": "starting services",
-    "join-*": "joining",
-    "promote-*": "becoming a voter",
-    "see-health": "checking health",
-    "go-back": "going back",
+    Phase.BUILD: "building",
+    Phase.COPY: "copying system",
+    Phase.DRAIN: "draining",
+    Phase.LEAVE: "leaving",
+    Phase.WIPE: "partitioning",
+    Phase.INSTALL: "installing",
+    Phase.SWITCH: "switching",
+    Phase.REBOOT: "rebooting",
+    Phase.JOIN: "joining",
+    Phase.BACKUP: "backing up",
+    Phase.RESTORE: "restoring",
+    Phase.CHECK: "checking health",
+    Phase.UNDRAIN: "undraining",
+    Phase.GO_BACK: "going back",
 }
-"""The long steps, in words that fit a card. During the others it names the order."""
+"""Phases in words that fit a card. During the others it names the order."""
 
 _OF_SERVICES = {"service-unhealthy": "unhealthy", "service-silent": "silent"}
 """Findings whose lines of evidence begin with a service."""
@@ -49,8 +49,8 @@ _SPELLED = {
 
 LOCKED = "locked"
 """Flag of a locked node."""
-_SAID = ("BMC ", "console ", "power is ", "health is ", "boot: ", "system is up")
-"""Events that repeat other columns or are soon out of date."""
+_REPEATED = frozenset(("bmc", "console", "health", "stage"))
+"""Kinds of events that repeat other columns or are soon out of date."""
 
 
 def role(name: str) -> str:
@@ -91,7 +91,7 @@ def health_cell(state: NodeState, glyph: Glyphs) -> Cell:
 class Standing(msgspec.Struct, frozen=True):
     """Attributes:
     word: the condition more exactly. style: of the word.
-    time: its age or duration. progress: from 0 to 1, None if not known.
+    time: its age or duration, with the time left. spent: the duration alone. progress: from 0 to 1, None if not known.
     """
 
     condition: Condition
@@ -100,6 +100,7 @@ class Standing(msgspec.Struct, frozen=True):
     detail: Cell = Cell()
     time: str = ""
     progress: float | None = None
+    spent: str = ""
 
 
 def standing(state: NodeState, glyph: Glyphs, now: float, work: Work | None = None) -> Standing:
@@ -121,7 +122,7 @@ def standing(state: NodeState, glyph: Glyphs, now: float, work: Work | None = No
         return _found(condition, state, worst, now)
     if work is not None and failed:
         return Standing(condition, f"{work.order} failed", "role-error", Cell(reason(work.node) or work.node.error))
-    return _quiet(condition, state, glyph, now)
+    return _quiet(condition, state, glyph, now, failed=work is not None)
 
 
 def _found(condition: Condition, state: NodeState, finding: Finding, now: float) -> Standing:
@@ -146,29 +147,38 @@ def _running(condition: Condition, state: NodeState, now: float, work: Work | No
     work = None if work is None or work.node.state.ended else work
     stage = state.stage if state.stage is not None and state.stage.outcome == "running" else None
     step = running_step(work.node) if work is not None else None
-    begin, usual = (stage.begin, stage.whole or 0.0) if stage is not None else (0.0, 0.0)
-    if work is not None and work.node.steps:
-        begin, usual = work.node.steps[0].begin, work.usual or (usual if work.boots else 0.0)
-    spent = max(0.0, now - begin) if begin and now else 0.0
-    time = (units.duration(spent) + (f" of {units.duration(usual)}" if usual else "")) if spent else ""
-    progress = spent / usual if usual and spent else None
-    if progress is None and work is not None and work.node.planned and not work.boots:
-        done = steps_done(work.node)
-        progress, time = done / work.node.planned, f"{time}, step {done + 1}/{work.node.planned}".lstrip(", ")
-    word, said, slow = work.order if work is not None else f"operation {state.operation}", "", False
+    seconds, time, progress = _times(stage, now, work) if now else (0.0, "", None)
+    word, detail, slow = work.order if work is not None else f"operation {state.operation}", "", False
     if step is not None:
-        word = _DOING.get(step.id) or _DOING.get(f"{step.id.partition('-')[0]}-*", word)
-    if step is not None and step.id.startswith("drain-"):
-        facts = state.facts.workload(step.id.removeprefix("drain-"))
-        word = f"{word} {facts.load}".rstrip() if facts is not None else word
+        word = _doing(state, step) or word
     if stage is not None:
         ratio = ratio_of(stage, now) or 0.0
         word, slow = stage.stage.words, ratio >= SLOW
-        said = f"{times(ratio)}  {_amount(stage, now)}" if slow else _amount(stage, now)
-    if step is not None and not said and (stage is None or not step.progress.startswith(tuple(Stage))):
-        said = activity(step) or ("" if stage is not None else step.text)
-    colour = "warning" if slow else "busy"
-    return Standing(condition, word, role(colour), cell(said, colour), time, progress and min(ALMOST, progress))
+        detail = f"{times(ratio)}  {_amount(stage, now)}" if slow else _amount(stage, now)
+    if step is not None and not detail and (stage is None or not watches_boot(step)):
+        detail = activity(step) or ("" if stage is not None else step.text)
+    colour, duration = "warning" if slow else "busy", units.duration(seconds) if seconds else ""
+    return Standing(
+        condition, word, role(colour), cell(detail, colour), duration and duration + time, progress, duration
+    )
+
+
+def _times(stage: StageState | None, now: float, work: Work | None) -> tuple[float, str, float | None]:
+    """Return the seconds so far, what follows them in words, and the progress."""
+    if work is not None and work.node.phases:
+        found = estimate((work.node,), now)
+        if not (found.guessed and work.boots and stage is not None and stage.whole):
+            left = f", {units.age(found.left)} left" if found.left >= 1 and not found.guessed else ""
+            return sum(spent(phase, now) for phase in work.node.phases), left, found.fraction
+    seconds = max(0.0, now - stage.begin) if stage is not None and stage.begin else 0.0
+    if stage is None or not stage.whole or not seconds:
+        return seconds, "", None
+    return seconds, f" of {units.duration(stage.whole)}", min(1 - OVERDUE, seconds / stage.whole)
+
+
+def _doing(state: NodeState, step: StepRecord) -> str:
+    facts = state.facts.workload(step.service) if step.effect is Effect.MOVES_WORK else None
+    return f"{_DOING[Phase.DRAIN]} {facts.load}".rstrip() if facts is not None else _DOING.get(step.phase, "")
 
 
 def _amount(stage: StageState, now: float) -> str:
@@ -180,15 +190,15 @@ def _amount(stage: StageState, now: float) -> str:
     return f"{units.size(stage.bytes)}{of}{rate}"
 
 
-def _quiet(condition: Condition, state: NodeState, glyph: Glyphs, now: float) -> Standing:
-    """Return the standing of a node without findings or running work. Only unusual values are coloured."""
-    event = clean_line(state.last_event, 240).replace(f"{state.name}: ", "", 1)
-    stale = state.power.value is Power.OFF and event.startswith("boot stopped")  # by switching the machine off
-    event = "" if state.last_event.startswith(_SAID) or stale else event
-    failed = event.startswith("operation ") and " failed: " in event
-    repeats = event in (f"power {state.power.value}", "installer is up")
-    detail = cell("" if repeats else glyph.text(event), "warning" if failed else "muted")
-    since = units.age(now - state.last_event_at) if event and state.last_event_at and now else ""
+def _quiet(condition: Condition, state: NodeState, glyph: Glyphs, now: float, *, failed: bool) -> Standing:
+    """Return the standing of a node without findings or running work. Only unusual values are coloured. `failed`: its
+    last operation has failed."""
+    kind = state.last_event_kind
+    repeats = kind in _REPEATED or (kind == "power" and not state.power.by)
+    event = "" if repeats else clean_line(state.last_event, 240).replace(f"{state.name}: ", "", 1)
+    detail = cell(glyph.text(event), "warning" if failed and kind == "operation" else "muted")
+    dated = event or condition is Condition.READY
+    since = units.age(now - state.last_event_at) if dated and state.last_event_at and now else ""
     if state.lock is not None:
         locked = "" if condition is Condition.LOCKED else "locked "
         detail = cell(clean_line(f"{locked}by {state.lock.by}: {state.lock.reason}", 240), "warning")

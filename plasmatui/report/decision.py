@@ -1,0 +1,352 @@
+"""A plan as the decision that it asks for: what will happen, how long it takes, and to which machines. Dialogs and
+commands print these rows."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Callable, Collection, Iterable, Sequence
+
+from msgspec.structs import replace
+
+from plasmatui import units
+from plasmatui.inventory.ranges import fold
+from plasmatui.model.consequences import Change, Consequences, Loss, Reboot, WayBack, Work
+from plasmatui.model.operation import NodePlan, NodeRecord, Plan, Summary, without_node
+from plasmatui.model.step import Phase, PhaseRecord
+from plasmatui.model.system import Disk, flake_of
+from plasmatui.model.words import Power
+from plasmatui.report.glyphs import Glyphs
+from plasmatui.report.lines import Part, TextLine, text_line
+from plasmatui.report.plan import pace_text
+from plasmatui.report.progress import BEFORE_THE_TURN, estimate
+
+LABEL = 9
+"""Width of the first column."""
+LISTED = 4
+"""More disks, machines, units or services are only counted in the summary."""
+FEW = 2
+"""Lines of one kind that the summary has each by itself."""
+NAMES = 32
+"""Characters of a node set from which on the summary counts its nodes."""
+_PARTICULAR = re.compile(r"\S*\d\S*")
+"""What differs between lines of one kind: names, numbers and addresses."""
+Row = list[Part]
+Texts = list[tuple[str, str]]
+"""Nodes, each with a text about it."""
+Now = Callable[[str], list[Part]]
+"""Describes a node as it is now."""
+
+
+def decision_lines(glyph: Glyphs, plan: Plan, now: Now | None = None, *, whole: bool = False) -> list[TextLine]:
+    """What will happen comes before what is only good to know. Nodes for which a line is the same share it. The
+    summary does not grow with the number of nodes; `whole` has everything about each."""
+    taking = [node for node in plan.nodes if not node.skipped]
+    alone, count = len(plan.nodes) == 1, len(taking)
+    many, rows = count > 1 and not whole, _shared if whole else _by_kind
+    summaries = [(node.node, node.summary) for node in taking if node.summary is not None]
+    machines = [(name, each.agreement if many and count > LISTED else each.machine) for name, each in summaries]
+    disks = [_disk(node.node, disk, alone=alone, whole=whole) for node in taking for disk in node.disks]
+    left_out = [(node.node, without_node(node.skipped, node.node)) for node in plan.nodes if node.skipped]
+    notes = [(node.node, without_node(note, node.node)) for node in taking for note in node.notes]
+    flake, guarded = flake_of(plan.order), any(step.disruptive for node in taking for step in node.steps)
+
+    def each_node(words: Callable[[Consequences], str], style: str = "") -> list[Row]:
+        return rows([(node.node, text) for node in taking if (text := words(node.consequences))], style, count)
+
+    who = {
+        "Node" if alone else "Nodes": [
+            *_nodes([node.node for node in taking], now or _power(taking), whole=whole),
+            *_interrupted(glyph, taking),
+        ],
+        "Left out": rows(left_out, "role-warning", None),
+    }
+    what: dict[str, list[Row]] = {
+        "Erases": disks if whole or alone or len(disks) <= LISTED else [_many_disks(taking)],
+        "Reboots": each_node(lambda known: _reboots(glyph, known), "bold"),
+        "Loses": _losses(summaries, count, whole=whole),
+        "Moves": _moves(taking),
+        "Changes": each_node(lambda known: _changes(known, whole=whole)),
+        "Edits": [[("the inventory file", "")]] if any(node.diff for node in plan.nodes) else [],
+        "Way back": each_node(_way_back),
+        "Takes": _takes(plan, taking),
+        "Quorum": _quorum(glyph, plan, guarded=guarded),
+        "Locked": [[(text, "bold role-warning")] for text in (plan.own_locks and f"by you: {plan.own_locks}",) if text],
+        "Mind": [*rows(notes, "role-warning", count), *([] if guarded else [[(note, "")] for note in plan.notes])],
+    }
+    where: dict[str, list[Row]] = {
+        "Running": _running(summaries, count, whole=whole),
+        "Machine": rows([each for each in machines if each[1]], "", count),
+        "Flake": [[(str(flake), "bold role-warning" if flake.dirty else "")]] if flake is not None else [],
+    }
+    return labelled(what | who | where if alone and taking else who | what | where)
+
+
+def detail_lines(plan: Plan) -> list[TextLine]:
+    """Return what the rows of the decision sum up: each package, each VM."""
+    details = [(node.node, without_node(text, node.node)) for node in plan.nodes for text in node.details]
+    return labelled({"Details": _shared(details, "", len(plan.nodes))})
+
+
+def labelled(sections: dict[str, list[Row]]) -> list[TextLine]:
+    return [
+        text_line((f"{'' if index else label:<{LABEL}}", "role-muted"), *row, hang=LABEL)
+        for label, rows in sections.items()
+        for index, row in enumerate(rows)
+    ]
+
+
+def target_lines(names: Sequence[str], now: Now) -> list[TextLine]:
+    """Return the nodes of an order that has no plan yet."""
+    return labelled({"Nodes" if names[1:] else "Node": _nodes(names, now)})
+
+
+def _nodes(nodes: Sequence[str], now: Now, *, whole: bool = False) -> list[Row]:
+    alike: dict[tuple[Part, ...], list[str]] = {}
+    for name in nodes:
+        alike.setdefault(tuple(now(name)), []).append(name)
+    if whole or len(alike) <= FEW + 1:
+        return [[(f"{fold(names)}  ", "bold"), *parts] for parts, names in alike.items()]
+    counts = [part for parts, names in alike.items() for part in ((f"  {len(names)} ", ""), *parts)]
+    return [[(fold(nodes), "bold"), *counts]]
+
+
+def _power(taking: list[NodePlan]) -> Now:
+    powers = {node.node: node.summary.power for node in taking if node.summary is not None}
+    return lambda name: [(str(powers[name]), "")] if powers.get(name) in (Power.ON, Power.OFF) else []
+
+
+def _interrupted(glyph: Glyphs, taking: list[NodePlan]) -> list[Row]:
+    """Name the running machines if others in the plan are off, because they are easily overlooked."""
+    on = (node for node in taking if node.summary is not None and node.summary.power is Power.ON)
+    hit = [node.node for node in on if any(step.disruptive for step in node.steps)]
+    if not 0 < len(hit) < len(taking):
+        return []
+    text = f"{glyph['warning']} {len(hit)} of {len(taking)} on, and will be interrupted: "
+    return [[(text, "role-warning"), (fold(hit), "bold role-warning")]]
+
+
+def _count(number: int, noun: str) -> str:
+    return str(Work(number, noun))
+
+
+def _reboots(glyph: Glyphs, known: Consequences) -> str:
+    """That a node does not reboot is worth a row only if it gets another system."""
+    parts = ", ".join(_change(glyph, change) for change in known.boot_changes)
+    if known.reboots is Reboot.YES:
+        return f"yes: {parts}" if parts else "yes"
+    if known.reboots is Reboot.UNKNOWN:
+        return "only if it has to: that is decided on the node"
+    if known.boot_changes:
+        return f"no, so this waits for the next boot: {parts}"
+    return "" if known.way_back is WayBack.NOT_NEEDED else "no"
+
+
+def _change(glyph: Glyphs, change: Change) -> str:
+    versions = change.old and change.new and change.old != change.new
+    return f"{change.part} {change.old} {glyph['arrow']} {change.new}" if versions else change.part
+
+
+def _changes(known: Consequences, *, whole: bool) -> str:
+    restarts = known.restarts or ()
+    named = whole or len(restarts) <= LISTED
+    words = (
+        "" if known.packages is None else _count(known.packages, "package") if known.packages else "no package",
+        units.size(known.growth, signed=True) if known.growth else "",
+        f"restarts {', '.join(restarts) if named else _count(len(restarts), 'unit')}" if restarts else "",
+    )
+    return "; ".join(filter(None, words))
+
+
+def _way_back(known: Consequences) -> str:
+    old = f"generation {known.generation}" if known.generation else "the present system"
+    return {
+        WayBack.NOT_NEEDED: "",
+        WayBack.TIMER: f"returns to {old} by itself if the new system is unhealthy",
+        WayBack.ONE_TIME_BOOT: f"boots the new system once; {old} stays the default until it is healthy",
+        WayBack.NONE: f"NONE: {known.no_way_back}" if known.no_way_back else "NONE",
+        WayBack.UNKNOWN: "not known yet; it is checked on the node",
+    }[known.way_back]
+
+
+def _total(work: Iterable[Work]) -> list[Work]:
+    """Add up work of the same kind."""
+    counts, targets = Counter[str](), dict[str, set[str]]()
+    for each in work:
+        counts[each.noun] += each.count
+        targets.setdefault(each.noun, set()).update(each.to)
+    return [Work(count, noun, tuple(sorted(targets[noun]))) for noun, count in counts.items() if count]
+
+
+def _moves(taking: list[NodePlan]) -> list[Row]:
+    moved = _total(work for node in taking for work in node.consequences.moves)
+    text = "; ".join(f"{work} to {_briefly(work.to)}" if work.to else str(work) for work in moved)
+    return [[(text, "")]] if text else []
+
+
+def _losses(summaries: list[tuple[str, Summary]], count: int, *, whole: bool) -> list[Row]:
+    losses = [(name, loss) for name, each in summaries for loss in each.losses]
+    if whole:
+        return _shared([(name, str(loss)) for name, loss in losses], "role-warning", count)
+    totals = {work.noun: work for work in _total(loss.work for _, loss in losses if loss.work is not None)}
+
+    def added_up(loss: Loss) -> str:
+        return str(loss if loss.work is None else replace(loss, work=totals.get(loss.work.noun, loss.work)))
+
+    found = _nodes_of((name, added_up(loss)) for name, loss in losses)
+    return [[_who(names, count), (text, "role-warning")] for text, names in _unnamed_first(found, count)]
+
+
+def _running(summaries: list[tuple[str, Summary]], count: int, *, whole: bool) -> list[Row]:
+    """Nothing runs on a machine that is off, and its row says that it is."""
+    on = [(name, each) for name, each in summaries if each.power is not Power.OFF]
+    if whole or count == 1:
+        return _shared([(name, "; ".join(each.running) or "nothing that is known") for name, each in on], "", count)
+    totals = {work.noun: str(work) for work in _total(work for _, each in on for work in each.work)}
+    texts: Texts = []
+    for name, each in on:
+        words = (
+            *(totals.get(work.noun, "") for work in each.work),
+            f"voter of {', '.join(each.votes)}" if each.votes else "",
+            ", ".join(each.services) if len(each.services) <= LISTED else _count(len(each.services), "service"),
+            each.system,
+        )
+        texts += [(name, text) for text in (list(filter(None, words)) or ["nothing that is known"])]
+    together: dict[tuple[str, ...], list[str]] = {}
+    for text, names in _unnamed_first(_nodes_of(texts), count):
+        together.setdefault(tuple(names), []).append(text)
+    return [[_who(names, count), ("; ".join(each), "")] for names, each in together.items()]
+
+
+def _unnamed_first(found: dict[str, dict[str, None]], everybody: int) -> list[tuple[str, dict[str, None]]]:
+    return sorted(found.items(), key=lambda each: len(each[1]) != everybody)
+
+
+def _shared(texts: Iterable[tuple[str, str]], style: str, everybody: int | None) -> list[Row]:
+    """Return each text once, with the nodes that it is about unless these are so many as `everybody`."""
+    return [
+        [("" if len(names) == everybody else f"{fold(names)}  ", "bold"), (text, style)]
+        for text, names in _nodes_of(texts).items()
+    ]
+
+
+def _nodes_of(texts: Iterable[tuple[str, str]]) -> dict[str, dict[str, None]]:
+    nodes: dict[str, dict[str, None]] = {}
+    for name, text in texts:
+        nodes.setdefault(text, {})[name] = None
+    return nodes
+
+
+def _briefly(names: Collection[str]) -> str:
+    return folded if len(folded := fold(names)) < NAMES or len(names) == 1 else f"{len(names)} nodes"
+
+
+def _who(names: Collection[str], everybody: int | None) -> Part:
+    return ("" if len(names) == everybody else f"{_briefly(names)}  ", "bold")
+
+
+def _by_kind(texts: Texts, style: str, everybody: int | None) -> list[Row]:
+    """As `_shared`, but of many texts that differ only in names and numbers, return the first. A rare one is never
+    left out."""
+    kinds: dict[str, Texts] = {}
+    for name, text in texts:
+        kinds.setdefault(_PARTICULAR.sub("", text.replace(name, "")), []).append((name, text))
+    rows: list[Row] = []
+    for kind in kinds.values():
+        nodes = _nodes_of(kind)
+        if len(nodes) <= FEW or len(dict(kind)) == 1:
+            rows += [[_who(names, everybody), (text, style)] for text, names in nodes.items()]
+        else:
+            more: Part = (f"  and {len(nodes) - 1} more like it", "role-muted")
+            rows.append([_who(dict(kind), everybody), (kind[0][1], style), more])
+    return rows
+
+
+def _disk(node: str, disk: Disk, *, alone: bool, whole: bool) -> Row:
+    """Describe a disk so that a person can recognise it."""
+    start: Part = ("" if alone else f"{node}  ", "bold")
+    name = disk.name if whole else disk.name.removeprefix("/dev/disk/by-id/")
+    if not disk.model and not disk.serial:
+        return [start, (name, "bold role-error"), ("  not read yet", "role-muted")]
+    return [
+        start,
+        (
+            f"{disk.model or 'model unknown'}  {units.size(disk.size) if disk.size else 'size unknown'}  ",
+            "bold role-error",
+        ),
+        (f"serial {disk.serial or 'unknown'}  ", "bold"),
+        (f"now: {disk.contents or 'empty'}  ", "role-warning"),
+        (name, "role-muted"),
+    ]
+
+
+def _many_disks(taking: list[NodePlan]) -> Row:
+    count = sum(len(node.disks) for node in taking)
+    used = fold(node.node for node in taking if any(disk.contents for disk in node.disks))
+    return [
+        (f"{count} disks", "bold role-error"),
+        (used and f", not empty on {used}", "role-warning"),
+    ]
+
+
+def _quorum(glyph: Glyphs, plan: Plan, *, guarded: bool) -> list[Row]:
+    """It is safe only if no node would be refused. The refusal of the whole plan stands in the place of the
+    question."""
+    if not guarded:
+        return []
+    rows: list[Row] = [[(note, "")] for note in plan.notes]
+    if plan.refused:
+        return rows
+    refused = _nodes_of((node, each.reason) for node, each in plan.verdict.refused.items())
+    if not refused and not rows and all(node.summary and node.summary.power is Power.OFF for node in plan.nodes):
+        return []
+    if not refused:
+        return [[(f"{glyph['ok']} safe  ", "role-ok"), *(rows[0] if rows else ())], *rows[1:]]
+    return [
+        *(
+            [(f"{glyph['error']} {_briefly(names)} will be refused: ", "bold role-error"), (reason, "role-error")]
+            for reason, names in refused.items()
+        ),
+        *rows,
+    ]
+
+
+def _expected(node: NodePlan) -> NodeRecord:
+    """Return a node as its operation will begin, without the reboot that it will not need."""
+    known = node.consequences
+    stays_up = known.reboots is Reboot.NO and known.way_back is not WayBack.NOT_NEEDED
+    phases = (PhaseRecord(Phase(name), usual=usual) for name, usual in known.phases.items())
+    kept = tuple(each for each in phases if not (stays_up and each.phase is Phase.REBOOT))
+    return NodeRecord(node.node, phases=kept, wave=known.wave)
+
+
+def _takes(plan: Plan, taking: list[NodePlan]) -> list[Row]:
+    nodes = [_expected(node) for node in taking]
+    whole, words = estimate(nodes, 0.0, plan.pace), list[str]()
+    if whole.total:
+        words.append(whole.words(whole.total))
+    away = [
+        each for node, each in zip(taking, nodes, strict=True) if each.wave and node.consequences.reboots is Reboot.YES
+    ]
+    if away:
+        turn = tuple(each for each in away[0].phases if each.phase not in BEFORE_THE_TURN)
+        out = estimate((replace(away[0], phases=turn),), 0.0)
+        words.append(
+            f"{'each node ' if taking[1:] else ''}out of service for {out.words(out.total)}" if out.total else ""
+        )
+    text = "; ".join(filter(None, (*words, _turns(plan, taking) if taking[1:] else "")))
+    return [[(text, "")]] if text else []
+
+
+def _turns(plan: Plan, taking: list[NodePlan]) -> str:
+    waves = max(node.consequences.waves for node in taking)
+    canary = next((node.node for node in taking if node.consequences.canary), "")
+    if waves > 1:
+        most = max(Counter(node.consequences.wave for node in taking).values())
+        size = f"{waves} waves of up to {most} nodes" if most > 1 else "one node at a time"
+        return f"{size}; {canary} goes first, as the canary" if canary else size
+    pace = plan.pace
+    unlimited = len(taking) <= pace.parallel and not (pace.stagger or pace.per_rack or pace.bandwidth)
+    text = "all at once" if unlimited and not plan.order.turns(pace.parallel) else pace_text(pace, plan.order)
+    text = text[0].lower() + text[1:]
+    return f"voters one at a time, others {text}" if plan.verdict.voters_take_turns else text

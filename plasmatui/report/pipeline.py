@@ -1,0 +1,283 @@
+"""An operation as a pipeline: nodes by phases, each cell with its state and time. Nodes that are alike share a row."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Collection, Iterable, Sequence
+from typing import Final
+
+import msgspec
+
+from plasmatui import units
+from plasmatui.inventory.ranges import fold
+from plasmatui.model.operation import NodeRecord, OperationRecord, without_node
+from plasmatui.model.step import Phase, PhaseRecord, PhaseState
+from plasmatui.model.words import OperationState
+from plasmatui.report import glyphs
+from plasmatui.report import operation as report
+from plasmatui.report.glyphs import Glyphs
+from plasmatui.report.lines import Part, TextLine, text_line
+from plasmatui.report.progress import estimate, median, spent
+from plasmatui.report.usual import SLOW, slow
+
+_URGENCY: Final = {OperationState.HELD: 0, OperationState.FAILED: 1}
+_NAME: Final = 24
+"""Most cells for the nodes of a row. A longer set is counted."""
+_TIME: Final = 8
+"""Cells of a sign with the longest usual time, `~ 12m05s`."""
+_NOTE: Final = 24
+"""Fewest cells that are worth a note beside the phases."""
+_NOTICED: Final = 5.0
+"""Seconds below which no phase is called slow."""
+
+
+class Row(msgspec.Struct, frozen=True):
+    """Nodes that share a line. `group` names what makes nodes alike, also if the row has only one of them."""
+
+    nodes: tuple[NodeRecord, ...]
+    group: str
+
+    @property
+    def name(self) -> str:
+        if len(self.nodes) == 1:
+            return self.nodes[0].node
+        names = fold(node.node for node in self.nodes)
+        return names if len(names) <= _NAME - 8 else f"{len(self.nodes)} nodes"
+
+
+def columns(nodes: Sequence[NodeRecord]) -> list[Phase]:
+    """Return the phases of all nodes, in an order that fits each of them."""
+    found: list[Phase] = []
+    for phases in dict.fromkeys(tuple([each.phase for each in node.phases]) for node in nodes):
+        index = len(found)
+        for phase in reversed(phases):
+            if phase not in found:
+                found.insert(index, phase)
+            index = found.index(phase)
+    return found
+
+
+def current(node: NodeRecord) -> Phase | None:
+    """Return the phase that failed, else the one that a node is in. None once it is done, and before it begins."""
+    failed = next((each.phase for each in node.phases if each.state is PhaseState.FAILED), None)
+    return failed or (node.steps[-1].phase if node.steps and node.phases and not node.state.ended else None)
+
+
+def rows(nodes: Sequence[NodeRecord], room: int, opened: Collection[str] = ()) -> list[Row]:
+    """Return held and failed nodes first, then the others in the order of their turns. As many groups of equal nodes
+    as needed share a row to fit into `room` lines, the calmest first. `opened`: groups that never do."""
+    groups: dict[str, list[NodeRecord]] = {}
+    canary = canary_of(nodes)
+    for node in nodes:
+        kind = "canary" if node is canary else "queued" if report.is_queued(node) else node.state
+        states = "".join([each.state[0] for each in node.phases])
+        groups.setdefault(f"@{kind} {node.error} {states}", []).append(node)
+    count, folded = len(nodes), set()
+    for name in sorted(groups, key=lambda name: (-_calm(groups[name][0]), -len(groups[name]))):
+        if count > room and name not in opened:
+            count -= len(groups[name]) - 1
+            folded.add(name)
+    found = []
+    in_waves = [name for name in groups if name in folded and len({node.wave for node in groups[name]}) > 1]
+    for name in folded:
+        spare = max(0, room - count) // len(in_waves) if name in in_waves else 0
+        found += [Row(tuple(part), name) for part in _by_wave(groups[name], spare)]
+    found += [Row((node,), name) for name in groups if name not in folded for node in groups[name]]
+    index = {node.node: index for index, node in enumerate(nodes)}
+    return sorted(
+        found,
+        key=lambda row: (
+            _URGENCY.get(row.nodes[0].state, len(_URGENCY)),
+            min(node.wave for node in row.nodes),
+            index[row.nodes[0].node],
+        ),
+    )
+
+
+def _by_wave(nodes: list[NodeRecord], spare: int) -> Iterable[list[NodeRecord]]:
+    """Split off as many waves as there are `spare` rows: the last that have ended, or the next to come."""
+    apart = sorted({node.wave for node in nodes}, reverse=nodes[0].state is OperationState.DONE)[:spare]
+    parts: dict[int | None, list[NodeRecord]] = {}
+    for node in nodes:
+        parts.setdefault(node.wave if node.wave in apart else None, []).append(node)
+    return parts.values()
+
+
+def _calm(node: NodeRecord) -> int:
+    at_work = node.state is OperationState.RUNNING and not report.is_queued(node)
+    return _URGENCY.get(node.state, 2 if at_work else 3)
+
+
+def canary_of(nodes: Sequence[NodeRecord]) -> NodeRecord | None:
+    """Return the node that goes first and alone, if others follow it."""
+    first = [node for node in nodes if node.wave == 1]
+    return first[0] if len(first) == 1 and any(node.wave > 1 for node in nodes) else None
+
+
+def pipeline_lines(
+    glyph: Glyphs,
+    record: OperationRecord,
+    shown: Sequence[Row],
+    now: float,
+    width: int,
+    *,
+    key: Callable[[Row], str] = lambda _: "",
+    chosen: tuple[Row, Phase | None] | None = None,
+    indent: int = 0,
+    notes: bool = True,
+) -> list[TextLine]:
+    """Return the titles of the phases, and a line for each row. `chosen`: the cell to mark. `notes`: add what each
+    does, or how it ended."""
+    phases, canary = columns(record.nodes), canary_of(record.nodes)
+    several = any(node.wave > 1 for node in record.nodes)
+    waves = [_wave(row, canary) if several else "" for row in shown]
+    names = [row.name for row in shown]
+    name_width, wave_width = min(_NAME, max(map(len, names), default=0)), max([len("wave") * several, *map(len, waves)])
+    lead = indent + 2 + name_width + 2 + (wave_width and wave_width + 2)
+    widths = _widths(phases, width - lead)
+    titles = [(f"{phase[: cells - 1]:<{cells}}", "role-muted") for phase, cells in zip(phases, widths, strict=True)]
+    lines = (
+        [text_line((f"{'wave' * several:<{wave_width + 2}}".rjust(lead), "role-muted"), *titles, cut=True)]
+        if phases
+        else []
+    )
+    beside = width - lead - sum(widths) >= _NOTE
+    for row, wave, name in zip(shown, waves, names, strict=True):
+        first = row.nodes[0]
+        sign, role = _sign(first)
+        parts: list[Part] = [
+            (f"{' ' * indent}{glyph[sign]} ", f"role-{role}"),
+            (f"{name if len(name) <= _NAME else name[: _NAME - 3] + '...':<{name_width}}  ", "bold"),
+            (f"{wave:<{wave_width}}  " if wave_width else "", "role-muted"),
+        ]
+        for phase, cells in zip(phases, widths, strict=True):
+            text, style = _cell(glyph, row, phase, now, cells - 1)
+            marked = chosen is not None and chosen[0] is row and chosen[1] is phase
+            parts += [(text, f"reverse {style}" if marked else style), (" " * (cells - len(text)), "")]
+        note = _note(glyph, row) if notes else []
+        lines.append(text_line(*parts, *(note if beside else ()), key=key(row), cut=True))
+        if note and not beside and first.state in _URGENCY:
+            lines.append(text_line((" " * (indent + 2), ""), *note, cut=True))
+    return lines
+
+
+def _widths(phases: Sequence[Phase], room: int) -> list[int]:
+    """Return the cells of each column with its gap: enough for any time, and if possible for a note beside them."""
+    for time, gap, note in (
+        (_TIME, 2, _NOTE),
+        (_TIME - 1, 1, _NOTE),
+        (_TIME, 2, 0),
+        (_TIME - 1, 1, 0),
+        (_TIME - 3, 1, 0),
+    ):
+        widths = [max(len(phase), time) + gap for phase in phases]
+        if sum(widths) + note <= room:
+            return widths
+    return [max(2, room // len(phases))] * len(phases) if phases else []
+
+
+def _wave(row: Row, canary: NodeRecord | None) -> str:
+    first, last = min(node.wave for node in row.nodes), max(node.wave for node in row.nodes)
+    if row.nodes[0] is canary:
+        return "canary"
+    return "" if not last else str(last) if first == last else f"{first}-{last}"
+
+
+def _sign(node: NodeRecord) -> tuple[str, str]:
+    if report.is_queued(node):
+        return glyphs.PHASE[PhaseState.PENDING]
+    return glyphs.PHASE[PhaseState.RUNNING] if node.state is OperationState.RUNNING else glyphs.OPERATION[node.state]
+
+
+def _cell(glyph: Glyphs, row: Row, phase: Phase, now: float, cells: int) -> Part:
+    """Return sign and time: of several nodes the median, and the longest while they are in the phase."""
+    found = [each for node in row.nodes for each in node.phases if each.phase is phase]
+    if not found:
+        return ("", "")
+    times = [spent(each, now) for each in found]
+    seconds = max(times) if found[0].state is PhaseState.RUNNING else median(times)
+    sign, role = _phase_sign(row.nodes[0], found[0], seconds)
+    texts = [f"{glyph[sign]} {time}" for time in (_time(seconds), units.age(seconds))] if seconds >= 1 else []
+    return next((text for text in texts if len(text) <= cells), glyph[sign]), role
+
+
+def _phase_sign(node: NodeRecord, phase: PhaseRecord, seconds: float) -> tuple[str, str]:
+    if node.state is OperationState.HELD and phase.phase is current(node):
+        return "warning", "bold role-warning"
+    sign, role = glyphs.PHASE[phase.state]
+    if phase.state is not PhaseState.FAILED and phase.usual and seconds >= max(_NOTICED, SLOW * phase.usual):
+        role = "warning"
+    return sign, f"{'bold ' if phase.state in (PhaseState.RUNNING, PhaseState.FAILED) else ''}role-{role}"
+
+
+def _time(seconds: float) -> str:
+    return units.age(round(seconds)) if seconds < 59.5 else units.duration(seconds)
+
+
+def _note(glyph: Glyphs, row: Row) -> list[Part]:
+    """Return what the first node of a row asks, why it failed, what it does, or what has become of it."""
+    node, count = row.nodes[0], len(row.nodes)
+    many: Part = (f"{count} nodes  " if count > 1 and row.name != f"{count} nodes" else "", "role-muted")
+    if report.asks(node):
+        return [many, (report.question(node), "bold role-warning")]
+    if node.state is OperationState.FAILED:
+        return [many, (report.reason(node) or node.error, "role-error")]
+    if node.state.ended:
+        outcomes = Counter(tuple(report.outcome(glyph, each)) for each in row.nodes)
+        words = "".join(text for text, _ in next(iter(outcomes))) if len(outcomes) == 1 else ""
+        return [many, (words or str(node.state), "role-muted")]
+    if report.is_queued(node):
+        return [many, (without_node(node.message, node.node) if count == 1 else "", "role-muted")]
+    step = report.running_step(node)
+    return [
+        many,
+        ((report.doing(step) or step.text) if step is not None else without_node(node.message, node.node), ""),
+    ]
+
+
+def strip(glyph: Glyphs, node: NodeRecord, now: float) -> list[Part]:
+    """Return the phases of one node in a line, each with its name."""
+    parts: list[Part] = []
+    for phase in node.phases:
+        seconds = spent(phase, now)
+        sign, style = _phase_sign(node, phase, seconds)
+        if phase.state is not PhaseState.SKIPPED:
+            parts.append((f"{glyph[sign]} {phase.phase}{f' {_time(seconds)}' if seconds >= 1 else ''}  ", style))
+    return parts
+
+
+def time_left(record: OperationRecord, now: float) -> tuple[float | None, str]:
+    """Return the progress of a running operation, and `about 22m left`; "" while it waits for the user."""
+    found = estimate(record.nodes, now, record.pace)
+    return found.fraction, f"{found.words(found.left)} left" if found.left and not report.is_held(record) else ""
+
+
+def time_chart(glyph: Glyphs, nodes: Sequence[NodeRecord], width: int) -> list[TextLine]:
+    """Return where the time of a node went, on a time axis. Of several nodes it is the median, beside the slowest."""
+    times: dict[Phase, list[tuple[PhaseRecord, str]]] = {phase: [] for phase in columns(nodes)}
+    for node in nodes:
+        for each in node.phases:
+            if each.state in (PhaseState.DONE, PhaseState.FAILED):
+                times[each.phase].append((each, node.node))
+    medians = {phase: median(each.seconds for each, _ in found) for phase, found in times.items() if found}
+    cells = max(10, min(60, width - 58))
+    scale, start = cells / max(1.0, sum(medians.values())), 0.0
+    lines = []
+    for phase, seconds in medians.items():
+        (slowest, name), usual = max(times[phase], key=lambda each: each[0].seconds), times[phase][0][0].usual
+        late = slow(seconds, usual) if seconds >= _NOTICED else ""
+        offset = min(cells - 1, round(start * scale))
+        length = min(cells - offset, max(1, round(seconds * scale)))
+        start += seconds
+        apart = slowest.seconds >= max(seconds + _NOTICED, SLOW * seconds)
+        lines.append(
+            text_line(
+                (f"   {phase:<8}", ""),
+                (f"{units.duration(seconds):>7}  {' ' * offset}", ""),
+                (f"{glyph['bar'] * length:<{cells - offset}}", "role-warning" if late else "role-busy"),
+                (f"  {late}", "role-warning") if late else (f"  usual {_time(usual)}" * (usual >= 1), "role-muted"),
+                (f"  slowest {name} {_time(slowest.seconds)}" if apart else "", "role-warning"),
+                cut=True,
+            )
+        )
+    return lines
