@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 import asyncio
+from dataclasses import replace
 
 import pytest
 
+from plasmatui.journal.locks import MemoryLocks
 from plasmatui.model.identity import Contradiction
-from plasmatui.model.operation import Step
+from plasmatui.model.operation import Basis, Pace, Step
 from plasmatui.model.step import Effect
 from plasmatui.operations import kinds
 from plasmatui.operations.kind import Kind
+from plasmatui.operations.runner.runner import Runner
 from tests.engine.conftest import until
 from tests.engine.test_survival import DONE, FAILED, ORDER, Rig, World
 
@@ -56,3 +59,15 @@ async def test_a_node_that_another_engine_has_taken_is_not_wiped(booted, monkeyp
 
     monkeypatch.setattr(booted.site.coordinator, "confirm", confirm)
     assert await outcome(booted) == {"n1": (FAILED, "refused", "boot"), "n2": (DONE, "", "boot", "wipe")}
+
+
+async def test_a_lock_keeps_out_an_order_whose_plan_knew_nothing_of_locks(monkeypatch) -> None:
+    """Such as a waiting order that an earlier version stored."""
+    world = World()
+    monkeypatch.setitem(kinds.KINDS, type(ORDER), Kind(world.act, world.steps, lambda _: 3, bmc=False, verb="wipe"))
+    rig = Rig(world)
+    rig.site = replace(rig.site, locked=lambda nodes, _: "olga has locked it" if "n1" in nodes else "")
+    rig.runner = Runner(rig.site, MemoryLocks(), pace=Pace)
+    rig.runner.start(ORDER, ("n1", "n2"), "anna", bases={"n1": Basis(), "n2": Basis()})
+    assert [node.error for node in (await rig.ended()).nodes] == ["locked", ""]
+    assert list(world.done) == ["n2"]

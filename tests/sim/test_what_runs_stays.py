@@ -1,4 +1,4 @@
-"""An update takes neither its system nor its power from a node that runs."""
+"""No order takes its system or its power from a node that runs."""
 
 from __future__ import annotations
 
@@ -6,8 +6,9 @@ from functools import partial
 
 import pytest
 
-from plasmatui.model.operation import UpdateOrder
-from plasmatui.model.words import OperationState, PowerAction
+from plasmatui.model.event import LifecycleChanged
+from plasmatui.model.operation import ProvisionOrder, UpdateOrder
+from plasmatui.model.words import Lifecycle, OperationState, PowerAction
 from plasmatui.operations.update import go_back, trial
 from tests.support.operator import Operator, told
 from tests.support.quicksite import quick_site
@@ -47,3 +48,9 @@ def test_a_node_whose_services_answer_keeps_its_power_if_it_ignores_the_button(r
     record = operator.ended(number, 4000)
     assert record.state is OperationState.FAILED, told(record)
     assert orders == [PowerAction.SOFT], told(record)
+
+
+def test_nothing_is_installed_over_a_node_that_serves_although_its_join_never_ended(rack):
+    rack._engines.engine._store.tell(NODE, "operation 1", LifecycleChanged(Lifecycle.JOINING))
+    (part,) = Operator(rack).plan(ProvisionOrder(), NODE).nodes
+    assert (part.error, part.steps) == ("refused", ())
