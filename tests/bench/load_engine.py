@@ -1,6 +1,6 @@
 """An engine without devices: serves the real protocol with invented nodes, for screens under load.
 
-    python -m tests.support.fake_engine INVENTORY NODES UPDATES_PER_SECOND [CONSOLE_BYTES_PER_SECOND [LOG_LINES]]
+    python -m tests.bench.load_engine INVENTORY NODES UPDATES_PER_SECOND [CONSOLE_BYTES_PER_SECOND [LOG_LINES]]
 
 It listens where the engine of INVENTORY would, prints "ready", and goes on until its standard input ends.
 """

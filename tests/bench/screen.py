@@ -43,7 +43,7 @@ def fake_engine(nodes: int, updates: float, console_rate: float = 0.0, log_rate:
             [
                 sys.executable,
                 "-m",
-                "tests.support.fake_engine",
+                "tests.bench.load_engine",
                 str(inventory),
                 str(nodes),
                 str(updates),

@@ -37,11 +37,13 @@ LEFT_OUT = (
         paths=_files(
             "sim",
             """bad_days bench_end boot_service boot_watch check_online cluster_clients drill engine_killed full_disk
-            health_watch new_rack own_commands past released_answers secrets_hunt tools_as_programs update
-            update_boots update_engine""",
+            health_watch new_rack own_commands past released_answers secrets_hunt tools_as_programs""",
         ),
     ),
-    Group("details of backups and of rotating certificates", paths=_files("sim", "backup cert_rotation")),
+    Group(
+        "more cases of updates, backups and rotated certificates",
+        paths=_files("sim", "update update_boots update_engine backup cert_rotation"),
+    ),
     Group(
         "views of the screen that change no machine",
         paths=(

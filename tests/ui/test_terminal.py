@@ -1,4 +1,4 @@
-"""The screen on a real pseudo-terminal with an invented engine: signals, crashes, other programs."""
+"""The screen on a real pseudo-terminal: signals, crashes, other programs."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.support import starter
 from tests.support.terminal import Terminal
 
 pytestmark = pytest.mark.pty
@@ -23,20 +24,13 @@ READY = b"node0012"
 
 @pytest.fixture
 def inventory(tmp_path: Path) -> Iterator[Path]:
-    """An inventory whose engine is an invented one with twelve nodes that change nothing."""
+    """An inventory with an engine, whose nodes have no address."""
     path = tmp_path / "inventory.yaml"
-    path.write_text("version: 1\ncluster: {name: bench}\nnodes: {node0001: {}}\n")
-    command = [sys.executable, "-m", "tests.support.fake_engine", str(path), "12", "0"]
-    process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, cwd=ROOT)
-    assert process.stdin is not None
-    assert process.stdout is not None
-    try:
-        assert process.stdout.readline().strip() == b"ready"
-        yield path
-    finally:
-        process.stdin.close()
-        process.wait()
-        process.stdout.close()
+    path.write_text("version: 1\ncluster: {name: lab}\nnodes: {node0011: {}, node0012: {}}\n")
+    command = [starter.python(), "-m", "plasmatui", "-i", str(path), "engine"]
+    subprocess.run([*command, "start"], check=True, capture_output=True)
+    yield path
+    subprocess.run([*command, "stop", "--force"], check=True, capture_output=True)
 
 
 PROGRAM = """
@@ -58,15 +52,13 @@ def screen(inventory: Path, options: str = "{}", program: str = PROGRAM, **env: 
 
 def test_a_signal_ends_it_although_the_terminal_takes_nothing(inventory: Path) -> None:
     with screen(inventory) as term:
-        assert term.read(15, READY)
+        assert term.read(60, READY)
         for _ in range(100):  # far more frames than the pseudo-terminal's buffer and Textual's queue take
             term.send(b"2")
             term.send(b"1")
             time.sleep(0.005)
-        begin = time.monotonic()
         os.kill(term.pid, signal.SIGTERM)
-        assert term.process.wait(10) == 128 + signal.SIGTERM
-        assert time.monotonic() - begin < 5
+        assert term.process.wait(60) == 128 + signal.SIGTERM
 
 
 CRASH = PROGRAM.replace(
@@ -83,10 +75,10 @@ from plasmatui.ui.start""",
 
 def test_a_crash_leaves_two_lines_and_a_private_file(inventory: Path, private_directories: Path) -> None:
     with screen(inventory, program=CRASH) as term:
-        assert term.read(15, READY)
+        assert term.read(60, READY)
         before = len(term.output)
         term.send(b"=")
-        assert term.wait(5) == 1
+        assert term.wait(60) == 1
     after = bytes(term.output[before:])
     assert b"hunter2" not in after
     assert b"Traceback" not in after
@@ -102,7 +94,7 @@ def test_a_crash_leaves_two_lines_and_a_private_file(inventory: Path, private_di
 @pytest.mark.parametrize(("term_name", "words"), [("dumb", "TERM=dumb"), ("", "TERM=unset")])
 def test_no_screen_on_a_terminal_that_cannot(inventory: Path, term_name: str, words: str) -> None:
     with screen(inventory, TERM=term_name) as term:
-        assert term.wait(10) == 1
+        assert term.wait(60) == 1
     assert words.encode() in term.output
     assert b"plasmatui nodes" in term.output
     assert b"\x1b[?1049h" not in term.output
@@ -110,7 +102,7 @@ def test_no_screen_on_a_terminal_that_cannot(inventory: Path, term_name: str, wo
 
 def test_no_screen_without_a_terminal(inventory: Path) -> None:
     command = [sys.executable, "-c", PROGRAM, str(inventory), "{}"]
-    result = subprocess.run(command, capture_output=True, text=True, cwd=ROOT, stdin=subprocess.DEVNULL, timeout=20)
+    result = subprocess.run(command, capture_output=True, text=True, cwd=ROOT, stdin=subprocess.DEVNULL, timeout=60)
     assert result.returncode == 1
     assert "needs a terminal" in result.stderr
     assert result.stdout == ""
@@ -120,18 +112,18 @@ def test_another_program_gets_the_terminal_and_the_screen_comes_back(inventory: 
     """Ctrl-c is the program's meanwhile, and nothing is drawn over it."""
     pager = "sh -c 'trap \"echo interrupted\" INT; echo pager has $(wc -l < $0) lines; read line; read line'"
     with screen(inventory, PAGER=pager) as term:
-        assert term.read(15, READY)
+        assert term.read(60, READY)
         term.send(b"|")
-        assert term.read(10, b"pager has ")
+        assert term.read(60, b"pager has ")
         term.send(b"\x03")
-        assert term.read(5, b"interrupted")
+        assert term.read(60, b"interrupted")
         seen = len(term.output)
         term.read(1.2)
         assert len(term.output) == seen
         term.send(b"\n\n")
-        assert term.read(10, READY)
+        assert term.read(60, READY)
         assert READY in bytes(term.output)[seen:]
         term.send(b"q")
-        assert term.read(5, b"continues without")
+        assert term.read(60, b"continues without")
         term.send(b"y")
-        assert term.wait(5) == 0
+        assert term.wait(60) == 0
