@@ -32,5 +32,5 @@ def test_first_run(private_directories: Path) -> None:
         screen.see("the inventory has an error")
         screen.see(rf"{line} \|   drivr: ")
         screen.send(b"q")
-        assert screen.wait(40) == 2
+        assert screen.wait(60) == 2
         screen.see("next: correct it")

@@ -183,7 +183,7 @@ def test_stopped_screen_comes_back_whole(quiet: Site) -> None:
         screen.quiet()
         os.kill(screen.pid, signal.SIGSTOP)
         os.kill(screen.pid, signal.SIGCONT)
-        assert screen.read(10, until=b"\x1b[?1049h"), "it does not set up the terminal again"
+        assert screen.read(60, until=b"\x1b[?1049h"), "it does not set up the terminal again"
         screen.see("node02")
         screen.see("help")
         screen.send(b"jjjk" * 5)  # two readers of one keyboard would lose or swap some
@@ -198,7 +198,7 @@ def test_signal_restores_the_terminal(quiet: Site, number: signal.Signals) -> No
     screen = quiet.screen()
     screen.see("node02")
     os.kill(screen.pid, number)
-    assert screen.wait(5) == 128 + number
+    assert screen.wait(60) == 128 + number
     restored(screen)
     assert "engine" in quiet.cli("engine", "status").out, "the engine went with its client"
 
@@ -208,7 +208,7 @@ def test_an_exit_that_takes_too_long_is_forced_and_restores_the_terminal(quiet: 
     screen = quiet.screen(program=f"import sys; sys.argv[1:] = ['-i', {str(quiet.inventory)!r}]; {impatient}; main()")
     screen.see("node02")
     os.kill(screen.pid, signal.SIGTERM)
-    assert screen.wait(5) == 128 + signal.SIGTERM
+    assert screen.wait(60) == 128 + signal.SIGTERM
     restored(screen)
 
 

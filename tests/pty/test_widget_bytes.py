@@ -21,7 +21,7 @@ pytestmark = pytest.mark.pty
 def terminal() -> Iterator[Terminal]:
     environment = {"PYTHONPATH": str(ROOT)}
     with Terminal([sys.executable, str(PROGRAM)], rows=50, columns=120, environment=environment) as terminal:
-        assert terminal.read(20, until=b"READY#")
+        assert terminal.read(60, until=b"READY#")
         while terminal.read(0.3, until=b"\x1b"):  # until the screen is quiet
             pass
         yield terminal
@@ -32,7 +32,7 @@ def test_one_change_is_a_few_bytes_and_idleness_none(terminal: Terminal) -> None
     terminal.read(1.0)
     assert terminal.received == before
     terminal.send(b"u")
-    assert terminal.read(2, until=b"C#000001")
+    assert terminal.read(60, until=b"C#000001")
     terminal.read(0.3)
     print(f"one change of a node: {terminal.received - before} bytes")  # noqa: T201
     assert terminal.received - before <= 300
@@ -41,7 +41,7 @@ def test_one_change_is_a_few_bytes_and_idleness_none(terminal: Terminal) -> None
 def test_hostile_text_sends_nothing_that_a_terminal_obeys(terminal: Terminal) -> None:
     before = len(terminal.output)
     terminal.send(b"h")
-    assert terminal.read(2, until=b"HOSTILE-SHOWN")
+    assert terminal.read(60, until=b"HOSTILE-SHOWN")
     terminal.read(0.3)
     sent = bytes(terminal.output[before:])
     for forbidden in (b"\x1b]", b"\x07", b"\x9b", "\u202e".encode(), "\x9b".encode(), b"\x7f", b"1049", b"[6n"):

@@ -263,7 +263,8 @@ def test_read_only_client_is_refused(lab: Site) -> None:
 
 def test_good_and_bad_nodes_together() -> None:
     faults = {"node02": "bmc-dead", "node03": "bmc-auth", "node04": "bmc-slots", "node05": "power-stuck"}
-    with site(nodes=8, on=8, redfish=2, faults=faults) as lab:
+    # No bad node votes: the guard might refuse it before its BMC does.
+    with site(nodes=8, on=8, voters=1, redfish=2, faults=faults) as lab:
         lab.rack.fault("node08", "bmc-auth")  # one of those with Redfish
         lab.engine()
         people = lab.spawn("power", "off", "node[02-04,06]", "--yes")
@@ -272,18 +273,18 @@ def test_good_and_bad_nodes_together() -> None:
         assert b"node06: on -> off" in out
         for name in (b"node02", b"node03", b"node04"):
             assert re.search(rb"(?m)^.*" + name + rb".*(failed|left out)", out + err), out + err
-        done = calm(lab.cli("power", "off", "@all", "--yes", "--json", limit=90))
+        done = calm(lab.cli("power", "off", "node[02-08]", "--yes", "--json", limit=90))
         assert done.code == 3
         assert errors(done) == {
-            "node01": None, "node02": "bmc-unreachable", "node03": "bmc-auth", "node04": "bmc-session-limit",
+            "node02": "bmc-unreachable", "node03": "bmc-auth", "node04": "bmc-session-limit",
             "node05": "timeout", "node06": None, "node07": None, "node08": "bmc-auth",
         }  # fmt: skip
         nodes = done.json()["nodes"]
-        assert (nodes["node01"]["before"], nodes["node01"]["power"]) == ("on", "off")
+        assert (nodes["node07"]["before"], nodes["node07"]["power"]) == ("on", "off")
         assert (nodes["node05"]["before"], nodes["node05"]["power"]) == ("on", "on")
         assert nodes["node02"]["power"] == "unknown"
         assert "node05" in lab.rack.powered()
-        assert not {"node01", "node06", "node07"} & set(lab.rack.powered())
+        assert not {"node06", "node07"} & set(lab.rack.powered())
         only_bad = calm(lab.cli("power", "status", "node02,node03"))
         assert only_bad.code == 1
         seen = calm(lab.cli("nodes", "--json"))

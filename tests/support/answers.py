@@ -40,8 +40,8 @@ _BY_CHANCE: Final = re.compile(r"\.(boot|system|counts|groups|services|bmc|conso
 
 
 def rack() -> contextlib.AbstractContextManager[Site]:
-    """What the commands are given to."""
-    return site(nodes=3, on=1)
+    """What the commands are given to. Machines that they switch on stay in their self-test, however long they take."""
+    return site(nodes=3, on=1, faults={"node02": "slow-post=100000", "node03": "slow-post=100000"})
 
 
 def answers(lab: Site) -> Iterator[tuple[str, int, Any]]:
@@ -56,7 +56,10 @@ def answers(lab: Site) -> Iterator[tuple[str, int, Any]]:
             printed = io.StringIO()
             with contextlib.redirect_stdout(printed), contextlib.redirect_stderr(io.StringIO()):
                 code = run(["-i", str(lab.inventory), *words.split(), "--json"])
-            yield command, code, json.loads(printed.getvalue() or "null")
+            answer = json.loads(printed.getvalue() or "null")
+            if "--detach" in words:  # the next commands would see any moment of it
+                lab.operation_ended(answer["operation"])
+            yield command, code, answer
     finally:
         os.environ.clear()
         os.environ.update(kept)

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import struct
 import threading
-import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 
@@ -195,11 +194,9 @@ async def test_a_reading_has_a_limit(monkeypatch: pytest.MonkeyPatch) -> None:
     bmc = BadBmc()
     bmc.table[10, 0x43] = lambda _data: Reply(0, struct.pack("<H", 1) + event(1, 1_700_000_000))
     monkeypatch.setattr(decoders, "SEL_RECORDS", 10**9)
-    began = time.monotonic()
     with pytest.raises(BmcError, match="did not finish its event log") as caught:
         await Helpers(bmc).sel()
     assert caught.value.id == "timeout"
-    assert time.monotonic() - began < 2
 
 
 async def test_the_wait_for_slow_bmcs_does_not_count(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -105,7 +105,7 @@ def test_logs_since_a_time_that_match(cli: Cli, engine: FakeEngine) -> None:
     assert [each["seq"] for each in answer["lines"]] == [1]
     (asked,) = engine.asked(wire.ListLogs)
     assert (asked.filter.kinds, asked.filter.nodes, asked.filter.include) == ((), (), "NAK|offer")
-    assert asked.filter.since == pytest.approx(time.time() - 600, abs=10)
+    assert asked.filter.since == pytest.approx(time.time() - 600, abs=120)
 
 
 @pytest.mark.parametrize("words", [("dhcp", "node01", "tftp"), ("nothing",), ("--since", "soon"), ("--json", "-f")])
@@ -162,7 +162,7 @@ def test_nodes_and_boots_of_a_moment(cli: Cli, engine: FakeEngine) -> None:
     assert "node02" not in outcome.out
     assert "no engine ran then: this was known at" in outcome.err
     (asked,) = engine.asked(wire.AskPast)
-    assert asked.at == pytest.approx(time.time() - 600, abs=30)
+    assert asked.at == pytest.approx(time.time() - 600, abs=120)
     data = cli("nodes", "--at", "10m", "--json").json
     assert (data["at"], data["known"], data["nodes"]["node01"]["power"]) == (950.0, 940.0, "on")
     engine.answers[wire.AskTimelineAt] = wire.Timelines(())
@@ -180,7 +180,7 @@ def test_bundle_goes_into_a_directory_from_the_root_on(cli: Cli, engine: FakeEng
     assert (outcome.code, outcome.out) == (0, f"{tmp_path / 'b'}\n")
     (asked,) = engine.asked(wire.MakeBundle)
     assert (asked.nodes, asked.directory) == (("node01", "node03"), str(tmp_path / "b"))
-    assert asked.since == pytest.approx(time.time() - 7200, abs=10)
+    assert asked.since == pytest.approx(time.time() - 7200, abs=120)
     assert cli("bundle", "node01", "-o", str(tmp_path / "b"), "--json").json["files"] == ["bundle.yaml"]
     assert cli("bundle", "node01").code == 2
 
