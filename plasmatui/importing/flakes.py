@@ -9,7 +9,6 @@ from __future__ import annotations
 import asyncio
 import getpass
 import ipaddress
-import os
 import re
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
@@ -30,9 +29,6 @@ from plasmatui.remote.opener import Opener
 from plasmatui.remote.target import Role, Target, split_host
 
 T = TypeVar("T")
-
-AT_ONCE: Final = min(4, os.cpu_count() or 1)
-"""Evaluations at the same time. That of a NixOS system takes a processor and about 1 GB."""
 
 _CONFIGURATIONS, _HIVE = flake.HOLDERS
 _OLD_HIVE, _DEPLOY = ("colmena",), ("deploy", "nodes")
@@ -99,7 +95,6 @@ class _Reader:
         self._progress = progress
         self._source = flake.reference(inventory)
         self._file = flake.default_file(inventory)
-        self._turns = asyncio.Semaphore(AT_ONCE)
 
     async def machines(self) -> list[Machine]:
         names = await self._names()
@@ -142,9 +137,9 @@ class _Reader:
         # `seq`: a value that throws is an error, not one without options.
         function = f"value: let set = {select} value; in builtins.seq set (({options_function(options)}) set)"
         try:
-            async with self._turns:
-                self._progress(f"evaluating {at}")
-                out = await evaluate(self._inventory, at, lambda nix, at: flake.apply_argv(nix, at, function, below=""))
+            out = await evaluate(
+                self._inventory, at, lambda nix, at: flake.apply_argv(nix, at, function, below=""), self._progress
+            )
             return flake.decode(out, dict[str, Any], "options of a configuration")
         except (CommandError, OutputError) as error:
             why = error.message.removeprefix("the flake: ") if isinstance(error, CommandError) else error

@@ -263,4 +263,35 @@ def _value(step: StepRecord, effect: Effect) -> str:
         return json.dumps(message) if message.startswith("/") else ""
     if step.id == "check-node" or step.id.startswith("read-group-"):
         return message
-    return json.dumps(message)
+    if step.id == "read-generations" and not message:
+        return ""
+    return json.dumps(_of_a_change(step.id, message))
+
+
+def _of_a_change(id_: str, message: str) -> object:
+    """Return the value of a step that changes a node's system; for other steps, the message."""
+    first, _, rest = message.partition(" ")
+    if id_ == "read-system" and first.isdigit():
+        return _old_system(message)
+    if id_ == "read-running":
+        return {"runs": first, "old": _old_system(rest)}
+    if id_ == "read-generations" and first.isdigit():
+        system, _, mark = rest.partition(" ")
+        return {"number": int(first), "system": system, "ran_healthy": mark == "good"}
+    if id_ == "check-why":
+        return {"id": first, "message": rest}
+    if id_ == "check-reboot":
+        return {"reboots": message != "nothing that a reboot changes"}
+    if id_ == "test" and not message.startswith("it cannot be activated live"):
+        return ""
+    return message
+
+
+def _old_system(text: str) -> dict[str, object]:
+    number, default, running, specialisation = [*text.split(" ", 3), "", "", ""][:4]
+    return {
+        "number": int(number) if number.isdigit() else 0,
+        "default": default,
+        "running": running or default,
+        "specialisation": specialisation,
+    }

@@ -12,15 +12,16 @@ from typing import Any, Final
 
 import msgspec
 
-DIRECTORIES: Final = ("/boot/loader/entries", "/boot/efi/loader/entries", "/efi/loader/entries")
+DIRECTORIES: Final = ("/boot/loader", "/boot/efi/loader", "/efi/loader")
 
-READ_ARGV: Final = ("grep", "-rHsE", "^(version|options)[[:space:]]", *DIRECTORIES)
-"""Print each entry's version and options; see `parse_files`. Fails if a directory is missing, but prints the rest."""
+READ_ARGV: Final = ("grep", "-rHsE", "^(version|options|default|preferred)[[:space:]]", *DIRECTORIES)
+"""Print each entry's version and options, and the default of `loader.conf`; see `parse_files`. Fails if a directory is
+missing, but prints the rest."""
 
 LIST_ARGV: Final = ("bootctl", "list", "--json=short")
 """List the entries that the boot loader sees, including unified kernel images; see `parse_list`."""
 
-_LINE: Final = re.compile(r"(?:.*/)?(?P<file>[^/:]+\.conf):(?P<key>version|options)\s+(?P<value>.*)")
+_LINE: Final = re.compile(r"(?:.*/)?(?P<file>[^/:]+\.conf):(?P<key>version|options|default|preferred)\s+(?P<value>.*)")
 _COUNTERS: Final = re.compile(r"\+\d+(?:-\d+)?(?=\.\w+$)")
 _NUMBER: Final = re.compile(r"\bGeneration (\d+)")
 _NAMED: Final = re.compile(r"^nixos-generation-(\d+)\b")
@@ -33,7 +34,7 @@ class BootEntry(msgspec.Struct, frozen=True):
     Attributes:
         id: name in bootctl: the file's name without the boot counters.
         number: of the generation; 0: not known. init: path of its init program, "" when not known.
-        default: it boots next. Set only by `parse_list`.
+        default: it boots next.
     """
 
     id: str
@@ -43,12 +44,21 @@ class BootEntry(msgspec.Struct, frozen=True):
 
 
 def parse_files(output: str) -> tuple[BootEntry, ...]:
-    """Parse the output of `READ_ARGV`."""
+    """Parse the output of `READ_ARGV`. An EFI variable that overrides the default is not seen here."""
     found: dict[str, dict[str, str]] = {}
     for line in output.splitlines():
         if match := _LINE.fullmatch(line):
             found.setdefault(match["file"], {})[match["key"]] = match["value"]
-    return tuple(_entry(file, each.get("version", ""), each.get("options", "")) for file, each in found.items())
+    settings = found.pop("loader.conf", {})
+    entries = [_entry(file, each.get("version", ""), each.get("options", "")) for file, each in found.items()]
+    pattern = settings.get("preferred") or settings.get("default", "*")
+    default = max(entries, key=lambda each: (_matches(each.id, pattern), each.number), default=None)
+    return tuple(msgspec.structs.replace(each, default=each is default) for each in entries)
+
+
+def _matches(id_: str, pattern: str) -> bool:
+    """NixOS writes an entry's name, or `nixos-*`."""
+    return id_ in (pattern, f"{pattern}.conf") or (pattern.endswith("*") and id_.startswith(pattern[:-1]))
 
 
 def parse_list(output: bytes) -> tuple[BootEntry, ...]:

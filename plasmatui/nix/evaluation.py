@@ -7,7 +7,7 @@ import dataclasses
 import json
 import re
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
-from typing import Any, Final
+from typing import Final
 
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.command import CommandError
@@ -15,6 +15,7 @@ from plasmatui.nix import flake
 from plasmatui.nix.flake import Location
 from plasmatui.nix.programs import Ran, run_local
 from plasmatui.nix.tools import OutputError, find_tool, nix_environment
+from plasmatui.nix.turns import Show, turn
 
 LIMIT: Final = 600.0
 """Seconds for evaluating a configuration. Large ones take minutes."""
@@ -46,33 +47,23 @@ in b.mapAttrs (_: path: at path config) wanted"""
 
 
 def options_function(options: Iterable[str]) -> str:
-    """Return a Nix function from a configuration to the values of options; see `read_options`."""
+    """Return a Nix function from a configuration to the values of options, by their names.
+
+    An option that is absent, has no value or throws is null. `*` stands for each item of a list or attribute set:
+    `deployment.keys.*.destDir` gives `{"token": "/run/keys"}`. Name leaves this way, because a whole set may hold
+    secrets. Paths are not copied to the store, and a package is given by its name.
+    """
     wanted = {option: option.split(".") for option in options}
     if wrong := [option for option in wanted if not _OPTION.fullmatch(option)]:
         raise ValueError(f"found {wrong[0]!r}, expected the name of an option")
     return _OPTIONS.replace("WANTED", json.dumps(wanted))
 
 
-async def read_options(inventory: Inventory, at: Location, options: Iterable[str]) -> dict[str, Any]:
-    """Return options of a configuration by their names, from one call of nix.
-
-    An option that is absent, has no value or throws is None. `*` stands for each item of a list or attribute set:
-    `deployment.keys.*.destDir` gives `{"token": "/run/keys"}`. Name leaves this way, because a whole set may hold
-    secrets. Paths are not copied to the store, and a package is given by its name.
-
-    Raises:
-        CommandError: as `evaluate`.
-    """
-    function = options_function(options)
-    output = await evaluate(inventory, at, lambda nix, at: flake.apply_argv(nix, at, function))
-    try:
-        return flake.decode(output, dict[str, Any], "options of a configuration")
-    except OutputError as error:
-        raise CommandError("command-failed", f"the flake: {error}") from error
-
-
-async def evaluate(inventory: Inventory, at: Location, argv: Callable[[str, Location], Sequence[str]]) -> bytes:
-    """Run nix for a configuration, and return its output. `argv` gets the path of nix and the location.
+async def evaluate(
+    inventory: Inventory, at: Location, argv: Callable[[str, Location], Sequence[str]], show: Show = lambda _: None
+) -> bytes:
+    """Run nix for a configuration when it is its turn, and return its output. `argv` gets the path of nix and the
+    location.
 
     Raises:
         CommandError: nix is missing, failed or timed out; with the reason.
@@ -85,7 +76,7 @@ async def evaluate(inventory: Inventory, at: Location, argv: Callable[[str, Loca
         return await run_local(argv(nix, at), env, messages.keep)
 
     try:
-        async with asyncio.timeout(LIMIT):
+        async with turn(show), asyncio.timeout(LIMIT):
             ran = await run_at(at, nix, env, attempt)
     except TimeoutError:
         raise CommandError("timeout", f"the flake was not evaluated within {LIMIT:.0f} s") from None

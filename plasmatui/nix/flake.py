@@ -133,20 +133,15 @@ def parse_names(output: bytes) -> tuple[str, ...]:
     return decode(output, tuple[str, ...], "a list of names")
 
 
-def build_argv(nix: str, at: Location, *, wipe: bool = True) -> tuple[str, ...]:
-    """Build a node's system and disko's script: the one that wipes, or the one that only mounts."""
-    script = f"config.system.build.{'diskoScript' if wipe else 'mountScript'}"
-    return (nix, *FEATURES, "build", "--json", "--no-link", *JSON_LOG, *at.arguments(TOPLEVEL, script))
+def installed_parts(*, wipe: bool) -> tuple[str, ...]:
+    """Return the attributes of `system.build` that an installation needs."""
+    return ("toplevel", "diskoScript" if wipe else "mountScript")
 
 
-def system_argv(nix: str, at: Location) -> tuple[str, ...]:
-    """Build only a node's system."""
-    return (nix, *FEATURES, "build", "--json", "--no-link", *JSON_LOG, *at.arguments(TOPLEVEL))
-
-
-def there_argv(nix: str, at: Location, host: str) -> tuple[str, ...]:
-    """Build a node's system on `host` (`user@address`), in that host's store; see `copy_environment`."""
-    return (*system_argv(nix, at), "--eval-store", "auto", "--store", f"ssh-ng://{host}")
+def parts_argv(nix: str, at: Location, parts: Sequence[str]) -> tuple[str, ...]:
+    """Evaluate and build attributes of a configuration's `system.build`."""
+    paths = (f"config.system.build.{part}" for part in parts)
+    return (nix, *FEATURES, "build", "--json", "--no-link", *JSON_LOG, *at.arguments(*paths))
 
 
 def toplevel_argv(nix: str, at: Location) -> tuple[str, ...]:
@@ -188,7 +183,7 @@ def parse_outputs(output: bytes) -> tuple[str, ...]:
 
 
 def parse_built(output: bytes) -> Built:
-    """Parse the output of `build_argv` or `system_argv`.
+    """Parse the output of `parts_argv`.
 
     The results are identified by name, since nix may change their order: NixOS names a system
     `nixos-system-NAME-VERSION`.

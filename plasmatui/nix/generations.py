@@ -29,7 +29,7 @@ class Generation(msgspec.Struct, frozen=True):
     """One generation of the system profile.
 
     Attributes:
-        date: Unix seconds; None when not known. Some nixos-rebuild print the node's local time, which is read as UTC.
+        date: Unix seconds; None when not known. nixos-rebuild-ng prints the node's local time, which is read as UTC.
         version: of NixOS ("25.11.20251115.abc1234"). kernel: its version. revision: of the configuration, or "".
         path: store path, if it was read from the links.
     """
@@ -165,18 +165,27 @@ def unit_argv(unit: str) -> tuple[str, ...]:
     """Print the state of an activation; see `parse_unit`."""
     return (
         *("systemctl", "show", _unit(unit)),
-        "--property=LoadState,ActiveState,Result,ExecMainCode,ExecMainStatus",
+        "--property=LoadState,ActiveState,Result,ExecMainCode,ExecMainStatus,Job",
     )
 
 
-def unit_log_argv(unit: str, *, follow: bool = False) -> tuple[str, ...]:
-    more = ("--follow", "--lines=all") if follow else ()
-    return ("journalctl", f"--unit={_unit(unit)}", "--output=cat", "--no-pager", *more)
+_RUNS: Final = """systemctl show "$1" --property=ActiveState,Job | grep -qE '^(ActiveState=activating|Job=[1-9])'"""
 
 
-def release_argvs(unit: str) -> tuple[tuple[str, ...], ...]:
-    """Remove the unit of a finished activation. Only one of the two commands applies; both may fail."""
-    return (("systemctl", "stop", _unit(unit)), ("systemctl", "reset-failed", _unit(unit)))
+def wait_argv(unit: str, seconds: int) -> tuple[str, ...]:
+    """Wait on the node until an activation has ended, for at most `seconds`."""
+    return ("timeout", str(seconds), "sh", "-c", f"while {_RUNS}; do sleep 1; done", "sh", _unit(unit))
+
+
+def unit_log_argv(unit: str) -> tuple[str, ...]:
+    """Print what an activation has printed, including the lines that the journal has not stored yet."""
+    script = 'journalctl --sync; journalctl --unit="$1" --output=cat --no-pager --lines=5000'
+    return ("sh", "-c", script, "sh", _unit(unit))
+
+
+def release_argv(unit: str) -> tuple[str, ...]:
+    """Remove the unit of an activation, unless that still runs. It may fail."""
+    return ("sh", "-c", f'{_RUNS} || systemctl stop "$1"; systemctl reset-failed "$1"', "sh", _unit(unit))
 
 
 class UnitState(msgspec.Struct, frozen=True):
@@ -199,7 +208,7 @@ def parse_unit(output: str) -> UnitState:
         raise OutputError("properties of a unit", output)
     if entries.get("LoadState") == "not-found":
         return UnitState(known=False, running=False)
-    if entries["ActiveState"] in ("activating", "reloading", "deactivating"):
+    if entries["ActiveState"] in ("activating", "reloading", "deactivating") or entries.get("Job", "").strip("0"):
         return UnitState(known=True, running=True)
     try:
         status = int(entries.get("ExecMainStatus", "0"))
@@ -210,76 +219,6 @@ def parse_unit(output: str) -> UnitState:
     if code == 0 and entries.get("Result", "success") != "success":
         code = 1
     return UnitState(known=True, running=False, code=code)
-
-
-class Outcome(msgspec.Struct, frozen=True):
-    """Meaning of an exit code of switch-to-configuration.
-
-    Attributes:
-        switched: whether the new system is active (or, for `boot`, selected).
-        word: "done", "units-failed", "activation-failed", "refused", or "reboot-needed": the system can be booted but
-            not activated live, and nothing was changed.
-        units: failed units, if the output names them.
-        evidence: lines that show the failure. remedy: what to do, if known.
-    """
-
-    switched: bool
-    word: str
-    message: str
-    evidence: tuple[str, ...] = ()
-    remedy: str = ""
-    units: tuple[str, ...] = ()
-
-
-NOT_LIVE: Final = "it cannot be activated live"
-"""Start of the message for a system that needs a reboot."""
-
-_CHECK: Final = re.compile(r"Pre-switch check '([^']+)' failed")
-_INHIBITOR: Final = re.compile(r"^\s*([\w.-]+) ?: (.+ -> .+)$", re.MULTILINE)
-
-
-_BROKER: Final = "etc/systemd/system/dbus-broker.service"
-
-
-def bus_argv(toplevel: str) -> tuple[str, ...]:
-    """Check whether the active system and another one use dbus-broker; see `parse_bus`."""
-    return ("ls", "-d", f"/run/current-system/{_BROKER}", f"{toplevel}/{_BROKER}")
-
-
-def parse_bus(output: str) -> str:
-    """Return why a live switch would break D-Bus, from the output of `bus_argv`, or "" if it would not. Systems up
-    to 25.11 do not record their D-Bus implementation, so nothing prevents its replacement while it runs."""
-    return f"{NOT_LIVE}: its D-Bus is another one" if len(output.split()) == 1 else ""
-
-
-def explain_code(code: int, output: str = "") -> Outcome:
-    """Explain an exit code of switch-to-configuration (nixpkgs, switch-to-configuration-ng).
-
-    Args:
-        output: its output. Code 1 may only mean that it refuses to replace a running component.
-    """
-    if code == 0:
-        return Outcome(True, "done", "the system is activated")
-    if code == 4:
-        text = "the system is activated, but some of its units failed"
-        return Outcome(True, "units-failed", text, units=failed_units(output))
-    if code == 100:
-        return Outcome(False, "reboot-needed", f"{NOT_LIVE}: its init is another one")
-    if code == 1 and "Pre-switch checks failed" in output and set(_CHECK.findall(output)) <= {"switchInhibitors"}:
-        changed = "; ".join(f"{name}: {values}" for name, values in _INHIBITOR.findall(output)[:4])
-        text = f"{NOT_LIVE}{f': {clean_line(changed, 200)}' if changed else ''}"
-        return Outcome(False, "reboot-needed", text)
-    if code == 2:
-        return Outcome(False, "activation-failed", "the activation script failed")
-    return Outcome(False, "refused", f"switch-to-configuration ended with code {code}")
-
-
-def failed_units(output: str) -> tuple[str, ...]:
-    """Return the names of the units that an activation reports as failed."""
-    found: dict[str, None] = {}
-    for line in re.findall(r"warning: the following units failed: (.+)", output):
-        found |= dict.fromkeys(clean_line(name.strip(), 120) for name in line.split(",") if name.strip())
-    return tuple(found)
 
 
 def _unit(unit: str) -> str:

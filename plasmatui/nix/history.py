@@ -18,10 +18,14 @@ PROFILES: Final = "/nix/var/nix/profiles"
 MARKS: Final = "/nix/var/plasmatui"
 """A link for each marked system, named as the system. Its target is the mark, and its time says when that was set."""
 
-MAX_GENERATIONS: Final = 1000
-"""Only the newest are considered: their paths must fit into one command line (128 KiB on Linux)."""
+_LINKS: Final = (f"{PROFILES}/system-*-link", f"{PROFILES}/system-profiles/*-link")
+_INITS: Final = " ".join(f"{pattern}/init" for pattern in _LINKS)
 
-LINKS_ARGV: Final = ("find", PROFILES, MARKS, "-maxdepth", "2", "-type", "l", "-printf", r"%p\t%T@\t%l\n")
+ARGVS: Final = (
+    ("find", PROFILES, MARKS, "-maxdepth", "2", "-type", "l", "-printf", r"%p\t%T@\t%l\n"),
+    ("sh", "-c", rf"printf '%s\n' {_INITS}; realpath --canonicalize-missing -- {_INITS}"),
+)
+"""Print the links of profiles and marks; then the `init` of each generation, and after them their real paths."""
 
 _ROOTS: Final = "/nix/var/nix/gcroots/plasmatui"
 _GENERATION: Final = re.compile(rf"{PROFILES}/(?:system|system-profiles/([\w.-]+))-(\d{{1,9}})-link")
@@ -48,12 +52,6 @@ class Entry:
 
     def __str__(self) -> str:
         return f"generation {self.number}" + (f" of the profile {self.profile}" if self.profile else "")
-
-
-def generation_links(links: Links) -> list[str]:
-    """Return the links that are generations, newest first."""
-    found = (path for path in links if _GENERATION.fullmatch(path))
-    return sorted(found, key=lambda path: -links[path][0])[:MAX_GENERATIONS]
 
 
 def inits_argv(paths: Sequence[str]) -> tuple[str, ...]:

@@ -19,6 +19,7 @@ from plasmatui.nix.failures import explain
 from plasmatui.nix.jsonlog import BuildLog, BuildProgress
 from plasmatui.nix.programs import Ran, run_local
 from plasmatui.nix.tools import OutputError
+from plasmatui.nix.turns import turn
 
 PREFIX: Final = "netboot-"
 ATTRIBUTES: Final = ("toplevel", "kernel", "netbootRamdisk", "netbootIpxeScript")
@@ -130,7 +131,7 @@ async def _run(argv: Sequence[str], env: Mapping[str, str], log: BuildLog, on_pr
         on_progress(log.progress)
 
     try:
-        async with asyncio.timeout(limit):
+        async with turn(), asyncio.timeout(limit):
             ran = await run_local(argv, env, take)
     except TimeoutError:
         failure = explain(None, log.printed)

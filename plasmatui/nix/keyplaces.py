@@ -23,7 +23,7 @@ OPTIONS: Final = (
     *("sops.gnupg.home", "age.secrets.*.file", "age.identityPaths", "preservation.enable"),
     *(f"{store}.{part}" for store, parts in _STORES.items() for part in ("enable", "persistentStoragePath", *parts)),
 )
-"""What `read_places` needs; see `evaluation.read_options`."""
+"""What `read_places` needs; see `evaluation.options_function`."""
 
 
 @dataclass(frozen=True)

@@ -51,13 +51,17 @@ class Changes(msgspec.Struct, frozen=True):
     before: int
     after: int
 
+    @property
+    def growth(self) -> int:
+        return self.after - self.before
+
     def __str__(self) -> str:
-        grown = self.after - self.before
-        verb = "grows" if grown >= 0 else "shrinks"
-        size = f"the system {verb} by {units.size(abs(grown))} to {units.size(self.after)}"
         count = len(self.packages)
         words = "1 package changes" if count == 1 else f"{count or 'no'} packages change"
-        return f"{size}; {words}"
+        if abs(self.growth) < NOTABLE:
+            return words
+        verb = "grows" if self.growth > 0 else "shrinks"
+        return f"the system {verb} by {units.size(abs(self.growth))} to {units.size(self.after)}; {words}"
 
 
 def closure_argv(nix: str, path: str) -> tuple[str, ...]:

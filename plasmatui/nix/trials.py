@@ -1,12 +1,11 @@
-"""Try a system before making it permanent: activate it with an automatic rollback, or boot it once.
+"""Try a system before making it permanent: activate it with an automatic rollback.
 
 The commands run on the node. Sources: switch-to-configuration-ng, systemd-run(1), systemd.timer(5), systemd.service(5),
-systemd.unit(5) ("After="), bootctl(1). The rollback that is prepared first follows deploy-rs ("magic rollback").
+systemd.unit(5) ("After="). The rollback that is prepared first follows deploy-rs ("magic rollback").
 """
 
 from __future__ import annotations
 
-import re
 from typing import Final
 
 ARM_DELAY: Final = 30
@@ -14,14 +13,6 @@ ARM_DELAY: Final = 30
 
 TRIAL_LIMIT: Final = 900
 """Seconds after which systemd ends an activation on the node."""
-
-COMPARED: Final = ("kernel", "initrd", "kernel-modules")
-PARAMETERS: Final = "kernel-params"
-BOOTED: Final = "/run/booted-system"
-GRUB_MENU: Final = "/boot/grub/grub.cfg"
-GRUB_ENVIRONMENT: Final = "/boot/grub/grubenv"
-GRUB_KEEPS: Final = "Detected GRUB environment block"
-"""From the warning of grub-reboot that GRUB cannot clear its choice, so that it would hold for every later boot."""
 
 
 def activate_argv(unit: str, toplevel: str, action: str) -> tuple[str, ...]:
@@ -64,45 +55,9 @@ def disarm_argvs(unit: str) -> tuple[tuple[str, ...], ...]:
     return (("systemctl", "stop", timer), ("systemctl", "stop", unit), ("systemctl", "reset-failed", unit))
 
 
-def back_state_argv(unit: str) -> tuple[str, ...]:
-    """Print the state of the rollback. Its SubState is "start" while it activates the old system; do not stop it
-    then."""
-    return ("systemctl", "show", unit, "--property=SubState", "--value")
-
-
-def kernel_argv(toplevel: str) -> tuple[str, ...]:
-    """Print the real paths of the kernels of the booted system and of another one; see `parse_kernels`."""
-    return (
-        *("realpath", "--canonicalize-missing", "--"),
-        *(f"{base}/{part}" for part in COMPARED for base in (BOOTED, toplevel)),
-    )
-
-
-def parse_kernels(output: str) -> tuple[str, ...]:
-    """Return the differences from the output of `kernel_argv`; all parts if it is malformed."""
-    lines = output.splitlines()
-    if len(lines) != 2 * len(COMPARED):
-        return COMPARED
-    return tuple(part for part, old, new in zip(COMPARED, lines[::2], lines[1::2], strict=True) if old != new)
-
-
-def grub_entry(menu: str, number: int) -> str:
-    """Return the name of a generation for `grub-reboot`, from the menu that nixpkgs' install-grub.pl writes:
-    "SUBMENU>TITLE"; "" if it is missing."""
-    entry = re.search(rf'^[ \t]*menuentry "([^">]* - Configuration {number}(?: [^">]*)?)"', menu, re.MULTILINE)
-    if entry is None:
-        return ""
-    above = re.findall(r'^[ \t]*submenu "([^">]*)"', menu[: entry.start()], re.MULTILINE)
-    return f"{above[-1]}>{entry[1]}" if above else entry[1]
-
-
-def grub_once_argv(entry: str) -> tuple[str, ...]:
-    """Boot a GRUB entry once. GRUB then clears it in `/boot/grub/grubenv`, which it cannot write on RAID or LVM."""
-    return ("grub-reboot", entry)
-
-
-GRUB_FORGET_ARGV: Final = ("grub-editenv", GRUB_ENVIRONMENT, "unset", "next_entry")
-"""Cancel the one-time boot of a GRUB entry."""
+def not_going_back_argv(unit: str) -> tuple[str, ...]:
+    """Fail while the rollback activates the old system; it must not be stopped then."""
+    return ("sh", "-c", '! systemctl show "$1" --property=SubState --value | grep -qx start', "sh", unit)
 
 
 def _script(toplevel: str) -> str:

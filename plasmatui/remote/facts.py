@@ -8,7 +8,7 @@ import time
 import weakref
 from typing import TYPE_CHECKING, Final
 
-from plasmatui.model.command import CommandError
+from plasmatui.model.command import CommandError, Completed
 from plasmatui.model.facts import Identity, SystemFacts, SystemKind
 from plasmatui.text import clean_line
 
@@ -24,8 +24,9 @@ _BOOTED, _RUNNING = "/run/booted-system", "/run/current-system"
 _BOOT_ID, _HOSTNAME = "/proc/sys/kernel/random/boot_id", "/proc/sys/kernel/hostname"
 _RELEASE: Final = "/etc/os-release"
 _DMI: Final = "/sys/class/dmi/id"  # only root can read UUID and serial number
+_PARAMETERS: Final = (f"{_BOOTED}/kernel-params", f"{_PROFILE}/kernel-params")
 _FILES: Final = (
-    *(_BOOT_ID, _HOSTNAME, _RELEASE, f"{_RUNNING}/nixos-version"),
+    *(_BOOT_ID, _HOSTNAME, _RELEASE, f"{_RUNNING}/nixos-version", *_PARAMETERS),
     *(f"{_DMI}/product_uuid", f"{_DMI}/product_serial", f"{_DMI}/product_name"),
     # A bond gives all its ports one address; each port's own is the second file.
     *("/sys/class/net/*/address", "/sys/class/net/*/bonding_slave/perm_hwaddr"),
@@ -70,10 +71,15 @@ async def read_facts(host: Host) -> tuple[Identity, SystemFacts]:
             raise
         _REFUSING.add(host)
         return await read_facts(host)
+    return facts_of(host.node, ran)
+
+
+def facts_of(node: str, ran: Completed) -> tuple[Identity, SystemFacts]:
+    """The same from the result of `FACTS_ARGV`."""
     output = ran.out.decode(errors="replace")
     if (found := parse_facts(output, time.time())) is None:
         shown = clean_line(ran.err.decode(errors="replace") or output, 120)
-        raise CommandError("command-failed", f"{host.node}: what it runs cannot be read: {shown or 'no output'}")
+        raise CommandError("command-failed", f"{node}: what it runs cannot be read: {shown or 'no output'}")
     return found
 
 
@@ -85,7 +91,7 @@ def parse_facts(output: str, at: float) -> tuple[Identity, SystemFacts] | None:
     files: dict[str, list[str]] = {}
     for line in sections[0]:
         path, _, text = line.partition(":")
-        files.setdefault(path, []).append(clean_line(text.strip(), 200))
+        files.setdefault(path, []).append(text if path in _PARAMETERS else clean_line(text.strip(), 200))
     first = {path: lines[0] for path, lines in files.items()}
     macs = {text for path, text in first.items() if path.startswith("/sys/class/net/") and _MAC.fullmatch(text)}
     identity = Identity(
@@ -109,6 +115,7 @@ def parse_facts(output: str, at: float) -> tuple[Identity, SystemFacts] | None:
     links = parse_links(sections[2])
     specialisation, base = _specialisation(running, (profile, sections[3]), (booted, sections[4]))
     own_profile = _in_newer_profile(base, links)
+    differs = paths[3::2] != paths[4::2] or first.get(_PARAMETERS[0]) != first.get(_PARAMETERS[1])
     number = re.search(r"-(\d+)-link$", links.get(_PROFILE, (0.0, ""))[1])
     return identity, SystemFacts(
         at,
@@ -125,7 +132,7 @@ def parse_facts(output: str, at: float) -> tuple[Identity, SystemFacts] | None:
         version=first.get(f"{_RUNNING}/nixos-version", ""),
         revision=_revision(sections[5]),
         # A container has no booted system, and nothing to reboot into.
-        reboot_needed=bool(booted and profile) and not own_profile and paths[3::2] != paths[4::2],
+        reboot_needed=bool(booted and profile) and not own_profile and differs,
     )
 
 

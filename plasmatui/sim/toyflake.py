@@ -47,6 +47,7 @@ class NodeConfiguration(msgspec.Struct, omit_defaults=True):
         version, kernel: if they differ from the flake's.
         broken: its build fails. flaw: the built system has a problem: see `Toplevel`.
         options: values of further NixOS options by the name that is asked for, such as `services.openssh.ports`.
+        parameters: of its kernel, in addition to the usual ones.
     """
 
     profile: str = "worker"
@@ -60,6 +61,7 @@ class NodeConfiguration(msgspec.Struct, omit_defaults=True):
     broken: bool = False
     flaw: str = ""
     options: dict[str, Any] = {}
+    parameters: str = ""
 
 
 class Flake(msgspec.Struct):
@@ -93,7 +95,7 @@ class Flake(msgspec.Struct):
         """Return the system of a node, or of a netboot image. `drivers`: see `drivers_of`."""
         node = self.configuration(name)
         version, kernel = node.version or self.version, node.kernel or self.kernel
-        return make_toplevel(name, version, kernel, tuple(node.services), node.flaw, drivers)
+        return make_toplevel(name, version, kernel, tuple(node.services), node.flaw, drivers, node.parameters)
 
     def disko(self, name: str, mode: str) -> DiskoScript:
         """Return the disko script of a node: `disko` wipes, `format` and `mount` do not."""

@@ -157,7 +157,6 @@ async def rig(inventory_file: Path, cluster: Cluster, monkeypatch: pytest.Monkey
     async def read_configuration(*_: object) -> Configuration:
         return Configuration(Layout())
 
-    monkeypatch.setattr(needs, "find_tool", lambda name, _: name)
     monkeypatch.setattr(needs, "read_configuration", read_configuration)
     made = Rig(inventory_file, cluster)
     yield made

@@ -52,7 +52,7 @@ def test_running_specialisation_is_kept(container: Node) -> None:
     container.wait_until_healthy()
     new = container.lab.next_system(specialisation="gpu")
     assert container.update() == 0
-    assert (container.running(), container.default()) == (f"{new}-gpu", new)
+    assert container.running() == container.default() == f"{new}-gpu"
 
 
 def test_ssh_port_is_moved_on_purpose_and_the_plan_names_the_restart(container: Node) -> None:

@@ -40,6 +40,12 @@ def test_unit_that_cannot_start_is_undone(shared_container: Node) -> None:
     assert_undone(shared_container, shared_container.lab.next_system(etcdFlags="--no-such-flag"), "etcd|kv")
 
 
+def test_unit_whose_start_job_fails_is_undone(shared_container: Node) -> None:
+    """It is inactive then, and not failed."""
+    broken = shared_container.lab.next_system(extraService="ExecStart=/bin/sleep 999\n[Unit]\nRequisite=nothing.target")
+    assert_undone(shared_container, broken, "extra")
+
+
 @pytest.mark.parametrize("settings", [{"sshPort": "2222"}, {"network": "Address=192.0.2.99/24"}], ids=["port", "ip"])
 def test_system_that_locks_ssh_out_is_undone(shared_container: Node, settings: dict[str, str]) -> None:
     assert_undone(shared_container, shared_container.lab.next_system(**settings), "SSH|ssh", "--confirm-ssh", "10")

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+
 import pytest
 
 from tests.lab.node.marks import REAL_NODE
@@ -15,7 +17,8 @@ SETTLE = 60
 
 @pytest.mark.vm(loader="grub")
 def test_new_initrd_is_activated_live_then_booted_once_by_grub_and_no_next_entry_is_left(vm: Node) -> None:
-    new = vm.lab.next_system(initrdTag="1")
+    """A generation with a specialisation is a submenu within the submenu of all generations."""
+    new = vm.lab.next_system(initrdTag="1", specialisation="debug")
     assert vm.update("--soak", "1", settle=SETTLE) == 0
     assert vm.booted() == new
     vm.assert_runs(new)
@@ -25,9 +28,10 @@ def test_new_initrd_is_activated_live_then_booted_once_by_grub_and_no_next_entry
 
 
 # The longest comes second, since two workers get the tests in turns.
-@pytest.mark.vm
+@pytest.mark.vm(entry_limit=2)
 def test_systemd_boot_starts_a_new_system_once_and_keeps_only_a_good_one(vm: Node) -> None:
-    """Both on one machine, since a boot takes a minute."""
+    """Both on one machine, since a boot takes a minute. The rejected generation would push the first one out of the
+    menu, so that is added again as generation 3."""
     vm.lab.next_system(kernelParams="root=/dev/vdb9")
     assert vm.update("--reboot", "instead", settle=SETTLE) == 1
     assert vm.lab.console.read_bytes().count(b"] Kernel panic - not syncing") == 1
@@ -40,8 +44,26 @@ def test_systemd_boot_starts_a_new_system_once_and_keeps_only_a_good_one(vm: Nod
     vm.assert_runs(new)
     assert vm.lab.bmc.power_cuts() == 1
     # The loader names the entry that it started, and where the choice came from is gone.
-    assert "nixos-generation-3.conf" in vm.ssh("tr -d '\\0' < /sys/firmware/efi/efivars/LoaderEntrySelected-*")
+    assert "nixos-generation-4.conf" in vm.ssh("tr -d '\\0' < /sys/firmware/efi/efivars/LoaderEntrySelected-*")
     assert vm.ssh("ls /sys/firmware/efi/efivars | grep -cE '^LoaderEntry(OneShot|Default)' || true") == "0"
+
+
+@pytest.mark.skipif("PLASMATUI_MORE_BOOTS" not in os.environ, reason="on request: PLASMATUI_MORE_BOOTS is not set")
+@pytest.mark.parametrize(
+    "_", [pytest.param(each, marks=pytest.mark.vm(loader=each, entry_limit=2)) for each in ("grub", "systemd-boot")]
+)
+def test_kernel_that_panics_ends_on_the_old_system_under_nested_menus_and_an_entry_limit(vm: Node, _: str) -> None:
+    """Generation 2 is there as after a failed update."""
+    vm.lab.next_system()
+    profile = "nix-env -p /nix/var/nix/profiles/system"
+    vm.ssh(f"{profile} --set {vm.copy_system()}; {profile} --switch-generation 1")
+    vm.ssh("/run/current-system/bin/switch-to-configuration boot")
+    vm.lab.next_system(kernelParams="root=/dev/vdb9", specialisation="debug")
+    assert vm.update("--reboot", "instead", settle=SETTLE) == 1
+    assert vm.lab.console.read_bytes().count(b"] Kernel panic - not syncing") == 1
+    assert vm.lab.bmc.power_cuts() == 1
+    assert vm.booted() == FIRST
+    vm.assert_runs(FIRST)
 
 
 @pytest.mark.vm(blank=True, installer=True)

@@ -235,17 +235,6 @@ def test_node_that_refuses_the_login_keeps_its_power(rack, operator, node, monke
     assert operator.run(UndrainOrder(), node).state is DONE
 
 
-def test_grub_on_raid_keeps_no_choice(rack):
-    node = workers(rack, uefi=False)[0]
-    system = system_of(rack, node)
-    rack.rack.fault(node, "grub-on-raid")
-    record = update(rack, node, kernel="6.12.77")
-    assert record.state is DONE, told(record)
-    assert "no one-time boot" in record.nodes[0].message
-    assert update(rack, node).state is DONE
-    assert (system.oneshot, system.chosen) == (None, system.profile)
-
-
 def test_loader_that_boots_the_newest_generation_keeps_no_efi_variable(rack, node):
     system = system_of(rack, node)
     was = system.current

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import signal
 import subprocess
 
@@ -60,11 +61,11 @@ def test_update_builds_with_progress_and_lists_each_distinct_system(rack):
     async def plan(**options):
         async with await EngineClient.connect(rack.socket, kind="cli") as client:
             made = await client.plan(wire.PlanOrder(UpdateOrder(), ("node02", "node03"), **options), shown.append)
-        return ["6.18.1" in " ".join(node.notes) for node in made.nodes]
+        return ["6.18.1" in " ".join(node.details) for node in made.nodes]
 
     assert (rack.do(plan(unattended=True)), shown) == ([False, False], [])
     assert rack.do(plan()) == [False, True]
-    assert any(text.startswith("building systems, 0 of 2 done") for text in shown)
+    assert any(re.match(r"0 of 2 systems built; \d of \d evaluated", text) for text in shown)
 
 
 def test_client_cannot_name_another_source_than_the_inventory(rack):

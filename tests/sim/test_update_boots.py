@@ -58,7 +58,7 @@ def test_another_d_bus_is_booted_and_not_switched_to(rack: Site, operator: Opera
     release(rack, 10, "6.12.95")
     assert operator.run(order, name).state is DONE
     newer = release(rack, 10, "6.12.95", of="26.05")
-    notes = " ".join(operator.plan(order, name).nodes[0].notes)
+    notes = " ".join(operator.plan(order, name).nodes[0].details)
     assert "the system grows by 300 kB" in notes
     assert all(text in notes for text in ("dbus 1.14.10 -> none, -600 kB", "plasmavmc 25.05 -> 26.05"))
     part = booted(rack, operator, name, newer)

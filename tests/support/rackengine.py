@@ -38,7 +38,7 @@ from plasmatui.model.node import BmcState, ConsoleState
 from plasmatui.model.operation import NodeRecord, OperationRecord, Order, Plan
 from plasmatui.model.words import BmcStatus, ConsoleStatus, Power, PowerAction
 from plasmatui.nix import evaluation, job, programs
-from plasmatui.operations.install import flake, system_copy
+from plasmatui.operations.install import flake, nix_calls, system_copy
 from plasmatui.operations.update import packages
 from plasmatui.paths import engine_paths
 from plasmatui.sim.bmc.boot_flags import BootFlags
@@ -313,7 +313,7 @@ class Programs:
         patch.setattr(sim_nix, "ssh_options", lambda: shlex.split(_ENVIRONMENT.get().get("NIX_SSHOPTS", "")))
         front = sshclient.front_arguments
         patch.setattr(sshclient, "front_arguments", lambda: front(_ENVIRONMENT.get({}).get("PATH")))
-        for module in (evaluation, flake, packages, programs, system_copy):
+        for module in (evaluation, flake, nix_calls, packages, programs, system_copy):
             patch.setattr(module, "run_local", self._run_local)
         patch.setattr(job, "start", self._start)
         patch.setattr(job, "is_alive", lambda process: process.pid in self._running)

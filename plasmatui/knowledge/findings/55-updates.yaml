@@ -10,6 +10,26 @@ findings:
     example:
       - 'warning: the following units failed: plasmavmc.service'
 
+  - id: activation-refused
+    severity: error
+    cause: The node did not begin to activate the new system. That system is not marked as rejected.
+    remedy: >-
+      Wait until the other tool's activation has ended, or correct what the failed pre-switch check reports. Then give
+      the order again.
+    seen: switch-to-configuration cannot take its lock, or one of its pre-switch checks fails.
+    example:
+      - 'node04: another activation is running on the node; nothing was changed on it'
+
+  - id: no-way-back
+    severity: error
+    cause: The new system needs a reboot, and the node could not return to its old one if that fails. It was not rebooted.
+    remedy: >-
+      Correct what the message names, such as a `configurationLimit` of 1. Or make sure that you can reach the node's
+      console, and give `--without-way-back`.
+    seen: The boot loader cannot boot a system once, or its files do not name the old system as the default.
+    example:
+      - 'node04: no way back from its reboot: its /boot is on RAID, where GRUB cannot clear a choice for one boot'
+
   - id: generation-missing
     severity: error
     cause: The node does not have the generation that was asked for. Nothing was changed.

@@ -38,6 +38,14 @@ Confirm = Annotated[
     ),
 ]  # fmt: skip
 AnyTime = Annotated[bool, Option("--any-time", "Do not wait for a maintenance window.")]
+WithoutWayBack = Annotated[
+    bool,
+    Option(
+        "--without-way-back",
+        "Reboot also a node whose boot loader cannot boot a system once. If it does not boot, you need its console.",
+        title="without a way back", keys="u", choices={False: "no", True: "yes"},
+    ),
+]  # fmt: skip
 
 
 @order("Roll out an update", "to the systems of the flake, rolling", level=2, key="O", paced=False)
@@ -78,6 +86,7 @@ class UpdateOrder(BaseOrder, frozen=True, tag="update"):
     ssh_port: Annotated[
         int, Option("--ssh-port", "The port to which the new system moves sshd.", "PORT", least=1, most=65535)
     ] = 0
+    without_way_back: WithoutWayBack = False
 
     def wrong(self) -> str:
         if self.next_boot and self.reboot in (RebootRule.ALWAYS, RebootRule.INSTEAD):
@@ -168,6 +177,7 @@ class RollbackOrder(BaseOrder, frozen=True, tag="rollback"):
     """Nodes with pods or jobs, which come after the empty ones, filled in by the plan."""
     targets: tuple[RollbackTarget, ...] = ()
     """What each node returns to, filled in by the plan. It stays the same in a new plan and in a retry."""
+    without_way_back: WithoutWayBack = False
 
     def turns(self, copies: int) -> str:
         """See `BaseOrder.turns`."""

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Final
 
 import msgspec
 
+from plasmatui.inventory.catalogue import KINDS
 from plasmatui.inventory.inventory import Inventory, Service
 from plasmatui.nix.generations import PROFILE
 from plasmatui.operations.runner.endings import NodeFailedError
@@ -67,6 +68,8 @@ async def look_at(host: Host, services: Sequence[Service]) -> NodeData:
 
 async def _service(host: Host, service: Service) -> ServiceData:
     path = await real_path(host, service.data)
+    if path is None and service.data == KINDS["consul"].data:
+        path = await real_path(host, "/var/lib/consul")  # where NixOS keeps it
     if path is None:
         text = f"{host.node}: {service.name} has no {service.data}; services.{service.name}.data names another"
         raise NodeFailedError("data-missing", text)

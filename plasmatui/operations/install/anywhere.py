@@ -174,7 +174,7 @@ class Calls:
         return parse_caches(ran.out.decode(errors="replace"))
 
     async def _mount(self, run: JobRun) -> None:
-        script = (await build(self.work, self.tools.nix, wipe=False)).script
+        script = (await build(self.work, wipe=False)).script
         await self._call(run, Phase.MOUNT, mount=script)
 
     def _run(self, phase: Phase) -> JobRun:

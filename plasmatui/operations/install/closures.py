@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Any
 
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.operation import Step
@@ -10,9 +11,11 @@ from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import Stage
 from plasmatui.nix import flake
 from plasmatui.nix.copying import Pace, of_log
+from plasmatui.nix.derivations import SYSTEM
 from plasmatui.nix.jsonlog import BuildLog
 from plasmatui.nix.tools import find_tool, tool_path
-from plasmatui.operations.install.flake import BUILD_LIMIT, build_system, build_there, environment, where
+from plasmatui.operations.install.flake import BUILD_LIMIT, environment, where
+from plasmatui.operations.install.nix_calls import Nix
 from plasmatui.operations.runner.endings import NodeFailedError, explained
 from plasmatui.operations.runner.local_jobs import JobRun
 from plasmatui.operations.runner.site import Site
@@ -54,25 +57,22 @@ def closure_steps(node: str, site: Site, *, substitute: bool = False) -> tuple[S
     )
 
 
-async def build_closure(work: NodeWork) -> str:
-    """Return the store path of the node's system. After a restart, the engine reuses what it built for this
-    operation.
+async def build_closure(work: NodeWork, wanted: Sequence[str]) -> tuple[str, dict[str, Any] | None]:
+    """Return the store path of the node's system, and the `wanted` options of its configuration. After a restart, the
+    engine reuses what it built for this operation, and the options are None.
 
     Raises:
         NodeFailedError: "install-flake-missing", "build-failed" ...
     """
-    return await work.remember("build", lambda: _build(work), str)
+    options = None
 
+    async def build() -> str:
+        nonlocal options
+        nix = Nix.of(work) if work.is_planned("copy") else Nix.of(work, *await _reach(work))
+        built, options = await nix.build(SYSTEM, wanted)
+        return built.toplevel
 
-async def _build(work: NodeWork) -> str:
-    inventory = work.site.inventory()
-    nix = str(find_tool("nix", inventory))
-    work.progress("waits for other builds")
-    async with work.site.building:
-        if work.is_planned("copy"):
-            return await build_system(work.node, inventory, nix, work)
-        host, env = await _reach(work)
-        return await build_there(work.node, inventory, nix, host, env, work)
+    return await work.remember("build", build, str), options
 
 
 def builds_itself(node: str, inventory: Inventory) -> bool:

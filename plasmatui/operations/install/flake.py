@@ -4,9 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import os
-from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Protocol, TypeVar
 
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.operation import Step
@@ -14,33 +12,18 @@ from plasmatui.model.step import Phase
 from plasmatui.nix import flake
 from plasmatui.nix.anywhere import JSON_LOG_SINCE, Features, parse_help
 from plasmatui.nix.configuration import Configuration, configuration_argv, parse_configuration
-from plasmatui.nix.evaluation import run_at
-from plasmatui.nix.flake import Built, Location
-from plasmatui.nix.jsonlog import BuildLog
-from plasmatui.nix.programs import Ran, run_local
+from plasmatui.nix.flake import Built
+from plasmatui.nix.programs import run_local
 from plasmatui.nix.tools import OutputError, find_tool, nix_environment, parse_version
-from plasmatui.operations.runner.endings import NodeFailedError, explained
+from plasmatui.operations.install.nix_calls import BUILD_LIMIT as BUILD_LIMIT
+from plasmatui.operations.install.nix_calls import Listener as Listener  # released under this module
+from plasmatui.operations.install.nix_calls import Nix
+from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.work import NodeWork
 
-T = TypeVar("T")
-
-
-class Listener(Protocol):
-    """Receives the output of nix: one node's part of an operation."""
-
-    def progress(self, text: str, percent: float | None = None) -> None: ...
-
-    def log(self, text: str) -> None: ...
-
-
 EVAL_LIMIT = 600.0
 """Seconds for evaluating a configuration. Large ones take minutes."""
-
-BUILD_LIMIT = 3 * 3600.0
-
-MOST_LIVE = 5000
-"""Lines of nix that are logged while it runs. Of more, only the last ones follow: the log has room for later steps."""
 
 VERSION_LIMIT = 30.0
 
@@ -121,105 +104,27 @@ def environment(inventory: Inventory) -> dict[str, str]:
     return nix_environment(inventory)
 
 
-async def read_configuration(
-    node: str, inventory: Inventory, nix: str, listener: Listener | None = None
-) -> Configuration:
+async def read_configuration(nix: Nix) -> Configuration:
     """Return the parts of the node's configuration that an installation needs.
 
     Raises:
         NodeFailedError: "install-flake-missing": the flake does not contain the node, or it cannot be evaluated.
     """
-    ran = await _nix(node, inventory, nix, lambda at: configuration_argv(nix, at, inventory.services), listener)
-    return _parsed(node, lambda: parse_configuration(ran.out))
+    services = nix.site.inventory().services
+    output = await nix.evaluate(
+        lambda program, at: configuration_argv(program, at, services),
+        lambda program, at: configuration_argv(program, at, ()),
+    )
+    return nix.parsed(parse_configuration, output)
 
 
-async def build(work: NodeWork, nix: str, *, wipe: bool) -> Built:
+async def build(work: NodeWork, *, wipe: bool) -> Built:
     """Build the node's system, and disko's script: the one that wipes, or the one that only mounts.
 
     Raises:
         NodeFailedError: with the finding that explains why it cannot be built.
     """
-    ran = await _nix(work.node, work.site.inventory(), nix, lambda at: flake.build_argv(nix, at, wipe=wipe), work)
-    return _parsed(work.node, lambda: flake.parse_built(ran.out))
-
-
-async def build_system(node: str, inventory: Inventory, nix: str, listener: Listener | None = None) -> str:
-    """Build only the node's system. Return its store path.
-
-    Raises:
-        NodeFailedError: with the finding that explains why it cannot be built.
-    """
-    ran = await _nix(node, inventory, nix, lambda at: flake.system_argv(nix, at), listener)
-    return _parsed(node, lambda: flake.parse_built(ran.out)).toplevel
-
-
-async def build_there(
-    node: str, inventory: Inventory, nix: str, host: str, env: dict[str, str], listener: Listener
-) -> str:
-    """Build the node's system on `host` (`user@address`), where it stays. Return its store path. Raises: as
-    `build_system`."""
-    ran = await _nix(node, inventory, nix, lambda at: flake.there_argv(nix, at, host), listener, env)
-    return _parsed(node, lambda: flake.parse_built(ran.out)).toplevel
-
-
-def _parsed(node: str, parse: Callable[[], T]) -> T:
-    try:
-        return parse()
-    except OutputError as error:
-        raise NodeFailedError("build-failed", f"{node}: nix on this host: {error}") from error
-
-
-async def _nix(
-    node: str,
-    inventory: Inventory,
-    nix: str,
-    argv: Callable[[Location], tuple[str, ...]],
-    listener: Listener | None,
-    env: dict[str, str] | None = None,
-) -> Ran:
-    """Run nix for the node's configuration. Raises NodeFailedError with the finding that explains a failure."""
-    try:
-        location = flake.location(inventory, node)
-    except ValueError as error:
-        raise NodeFailedError("install-flake-missing", f"{node}: {error}") from error
-    env = env or environment(inventory)
-    logs: list[BuildLog] = []
-
-    async def attempt(at: Location) -> Ran:
-        if at != location and listener is not None:
-            listener.log(f"its configuration is {at}")
-        ran, log = await _logged(argv(at), env, listener)
-        logs.append(log)
-        return ran
-
-    ran = await run_at(location, nix, env, attempt)
-    if ran.code != 0:
-        raise await explained(node, ran.code, logs[-1].printed)
-    return ran
-
-
-async def _logged(argv: tuple[str, ...], env: dict[str, str], listener: Listener | None) -> tuple[Ran, BuildLog]:
-    told = 0
-
-    def tell(line: str) -> None:
-        nonlocal told
-        told += 1
-        if listener is not None and told <= MOST_LIVE:
-            listener.log(line if told < MOST_LIVE else "... too much to show while it runs; its end follows")
-
-    log = BuildLog(tell)
-
-    def take(data: bytes) -> None:
-        log.feed(data)
-        if listener is not None:
-            listener.progress(log.progress.text, log.progress.percent)
-
-    ran = await run_local(argv, env, take)
-    log.finish()
-    if listener is not None and told >= MOST_LIVE:
-        for line in log.tail:
-            listener.log(line)
-    return ran, log
+    return (await Nix.of(work).build(flake.installed_parts(wipe=wipe)))[0]
 
 
 def _quiet(_: bytes) -> None:

@@ -16,7 +16,7 @@ from plasmatui.model.event import LifecycleChanged
 from plasmatui.model.operation import InstallOrder, NodeDisks, NodePlan, Order, Step
 from plasmatui.model.step import Phase
 from plasmatui.model.system import Disk
-from plasmatui.model.words import Lifecycle
+from plasmatui.model.words import Lifecycle, Stage
 from plasmatui.nix.configuration import Configuration
 from plasmatui.nix.disks import disks as nix_disks
 from plasmatui.nix.flake import Built
@@ -26,11 +26,13 @@ from plasmatui.operations.install.flake import BUILD_LIMIT, Tools, build, check_
 from plasmatui.operations.install.hardware import Seen, before_build, check_hardware, doubts, look_at, note
 from plasmatui.operations.install.kexec import kexec_steps, look_at_running, start_installer
 from plasmatui.operations.install.needs import check_login, read_secrets, with_needs
+from plasmatui.operations.install.nix_calls import Nix
 from plasmatui.operations.install.source import add_hardware, installed_system
 from plasmatui.operations.install.system import system_steps, wait_system
 from plasmatui.operations.kind import does
 from plasmatui.operations.power.netboot import leave_to_disk, without_installers
 from plasmatui.operations.runner.endings import NodeFailedError
+from plasmatui.operations.runner.roles import services_of
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import installer_host
 from plasmatui.operations.runner.work import NodeWork
@@ -151,7 +153,11 @@ async def install(work: NodeWork, order: InstallOrder) -> None:
     toplevel = await install_prepared(work, prepared, confirmed)
     await wait_system(work, toplevel)
     work.update(after="installed")
-    work.tell(LifecycleChanged(Lifecycle.JOINING))
+    if services_of(work.node, work.site):
+        work.tell(LifecycleChanged(Lifecycle.JOINING))
+    else:  # it has nothing to join
+        work.site.boots.stage(work.node, Stage.HEALTHY, "done", "in service")
+        work.tell(LifecycleChanged(Lifecycle.ACTIVE))
 
 
 async def prepare(work: NodeWork, *, boots: bool = True, kexec: bool = False) -> Prepared:
@@ -162,8 +168,8 @@ async def prepare(work: NodeWork, *, boots: bool = True, kexec: bool = False) ->
     """
     tools = await find_tools(work)
     boots = boots and not work.history.was_done("wait-ssh")
-    configuration = await work.look("check-flake", lambda: _configuration(work, tools.nix, boots=boots, kexec=kexec))
-    built = await work.look("build", lambda: build(work, tools.nix, wipe=True))
+    configuration = await work.look("check-flake", lambda: _configuration(work, boots=boots, kexec=kexec))
+    built = await work.look("build", lambda: build(work, wipe=True))
     source = await work.look("check-secrets", lambda: _secrets(work, configuration, built.script))
     return Prepared(tools, configuration, built, source)
 
@@ -207,16 +213,16 @@ async def _fit(work: NodeWork, prepared: Prepared, disks: tuple[str, ...]) -> Pr
     async def fit() -> Prepared:
         if not await add_hardware(work, written=await check_hardware(work, prepared.configuration, disks)):
             return prepared
-        return dataclasses.replace(prepared, built=await build(work, prepared.tools.nix, wipe=True))
+        return dataclasses.replace(prepared, built=await build(work, wipe=True))
 
     return await work.look("check-hardware", fit)
 
 
-async def _configuration(work: NodeWork, nix: str, *, boots: bool, kexec: bool) -> Configuration:
+async def _configuration(work: NodeWork, *, boots: bool, kexec: bool) -> Configuration:
     if not boots and not kexec and not work.history.was_begun("disko"):
         await before_build(work)
     await add_hardware(work, written=False)  # from above, or from before a restart of the engine
-    found = await read_configuration(work.node, work.site.inventory(), nix, work)
+    found = await read_configuration(Nix.of(work))
     await check_login(work.node, work.site, found, boots=boots)
     return found
 

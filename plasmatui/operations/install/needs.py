@@ -17,8 +17,8 @@ from plasmatui.model.operation import NodePlan
 from plasmatui.nix.configuration import Configuration
 from plasmatui.nix.disks.layout import Layout
 from plasmatui.nix.disks.room import shortage
-from plasmatui.nix.tools import find_tool
 from plasmatui.operations.install.flake import read_configuration
+from plasmatui.operations.install.nix_calls import Nix, PlanProgress
 from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.site import Site
 
@@ -26,8 +26,8 @@ if TYPE_CHECKING:  # it imports cryptography, which is slow
     from plasmatui.nix.extrafiles import Source
 
 LARGEST_SCRIPT = 1 << 20
-PLAN_LIMIT = 20.0
-"""Seconds for evaluating configurations for a plan, all nodes together."""
+PLAN_LIMIT, WATCHED_PLAN_LIMIT = 20.0, 180.0
+"""Seconds that a plan waits for the configurations of all nodes together; longer if somebody sees its progress."""
 
 
 Doubts = Callable[[NodePlan, Configuration], tuple[str, ...]]
@@ -41,18 +41,19 @@ async def with_needs(
     Args:
         boots: the nodes will still boot their installers. doubts: adds other notes about a configuration.
     """
-    end = asyncio.get_running_loop().time() + PLAN_LIMIT
-    return tuple(await asyncio.gather(*(_with_needs(plan, site, end, doubts, boots=boots) for plan in plans)))
+    end = asyncio.get_running_loop().time() + (PLAN_LIMIT if site.progress is None else WATCHED_PLAN_LIMIT)
+    progress = PlanProgress(site)
+    checks = (_with_needs(plan, Nix(plan.node, site, progress), end, doubts, boots=boots) for plan in plans)
+    return tuple(await asyncio.gather(*checks))
 
 
-async def _with_needs(plan: NodePlan, site: Site, end: float, doubts: Doubts, *, boots: bool) -> NodePlan:
+async def _with_needs(plan: NodePlan, nix: Nix, end: float, doubts: Doubts, *, boots: bool) -> NodePlan:
     if plan.skipped:
         return plan
-    configuration = None
+    site, configuration = nix.site, None
     try:
-        async with asyncio.timeout_at(end), site.building:
-            nix = str(find_tool("nix", site.inventory()))
-            configuration = await read_configuration(plan.node, site.inventory(), nix)
+        async with asyncio.timeout_at(end):
+            configuration = await read_configuration(nix)
     except TimeoutError:
         text = "its configuration was not evaluated in time: it is checked before the machine is touched"
         plan = msgspec.structs.replace(plan, notes=(*plan.notes, text))

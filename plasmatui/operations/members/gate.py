@@ -28,6 +28,10 @@ INTERVAL: Final = 0.5
 MAX_INTERVAL: Final = 3.0
 """Seconds between two samples. They grow during a long wait; a restart in between shows in the unit's counter."""
 
+UNITS_INTERVAL: Final = 30.0
+"""Seconds between two readings of units that are all in order. Each is an SSH command, and a failure or a restart in
+between still shows in the next. The sample that decides always has a new one."""
+
 STEADY: Final = 4
 """Number of consecutive samples that must pass: a service that crashes on start looks healthy for a moment."""
 
@@ -71,8 +75,9 @@ def gate_step(id_: str, site: Site, settle: int, soak: int, *, case: Case | None
     )
 
 
-async def sample_of(node: str, site: Site) -> Sample:
-    """Read a node's services, raft groups and units at the same time. Raises `CommandError` if SSH does not answer."""
+async def sample_of(node: str, site: Site, units: Units | None = None) -> Sample:
+    """Read a node's services and raft groups, and at the same time its units unless they are given. Raises
+    `CommandError` if SSH does not answer."""
     from plasmatui.cluster.health import HealthChecks
     from plasmatui.cluster.members import read_groups
     from plasmatui.workloads.health import health_of
@@ -81,14 +86,18 @@ async def sample_of(node: str, site: Site) -> Sample:
     profile = inventory.profiles.get(inventory.nodes[node].profile)
     known = [inventory.services[name] for name in (profile.services if profile else ()) if name in inventory.services]
     services = {each.name: "" if each.unit == NO_UNIT else each.unit_name for each in known}
-    argv = units_argv(filter(None, services.values()))
+
+    async def read_units() -> Units:
+        argv = units_argv(filter(None, services.values()))
+        return units or parse_units((await site.hosts().system(node).run(argv, limit=QUERY_TIMEOUT)).out)
+
     facts = {each.service: each for each in (await site.workloads.facts_of((node,)))[node]}
-    health, groups, ran = await asyncio.gather(
+    health, groups, read = await asyncio.gather(
         HealthChecks(site.cluster(), of_cluster=lambda _, name: health_of(node, name, facts.get(name))).node(node),
         read_groups(site.cluster()),
-        site.hosts().system(node).run(argv, limit=QUERY_TIMEOUT),
+        read_units(),
     )
-    return Sample(node, services, {each.service: each for each in health}, groups, parse_units(ran.out))
+    return Sample(node, services, {each.service: each for each in health}, groups, read)
 
 
 async def remember_health(work: NodeWork) -> NodeHealth:
@@ -151,9 +160,15 @@ async def wait_healthy(work: NodeWork, before: NodeHealth, settle: int, soak: in
     loop = asyncio.get_running_loop()
     begin = healthy_since = loop.time()
     deadline, passed, restarts = begin + settle, 0, _Restarts(before)
+    settled: Units | None = None
+    read_at, stays = begin, soak
     while True:
+        now = loop.time()
+        decides = now - healthy_since >= stays and passed + 1 >= STEADY if passed else now >= deadline
+        known = None if decides or now - read_at >= UNITS_INTERVAL else settled
+        settled, read_at = None, read_at if known else now
         try:
-            sample = await sample_of(work.node, work.site)
+            sample = await sample_of(work.node, work.site, known)
             found = [*judge(sample, before), *restarts.since_last(sample.units)]
             if sample.units.booting and not before.boot:
                 found.append(Problem("activation-failed", "its boot has not finished: see systemctl list-jobs"))
@@ -163,9 +178,10 @@ async def wait_healthy(work: NodeWork, before: NodeHealth, settle: int, soak: in
         else:
             if passed >= STEADY and set(sample.units.failed) - set(before.failed):
                 deadline = 0.0  # it did not stay healthy, and systemd has given up
+            settled = sample.units if _are_settled(sample, before) and not restarts.seen else None
         passed = 0 if found else passed + 1
         stays = max(soak, soak_of(0, settle) if restarts.seen else 0)
-        if passed >= STEADY and loop.time() - healthy_since >= stays:
+        if passed >= STEADY and loop.time() - healthy_since >= stays and known is None:
             if not (why := await _own_check(work) if before.checks else ""):
                 return _summary(sample, stays)
             found, passed = [Problem("activation-failed", why)], 0
@@ -180,6 +196,13 @@ async def wait_healthy(work: NodeWork, before: NodeHealth, settle: int, soak: in
         await asyncio.sleep(
             INTERVAL if 0 < passed < STEADY else min(MAX_INTERVAL, INTERVAL + (loop.time() - begin) / 5)
         )
+
+
+def _are_settled(sample: Sample, before: NodeHealth) -> bool:
+    """Whether nothing is to be waited for among the units."""
+    units = sample.units
+    wrong = {*units.failed, *(name for name, unit in units.loaded.items() if unit.crashed)} - set(before.failed)
+    return not (units.booting or wrong) and all(sample.unit_state(name) in ("", "active") for name in sample.services)
 
 
 async def _own_check(work: NodeWork) -> str:

@@ -33,7 +33,8 @@ if TYPE_CHECKING:  # imported when first used: asyncssh and httpx take a fifth o
 
 
 BUILDS = 2
-"""Number of configurations that are evaluated and built at the same time on this host."""
+"""Number of systems that are built at the same time. Each nix runs as many jobs as its own settings allow."""
+
 Change = Callable[["Editor"], None]
 """A change of the inventory, applied with an editor to the current file. Raises `EditError`."""
 
@@ -74,7 +75,8 @@ class Site:
         console: returns what a node's console printed since a Unix time; at most so many bytes, the last ones.
         told: what programs of this host reported about themselves, by path and modification time. `asking` is held
             during the query, so that each program is asked only once.
-        building: held while a configuration is evaluated and built: each takes a gigabyte of memory and more.
+        building: held while a system is built. Evaluations have their own queue, `nix.turns`.
+        evaluated: what plans have evaluated for their operations: nix's output by locked flake and command.
         writing: held while files of the flake are written.
         copies: limits copies of closures to nodes: how many at once, and how much bandwidth.
     """
@@ -104,6 +106,7 @@ class Site:
     latest: Callable[[], Inventory] | None = None
     progress: Callable[[str], None] | None = None
     building: asyncio.Semaphore = field(default_factory=lambda: asyncio.Semaphore(BUILDS))
+    evaluated: dict[str, dict[tuple[str, ...], bytes]] = field(default_factory=dict)
     copies: Copies = field(default_factory=Copies)
     console: Callable[[str, float, int], Awaitable[bytes]] = field(default=_no_console, kw_only=True)
     told: dict[tuple[str, int], str] = field(default_factory=dict)

@@ -579,7 +579,7 @@ class NodeWork:
         self.log(f"held: {question}")
         await self._context.intent()
         try:
-            with self._unlimited():
+            with self.unlimited():
                 answer = await self._answer
         except asyncio.CancelledError:
             self._uncancel()
@@ -598,8 +598,8 @@ class NodeWork:
         return True
 
     @contextlib.contextmanager
-    def _unlimited(self) -> Iterator[None]:
-        """Suspend the running step's time limit: a person may answer tomorrow."""
+    def unlimited(self) -> Iterator[None]:
+        """Suspend the running step's time limit while it waits for a person, or in a queue."""
         limit, loop = self._limit, asyncio.get_running_loop()
         when = limit.when() if limit is not None else None
         if limit is None or when is None or limit.expired():

@@ -1,124 +1,187 @@
-"""Follows an activation that runs on a node in its own systemd unit."""
+"""Runs and follows an activation on a node, in its own systemd unit."""
 
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass
+from typing import Final
 
-from plasmatui.model.command import CommandError
-from plasmatui.nix import generations, trials
+from plasmatui.model.command import CommandError, Completed
+from plasmatui.nix import generations, switching, trials
 from plasmatui.nix.failures import explain
-from plasmatui.nix.generations import Outcome, explain_code, parse_unit, unit_argv
+from plasmatui.nix.generations import parse_unit, release_argv, unit_argv
 from plasmatui.nix.rules.rule import Place
+from plasmatui.nix.switching import Outcome, Result
 from plasmatui.nix.tools import OutputError
 from plasmatui.operations.runner.endings import NodeFailedError, failed
+from plasmatui.operations.runner.polling import Polls
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
 from plasmatui.operations.update.generations import LIMIT
+from plasmatui.remote.batch import Guard, Required, run_batch
 from plasmatui.text import clean_line
 
-PACE = 0.5
-MAX_INTERVAL = 5.0
-"""Seconds between two checks of an activation. They grow while it runs: each starts programs on a node that is busy."""
+INTERVAL: Final = 0.5
+
+WAIT: Final = 30
+"""Seconds that one SSH command waits on the node for an activation's end."""
+
+BUSY_INTERVAL, BUSY_TIMEOUT = 5.0, 300.0
+"""Seconds between and for attempts while another activation holds NixOS's lock, which does not wait by itself."""
+
+NOT_BEGUN: Final = "activation-refused"
+"""Id of the error of an activation that ended before it changed anything. It says nothing about how the system runs."""
+
+Argvs = Sequence[Sequence[str]]
 
 
-async def breaks_bus(work: NodeWork, toplevel: str) -> str:
-    """Return why a system must not be activated live although the node would accept it, or ""."""
-    ran = await system(work).run(generations.bus_argv(toplevel), limit=LIMIT)
-    return generations.parse_bus(ran.out.decode(errors="replace"))
+@dataclass(frozen=True)
+class Activation:
+    """An activation that has ended. `after`: the results of the programs that were run after it."""
+
+    outcome: Outcome
+    code: int = 0
+    output: str = ""
+    after: Sequence[Completed] = ()
 
 
-async def activate(work: NodeWork, toplevel: str, action: str) -> Outcome:
+def unit_of(work: NodeWork, toplevel: str, action: str) -> str:
+    """The unit's name contains the system, so that an old unit of another activation is not mistaken for this one."""
+    return f"plasmatui-update-{work.mark}-{action}-{toplevel.rpartition('/')[2][:8]}.service"
+
+
+async def activate(work: NodeWork, toplevel: str, action: str) -> Activation:
     """Let a system write the boot loader ("boot"), activate it ("test"), or both ("switch"), and wait for the end. If
     the node refuses to activate it live, nothing is changed.
 
-    Raises: as `ended`.
+    Raises: as `activate_between`.
     """
-    # The unit's name contains the system, so that an old unit of another activation is not mistaken for this one.
-    unit = f"plasmatui-update-{work.mark}-{action}-{toplevel.rpartition('/')[2][:8]}.service"
-    await ended(work, unit)  # one that an earlier engine started
-    if action != "boot" and (why := await breaks_bus(work, toplevel)):
-        return Outcome(False, "reboot-needed", why)
-    await system(work).run(trials.activate_argv(unit, toplevel, action), limit=LIMIT, check=True)
-    if (outcome := await ended(work, unit)) is None:
-        raise NodeFailedError("activation-failed", f"{work.node} was rebooted during the activation")
-    return outcome
+    done = await activate_between(work, toplevel, action)
+    await system(work).run(release_argv(unit_of(work, toplevel, action)), limit=LIMIT)
+    return done
 
 
-async def runs(work: NodeWork, unit: str) -> bool:
-    """Whether an activation runs on the node. Raises: CommandError."""
-    ran = await system(work).run(unit_argv(unit), limit=LIMIT, check=True)
+async def activate_between(
+    work: NodeWork, toplevel: str, action: str, before: Argvs = (), after: Argvs = ()
+) -> Activation:
+    """The same with programs before and after it, in one SSH command. The caller releases the unit with its next
+    command: in this one, its result could be lost with the connection.
+
+    Raises:
+        NodeFailedError: `NOT_BEGUN`: another activation did not end in time, or the node refused this one;
+            "activation-failed", "bootloader-failed" ... with the reason.
+    """
+    async for poll in Polls(BUSY_INTERVAL, BUSY_TIMEOUT):
+        done = await start(work, unit_of(work, toplevel, action), toplevel, action, before, after)
+        if done is None:
+            raise NodeFailedError("activation-failed", f"{work.node} was rebooted during the activation")
+        if done.outcome.result is not Result.BUSY:
+            break
+        work.progress(f"{done.outcome.message}; waited {poll.elapsed:.0f} s")
+        before = ()
+    assert done is not None
+    if done.outcome.result is not Result.UNITS_FAILED or action == "boot":
+        await require_success(work, done)
+    return done
+
+
+async def start(
+    work: NodeWork,
+    unit: str,
+    toplevel: str,
+    action: str,
+    before: Argvs = (),
+    after: Argvs = (),
+    *,
+    silence: float = 0.0,
+) -> Activation | None:
+    """Start an activation and follow it. Return, and raise, as `ended`."""
+    same_bus = () if action == "boot" else (Guard(switching.same_bus_argv(toplevel)),)
+    launch = (release_argv(unit), Guard(trials.activate_argv(unit, toplevel, action)))
+    work.progress("switch-to-configuration runs")
     try:
-        return parse_unit(ran.out.decode(errors="replace")).running
-    except OutputError:
-        return False
+        first = await _run(work, (*before, *same_bus, *launch, *_following(unit, after)))
+    except CommandError as error:
+        if error.id not in ("ssh-lost", "ssh-timeout"):
+            raise
+        if (done := await ended(work, unit, after, silence=silence)) is None:
+            raise
+        return done
+    results = first[len(before) + len(same_bus) :]
+    if not results:
+        return Activation(switching.OTHER_BUS)
+    if len(results) == len(launch):  # the unit exists if an earlier engine's activation still runs
+        await ended(work, unit, silence=silence)
+        await _run(work, (launch[0], Required(launch[1])))
+    return await ended(work, unit, after, silence=silence, known=results[len(launch) :])
 
 
-async def ended(work: NodeWork, unit: str, *, silence: float = 0.0) -> Outcome | None:
-    """Follow the unit until it ends. Return None if the node knows no such unit. The message names failed units. A
-    system that needs a reboot is a result too; it was not activated.
+def _following(unit: str, after: Argvs) -> Argvs:
+    return (generations.wait_argv(unit, WAIT), unit_argv(unit), generations.unit_log_argv(unit), *after)
+
+
+async def _run(work: NodeWork, programs: Argvs) -> list[Completed]:
+    return await run_batch(system(work), programs, limit=WAIT + LIMIT)
+
+
+async def ended(
+    work: NodeWork, unit: str, after: Argvs = (), *, silence: float = 0.0, known: Sequence[Completed] = ()
+) -> Activation | None:
+    """Follow the unit until it ends. Return None if the node knows no such unit.
 
     Args:
         silence: seconds after which to give up on a node that does not answer; 0: the step's limit.
+        known: the results of a first check.
 
     Raises:
-        NodeFailedError: "activation-failed", "bootloader-failed" ... with the reason; "ssh-lost" after `silence`
-            seconds.
+        NodeFailedError: "ssh-lost" after `silence` seconds; "activation-failed": its state cannot be read.
     """
-    host = system(work)
-    loop = asyncio.get_running_loop()
-    begin = heard = loop.time()
-    while True:
+    heard = 0.0
+    async for poll in Polls(INTERVAL):
         try:
-            ran = await host.run(unit_argv(unit), limit=LIMIT, check=True)
-            state = parse_unit(ran.out.decode(errors="replace"))
+            _, shown, journal, *results = known or await _run(work, _following(unit, after))
+            state = parse_unit(shown.out.decode(errors="replace"))
         except CommandError as error:
             if error.lasting:
                 raise
-            if silence and loop.time() - heard > silence:
+            if silence and poll.elapsed - heard > silence:
                 text = f"{work.node}: it did not answer any more after the activation was begun: {error.message}"
                 raise NodeFailedError("ssh-lost", text, (error.message,)) from error
-            work.progress(
-                f"{error.message}; the activation goes on there"
-            )  # the activation may restart sshd or the network
-            await asyncio.sleep(PACE)
+            work.progress(f"{error.message}; the activation goes on there")  # it may restart sshd or the network
             continue
         except OutputError as error:
             raise NodeFailedError("activation-failed", f"{work.node}: {error}") from error
-        heard = loop.time()
-        if not state.known:
-            return None
         if not state.running:
             break
+        heard, known = poll.elapsed, ()
         work.progress("switch-to-configuration runs")
-        await asyncio.sleep(min(MAX_INTERVAL, PACE + (heard - begin) / 4))
-    return await _outcome(work, unit, state.code if state.code is not None else 1)
-
-
-async def _outcome(work: NodeWork, unit: str, code: int) -> Outcome:
-    output = await _forget(work, unit)
+    if state.code is None:
+        return None
+    output = switching.last_run(journal.out.decode(errors="replace"))
     for line in output.splitlines():
         work.log(clean_line(line))
-    outcome = explain_code(code, output)
-    if outcome.word in ("done", "reboot-needed"):
-        return outcome
-    failure = await asyncio.to_thread(explain, code, output, Place.SWITCH)
-    if not outcome.switched:
+    if state.code != 0:  # a failed unit would count against the node's health
+        await system(work).run(release_argv(unit), limit=LIMIT)
+    return Activation(switching.read_outcome(state.code, output), state.code, output, results)
+
+
+async def require_success(work: NodeWork, done: Activation, failed_before: Collection[str] = ()) -> None:
+    """Accept an activation that has worked, that needs a reboot, or whose only failures are of units that had failed
+    before.
+
+    Raises: as `activate_between`.
+    """
+    outcome = done.outcome
+    if outcome.result in (Result.DONE, Result.NEEDS_REBOOT) or outcome.is_excused(failed_before):
+        return
+    failure = await asyncio.to_thread(explain, done.code, done.output, Place.SWITCH)
+    if outcome.result in (Result.BUSY, Result.REFUSED):
+        text = f"{work.node}: {outcome.message or failure.message}"
+        raise NodeFailedError(NOT_BEGUN, text, failure.evidence, failure.remedy)
+    if outcome.result is Result.FAILED:
         raise failed(work.node, failure)
-    units = ", ".join(outcome.units)
-    text = f"{outcome.message}{f': {units}' if units else ''}"
-    if units not in failure.message:  # an earlier cause, such as a missing secret
+    text = f"{work.node}: {outcome.message}"
+    if not any(unit in failure.message for unit in outcome.units):  # an earlier cause, such as a missing secret
         text += f"; before that {failure.message}"
-    return Outcome(outcome.switched, outcome.word, text, failure.evidence, failure.remedy, outcome.units)
-
-
-async def _forget(work: NodeWork, unit: str) -> str:
-    """Return what the unit printed, and let systemd forget the unit. "" if the node has just stopped answering."""
-    host = system(work)
-    try:
-        output = (await host.run(generations.unit_log_argv(unit), limit=LIMIT)).out.decode(errors="replace")
-        for argv in generations.release_argvs(unit):
-            await host.run(argv, limit=LIMIT)
-    except CommandError as error:
-        work.log(f"{error.message}; what the activation printed is in the node's journal")
-        return ""
-    return output
+    raise NodeFailedError("activation-failed", text, failure.evidence, failure.remedy)

@@ -2,175 +2,179 @@
 
 from __future__ import annotations
 
-import re
-
 from plasmatui.model.system import Mark
-from plasmatui.nix import bootentries, generations, trials
-from plasmatui.nix.bootentries import BootEntry, find_entry
-from plasmatui.nix.history import entry_of
+from plasmatui.nix import bootentries, generations, grub, history, loader
+from plasmatui.nix.generations import release_argv
+from plasmatui.nix.loader import Kind, Loader
 from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
-from plasmatui.operations.update.activation import activate
-from plasmatui.operations.update.generations import LIMIT, mark, observe_nixos, read_history
+from plasmatui.operations.update.activation import Activation, Argvs, activate_between, unit_of
+from plasmatui.operations.update.boot_state import NO_WAY_BACK, BootState, refusal
+from plasmatui.operations.update.generations import LIMIT
 from plasmatui.operations.update.method import Change, Target
+from plasmatui.remote.batch import Required, run_batch
 from plasmatui.text import clean_line
 
 NO_ONE_TIME_BOOT = "its boot loader has no one-time boot"
 
 
-async def set_profile(work: NodeWork, target: Target) -> int:
-    """Point the system profile to a system. Return its generation."""
-    argv = generations.choose_argv(target.number) if target.number else generations.set_profile_argv(target.system)
-    await system(work).run(argv, limit=LIMIT, check=True)
-    return target.number or (await observe_nixos(work.node, work.site)).generation
+def profile_argv(target: Target) -> Required:
+    """Point the system profile to a system."""
+    number = target.number
+    return Required(generations.choose_argv(number) if number else generations.set_profile_argv(target.system))
 
 
-async def boot_once(work: NodeWork, change: Change) -> None:
+async def read_loader(work: NodeWork, default: str, before: Argvs = ()) -> Loader:
+    """Run programs, and return the boot loader then. `default`: a system that it has an entry for."""
+    results = await run_batch(system(work), (*before, *loader.ARGVS), limit=LIMIT)
+    return loader.parse_loader([each.out for each in results[len(before) :]], default)
+
+
+async def _write_loader(work: NodeWork, default: str, before: Argvs) -> Loader:
+    """Run programs, let a system write the boot loader with itself as the default, and read that back."""
+    return loader_after(await activate_between(work, default, "boot", before, loader.ARGVS), default)
+
+
+def loader_after(done: Activation, default: str) -> Loader:
+    """Return the boot loader that an activation has read with `loader.ARGVS`."""
+    return loader.parse_loader([each.out for each in done.after], default) if done.after else Loader()
+
+
+async def boot_once(work: NodeWork, change: Change, state: BootState) -> None:
     """Write entries for the old and the new system, keep the old one as the default, and select the new one for one
-    boot. If the boot loader cannot do that, the new system becomes the default, and the record says so.
+    boot. Without such a way back, the new system becomes the default if the order allows it, and the record says so.
 
     Raises:
-        NodeFailedError: "bootloader-failed": there is no entry for it.
+        NodeFailedError: `NO_WAY_BACK`; "bootloader-failed": there is no entry for the new system.
     """
     old, new = change.old, change.new
-    if entry_of(await read_history(system(work)), new.system) is None:
-        await mark(work, new.system, Mark.UNTRIED)  # first: the node may never answer again to be told more
-    number = await set_profile(work, new)
-    await set_profile(work, Target(old.default, old.number))
-    await activate(work, old.default, "boot")
-    if entries := await _read_entries(work):
-        entry = find_entry(entries, 0, change.runs) or _entry(work, entries, number, new.system)
-        why = await _pin_default(work, old.number, old.default)
-        why = why or await _run(work, bootentries.once_argv(entry.id))
-    else:
-        why = await _grub_once(work, number)
-    if why:
-        await set_profile(work, Target(new.system, number))
-        await activate(work, new.system, "boot")
-        work.update(message=f"{work.node}: {NO_ONE_TIME_BOOT}: the new system is the default before its first boot")
-        work.log(f"{NO_ONE_TIME_BOOT}: {why}")
+    # First: the node may never answer again to be told more.
+    marks = () if history.entry_of(state.history, new.system) else (history.mark_argv(new.system, Mark.UNTRIED),)
+    if not (why := state.no_way_back(old)):
+        added = loader.must_be_added(state.loader, state.history, old.default, new.system, is_new=not new.number)
+        if old.default in added:
+            work.log("the old system is added again as a generation, so that a configurationLimit keeps its entry")
+        targets = (*map(Target, added), Target(old.default, old.number))
+        written = await _write_loader(work, old.default, (*marks, *map(profile_argv, targets)))
+        if not (why := await _choose(work, change, written)):
+            return
+    if not change.method.may_go_without_way_back:
+        raise NodeFailedError(NO_WAY_BACK, f"{work.node} was not rebooted: {refusal(why)}")
+    written = await _write_loader(work, new.system, (*marks, profile_argv(new), *undoing_choices(work)))
+    await verify_default(work, written, new, change.runs)
+    work.update(message=f"{work.node}: {NO_ONE_TIME_BOOT}: the new system is the default before its first boot")
+    work.log(f"{NO_ONE_TIME_BOOT}: {why}")
 
 
-async def _grub_once(work: NodeWork, number: int) -> str:
-    """Select a generation for GRUB's next boot only. Return why that is not possible, or ""."""
-    host = system(work)
-    menu = await host.run(("cat", trials.GRUB_MENU), limit=LIMIT)
-    entry = trials.grub_entry(menu.out.decode(errors="replace"), number)
-    if not entry:
-        return "it is in no boot menu"
-    ran = await host.run(trials.grub_once_argv(entry), limit=LIMIT)
-    output = clean_line((ran.out + ran.err).decode(errors="replace"), 200)
-    if ran.status == 0 and trials.GRUB_KEEPS not in output:
-        return ""
-    await forget_once(work)
-    return output or "grub-reboot failed"
+async def _choose(work: NodeWork, change: Change, found: Loader) -> str:
+    """Select the new system for one boot, if the old one is read back as the default. Return why not, or ""."""
+    old = change.old
+    entry = found.entry(change.runs) or found.entry(change.new.system, change.new.number or _newest(found))
+    if entry is None and found.kind is not Kind.OTHER:
+        raise _no_entry(work, found, change.new)
+    if found.kind is Kind.SYSTEMD_BOOT:
+        found = await _reset_default(work, found, old.number, old.default)
+        found = await _pin_default(work, found, old.number, old.default)
+    if (why := loader.no_way_back(found, old.trial(written=True))) or entry is None:
+        return why
+    try:
+        choose = found.once_argv(entry.id)
+    except ValueError as error:
+        return str(error)
+    release = release_argv(unit_of(work, old.default, "boot"))
+    _, chosen, block = await run_batch(system(work), (release, choose, ("cat", grub.ENVIRONMENT)), limit=LIMIT)
+    stored = grub.parse_environment(block.out.decode(errors="replace")).get(grub.NEXT_ENTRY)
+    if chosen.status != 0 or (found.kind is Kind.GRUB and stored != entry.id):
+        output = clean_line(chosen.err.decode(errors="replace").strip(), 200)
+        return f"{found.kind.value} does not take a choice for one boot{f' ({output})' if output else ''}"
+    return ""
 
 
-async def forget_once(work: NodeWork) -> None:
-    """Clear the entry selected for the next boot. Each command fails on the other boot loader."""
-    for argv in (bootentries.once_argv(""), trials.GRUB_FORGET_ARGV):
-        await system(work).run(argv, limit=LIMIT)
+def _newest(found: Loader) -> int:
+    return max((entry.number for entry in found.entries), default=0)
 
 
-async def clear_choices(work: NodeWork) -> None:
-    """Undo what `boot_once` chose. Call it before the boot loader is written: from 26.05 on, NixOS names its default
-    in the same EFI variable."""
-    await forget_once(work)
-    if work.history.begun("boot-once"):
-        await system(work).run(bootentries.default_argv(""), limit=LIMIT)
+def undoing_choices(work: NodeWork) -> Argvs:
+    """Return the programs that undo what `boot_once` chose in EFI variables; they fail with GRUB. Run them before the
+    boot loader is written: from 26.05 on, NixOS names its default in the same variable."""
+    pinned = (bootentries.default_argv(""),) if work.history.begun("boot-once") else ()
+    return (bootentries.once_argv(""), *pinned)
 
 
-async def verify_default(work: NodeWork, number: int, default: str, runs: str) -> int:
-    """Read back that a system, or its specialisation `runs`, boots next. Return the system profile's generation.
+async def make_default(work: NodeWork, target: Target, runs: str) -> None:
+    """Make a system the profile's and the boot loader's default without activating it. Raises: as `verify_default`."""
+    written = await _write_loader(work, target.system, (profile_argv(target), *undoing_choices(work)))
+    await verify_default(work, written, target, runs)
+    await system(work).run(release_argv(unit_of(work, target.system, "boot")), limit=LIMIT)
+
+
+async def verify_default(work: NodeWork, found: Loader, target: Target, runs: str) -> None:
+    """Make sure that a system, or its specialisation `runs`, boots next. `found`: the loader that it has just written.
 
     Raises:
         NodeFailedError: "bootloader-failed".
     """
-    entries = await _read_entries(work)
-    if not entries:
-        await _verify_grub(work)
-        return number
-    _entry(work, entries, number, default)
-    if not await _reset_default(work, number, default, runs):
-        return number
-    # lanzaboote boots the newest generation. An EFI variable would override that for all later systems, too.
-    number = await set_profile(work, Target(default))
-    await activate(work, default, "boot")
+    number, systems = target.number or _newest(found), (target.system, runs)
+    if found.kind is Kind.OTHER:
+        return
+    if found.kind is Kind.GRUB:
+        await _verify_grub(work, found, target)
+        return
+    if found.entry(target.system, number) is None and not target.number:
+        raise _no_entry(work, found, target)
+    found = await _reset_default(work, found, number, *systems)
+    if found.boots(number, *systems):
+        return
+    # lanzaboote boots the newest generation, and a configurationLimit keeps only the newest. An EFI variable would
+    # override the default for all later systems, too.
+    found = await _write_loader(work, target.system, (profile_argv(Target(target.system)),))
+    number = _newest(found)
+    if found.entry(target.system, number) is None:
+        raise _no_entry(work, found, target)
     work.log(f"its boot loader starts the newest generation, so the system was added again as generation {number}")
-    if await _reset_default(work, number, default, runs):
-        if why := await _pin_default(work, number, default):
-            raise NodeFailedError("bootloader-failed", f"{work.node}: {why}")
+    found = await _reset_default(work, found, number, *systems)
+    if not found.boots(number, *systems):
+        if not (await _pin_default(work, found, number, target.system)).boots(number, *systems):
+            raise NodeFailedError("bootloader-failed", f"{work.node}: {_other_default(found, number)}")
         work.update(message='an EFI variable makes it boot next; `bootctl set-default ""` there clears that')
-    return number
 
 
-async def _verify_grub(work: NodeWork) -> None:
-    ran = await system(work).run(("cat", trials.GRUB_ENVIRONMENT), limit=LIMIT)
-    if left := re.search(r"^next_entry=(.+)$", ran.out.decode(errors="replace"), re.MULTILINE):
-        text = f"{work.node}: GRUB would boot {clean_line(left[1], 120)}; clear next_entry in {trials.GRUB_ENVIRONMENT}"
+async def _verify_grub(work: NodeWork, found: Loader, target: Target) -> None:
+    if found.environment.get(grub.NEXT_ENTRY):
+        found = await read_loader(work, target.system, (found.once_argv(""),))
+    if left := found.environment.get(grub.NEXT_ENTRY):
+        text = f"{work.node}: GRUB would boot {clean_line(left, 120)}; clear next_entry in {grub.ENVIRONMENT}"
         raise NodeFailedError("bootloader-failed", text)
+    if found.entry(target.system) is None:
+        raise _no_entry(work, found, target)
 
 
-async def _reset_default(work: NodeWork, number: int, default: str, runs: str = "") -> str:
-    """Clear the EFI variables if they make another system boot. Return why this one still does not boot, or ""."""
+async def _reset_default(work: NodeWork, found: Loader, number: int, *systems: str) -> Loader:
+    """Clear the EFI variables if they make another system boot. Return the loader then."""
     for reset in (bootentries.once_argv(""), bootentries.default_argv("")):
-        if not (why := await _other_default(work, number, default, runs)):
-            return ""
-        work.log(why)
-        await system(work).run(reset, limit=LIMIT)
-    return await _other_default(work, number, default, runs)
+        if not found.boots(number, *systems):
+            work.log(_other_default(found, number))
+            found = await read_loader(work, systems[0], (reset,))
+    return found
 
 
-async def _pin_default(work: NodeWork, number: int, default: str) -> str:
-    """Make a system boot by default, by the EFI variable if nothing else does. Return why it does not, or ""."""
-    if not await _reset_default(work, number, default):
-        return ""
-    entry = _entry(work, await _listed(work), number, default)
-    return await _run(work, bootentries.default_argv(entry.id)) or await _other_default(work, number, default, "")
+async def _pin_default(work: NodeWork, found: Loader, number: int, default: str) -> Loader:
+    """Make a system boot by default by the EFI variable, if nothing else does. Return the loader then."""
+    if found.boots(number, default) or (entry := found.entry(default, number)) is None:
+        return found
+    return await read_loader(work, default, (bootentries.default_argv(entry.id),))
 
 
-async def _other_default(work: NodeWork, number: int, default: str, runs: str) -> str:
-    """Return which other generation boots by default; "" if this one does, or if the node cannot report it."""
-    entries = await _listed(work)
-    ours = [each for path in filter(None, (default, runs)) if (each := find_entry(entries, number, path)) is not None]
-    boots = next((each for each in entries if each.default), None)
-    if (
-        not ours
-        or boots is None
-        or any(each.id == boots.id or (each.init and each.init == boots.init) for each in ours)
-    ):
-        return ""
-    return f"generation {boots.number} boots by default, and not {number}"
+def _other_default(found: Loader, number: int) -> str:
+    boots = f"generation {found.default.number}" if found.default is not None else "another system"
+    return f"{boots} boots by default, and not generation {number}"
 
 
-async def _run(work: NodeWork, argv: tuple[str, ...]) -> str:
-    """Run a command. Return why it failed, or ""."""
-    ran = await system(work).run(argv, limit=LIMIT)
-    return "" if ran.status == 0 else clean_line(ran.err.decode(errors="replace"), 200) or f"{argv[0]} failed"
-
-
-def _entry(work: NodeWork, entries: tuple[BootEntry, ...], number: int, toplevel: str) -> BootEntry:
-    if (entry := find_entry(entries, number, toplevel)) is not None:
-        return entry
-    raise NodeFailedError(
+def _no_entry(work: NodeWork, found: Loader, target: Target) -> NodeFailedError:
+    name = f"generation {target.number}" if target.number else "the new generation"
+    return NodeFailedError(
         "bootloader-failed",
-        f"{work.node}: the boot loader has no entry for generation {number}; see whether /boot is full",
-        tuple(f"generation {each.number}: {each.id}" for each in entries[:6]),
+        f"{work.node}: the boot loader has no entry for {name}; see whether /boot is full",
+        tuple(f"generation {each.number}: {each.id}" for each in found.entries[:6]),
     )
-
-
-async def _read_entries(work: NodeWork) -> tuple[BootEntry, ...]:
-    """Return the entries of systemd-boot; none on a node with another boot loader. The default entry is known only
-    if bootctl lists the entries."""
-    if listed := await _listed(work):
-        return listed
-    ran = await system(work).run(bootentries.READ_ARGV, limit=LIMIT)
-    return bootentries.parse_files(ran.out.decode(errors="replace"))
-
-
-async def _listed(work: NodeWork) -> tuple[BootEntry, ...]:
-    """Return the NixOS entries that bootctl lists; none if it cannot list them."""
-    ran = await system(work).run(bootentries.LIST_ARGV, limit=LIMIT)
-    listed = bootentries.parse_list(ran.out) if ran.status == 0 else ()
-    return tuple(entry for entry in listed if entry.number)

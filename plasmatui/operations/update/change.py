@@ -10,12 +10,16 @@ from __future__ import annotations
 import contextlib
 from collections.abc import AsyncIterator
 
+import msgspec
+
+from plasmatui.model import consequences
 from plasmatui.model.command import CommandError
+from plasmatui.model.consequences import Reboot
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Effect, Phase
 from plasmatui.model.system import Mark
 from plasmatui.model.words import RebootRule, StepResult
-from plasmatui.nix import generations, history, trials
+from plasmatui.nix import generations, history, loader, trials
 from plasmatui.nix.generations import PROFILE
 from plasmatui.operations.members.gate import before_step, gate_step, remember_health, sample_of, wait_healthy
 from plasmatui.operations.members.verdict import NodeHealth, Problem, Sample, ailments, problems, regressions
@@ -24,15 +28,34 @@ from plasmatui.operations.runner.rolling import back_step, in_maintenance, out_s
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
-from plasmatui.operations.update.activation import activate
-from plasmatui.operations.update.boot_entries import clear_choices, set_profile, verify_default
-from plasmatui.operations.update.generations import LIMIT, mark, observe_nixos, read_history, systems_at
+from plasmatui.operations.update.activation import NOT_BEGUN, Argvs, activate_between, require_success, unit_of
+from plasmatui.operations.update.boot_entries import (
+    loader_after,
+    make_default,
+    profile_argv,
+    undoing_choices,
+    verify_default,
+)
+from plasmatui.operations.update.boot_state import NO_WAY_BACK, BootState, read_boot_state, refusal
+from plasmatui.operations.update.generations import LIMIT, mark, observe_nixos, read_history
 from plasmatui.operations.update.go_back import back_steps, go_back, restore_loader
-from plasmatui.operations.update.method import NO_HELP, Change, Method, Purpose, Target, WayBack
-from plasmatui.operations.update.reboots import boot_new, needs_reboot, only_if, reboot_steps
+from plasmatui.operations.update.method import NO_HELP, Change, Method, OldSystem, Purpose, Target
+from plasmatui.operations.update.reboots import boot_new, only_if, reboot_steps
 from plasmatui.operations.update.trial import disarm, not_live, trial_steps, try_new
+from plasmatui.remote.batch import Required, run_batch
 
 _DISTURBING = ("arm", "boot-once", "switch")
+
+
+class Start(msgspec.Struct, frozen=True):
+    """What a change reads at the node's turn; see `Change`."""
+
+    old: OldSystem
+    runs: str
+    boot_changes: tuple[consequences.Change, ...] = ()
+
+    def __str__(self) -> str:
+        return str(self.old)
 
 
 def pin_step(node: str) -> Step:
@@ -64,7 +87,7 @@ def change_steps(method: Method, node: str, site: Site) -> tuple[Step, ...]:
             3.0 * trials.TRIAL_LIMIT,
             proof="the boot loader's default is read back",
             effect=Effect.HARMLESS,
-            phase=Phase.SWITCH,
+            phase=Phase.SWITCH if method.next_boot else Phase.CHECK,
             repeatable=True,
         ),
         Step("verify-system", "Read back what runs and what boots next", f"{ssh}realpath /run/current-system", LIMIT),
@@ -135,8 +158,13 @@ async def _unpin(work: NodeWork) -> None:
             await system(work).run(history.UNPIN_ARGV, limit=LIMIT)
 
 
-async def change_system(work: NodeWork, method: Method, target: Target) -> None:
+async def change_system(
+    work: NodeWork, method: Method, target: Target, state: BootState | None = None, entry_limit: int | None = None
+) -> None:
     """Give the node another system, or leave it with the one that it runs. Call it inside `pinned`.
+
+    Args:
+        state: the node's, if it was read just now. entry_limit: see `loader.no_way_back`.
 
     Raises:
         NodeFailedError: with the reason, and what the node runs now.
@@ -144,11 +172,15 @@ async def change_system(work: NodeWork, method: Method, target: Target) -> None:
     """
     if any(map(work.history.was_begun, _DISTURBING)):
         work.commit()
-    old, runs = await _remember_running(work, target)
+    start = await _remember_start(work, method, target, state, entry_limit)
     if method.next_boot:
-        await _make_permanent(work, Change(method, old, target, runs, NodeHealth()), live=False)
+        change = Change(method, start.old, target, start.runs, NodeHealth())
+        try:
+            await _make_permanent(work, change, live=False)
+        except NodeFailedError as error:
+            raise await _leave_unchanged(work, change, error) if error.id == NOT_BEGUN else error from None
         return
-    change = Change(method, old, target, runs, await remember_health(work))
+    change = Change(method, start.old, target, start.runs, await remember_health(work), start.boot_changes)
     async with in_maintenance(work, method, method.lifecycle, insist=method.purpose is Purpose.CHANGE):
         if work.history.was_begun("check-why"):
             raise await go_back(work, change, None)
@@ -162,35 +194,32 @@ async def change_system(work: NodeWork, method: Method, target: Target) -> None:
             raise NodeFailedError("service-unhealthy", text)
 
 
-async def _remember_running(work: NodeWork, target: Target) -> tuple[WayBack, str]:
-    """Return the way back, and the part of the target to activate. They are read at the node's turn, not before:
-    somebody may have changed the node while it waited."""
-    first = work.history.last("read-system")
-    if work.committed and not work.history.was_done("read-running") and first is not None:  # begun by version 0.2.0
-        return WayBack.parse(first.message), target.system
+async def _remember_start(
+    work: NodeWork, method: Method, target: Target, known: BootState | None, entry_limit: int | None
+) -> Start:
+    """Read what the node runs at its turn, not before: somebody may have changed it while it waited.
 
-    async def read() -> str:
-        facts = await observe_nixos(work.node, work.site)
-        entry = history.entry_of(await read_history(system(work)), facts.base, facts.generation)
-        default = facts.base if entry is not None else facts.next
-        if not default:
+    Raises:
+        NodeFailedError: `NO_WAY_BACK`, "generation-drift".
+    """
+    begun_by_version_020 = work.committed and not work.history.was_done("read-running")
+    if begun_by_version_020 and (first := work.recall("read-system", OldSystem)) is not None:
+        return Start(first, target.system)
+
+    async def read() -> Start:
+        state = known or await read_boot_state(work.node, work.site, target.system)
+        old = state.running
+        if old.specialisation and state.runs == target.system:
+            work.update(message=f"it ran the specialisation {old.specialisation}, which the new system does not have")
+        if not old.default:
             text = f"{work.node}: its system profile points to no system, so it could not be rolled back"
             raise NodeFailedError("generation-drift", text)
-        number = entry.number if entry is not None and not entry.profile else facts.generation
-        runs = await _with_specialisation(work, target.system, facts.specialisation)
-        return f"{runs} {WayBack(number, default, facts.running, facts.specialisation)}"
+        needs_way_back = method.reboots(state.changes) is Reboot.YES and not method.may_go_without_way_back
+        if needs_way_back and (why := state.no_way_back(old, entry_limit)):
+            raise NodeFailedError(NO_WAY_BACK, f"{work.node} was not changed: {refusal(why)}")
+        return Start(old, state.runs, state.changes)
 
-    runs, _, way_back = (await work.remember("read-running", read, str)).partition(" ")
-    return WayBack.parse(way_back), runs
-
-
-async def _with_specialisation(work: NodeWork, toplevel: str, name: str) -> str:
-    if not name:
-        return toplevel
-    (found,) = await systems_at(system(work), [f"{toplevel}/specialisation/{name}"])
-    if not found:
-        work.update(message=f"it ran the specialisation {name}, which the new system does not have")
-    return found or toplevel
+    return await work.remember("read-running", read, Start)
 
 
 def _runs_new(work: NodeWork, change: Change) -> bool:
@@ -220,15 +249,14 @@ async def _try(work: NodeWork, change: Change) -> str:
 
 async def _keep_old(work: NodeWork, change: Change) -> None:
     old = change.old
-    await system(work).run(history.pin_argv(old.running, "old"), limit=LIMIT, check=True)
-    if change.before.works and (old.specialisation or old.running == old.default):
-        await mark(work, old.default, Mark.GOOD)
+    good = change.before.works and (old.specialisation or old.running == old.default)
+    await mark(work, {old.default: Mark.GOOD} if good else {}, (Required(history.pin_argv(old.running, "old")),))
 
 
 async def _gate(work: NodeWork, change: Change, *, last: bool) -> str:
     """Wait until the node is healthy. Return what is still wrong on a node that is being rescued, or ""."""
     method = change.method
-    last = last or not await needs_reboot(work, change)
+    last = last or method.reboots(change.boot_changes, live=not not_live(work)) is Reboot.NO
     if was_drained(work.node, work.site):
         await _start_services(work)
     if method.purpose is Purpose.CHANGE or not last:
@@ -257,13 +285,16 @@ async def _start_services(work: NodeWork) -> None:
     stopped before and has not changed."""
     sample = await sample_of(work.node, work.site)
     if units := [unit for name, unit in sample.services.items() if sample.unit_state(name) in ("inactive", "failed")]:
-        await system(work).run(("systemctl", "reset-failed", "--", *units), limit=LIMIT)
-        await system(work).run(("systemctl", "start", "--no-block", "--", *units), limit=LIMIT)
+        programs = (("systemctl", "reset-failed", "--", *units), ("systemctl", "start", "--no-block", "--", *units))
+        await run_batch(system(work), programs, limit=LIMIT)
 
 
 async def _after_failure(work: NodeWork, change: Change, error: NodeFailedError) -> NodeFailedError:
-    """Roll the node back, with two exceptions. If the node is healthy and only its reboot was refused, it keeps the
-    new system. If the guard refused before the activation, it still runs the old one."""
+    """Roll the node back, with three exceptions. If the node is healthy and only its reboot was refused, it keeps the
+    new system. If the guard refused before the activation, it still runs the old one. And an activation that was
+    not begun has left nothing to undo."""
+    if error.id == NOT_BEGUN:
+        return await _leave_unchanged(work, change, error)
     if error.id != "refused":
         return await go_back(work, change, error)
     tried = work.history.last("see-health")
@@ -275,6 +306,23 @@ async def _after_failure(work: NodeWork, change: Change, error: NodeFailedError)
         await disarm(work)
         await restore_loader(work, change)
     return NodeFailedError("refused", f"{error.message}; it runs its old system", error.evidence)
+
+
+async def _leave_unchanged(work: NodeWork, change: Change, error: NodeFailedError) -> NodeFailedError:
+    """Remove timer and profile of a change whose activation was not begun. No other activation is tried: the same
+    lock or check would stop it."""
+    old = change.old
+    try:
+        if work.history.begun("arm"):
+            await disarm(work)
+        if work.history.begun("boot-once") or work.history.begun("switch"):
+            await system(work).run(profile_argv(Target(old.default, old.number)), limit=LIMIT, check=True)
+    except (CommandError, NodeFailedError) as failure:
+        work.log(failure.message)
+    state = "nothing was changed on it"
+    if work.history.begun("see-health") or work.history.begun("reboot"):
+        state = "it runs the new system until its next boot; repeat the order to make that permanent"
+    return NodeFailedError(error.id, f"{error.message}; {state}", error.evidence, error.remedy)
 
 
 async def _make_permanent(work: NodeWork, change: Change, *, live: bool) -> None:
@@ -301,20 +349,23 @@ async def _switch(work: NodeWork, change: Change, *, live: bool) -> None:
     """Raises: NodeFailedError: "activation-failed": a unit has failed since the gate; "bootloader-failed"."""
     work.commit()
     new = change.new
-    number = await set_profile(work, new)
-    await clear_choices(work)
-    if not live or change.runs != new.system:  # older releases cannot make a specialisation the default
-        await activate(work, new.system, "boot")
-    if live:
-        outcome = await activate(work, change.runs, "switch")
-        if set(outcome.units) - set(change.before.failed):
-            text = f"{work.node}: {outcome.message}"
-            raise NodeFailedError("activation-failed", text, outcome.evidence, outcome.remedy)
-    await verify_default(work, number, new.system, change.runs)
-    if live and (change.before.works or not ailments(await sample_of(work.node, work.site))):
-        await mark(work, new.system, Mark.GOOD)
-        if change.method.purpose is not Purpose.CHANGE and change.old.default != new.system:
-            await mark(work, change.old.default, Mark.REJECTED)
+    if not live:
+        await make_default(work, new, change.runs)
+        return
+    before: Argvs = (profile_argv(new), *undoing_choices(work))
+    units = [unit_of(work, change.runs, "switch")]
+    if change.runs != new.system:  # older releases cannot make a specialisation the default
+        await activate_between(work, new.system, "boot", before)
+        before = ()
+        units.append(unit_of(work, new.system, "boot"))
+    done = await activate_between(work, change.runs, "switch", before, loader.ARGVS)
+    await require_success(work, done, change.before.failed)
+    await verify_default(work, loader_after(done, new.system), new, change.runs)
+    marks = {}
+    if change.before.works or not ailments(await sample_of(work.node, work.site)):
+        cured = change.method.purpose is not Purpose.CHANGE
+        marks = {**({change.old.default: Mark.REJECTED} if cured else {}), new.system: Mark.GOOD}
+    await mark(work, marks, tuple(map(generations.release_argv, units)))
 
 
 async def _verify(work: NodeWork, change: Change, *, live: bool) -> None:

@@ -1,20 +1,22 @@
-"""What an update does to a node besides its packages: the services that restart, and what a reboot or a new SSH port
-needs from a person."""
+"""What a change of system will do to a node: whether it reboots, how it can return, which services restart, and what
+a reboot or a new SSH port needs from a person."""
 
 from __future__ import annotations
 
 import asyncio
-import os
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
-from plasmatui.model.operation import UpdateOrder
+from msgspec.structs import replace
+
+from plasmatui.model.consequences import Reboot, WayBack
+from plasmatui.model.operation import NodePlan, UpdateOrder
 from plasmatui.model.words import RebootRule
-from plasmatui.nix import flake, trials, unit_changes
-from plasmatui.nix.evaluation import read_options
-from plasmatui.operations.install.closures import builds_itself
+from plasmatui.nix import unit_changes
 from plasmatui.operations.runner.site import Site
+from plasmatui.operations.update.boot_state import NO_WAY_BACK, BootState, refusal
 from plasmatui.operations.update.generations import LIMIT
+from plasmatui.operations.update.method import Method
 from plasmatui.text import clean_line
 
 MAX_NAMED: Final = 8
@@ -23,43 +25,71 @@ _PORTS: Final = "services.openssh.ports"
 _KEYS: Final = "deployment.keys.*.destDir"
 _LUKS, _KEY_FILES = "boot.initrd.luks.devices.*.device", "boot.initrd.luks.devices.*.keyFile"
 _CRYPTTAB, _CLEVIS = "boot.initrd.luks.devices.*.crypttabExtraOpts", "boot.initrd.clevis.enable"
+_LIMIT: Final = "boot.loader.systemd-boot.configurationLimit"
+
+OPTIONS: Final = (_PORTS, _KEYS, _LUKS, _KEY_FILES, _CRYPTTAB, _CLEVIS, _LIMIT)
+"""The options of the new configuration that this module reads."""
 
 
-async def restarts(order: UpdateOrder, node: str, toplevel: str, site: Site) -> tuple[str, ...]:
-    """Return in words which services a live activation restarts, reloads and stops. Raises `CommandError`."""
-    if order.next_boot or order.reboot is RebootRule.INSTEAD:
-        return ()
+def with_consequences(
+    plan: NodePlan, method: Method, state: BootState | None, options: Mapping[str, Any] | None = None
+) -> NodePlan:
+    """Add to a plan whether the node reboots, and its way back. Leave it out if it has none and needs one.
+
+    Args:
+        state: None if the new system is not built yet.
+    """
+    reboots = method.reboots(state.changes if state is not None else None)
+    why = state.no_way_back(state.running, entry_limit(options or {})) if state and reboots is Reboot.YES else ""
+    if why and not method.may_go_without_way_back:
+        return NodePlan(plan.node, skipped=f"{plan.node}: {refusal(why)}", error=NO_WAY_BACK)
+    if method.next_boot:
+        way_back = WayBack.NOT_NEEDED
+    elif reboots is Reboot.NO:
+        way_back = WayBack.TIMER
+    else:
+        way_back = WayBack.UNKNOWN if state is None else WayBack.NONE if why else WayBack.ONE_TIME_BOOT
+    consequences = replace(
+        plan.consequences,
+        reboots=reboots,
+        boot_changes=state.changes if state is not None else (),
+        way_back=way_back,
+        no_way_back=why,
+        generation=state.running.number if state is not None else plan.consequences.generation,
+    )
+    return replace(plan, consequences=consequences)
+
+
+def entry_limit(options: Mapping[str, Any]) -> int | None:
+    """Return systemd-boot's `configurationLimit`, if a configuration has one."""
+    return limit if isinstance(limit := options.get(_LIMIT), int) else None
+
+
+async def with_restarts(plan: NodePlan, method: Method, toplevel: str, site: Site) -> NodePlan:
+    """Add the services that a live activation restarts, reloads and stops. Raises `CommandError`."""
+    if method.next_boot or method.reboot is RebootRule.INSTEAD:
+        return replace(plan, consequences=replace(plan.consequences, restarts=()))
     if not (new := await asyncio.to_thread(unit_changes.read_units, toplevel)):
-        return ()
-    ran = await site.hosts().system(node).run(unit_changes.RUNNING_ARGV, limit=LIMIT, sudo=False)
+        return plan
+    ran = await site.hosts().system(plan.node).run(unit_changes.RUNNING_ARGV, limit=LIMIT, sudo=False)
     found = unit_changes.unit_changes(ran.out.decode(errors="replace"), new)
-    return tuple(f"{verb}s {_some([unit.removesuffix('.service') for unit in units])}" for verb, units in found.items())
+    names = {verb: [unit.removesuffix(".service") for unit in units] for verb, units in found.items()}
+    return replace(
+        plan,
+        consequences=replace(plan.consequences, restarts=(*found.get("restart", ()), *found.get("stop", ()))),
+        details=(*plan.details, *(f"{plan.node}: {verb}s {_some(units)}" for verb, units in names.items())),
+    )
 
 
-async def reboot(order: UpdateOrder, node: str, toplevel: str, site: Site) -> tuple[str, ...]:
-    """Return in words whether the node reboots, unless the order has decided that. Raises `CommandError`."""
-    if order.next_boot or order.reboot is not RebootRule.AUTO or not await asyncio.to_thread(os.path.exists, toplevel):
-        return ()
-    if await _reboots(order, node, toplevel, site):
-        return ("REBOOTS for another kernel, initrd or parameters",)
-    return ("no reboot, unless it refuses to be activated live",)
-
-
-async def warnings(order: UpdateOrder, node: str, toplevel: str, site: Site) -> tuple[str, ...]:
-    """Return what a person must know before the node gets this system. Raises `CommandError`."""
-    inventory, host = site.inventory(), site.hosts().system(node)
-    if not builds_itself(node, inventory) and not await asyncio.to_thread(os.path.exists, toplevel):
-        return ()
-    async with site.building:
-        wanted = (_PORTS, _KEYS, _LUKS, _KEY_FILES, _CRYPTTAB, _CLEVIS)
-        options = await read_options(inventory, flake.location(inventory, node), wanted)
+def warnings(order: UpdateOrder, options: Mapping[str, Any], reboots: Reboot, ssh_port: int) -> tuple[str, ...]:
+    """Return what a person must know before a node gets this configuration. It is reached on `ssh_port` now."""
     found = []
     ports = options.get(_PORTS)
     # A forwarded port is not sshd's own, so only a node that is reached on 22 is known to lose its login.
-    if isinstance(ports, list) and ports and host.target.port == 22 and not {22, order.ssh_port} & set(ports):
+    if isinstance(ports, list) and ports and ssh_port == 22 and not any(port in ports for port in (22, order.ssh_port)):
         found.append(f"its sshd moves to port {ports[0]}, so it would go back by itself: give --ssh-port {ports[0]}")
-    if (after_reboot := reboot_warnings(options)) and await _reboots(order, node, toplevel, site):
-        found += after_reboot
+    if reboots is not Reboot.NO:
+        found += reboot_warnings(options)
     return tuple(clean_line(text, 300) for text in found)
 
 
@@ -75,27 +105,11 @@ def reboot_warnings(options: Mapping[str, Any]) -> list[str]:
     return found
 
 
-async def _reboots(order: UpdateOrder, node: str, toplevel: str, site: Site) -> bool:
-    if order.next_boot or order.reboot is not RebootRule.AUTO:
-        return not order.next_boot and order.reboot is not RebootRule.NEVER
-    host = site.hosts().system(node)
-
-    async def on_node(system: str) -> list[str]:
-        argv = ("realpath", "--canonicalize-missing", "--", *(f"{system}/{part}" for part in trials.COMPARED))
-        return (await host.run(argv, limit=LIMIT, sudo=False)).out.decode(errors="replace").split()
-
-    def here() -> list[str]:
-        return [os.path.realpath(f"{toplevel}/{part}") for part in trials.COMPARED]
-
-    new = await (on_node(toplevel) if builds_itself(node, site.inventory()) else asyncio.to_thread(here))
-    return await on_node(trials.BOOTED) != new
-
-
 def _named(options: Mapping[str, Any], name: str) -> dict[str, Any]:
     value = options.get(name)
     return value if isinstance(value, dict) else {}
 
 
-def _some(names: list[str]) -> str:
+def _some(names: Sequence[str]) -> str:
     more = f" and {len(names) - MAX_NAMED} more" if len(names) > MAX_NAMED else ""
     return ", ".join(names[:MAX_NAMED]) + more

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
-from plasmatui.model.command import CommandError
+from plasmatui.model.command import CommandError, Completed
+from plasmatui.model.event import FactsSeen
 from plasmatui.model.facts import SystemFacts, SystemKind
 from plasmatui.model.system import Generation, Mark
 from plasmatui.nix import generations, history
@@ -16,7 +18,8 @@ from plasmatui.operations.runner.facts import observe_system
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
-from plasmatui.remote.facts import parse_links, read_facts, system_of
+from plasmatui.remote.batch import run_batch
+from plasmatui.remote.facts import facts_of, parse_links, read_facts, system_of
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
@@ -35,6 +38,13 @@ async def observe_nixos(node: str, site: Site) -> SystemFacts:
     return _nixos(node, await observe_system(node, site))
 
 
+def nixos_facts(node: str, site: Site, ran: Completed) -> SystemFacts:
+    """The same from the result of `FACTS_ARGV`."""
+    identity, facts = facts_of(node, ran)
+    site.ledger.tell(node, "ssh", FactsSeen(identity, facts))
+    return _nixos(node, facts)
+
+
 def _nixos(node: str, facts: SystemFacts) -> SystemFacts:
     if facts.kind is not SystemKind.NIXOS:
         runs = "an installer" if facts.kind is SystemKind.INSTALLER else facts.name or "another system"
@@ -44,10 +54,17 @@ def _nixos(node: str, facts: SystemFacts) -> SystemFacts:
 
 async def read_history(host: Host) -> tuple[Entry, ...]:
     """Return the generations of all system profiles with their marks. Raises `CommandError`."""
-    listed = await host.run(history.LINKS_ARGV, limit=LIMIT, sudo=False)  # ends with 1 until there is a mark
-    links = parse_links(listed.out.decode(errors="replace").splitlines())
-    paths = history.generation_links(links)
-    return history.entries(links, dict(zip(paths, await systems_at(host, paths), strict=True)))
+    return parse_history(host.node, await run_batch(host, history.ARGVS, limit=LIMIT, sudo=False))
+
+
+def parse_history(node: str, results: Sequence[Completed]) -> tuple[Entry, ...]:
+    """Parse the results of `history.ARGVS`. Raises `CommandError`."""
+    listed, lines = (each.out.decode(errors="replace").splitlines() for each in results)
+    links, count = parse_links(listed), len(lines) // 2
+    if not lines or len(lines) % 2:
+        raise CommandError("command-failed", f"{node}: its generations changed while they were read")
+    systems = zip((line.removesuffix("/init") for line in lines[:count]), map(system_of, lines[count:]), strict=True)
+    return history.entries(links, {path: system for path, system in systems if path in links})
 
 
 async def systems_at(host: Host, paths: list[str]) -> list[str]:
@@ -61,11 +78,14 @@ async def systems_at(host: Host, paths: list[str]) -> list[str]:
     return [system_of(line) for line in lines]
 
 
-async def mark(work: NodeWork, path: str, word: Mark) -> None:
-    """Mark a system on the node. A full disk must not fail a change that has worked, so a failure is only logged."""
-    ran = await system(work).run(history.mark_argv(path, word), limit=LIMIT)
-    if ran.status != 0 and word is not Mark.UNTRIED:
-        work.log(f"{path} could not be marked as {word} in {history.MARKS}")
+async def mark(work: NodeWork, marks: Mapping[str, Mark], before: Sequence[Sequence[str]] = ()) -> None:
+    """Run programs, and mark systems on the node. A full disk must not fail a change that has worked, so a mark that
+    fails is only logged."""
+    programs = (*before, *(history.mark_argv(path, word) for path, word in marks.items()))
+    results = await run_batch(system(work), programs, limit=LIMIT) if programs else []
+    for (path, word), ran in zip(marks.items(), results[len(before) :], strict=True):
+        if ran.status != 0:
+            work.log(f"{path} could not be marked as {word} in {history.MARKS}")
 
 
 async def read_generations(node: str, host: Host) -> tuple[Generation, ...]:
@@ -94,10 +114,11 @@ async def read_generations(node: str, host: Host) -> tuple[Generation, ...]:
 def _generation(
     each: generations.Generation, entry: Entry | None, running: Entry | None, booted: Entry | None
 ) -> Generation:
+    date = entry.created if entry is not None else each.date  # nixos-rebuild may print the node's local time
     return Generation(
         each.number,
         # `--json` has always had UTC here, without a zone.
-        time.strftime("%Y-%m-%d %H:%M", time.gmtime(each.date)) if each.date is not None else "",  # noqa: TID251
+        time.strftime("%Y-%m-%d %H:%M", time.gmtime(date)) if date is not None else "",  # noqa: TID251
         each.version,
         each.kernel,
         each.revision,

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import msgspec
+
 from plasmatui.bmc.controller import BmcError
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Case, Effect
@@ -25,11 +27,12 @@ from plasmatui.operations.runner.rolling import LeftOutError
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
-from plasmatui.operations.update.activation import activate
-from plasmatui.operations.update.boot_entries import clear_choices, set_profile, verify_default
+from plasmatui.operations.update.activation import NOT_BEGUN, activate
+from plasmatui.operations.update.boot_entries import make_default
+from plasmatui.operations.update.boot_state import NO_WAY_BACK, read_changes
 from plasmatui.operations.update.generations import LIMIT, mark, observe_nixos
 from plasmatui.operations.update.method import NO_HELP, Change, Method, Purpose, Target
-from plasmatui.operations.update.reboots import BACK_LIMIT, back_up, differing, reboot, rebooted
+from plasmatui.operations.update.reboots import BACK_LIMIT, back_up, reboot, rebooted
 from plasmatui.operations.update.trial import disarm, silence
 
 PATIENCE = 60.0
@@ -46,7 +49,19 @@ _NOT_THE_SYSTEMS_FAULT = (
     "sudo-refused",
     "bootloader-failed",
     "internal",
+    NOT_BEGUN,
+    NO_WAY_BACK,
 )
+
+
+class Reason(msgspec.Struct, frozen=True):
+    """Why a node goes back: the id and the message of an error."""
+
+    id: str
+    message: str
+
+    def __str__(self) -> str:
+        return self.message
 
 
 def back_steps(method: Method, node: str, site: Site) -> tuple[Step, ...]:
@@ -133,8 +148,8 @@ async def go_back(work: NodeWork, change: Change, why: NodeFailedError | None) -
     Args:
         why: the reason; None after a restart of the engine, which reads it from the journal.
     """
-    reason = await work.remember("check-why", lambda: _why(why), str)
-    id_, _, text = reason.partition(" ")
+    reason = await work.remember("check-why", lambda: _why(why), Reason)
+    id_, text = reason.id, reason.message
     evidence = why.evidence if why is not None else work.record.evidence
     remedy = why.remedy if why is not None else work.record.remedy
     work.update(evidence=evidence, remedy=remedy, message="")
@@ -157,8 +172,10 @@ async def go_back(work: NodeWork, change: Change, why: NodeFailedError | None) -
     return NodeFailedError(id_, f"{text.rstrip('.')}. Rolled back to {old}; {state}", evidence, remedy)
 
 
-async def _why(why: NodeFailedError | None) -> str:
-    return f"{why.id} {why.message}" if why is not None else "uncertain the engine was restarted while it went back"
+async def _why(why: NodeFailedError | None) -> Reason:
+    if why is None:
+        return Reason("uncertain", "the engine was restarted while it went back")
+    return Reason(why.id, why.message)
 
 
 async def _reach(work: NodeWork, method: Method) -> None:
@@ -175,7 +192,7 @@ async def _reach(work: NodeWork, method: Method) -> None:
     require_restartable(work, signs)
     if not work.is_planned("power-cycle"):
         raise NodeFailedError("no-bmc", "it does not answer, and had no BMC when the order was given")
-    before = step.message if (step := work.history.last("read-boot")) is not None else ""
+    before = work.recall("read-boot", str) or ""
     await work.act("power-cycle", lambda: restart_by_bmc(work, signs), seen=lambda: _cycled(work), restores=True)
     await work.look("wait-back", lambda: back_up(work, before, "power-cycle"))
 
@@ -191,7 +208,7 @@ async def _restore(work: NodeWork, change: Change, *, rejected: bool) -> None:
     old = change.old
     await disarm(work)
     if rejected and change.new.system != old.default:
-        await mark(work, change.new.system, Mark.REJECTED)
+        await mark(work, {change.new.system: Mark.REJECTED})
     await restore_loader(work, change)
     await activate(work, old.running, "test")
 
@@ -200,10 +217,7 @@ async def restore_loader(work: NodeWork, change: Change) -> None:
     """Make the old system the profile's and the boot default again, if either was touched."""
     old = change.old
     if work.history.begun("boot-once") or work.history.begun("switch"):
-        await set_profile(work, Target(old.default, old.number))
-        await clear_choices(work)
-        await activate(work, old.default, "boot")
-        await verify_default(work, old.number, old.default, old.running)
+        await make_default(work, Target(old.default, old.number), old.running)
 
 
 async def _boot_to_end(work: NodeWork, change: Change) -> str:
@@ -211,7 +225,9 @@ async def _boot_to_end(work: NodeWork, change: Change) -> str:
     the kernel that this operation booted. Else return ""."""
     facts = await observe_nixos(work.node, work.site)
     new_kernel = work.history.begun("reboot") and facts.booted in (change.new.system, change.runs)
-    needed = facts.running != change.old.running or (new_kernel and await differing(work, change.old.running))
+    needed = facts.running != change.old.running or (
+        new_kernel and await read_changes(system(work), change.old.running)
+    )
     return await system(work).boot_id() if needed else ""
 
 

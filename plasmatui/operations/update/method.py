@@ -2,10 +2,18 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import Enum
 
+import msgspec
+
+from plasmatui.model import consequences
+from plasmatui.model.consequences import Reboot
+from plasmatui.model.facts import SystemFacts
 from plasmatui.model.words import Lifecycle, RebootRule
+from plasmatui.nix import history
+from plasmatui.nix.loader import Trial
 from plasmatui.operations.members.verdict import NodeHealth
 
 NO_HELP = "not-recovered"
@@ -35,6 +43,7 @@ class Method:
         settle, soak: seconds that the node may take to become healthy, and that it must stay so.
         confirm: seconds after which a node that is not reached goes back by itself.
         lifecycle: what the node shows meanwhile.
+        without_way_back: a person allows a reboot from which the node cannot return by itself.
     """
 
     reboot: RebootRule
@@ -46,11 +55,29 @@ class Method:
     any_time: bool = True
     purpose: Purpose = Purpose.CHANGE
     lifecycle: Lifecycle = Lifecycle.UPDATING
+    without_way_back: bool = False
+
+    def reboots(self, changes: Sequence[consequences.Change] | None, *, live: bool = True) -> Reboot:
+        """Return whether the node reboots. Plan, warnings and operation all ask this.
+
+        Args:
+            changes: what a boot of the new system would change; None while that is not known.
+            live: False if the node has refused to activate the new system live.
+        """
+        if self.next_boot or self.reboot is RebootRule.NEVER:
+            return Reboot.NO
+        if self.reboot is not RebootRule.AUTO or changes or not live:
+            return Reboot.YES
+        return Reboot.UNKNOWN if changes is None else Reboot.NO
+
+    @property
+    def may_go_without_way_back(self) -> bool:
+        """An unhealthy node loses little if it cannot return to the system that it runs."""
+        return self.without_way_back or self.purpose is not Purpose.CHANGE
 
 
-@dataclass(frozen=True)
-class WayBack:
-    """What a node ran before a change.
+class OldSystem(msgspec.Struct, frozen=True):
+    """What a node ran before a change, and returns to.
 
     Attributes:
         number: the generation that the system profile points to after going back.
@@ -63,15 +90,19 @@ class WayBack:
     running: str
     specialisation: str = ""
 
-    def __str__(self) -> str:
-        """The form in which a step keeps it for the next engine."""
-        return f"{self.number} {self.default} {self.running} {self.specialisation}".strip()
-
     @classmethod
-    def parse(cls, text: str) -> WayBack:
-        """Read `str(way_back)`, or the number and system that version 0.2.0 kept."""
-        number, default, running, specialisation = [*text.split(" ", 3), "", ""][:4]
-        return cls(int(number), default, running or default, specialisation)
+    def of(cls, facts: SystemFacts, known: Sequence[history.Entry] | None = None) -> OldSystem:
+        """Return what a node runs. Without its generations, the running system is taken to be one of them."""
+        entry = history.entry_of(known or (), facts.base, facts.generation)
+        default = facts.base if entry is not None or known is None else facts.next
+        number = entry.number if entry is not None and not entry.profile else facts.generation
+        return cls(number, default, facts.running, facts.specialisation)
+
+    def trial(self, *, written: bool = False) -> Trial:
+        return Trial(self.number, (self.default, *((self.running,) if self.specialisation else ())), written)
+
+    def __str__(self) -> str:
+        return f"generation {self.number}: {self.running}"
 
 
 @dataclass(frozen=True)
@@ -89,10 +120,12 @@ class Change:
     Attributes:
         runs: what is activated: the target's system, or its specialisation of the name that ran before.
         before: the node's health before the change.
+        boot_changes: what a boot of `runs` would have changed when the change began.
     """
 
     method: Method
-    old: WayBack
+    old: OldSystem
     new: Target
     runs: str
     before: NodeHealth
+    boot_changes: tuple[consequences.Change, ...] = ()

@@ -1,167 +1,180 @@
-"""Lists the packages that an update changes: in the plan for each distinct system, and in every node's log."""
+"""Compares a node's new system with what it has: for the plan, and for the node's log."""
 
 from __future__ import annotations
 
 import asyncio
-import time
-from collections.abc import Callable
+from collections.abc import Mapping, Sequence
+from typing import Any, Final
 
-import msgspec
+from msgspec.structs import replace
 
 from plasmatui.inventory.nodesets import fold
 from plasmatui.model.command import CommandError
-from plasmatui.model.operation import NodePlan, Step, UpdateOrder
+from plasmatui.model.operation import NodePlan, Step, UpdateOrder, without_node
+from plasmatui.model.system import flake_of
+from plasmatui.nix import bootparts
+from plasmatui.nix.derivations import SYSTEM
 from plasmatui.nix.generations import PROFILE
-from plasmatui.nix.packages import Changes, closure_argv, compare, parse_closure
+from plasmatui.nix.packages import NOTABLE, Changes, closure_argv, compare, parse_closure
 from plasmatui.nix.programs import run_local
-from plasmatui.nix.tools import OutputError, find_tool
+from plasmatui.nix.tools import OutputError, find_tool, nix_environment
 from plasmatui.operations.install.closures import builds_itself
-from plasmatui.operations.install.flake import BUILD_LIMIT, build_system, environment
+from plasmatui.operations.install.nix_calls import Nix, PlanProgress
 from plasmatui.operations.runner.contract import Contract
 from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.site import Site
+from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
-from plasmatui.operations.update.consequences import reboot, restarts, warnings
-from plasmatui.text import clean_line
+from plasmatui.operations.update.boot_state import changes_argvs, parse_changes, read_boot_state
+from plasmatui.operations.update.consequences import OPTIONS, warnings, with_consequences, with_restarts
+from plasmatui.operations.update.method import Method
+from plasmatui.remote.batch import run_batch
 
-PROGRESS_INTERVAL = 0.25
-"""Seconds between two reports of a plan's builds."""
+READ_LIMIT: Final = 120.0
 
-READ_LIMIT = 120.0
-
-MOST_TOLD = 12
+MOST_TOLD: Final = 12
 """Maximum number of packages that a plan lists."""
 
-MOST_LOGGED = 500
+MOST_LOGGED: Final = 500
 
 
 def changes_step(node: str) -> Step:
     """Return the step that lists the changes. The operation's log has the full list."""
-    command = f"ssh {node} nix path-info --recursive --size {PROFILE}; nix path-info --recursive --size TOPLEVEL"
-    return Step("see-changes", "List which packages change, and by how much the system grows", command, READ_LIMIT)
+    command = f"ssh {node} nix path-info --recursive --size {PROFILE} TOPLEVEL"
+    return Step("see-changes", "List which packages change, and by how much the system grows", command, 2 * READ_LIMIT)
 
 
-async def see_changes(work: NodeWork, order: UpdateOrder, toplevel: str) -> None:
-    """Run `changes_step`. A failed comparison does not stop the update."""
+async def see_changes(
+    work: NodeWork, order: UpdateOrder, method: Method, toplevel: str, options: Mapping[str, Any] | None
+) -> None:
+    """Run `changes_step`. A failed comparison does not stop the update, and loses no warning.
+
+    Args:
+        options: those of `consequences.OPTIONS`; None if an earlier engine has built the system.
+    """
 
     async def see() -> str:
+        host, boot_changes = system(work), None
         try:
-            async with asyncio.timeout(READ_LIMIT * 0.9):
-                found = await _changes(work.node, toplevel, work.site)
-                warned = await warnings(order, work.node, toplevel, work.site)
-        except (CommandError, OutputError, TimeoutError) as error:
-            return f"not known: {error}"
-        if warned:  # with -y nobody has read the plan
-            work.update(message="; ".join(warned))
-        for change in found.packages[:MOST_LOGGED]:
-            work.log(str(change))
-        return str(found)
+            programs = (closure_argv("nix", PROFILE), closure_argv("nix", toplevel), *changes_argvs(toplevel))
+            old, new, *parts = await run_batch(host, programs, limit=READ_LIMIT)
+            boot_changes = parse_changes(parts)
+            found = _compare(old.out, new.out)
+        except (CommandError, OutputError) as error:
+            message = f"not known: {error}"
+        else:
+            message = str(found)
+            for change in found.packages[:MOST_LOGGED]:
+                work.log(str(change))
+        known = options if options is not None else await _read_options(work)
+        if warned := warnings(order, known, method.reboots(boot_changes), host.target.port):
+            work.update(message="; ".join(warned))  # with -y nobody has read the plan
+        return message
 
     await work.remember("see-changes", see, str)
 
 
-async def with_changes(order: UpdateOrder, plans: tuple[NodePlan, ...], site: Site) -> tuple[NodePlan, ...]:
-    """Build every node's system, and add what changes to the plans: once for all nodes with the same changes. Leave
-    out a node that would get another host's system. If nobody reads the plan, the operation builds instead."""
-    if site.progress is None:
-        return plans
-    nodes = [plan.node for plan in plans if not plan.skipped]
-    progress = _Progress(site.progress, len(nodes))
-    found = dict(
-        zip(nodes, await asyncio.gather(*(_preview(order, node, site, progress) for node in nodes)), strict=True)
-    )
-    contract = Contract(order, site)
-    problems = {node: contract.contradiction(node, system) for node, (system, _) in found.items()}
-    alike: dict[object, list[str]] = {}
-    for node, (_, changes) in found.items():
-        if problems[node] is None:
-            key = changes if isinstance(changes, str) else frozenset((c.name, c.old, c.new) for c in changes.packages)
-            alike.setdefault(key, []).append(node)
-    notes = {each[0]: _notes(fold(each), found[each[0]][1]) for each in alike.values()}
-    built = {node: system for node, (system, _) in found.items() if system and problems[node] is None}
-    for text, names in (await _consequences(order, built, site)).items():
-        notes[names[0]] = (*notes.get(names[0], ()), f"{fold(names)}: {text}")
-    return tuple(
-        NodePlan(plan.node, skipped=problem.message, error=problem.id)
-        if (problem := problems.get(plan.node)) is not None
-        else msgspec.structs.replace(plan, notes=(*plan.notes, *notes.get(plan.node, ())))
-        for plan in plans
-    )
-
-
-async def _consequences(order: UpdateOrder, systems: dict[str, str], site: Site) -> dict[str, list[str]]:
-    """Return the nodes for each thing that their update does besides changing packages."""
-
-    async def of(node: str, toplevel: str) -> tuple[str, ...]:
-        try:
-            return tuple(
-                [text for read in (restarts, reboot, warnings) for text in await read(order, node, toplevel, site)]
-            )
-        except CommandError as error:
-            return (f"its restarts are not known: {error.message.removeprefix(f'{node}: ')}",)
-
-    found: dict[str, list[str]] = {}
-    for node, texts in zip(systems, await asyncio.gather(*map(of, systems, systems.values())), strict=True):
-        for text in texts:
-            found.setdefault(text, []).append(node)
-    return found
-
-
-class _Progress:
-    """Shows the builds of a plan in one line. A `flake.Listener`."""
-
-    def __init__(self, show: Callable[[str], None], total: int) -> None:
-        self.done = 0
-        self._show = show
-        self._total = total
-        self._shown = float("-inf")
-
-    def progress(self, text: str, percent: float | None = None) -> None:
-        if time.monotonic() - self._shown >= PROGRESS_INTERVAL:
-            self._shown = time.monotonic()
-            self._show(clean_line(f"building systems, {self.done} of {self._total} done: {text}".rstrip(": "), 200))
-
-    def log(self, text: str) -> None:
-        """Drop a line of nix. If the build fails, its error explains why."""
-
-
-async def _preview(order: UpdateOrder, node: str, site: Site, progress: _Progress) -> tuple[str, Changes | str]:
-    """Return a node's new system ("" if it is not built), and its changes or why they are unknown."""
-    inventory, system = site.inventory(), ""
+async def _read_options(work: NodeWork) -> dict[str, Any]:
     try:
-        if builds_itself(node, inventory):
-            return "", "not compared: the system is built on the node, and its changes are in the operation's log"
-        async with site.building, asyncio.timeout(BUILD_LIMIT):
-            progress.progress(node)
-            system = await build_system(node, inventory, str(find_tool("nix", inventory)), progress)
+        with work.unlimited():
+            return (await Nix.of(work).read((), OPTIONS)).options
+    except (CommandError, NodeFailedError, TimeoutError) as error:
+        work.log(f"its options cannot be read, so nothing is warned of: {error}")
+        return {}
+
+
+async def with_changes(
+    order: UpdateOrder, method: Method, plans: Sequence[NodePlan], site: Site
+) -> tuple[NodePlan, ...]:
+    """Build every node's system, and add to the plans what it changes. Leave out a node that would get another host's
+    system, or that has no way back. If nobody reads the plan, the operation builds instead."""
+    plans = [plan if plan.skipped else with_consequences(plan, method, None) for plan in plans]
+    if site.progress is None:
+        return tuple(plans)
+    taking = [plan for plan in plans if not plan.skipped]
+    preview = _Preview(order, method, site, len(taking))
+    found = {plan.node: plan for plan in await asyncio.gather(*map(preview.of, taking))}
+    # Each text stands once, with the first of the nodes that it is true of.
+    for field, nodes_by_texts in (("notes", preview.notes), ("details", preview.details)):
+        for texts, nodes in nodes_by_texts.items():
+            if names := [plan.node for plan in taking if plan.node in nodes and not found[plan.node].skipped]:
+                lines = (*getattr(found[names[0]], field), *(f"{fold(names)}: {text}" for text in texts))
+                found[names[0]] = replace(found[names[0]], **{field: lines})
+    return tuple(found.get(plan.node, plan) for plan in plans)
+
+
+class _Preview:
+    """Builds and compares the systems of a plan. `notes`, `details`: the nodes for each group of texts."""
+
+    def __init__(self, order: UpdateOrder, method: Method, site: Site, count: int) -> None:
+        self.notes: dict[tuple[str, ...], set[str]] = {}
+        self.details: dict[tuple[str, ...], set[str]] = {}
+        self._order = order
+        self._method = method
+        self._site = site
+        self._progress = PlanProgress(site, count)
+        self._contract = Contract(order, site)
+        self._alike: dict[object, tuple[str, ...]] = {}
+
+    async def of(self, plan: NodePlan) -> NodePlan:
+        node, site = plan.node, self._site
+        try:
+            if builds_itself(node, site.inventory()):
+                self._note(node, "not compared: the system is built on the node, and its changes are in the log")
+                return plan
+            built, options = await Nix(node, site, self._progress, flake_of(self._order)).build(SYSTEM, OPTIONS)
+        except (CommandError, NodeFailedError, TimeoutError) as error:
+            effect = "so it is left out" if self._order.keep_going else "which stops the update (see --keep-going)"
+            self._note(node, f"DOES NOT BUILD, {effect}: {_reason(error, node)}")
+            return plan
+        finally:
+            self._progress.built += 1
+        if (problem := self._contract.contradiction(node, built.toplevel)) is not None:
+            return NodePlan(node, skipped=problem.message, error=problem.id)
+        host = site.hosts().system(node)
+        try:
+            plan = await self._with_boot(plan, built.toplevel, options)
+            if not plan.skipped:
+                plan = await with_restarts(plan, self._method, built.toplevel, site)
+                plan = await self._with_packages(plan, built.toplevel)
+        except (CommandError, NodeFailedError, OutputError, TimeoutError) as error:
+            self._note(node, f"not compared: {_reason(error, node)}")
+        for text in warnings(self._order, options, plan.consequences.reboots, host.target.port):
+            self._note(node, text)
+        return plan
+
+    async def _with_boot(self, plan: NodePlan, new: str, options: Mapping[str, Any]) -> NodePlan:
+        listing, parameters = [await self._here(argv) for argv in bootparts.store_argvs(self._nix(), new)]
+        parts = bootparts.parse_store(listing, parameters)
+        state = await read_boot_state(plan.node, self._site, new, parts)
+        return with_consequences(plan, self._method, state, options)
+
+    async def _with_packages(self, plan: NodePlan, new: str) -> NodePlan:
+        host = self._site.hosts().system(plan.node)
+        old = await host.run(closure_argv("nix", PROFILE), limit=READ_LIMIT, check=True)
+        found = _compare(old.out, await self._here(closure_argv(self._nix(), new)))
+        key = frozenset((each.name, each.old, each.new) for each in found.packages)
+        more = [f"and {left} more"] if (left := len(found.packages) - MOST_TOLD) > 0 else []
+        texts = self._alike.setdefault(key, (str(found), *map(str, found.packages[:MOST_TOLD]), *more))
+        self.details.setdefault(texts, set()).add(plan.node)
+        growth = found.growth if abs(found.growth) >= NOTABLE else 0
+        return replace(plan, consequences=replace(plan.consequences, packages=len(found.packages), growth=growth))
+
+    def _note(self, node: str, text: str) -> None:
+        self.notes.setdefault((text,), set()).add(node)
+
+    def _nix(self) -> str:
+        return str(find_tool("nix", self._site.inventory()))
+
+    async def _here(self, argv: Sequence[str]) -> bytes:
         async with asyncio.timeout(READ_LIMIT):
-            return system, await _changes(node, system, site)
-    except (CommandError, NodeFailedError, OutputError, TimeoutError) as error:
-        why = str(error).removeprefix(f"{node}: ") or "timed out"
-        effect = "so it is left out" if order.keep_going else "which stops the update (see --keep-going)"
-        return system, f"not compared: {why}" if system else f"DOES NOT BUILD, {effect}: {why}"
-    finally:
-        progress.done += 1
+            return (await run_local(argv, nix_environment(self._site.inventory()), lambda _: None)).out
 
 
-def _notes(names: str, changes: Changes | str) -> tuple[str, ...]:
-    if isinstance(changes, str):
-        return (f"{names}: {changes}",)
-    more = [f"{names}: and {left} more"] if (left := len(changes.packages) - MOST_TOLD) > 0 else []
-    return (f"{names}: {changes}", *(f"{names}: {change}" for change in changes.packages[:MOST_TOLD]), *more)
+def _reason(error: Exception, node: str) -> str:
+    return without_node(str(error), node) or "timed out"
 
 
-async def _changes(node: str, toplevel: str, site: Site) -> Changes:
-    """Raises: CommandError, OutputError."""
-    inventory = site.inventory()
-    nix = str(find_tool("nix", inventory))
-    host = site.hosts().system(node)
-
-    async def on_node(system: str) -> bytes:
-        return (await host.run(closure_argv("nix", system), limit=READ_LIMIT, check=True)).out
-
-    async def here(system: str) -> bytes:
-        return (await run_local(closure_argv(nix, system), environment(inventory), lambda _: None)).out
-
-    listed = await asyncio.gather(on_node(PROFILE), (on_node if builds_itself(node, inventory) else here)(toplevel))
-    return compare(*(parse_closure(each.decode(errors="replace")) for each in listed))
+def _compare(old: bytes, new: bytes) -> Changes:
+    """Raises: OutputError."""
+    return compare(parse_closure(old.decode(errors="replace")), parse_closure(new.decode(errors="replace")))

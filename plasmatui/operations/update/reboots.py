@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import asyncio
 
+import msgspec
+
 from plasmatui.model.boot import BootTimeline
 from plasmatui.model.command import CommandError
+from plasmatui.model.consequences import Reboot
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Case, Effect, Phase
 from plasmatui.model.words import RebootRule, Stage
-from plasmatui.nix import trials
+from plasmatui.nix import grub, trials
 from plasmatui.operations.install.system import answers_while
 from plasmatui.operations.members.silence import SILENCE, has_ended, kernel_started
 from plasmatui.operations.power.boot import why_stopped
@@ -17,9 +20,9 @@ from plasmatui.operations.power.boot_after import boot_after, remember_boot
 from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
-from plasmatui.operations.update.activation import activate
-from plasmatui.operations.update.boot_entries import boot_once
-from plasmatui.operations.update.boot_entries import forget_once as forget_once  # released under this module
+from plasmatui.operations.update.activation import activate, require_success
+from plasmatui.operations.update.boot_entries import boot_once, read_loader
+from plasmatui.operations.update.boot_state import BootState, read_boot_state
 from plasmatui.operations.update.generations import LIMIT, observe_nixos
 from plasmatui.operations.update.method import Change, Method
 from plasmatui.operations.update.trial import not_live
@@ -30,8 +33,19 @@ BACK_LIMIT = 1800.0
 GRACE = 15.0
 """Seconds that a boot which the console shows as ended gets to continue without help."""
 
-# Saved in the journal and compared after a restart of the engine: do not change the text.
-NONE = "nothing that a reboot changes"
+NOT_NEEDED = "nothing that a reboot changes"
+
+
+class Need(msgspec.Struct, frozen=True):
+    """Whether a node is rebooted for its new system, and the reasons in words."""
+
+    reboots: bool
+    reasons: tuple[str, ...] = ()
+
+    def __str__(self) -> str:
+        if self.reboots and self.reasons:
+            return f"needs a reboot: {', '.join(self.reasons)}"
+        return "as it was ordered" if self.reboots else NOT_NEEDED
 
 
 def only_if(method: Method) -> Case | None:
@@ -56,10 +70,10 @@ def reboot_steps(method: Method, node: str) -> tuple[Step, ...]:
         Step(
             "boot-once",
             "Let the new system boot once, with the old one as default",
-            f"{ssh}OLD/bin/switch-to-configuration boot; {ssh}bootctl set-oneshot ENTRY (or grub-reboot)",
+            f"{ssh}OLD/bin/switch-to-configuration boot; {ssh}bootctl set-oneshot ENTRY (GRUB: next_entry)",
             2.0 * trials.TRIAL_LIMIT,
             precondition=only,
-            proof="the boot loader has entries for both",
+            proof="the old system is read back as the default",
             effect=Effect.HARMLESS,
             phase=Phase.REBOOT,
             repeatable=True,
@@ -111,47 +125,32 @@ async def boot_new(work: NodeWork, change: Change) -> bool:
     if change.method.reboot is RebootRule.NEVER:
         return False
 
-    async def check() -> str:
-        return await needs_reboot(work, change) or NONE
+    state: BootState | None = None
+
+    async def check() -> Need:
+        nonlocal state
+        state = await read_boot_state(work.node, work.site, change.runs)
+        reasons = tuple(filter(None, (*(each.part for each in state.changes), not_live(work))))
+        return Need(change.method.reboots(state.changes, live=not not_live(work)) is Reboot.YES, reasons)
 
     async def choose() -> None:
         work.commit()
-        await boot_once(work, change)
+        await boot_once(work, change, state or await read_boot_state(work.node, work.site, change.runs))
 
-    if await work.remember("check-reboot", check, str) == NONE:
+    async def read_boot() -> str:
+        return (state.facts.boot_id if state is not None else "") or await system(work).boot_id()
+
+    if not (await work.remember("check-reboot", check, Need)).reboots:
         for id_ in ("boot-once", "read-boot", "reboot", "wait-system", "check-system"):
-            work.skip(id_, NONE)
+            work.skip(id_, NOT_NEEDED)
         return False
     await work.act("boot-once", choose)
-    before = await work.remember("read-boot", lambda: system(work).boot_id(), str)
+    before = await work.remember("read-boot", read_boot, str)
     await work.act("reboot", lambda: reboot(work), seen=lambda: rebooted(work, before))
     await work.look("wait-system", lambda: back_up(work, before, "reboot"))
     await work.look("check-system", lambda: _check(work, change))
     work.site.boots.stage(work.node, Stage.DISK_BOOT, "done", "the new system answers on SSH")
     return True
-
-
-async def needs_reboot(work: NodeWork, change: Change) -> str:
-    """Return why the node is rebooted for the new system, or "" if it is not."""
-    rule = change.method.reboot
-    if rule is RebootRule.NEVER:
-        return ""
-    if parts := (*await differing(work, change.runs), *filter(None, (not_live(work),))):
-        return f"needs a reboot: {', '.join(parts)}"
-    return "" if rule is RebootRule.AUTO else "as it was ordered"
-
-
-async def differing(work: NodeWork, toplevel: str) -> tuple[str, ...]:
-    """Return the parts of a system that need a reboot and differ from the booted one: kernel, initrd, modules,
-    parameters."""
-    host = system(work)
-    ran = await host.run(trials.kernel_argv(toplevel), limit=LIMIT, check=True)
-    parts = trials.parse_kernels(ran.out.decode(errors="replace"))
-    texts = []
-    for base in (trials.BOOTED, toplevel):
-        read = await host.run(("cat", f"{base}/{trials.PARAMETERS}"), limit=LIMIT)
-        texts.append(read.out.split() if read.status == 0 else None)
-    return (*parts, *((trials.PARAMETERS,) if texts[0] != texts[1] else ()))
 
 
 async def reboot(work: NodeWork) -> None:
@@ -224,10 +223,10 @@ async def _check(work: NodeWork, change: Change) -> None:
     """Check that the new system was booted, and activate its specialisation if the boot menu had none."""
     facts = await observe_nixos(work.node, work.site)
     if facts.booted not in (change.new.system, change.runs):
-        raise NodeFailedError(
-            "generation-drift",
-            f"{work.node} booted another system than the new one",
-            (f"{facts.booted} instead of {change.new.system}",),
-        )
+        evidence = (f"{facts.booted} instead of {change.new.system}",)
+        if (await read_loader(work, change.old.default)).environment.get(grub.NEXT_ENTRY):
+            text = f"{work.node}: GRUB has not tried the new system: the machine may boot from a copy of /boot"
+            raise NodeFailedError("bootloader-failed", text, evidence)
+        raise NodeFailedError("generation-drift", f"{work.node} booted another system than the new one", evidence)
     if facts.running != change.runs:
-        await activate(work, change.runs, "test")
+        await require_success(work, await activate(work, change.runs, "test"), change.before.failed)

@@ -7,6 +7,7 @@ import asyncio
 import msgspec
 
 from plasmatui.model.command import CommandError
+from plasmatui.model.consequences import Reboot
 from plasmatui.model.facts import SystemKind
 from plasmatui.model.operation import NodePlan, Order, RebootOrder, Step
 from plasmatui.model.step import Effect, Phase
@@ -32,6 +33,7 @@ from plasmatui.operations.runner.rolling import (
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
+from plasmatui.operations.update.boot_state import read_changes
 from plasmatui.operations.update.generations import LIMIT, mark
 from plasmatui.operations.update.reboots import BACK_LIMIT, back_up, reboot, rebooted
 
@@ -64,11 +66,14 @@ async def _look(plan: NodePlan, site: Site) -> NodePlan:
         return plan
     try:
         facts = await observe_system(plan.node, site)
+        is_known = facts.kind is SystemKind.NIXOS and facts.next
+        changes = await read_changes(site.hosts().system(plan.node), facts.next) if is_known else ()
     except CommandError as error:
         return NodePlan(plan.node, skipped=error.message, cause=error.id)
     other = f"{plan.node}: it boots another system than it runs: {facts.next.partition('-')[2]}"
     notes = (*plan.notes, *((other,) if facts.next not in (facts.base, "") else ()))
-    return msgspec.structs.replace(plan, notes=notes)
+    consequences = msgspec.structs.replace(plan.consequences, reboots=Reboot.YES, boot_changes=changes)
+    return msgspec.structs.replace(plan, notes=notes, consequences=consequences)
 
 
 @does(RebootOrder, steps, bmc=False, look=look, waves=waves_of, on_system=True)
@@ -126,4 +131,4 @@ async def _gate(work: NodeWork, order: RebootOrder, before: NodeHealth, soak: in
     work.log(await wait_healthy(work, before, order.settle, soak))
     facts = await observe_system(work.node, work.site)
     if facts.kind is SystemKind.NIXOS and not ailments(await sample_of(work.node, work.site)):
-        await mark(work, facts.base, Mark.GOOD)
+        await mark(work, {facts.base: Mark.GOOD})

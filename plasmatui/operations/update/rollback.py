@@ -25,7 +25,9 @@ from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
 from plasmatui.operations.update.activation import ended
+from plasmatui.operations.update.boot_state import read_boot_state
 from plasmatui.operations.update.change import change_steps, change_system, has_begun, pin_step, pinned
+from plasmatui.operations.update.consequences import with_consequences
 from plasmatui.operations.update.generations import LIMIT, observe_nixos, read_history
 from plasmatui.operations.update.method import Method, Purpose, Target
 from plasmatui.operations.update.reboots import BACK_LIMIT
@@ -36,6 +38,17 @@ _MARKS = {
     Mark.UNTRIED: "it never ended its trial",
     Mark.REJECTED: "it was REJECTED as unhealthy",
 }
+
+
+class Chosen(msgspec.Struct, frozen=True):
+    """The generation that a node goes back to; see `Target`."""
+
+    number: int
+    system: str
+    ran_healthy: bool = False
+
+    def __str__(self) -> str:
+        return f"generation {self.number}: {self.system}" if self.number else self.system
 
 
 def _method(order: RollbackOrder, node: str, *, soaks: bool = True) -> Method:
@@ -50,6 +63,7 @@ def _method(order: RollbackOrder, node: str, *, soaks: bool = True) -> Method:
         next_boot=_only_next_boot(order),
         purpose=Purpose.RESCUE if unhealthy else Purpose.CHANGE,
         lifecycle=Lifecycle.ROLLING_BACK,
+        without_way_back=order.without_way_back,
     )
 
 
@@ -103,6 +117,7 @@ async def _look(
     try:
         facts, entry = await _choose(node, site, order.to, stored)
         wrong = [] if _only_next_boot(order) or was_drained(node, site) else ailments(await sample_of(node, site))
+        state = await read_boot_state(node, site, entry.system)
     except (CommandError, NodeFailedError) as error:
         return NodePlan(node, skipped=error.message, cause=error.id), stored, False
     if stored is not None and facts.base == facts.next == entry.system:
@@ -113,7 +128,9 @@ async def _look(
     notes = [f"{node}: generation {facts.generation} to {to} ({entry.system.partition('-')[2]}; {_MARKS[entry.mark]})"]
     if wrong:
         notes.append(f"{node} is unhealthy, so it goes first and at once: {wrong[0].text}")
-    return msgspec.structs.replace(plan, notes=(*plan.notes, *notes)), target, bool(wrong)
+    plan = msgspec.structs.replace(plan, notes=(*plan.notes, *notes))
+    method = _method(msgspec.structs.replace(order, unhealthy=(node,) if wrong else ()), node)
+    return with_consequences(plan, method, state), target, bool(wrong)
 
 
 async def _choose(node: str, site: Site, number: int, stored: RollbackTarget | None) -> tuple[SystemFacts, Entry]:
@@ -150,16 +167,16 @@ async def remember_target(work: NodeWork, number: int = 0, stored: RollbackTarge
         NodeFailedError: "generation-missing", "not-nixos".
     """
 
-    async def choose() -> str:
+    async def choose() -> Chosen:
         wanted = await _chosen_by_version_020(work) if work.history.was_done("choose") else number
         facts, entry = await _choose(work.node, work.site, wanted, stored)
         work.update(before=work.record.before or f"generation {facts.generation}")
-        return f"{0 if entry.profile else entry.number} {entry.system} {entry.mark}"
+        return Chosen(0 if entry.profile else entry.number, entry.system, entry.mark is Mark.GOOD)
 
-    if (earlier := work.history.before("read-generations")) is not None and not earlier.message:
+    if (earlier := work.history.before("read-generations")) is not None and not earlier.value:
         work.history.forget("read-generations", "activate", "check-reboot", "read-boot", "reboot", "verify-system")
-    chosen, path, *marked = (await work.remember("read-generations", choose, str)).split()
-    return Target(path, int(chosen)), marked == [Mark.GOOD]
+    chosen = await work.remember("read-generations", choose, Chosen)
+    return Target(chosen.system, chosen.number), chosen.ran_healthy
 
 
 async def _chosen_by_version_020(work: NodeWork) -> int:

@@ -5,18 +5,22 @@ from __future__ import annotations
 import asyncio
 import time
 
-from plasmatui.model.command import CommandError
+from plasmatui.model.command import CommandError, Completed
 from plasmatui.model.facts import SystemFacts
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Effect, Phase
-from plasmatui.model.words import StepResult
 from plasmatui.nix import generations, trials
+from plasmatui.nix.switching import Outcome, Result
+from plasmatui.nix.tools import OutputError
 from plasmatui.operations.runner.endings import NodeFailedError
+from plasmatui.operations.runner.polling import Polls
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
-from plasmatui.operations.update.activation import breaks_bus, ended, runs
-from plasmatui.operations.update.generations import LIMIT, observe_nixos
+from plasmatui.operations.update.activation import Activation, ended, require_success, start
+from plasmatui.operations.update.generations import LIMIT, nixos_facts
 from plasmatui.operations.update.method import Change, Method
+from plasmatui.remote.batch import Guard, Required, run_batch
+from plasmatui.remote.facts import FACTS_ARGV
 
 SILENCE = 180.0
 """Extra seconds, after the rollback timer fires, for a silent node to come back."""
@@ -42,8 +46,7 @@ def silence(method: Method) -> float:
 
 def not_live(work: NodeWork) -> str:
     """Return why the new system can only be booted, or "" if it was activated live."""
-    trial = work.history.last("test")
-    return trial.message if trial is not None and trial.message.startswith(generations.NOT_LIVE) else ""
+    return work.recall("test", str) or ""
 
 
 def trial_steps(method: Method, node: str) -> tuple[Step, ...]:
@@ -110,10 +113,11 @@ async def _try_once(work: NodeWork, change: Change, begin: float) -> None:
     """Arm the rollback timer, activate, and disarm the timer when the node answers. `begin`: now. Raises: as
     `try_new`."""
     await work.act("arm", lambda: _arm(work, change))
-    notes: list[str] = []
-    await work.act("test", lambda: _test(work, change, notes, begin), seen=lambda: _tested(work, change, notes))
-    if notes:
-        work.amend(StepResult.DONE, notes[0])
+    outcomes: list[Outcome] = []
+    await work.act("test", lambda: _test(work, change, outcomes, begin), seen=lambda: _tested(work, change, outcomes))
+    for outcome in outcomes:
+        why = outcome.message if outcome.result is Result.NEEDS_REBOOT else ""
+        work.keep("test", why, message=f"failed as before: {', '.join(outcome.units)}" if outcome.units else why)
     if not_live(work):
         work.skip("see-ssh", "it runs its old system")
     elif work.history.was_done("disarm"):  # it may be rebooting
@@ -146,46 +150,32 @@ async def _void(work: NodeWork, change: Change) -> None:
 
 async def _arm(work: NodeWork, change: Change) -> None:
     work.commit()
-    host = system(work)
-    await _disarm(work)
-    # systemd keeps a stopped unit for as long as another names it in After=, so the trial of an earlier attempt must
-    # go after that attempt's rollback, and before the new one.
-    for release in generations.release_argvs(trial_unit(work)):
-        await host.run(release, limit=LIMIT)
     argv = trials.back_argv(back_unit(work), trial_unit(work), change.old.running, change.method.confirm)
-    await host.run(argv, limit=LIMIT, check=True)
+    await _disarm(work, Required(argv))
 
 
-async def _test(work: NodeWork, change: Change, notes: list[str], begin: float) -> None:
-    host = system(work)
-    if why := await breaks_bus(work, change.runs):
-        notes.append(why)
-        return
-    if work.site.stood_still(begin):
-        await _arm(work, change)  # the rollback timer may fire before the trial begins
-    if time.time() - work.history.begun("arm") > REARM:  # the guard made the node wait: it may have rolled back
+async def _test(work: NodeWork, change: Change, outcomes: list[Outcome], begin: float) -> None:
+    # The guard may have made the node wait, or this host stood still: the timer may fire before the trial begins.
+    if work.site.stood_still(begin) or time.time() - work.history.begun("arm") > REARM:
         await _arm(work, change)
-    await host.run(trials.activate_argv(trial_unit(work), change.runs, "test"), limit=LIMIT, check=True)
-    await _tested(work, change, notes)
+    done = await start(work, trial_unit(work), change.runs, "test", silence=silence(change.method))
+    await _judge(work, change, done, outcomes)
 
 
-async def _tested(work: NodeWork, change: Change, notes: list[str]) -> bool:
-    """Follow the trial until it ends. Notes about a successful trial are added to `notes`.
+async def _tested(work: NodeWork, change: Change, outcomes: list[Outcome]) -> bool:
+    """Follow a trial that an earlier engine has started. Return whether there was one."""
+    await _judge(work, change, await ended(work, trial_unit(work), silence=silence(change.method)), outcomes)
+    return bool(outcomes)
 
-    Raises:
-        NodeFailedError: "activation-failed": it failed, or units failed that had been running before.
+
+async def _judge(work: NodeWork, change: Change, done: Activation | None, outcomes: list[Outcome]) -> None:
+    """Add the outcome of a trial to `outcomes`. Raises: as `require_success`.
+
+    A trial does not wait for another tool's activation: after that, the timer would lead back to the wrong system.
     """
-    outcome = await ended(work, trial_unit(work), silence=silence(change.method))
-    if outcome is None:
-        return False
-    if set(outcome.units) - set(change.before.failed):
-        text = f"{work.node}: {outcome.message}"
-        raise NodeFailedError("activation-failed", text, outcome.evidence, outcome.remedy)
-    if outcome.units:
-        notes.append(f"failed as before: {', '.join(outcome.units)}")
-    if outcome.word == "reboot-needed":
-        notes.append(outcome.message)
-    return True
+    if done is not None:
+        await require_success(work, done, change.before.failed)
+        outcomes.append(done.outcome)
 
 
 async def _answers(work: NodeWork, change: Change) -> None:
@@ -197,8 +187,11 @@ async def _answers(work: NodeWork, change: Change) -> None:
     host = system(work)
     await host.drop()
     try:
-        await host.wait_up(silence(change.method), on_try=lambda each: work.progress(f"SSH: {each.reason}"))
-        state = await _settled(work)
+        try:
+            state = await _settled(work)
+        except CommandError:
+            await host.wait_up(silence(change.method), on_try=lambda each: work.progress(f"SSH: {each.reason}"))
+            state = await _settled(work)
     except CommandError as error:
         text = f"{work.node} does not answer on SSH since the new system was activated: {error.message}"
         raise NodeFailedError("ssh-lost", text, (error.message,)) from error
@@ -216,26 +209,33 @@ async def _answers(work: NodeWork, change: Change) -> None:
 
 async def _settled(work: NodeWork) -> SystemFacts:
     """Wait for a trial or rollback in progress, and return the system that runs then."""
-    while await runs(work, trial_unit(work)):
-        work.progress("the activation still runs")
-        await asyncio.sleep(PACE)
-    while await _going_back(work):
-        work.progress("it rolls back by itself")
-        await asyncio.sleep(PACE)
-    return await observe_nixos(work.node, work.site)
+    programs = (generations.unit_argv(trial_unit(work)), trials.not_going_back_argv(back_unit(work)), FACTS_ARGV)
+    async for _ in Polls(PACE):
+        trial, back, facts = await run_batch(system(work), programs, limit=LIMIT)
+        if _runs(trial):
+            work.progress("the activation still runs")
+        elif back.status != 0:
+            work.progress("it rolls back by itself")
+        else:
+            break
+    return nixos_facts(work.node, work.site, facts)
 
 
-async def _going_back(work: NodeWork) -> bool:
-    """Whether the node is rolling back, which must not be interrupted."""
-    ran = await system(work).run(trials.back_state_argv(back_unit(work)), limit=LIMIT)
-    return ran.out.strip() == b"start"
+def _runs(shown: Completed) -> bool:
+    try:
+        return generations.parse_unit(shown.out.decode(errors="replace")).running
+    except OutputError:
+        return False
 
 
-async def _disarm(work: NodeWork) -> None:
-    if await _going_back(work):
+async def _disarm(work: NodeWork, *then: Required) -> None:
+    """Remove the rollback, unless it is in progress, and the trial. systemd keeps a stopped unit for as long as another
+    names it in After=, so the trial must go after its rollback, and before a new one."""
+    back = back_unit(work)
+    release = generations.release_argv(trial_unit(work))
+    programs = (Guard(trials.not_going_back_argv(back)), *trials.disarm_argvs(back), release, *then)
+    if (await run_batch(system(work), programs, limit=LIMIT))[0].status != 0:
         raise NodeFailedError("ssh-lost", f"{work.node}: it is already rolling back to the old system by itself")
-    for argv in trials.disarm_argvs(back_unit(work)):
-        await system(work).run(argv, limit=LIMIT)
 
 
 async def disarm(work: NodeWork) -> None:

@@ -7,8 +7,8 @@ import asyncio
 import msgspec
 
 from plasmatui.model.command import CommandError
+from plasmatui.model.consequences import Reboot
 from plasmatui.model.operation import NodePlan, Order, Step, UpdateOrder
-from plasmatui.model.words import RebootRule
 from plasmatui.operations.install.closures import build_closure, builds_itself, closure_steps, copy_closure
 from plasmatui.operations.kind import does
 from plasmatui.operations.members.gate import soak_of
@@ -18,15 +18,20 @@ from plasmatui.operations.runner.rollout import Waves
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
+from plasmatui.operations.update.boot_state import BootState, read_boot_state
 from plasmatui.operations.update.change import change_steps, change_system, has_begun, pin_step, pinned
+from plasmatui.operations.update.consequences import OPTIONS, entry_limit
 from plasmatui.operations.update.generations import LIMIT, observe_nixos
-from plasmatui.operations.update.method import Method, Target, WayBack
+from plasmatui.operations.update.method import Method, OldSystem, Target
 from plasmatui.operations.update.packages import changes_step, see_changes, with_changes
 
 
 def _method(order: UpdateOrder, *, canary: bool = True) -> Method:
     soak = soak_of(order.soak, order.settle) if canary else 0
-    return Method(order.reboot, order.drain, order.settle, order.confirm, soak, order.next_boot, order.any_time)
+    return Method(
+        *(order.reboot, order.drain, order.settle, order.confirm, soak, order.next_boot, order.any_time),
+        without_way_back=order.without_way_back,
+    )
 
 
 def steps(order: UpdateOrder, node: str, site: Site) -> tuple[Step, ...]:
@@ -51,7 +56,7 @@ async def look(order: UpdateOrder, plans: tuple[NodePlan, ...], site: Site) -> t
     """Add to each plan what the node runs, what changes, when its turn is, the raft leaders, and where VMs would
     move."""
     looked = await asyncio.gather(*(_look(plan, site) for plan in plans))
-    plans = await with_changes(order, tuple(looked), site)
+    plans = await with_changes(order, _method(order), looked, site)
     return (order, plans) if order.next_boot else await with_turns(order, plans, site)
 
 
@@ -66,7 +71,8 @@ async def _look(plan: NodePlan, site: Site) -> NodePlan:
     runs = f"generation {facts.generation}" if facts.base == facts.profile else "a system outside its profile"
     kept = f", specialisation {facts.specialisation}, which is kept" if facts.specialisation else ""
     note = f"{plan.node}: runs {runs} ({facts.version or facts.base.partition('-')[2]}{kept})"
-    return msgspec.structs.replace(plan, notes=(*plan.notes, note))
+    consequences = msgspec.structs.replace(plan.consequences, generation=facts.generation)
+    return msgspec.structs.replace(plan, details=(*plan.details, note), consequences=consequences)
 
 
 @does(UpdateOrder, steps, bmc=False, look=look, waves=_waves, on_system=True)
@@ -74,38 +80,40 @@ async def update(work: NodeWork, order: UpdateOrder) -> None:
     """Update the node to its new system, or leave it as it was."""
     if order.ssh_port:
         system(work).other_port = order.ssh_port
-    number = WayBack.parse(await work.remember("read-system", lambda: _read(work), str)).number
+    number = (await work.remember("read-system", lambda: _read(work), OldSystem)).number
     work.update(before=f"generation {number}")
     _leave_if_stopped(work)
     try:
-        target = Target(await build_closure(work))
+        toplevel, options = await build_closure(work, OPTIONS)
     except NodeFailedError:
         if order.keep_going:
             work.turns.spare(work.node)
         raise
+    target = Target(toplevel)
     work.intends(target.system)
     await work.check_plan()
     _leave_if_stopped(work)
     async with pinned(work, target):
         if work.is_planned("copy"):
             await copy_closure(work, target.system, substitute=order.substitute)
-        await see_changes(work, order, target.system)
+        await see_changes(work, order, _method(order), target.system, options)
         left = "its new system is built and copied, nothing else was changed on it"
         if not order.next_boot:
             await wait_turn(work, order, left, had_turn=has_begun(work))
-        if not has_begun(work) and await _runs_already(work, order, target.system):
+        method = _method(order, canary=is_canary(work))
+        state = None if has_begun(work) else await _state(work, target.system)
+        if state is not None and _runs_already(state, method, target.system):
             work.update(after=f"generation {number}", message="it runs this system already")
             return
-        await change_system(work, _method(order, canary=is_canary(work)), target)
+        await change_system(work, method, target, state, entry_limit(options or {}))
     if order.ssh_port and system(work).target.port == order.ssh_port:
         work.update(
             message=f"its sshd listens on port {order.ssh_port}: set that in the inventory or in ssh's settings"
         )
 
 
-async def _read(work: NodeWork) -> str:
-    facts = await observe_nixos(work.node, work.site)
-    return f"{facts.generation} {facts.base}"
+async def _read(work: NodeWork) -> OldSystem:
+    return OldSystem.of(await observe_nixos(work.node, work.site))
 
 
 def _leave_if_stopped(work: NodeWork) -> None:
@@ -113,11 +121,12 @@ def _leave_if_stopped(work: NodeWork) -> None:
         raise NodeLeftError(f"{work.turns.stopped}; nothing was changed on it")
 
 
-async def _runs_already(work: NodeWork, order: UpdateOrder, new: str) -> bool:
+async def _state(work: NodeWork, new: str) -> BootState | None:
     try:
-        facts = await observe_nixos(work.node, work.site)
+        return await read_boot_state(work.node, work.site, new)
     except CommandError:
-        return False  # the next step says why
-    if (facts.base, facts.next) != (new, new) or order.reboot in (RebootRule.ALWAYS, RebootRule.INSTEAD):
-        return False
-    return not facts.reboot_needed or order.reboot is RebootRule.NEVER or order.next_boot
+        return None  # the next step says why
+
+
+def _runs_already(state: BootState, method: Method, new: str) -> bool:
+    return state.facts.base == state.facts.next == new and method.reboots(state.changes) is Reboot.NO

@@ -2,7 +2,7 @@
 
 The files follow nixpkgs' `systemd-boot-builder.py`. Up to 25.11 an entry is named by its generation, and `loader.conf`
 names the default. From 26.05 on an entry is named by the hash of its text, and an EFI variable names the default; it
-has priority over `loader.conf`.
+has priority over `loader.conf`. BIOS machines have GRUB without its programs, as with `device = "nodev"`.
 """
 
 from __future__ import annotations
@@ -15,6 +15,17 @@ from collections.abc import Mapping
 from plasmatui.sim.host.builds import Toplevel, codename, kernel_path, release
 
 HASHED_SINCE = (26, 5)
+GRUB_ENVIRONMENT = "/boot/grub/grubenv"
+GRUB_SUBMENU = "NixOS - All configurations"
+
+
+def grub_title(number: int, date: float, build: Toplevel) -> str:
+    """Return the title of a generation in GRUB's submenu."""
+    return f"NixOS - Configuration {number} ({time.strftime('%Y-%m-%d', time.gmtime(date))} - {build.version})"
+
+
+def grub_entry(title: str, build: Toplevel) -> str:
+    return f'menuentry "{title}" --class nixos {{\n  linux /bzImage init={build.path}/init\n}}\n'
 
 
 def entry_text(number: int, date: float, build: Toplevel) -> str:
@@ -42,9 +53,12 @@ class BootMenu:
         self.default = self.chosen = self.once = ""
 
     def write(self, texts: Mapping[int, str], default: int, builder: Toplevel, *, uefi: bool) -> None:
-        """Write entries for all generations, like the builder of a system."""
+        """Write entries for the generations of `texts`, like the builder of a system."""
         hashed = uefi and release(builder.version) >= HASHED_SINCE
-        if hashed:
+        if default not in texts:  # beyond the configurationLimit
+            ids = {number: f"nixos-generation-{number}.conf" for number in texts}
+            self.entries, self.default = {}, "nixos-*"
+        elif hashed:
             ids = {number: f"nixos-{hashlib.sha256(text.encode()).hexdigest()}.conf" for number, text in texts.items()}
             self.entries, self.default, self.chosen = {}, "nixos-*", ids[default]
         else:  # this builder finds only entries with its own names

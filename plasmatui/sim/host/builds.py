@@ -45,6 +45,7 @@ class Toplevel(msgspec.Struct, frozen=True, tag="system"):
             "" for none.
         drivers: in its initrd, in addition to the usual ones.
         size: bytes of its closure.
+        parameters: of its kernel, in addition to the usual ones.
     """
 
     path: str
@@ -56,6 +57,7 @@ class Toplevel(msgspec.Struct, frozen=True, tag="system"):
     flaw: str = ""
     drivers: tuple[str, ...] = ()
     size: int = 1_900_000_000
+    parameters: str = ""
 
 
 class DiskoScript(msgspec.Struct, frozen=True, tag="disko"):
@@ -102,6 +104,10 @@ def release(version: str) -> tuple[int, int]:
     """Return year and month of a NixOS version, or (0, 0)."""
     found = re.match(r"(\d\d)\.(\d\d)", version)
     return (int(found[1]), int(found[2])) if found is not None else (0, 0)
+
+
+def kernel_parameters(build: Toplevel) -> str:
+    return f"console=tty0 console=ttyS0,115200n8 loglevel=7 root=fstab {build.parameters}".strip()
 
 
 def has_broker(build: Toplevel) -> bool:

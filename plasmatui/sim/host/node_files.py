@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import stat
-import time
 from collections.abc import Iterator
 
 from plasmatui.sim.host.boot_menu import entry_text
@@ -14,6 +13,7 @@ from plasmatui.sim.host.builds import (
     codename,
     has_broker,
     inhibitors,
+    kernel_parameters,
     kernel_path,
     store_path,
     systemd_path,
@@ -24,7 +24,6 @@ from plasmatui.sim.host.host import Host
 from plasmatui.sim.host.system import InstalledSystem
 
 PROFILE = "/nix/var/nix/profiles/system"
-GRUB_SUBMENU = "NixOS - All configurations"
 _NG_SINCE = "25.11"
 _HALF = "      52396032 blocks super 1.2 [2/1] [_U]\n\nunused devices: <none>\n"
 
@@ -138,7 +137,7 @@ def _build(build: Build) -> Iterator[tuple[str, File]]:
     yield f"{build.path}/nixos-version", _text(build.version)
     yield f"{build.path}/init", _text("#!/bin/sh\n", 0o555)
     yield f"{build.path}/bin/switch-to-configuration", _text("#!/bin/sh\n", 0o555)
-    yield f"{build.path}/kernel-params", _text("console=tty0 console=ttyS0,115200n8 loglevel=7 root=fstab\n")
+    yield f"{build.path}/kernel-params", _text(kernel_parameters(build))
     yield f"{build.path}/etc/hostname", _text(f"{build.node}\n")
     for part in ("kernel", "initrd", "kernel-modules"):
         yield f"{build.path}/{part}", _link(kernel_path(build, part))
@@ -168,23 +167,10 @@ def _system(system: InstalledSystem) -> Iterator[tuple[str, File]]:
         yield from _build(generation.build)
 
 
-def grub_title(system: InstalledSystem, number: int) -> str:
-    """Return the title of a generation in GRUB's menu."""
-    generation = system.generations[number]
-    day = time.strftime("%Y-%m-%d", time.gmtime(generation.date))
-    return f"NixOS - Configuration {number} ({day} - {generation.build.version})"
-
-
 def _boot_menu(system: InstalledSystem, *, uefi: bool) -> Iterator[tuple[str, File]]:
     """Add the entries of systemd-boot, or GRUB's menu on BIOS machines."""
-    numbers = sorted(system.bootable, reverse=True)
     if not uefi:
-        menu = (f'menuentry "{grub_title(system, number)}" --class nixos {{ }}\n' for number in numbers)
-        default = 'menuentry "NixOS - Default" --class nixos { }\n'
-        text = f'{default}submenu "{GRUB_SUBMENU}" --class submenu {{\n{"".join(menu)}}}\n'
-        yield "/boot/grub/grub.cfg", _text(text, 0o644)
-        once = f"{GRUB_SUBMENU}>{grub_title(system, system.oneshot or 0)}" if system.oneshot in numbers else ""
-        yield "/boot/grub/grubenv", _text(f"# GRUB Environment Block\nnext_entry={once}\n", 0o644)
+        yield "/boot/grub/grub.cfg", _text(system.grub_menu(), 0o644)
         return
     for id_, number in system.menu.entries.items():
         if number in system.generations:

@@ -121,6 +121,16 @@ class Shell:
         except ShellSyntaxError as error:
             complain(f"bash: -c: line 1: {error}\n".encode())
             return SYNTAX
+        return await self._list(pipelines, read, write, complain)
+
+    async def _list(self, pipelines: list[Pipeline], read: Read, write: Write, complain: Write) -> int:
+        if _keyword(pipelines[:1]) == "while" and _keyword(pipelines[-1:]) == "done":  # as a whole line only
+            middle = next(index for index, each in enumerate(pipelines) if _keyword([each]) == "do")
+            condition, body = pipelines[:middle], pipelines[middle:-1]
+            del condition[0].commands[0].words[0], body[0].commands[0].words[0]
+            while not self._over.is_set() and await self._list(condition, read, write, complain) == 0:
+                await self._list(body, read, write, complain)
+            return 0
         code = 0
         for pipeline in pipelines:
             if self._left is not None:
@@ -260,6 +270,10 @@ class Shell:
             found = paths
         home = self._variables["HOME"]
         return [path for path in found if files.find(posixpath.join(home, path), follow=False)] or [pattern]
+
+
+def _keyword(pipelines: list[Pipeline]) -> str | None:
+    return next((word.literal for each in pipelines for word in each.commands[0].words), None)
 
 
 def _reader(data: bytes) -> Read:

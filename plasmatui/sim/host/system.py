@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
-from plasmatui.sim.host.boot_menu import BootMenu, entry_text
+from plasmatui.sim.host.boot_menu import GRUB_ENVIRONMENT, GRUB_SUBMENU, BootMenu, entry_text, grub_entry, grub_title
 from plasmatui.sim.host.builds import Toplevel, store_hash, store_path
 from plasmatui.sim.host.file_tree import FileTree
 from plasmatui.sim.host.journal import Journal
@@ -50,12 +51,18 @@ def past_builds(node: str, services: tuple[str, ...]) -> list[Toplevel]:
 
 
 def make_toplevel(
-    node: str, version: str, kernel: str, services: tuple[str, ...], flaw: str = "", drivers: tuple[str, ...] = ()
+    node: str,
+    version: str,
+    kernel: str,
+    services: tuple[str, ...],
+    flaw: str = "",
+    drivers: tuple[str, ...] = (),
+    parameters: str = "",
 ) -> Toplevel:
     """Return the build of a configuration. Path and revision depend on its contents."""
     revision = store_hash("revision", version, kernel).translate(_HEX)[:12]
-    path = store_path(f"nixos-system-{node}-{version}", kernel, *services, *((flaw,) if flaw else ()), *drivers)
-    return Toplevel(path, node, version, kernel, revision, services, flaw, drivers)
+    path = store_path(f"nixos-system-{node}-{version}", kernel, *services, *filter(None, (flaw, parameters)), *drivers)
+    return Toplevel(path, node, version, kernel, revision, services, flaw, drivers, parameters=parameters)
 
 
 class InstalledSystem:
@@ -115,7 +122,7 @@ class InstalledSystem:
         """Its own files, without the Nix store."""
         if self._files is None:
             self._files = tree = FileTree(self._wall)
-            for directory in ("/etc/nixos", "/etc/ssh", "/root", "/tmp", "/var/lib", "/var/log", "/boot", "/run"):  # noqa: S108
+            for directory in ("/etc/nixos", "/etc/ssh", "/root", "/tmp", "/var/lib", "/var/log", "/boot/grub", "/run"):  # noqa: S108
                 tree.mkdir(directory, parents=True)
             if self._seed is not None:
                 self._seed(tree)
@@ -157,16 +164,33 @@ class InstalledSystem:
             self.generations[self.profile] = Generation(self.profile, self._wall(), build)
         return self.profile
 
-    def set_boot_default(self, path: str, *, uefi: bool = True) -> bool:
-        """Let the system at `path` write boot entries for all generations, with itself as the default. Return False
-        if no generation has that path."""
+    def set_boot_default(self, path: str, *, uefi: bool = True, limit: int = 0) -> bool:
+        """Let the system at `path` write boot entries for all generations, or for the newest `limit`, with itself as
+        the default. Return False if no generation has that path."""
         found = [number for number, generation in self.generations.items() if generation.build.path == path]
         if not found:
             return False
-        texts = {number: entry_text(number, each.date, each.build) for number, each in self.generations.items()}
-        default = self.profile if self.profile in found else max(found)
+        kept = [self.generations[number] for number in sorted(self.generations)[-limit:]]
+        texts = {each.number: entry_text(each.number, each.date, each.build) for each in kept}
+        default = self.profile if self.profile in found and self.profile in texts else max(found)
         self.menu.write(texts, default, self.generations[default].build, uefi=uefi)
         return True
+
+    def grub_menu(self) -> str:
+        """Return `grub.cfg`."""
+        entries = "".join(grub_entry(title, self.generations[number].build) for title, number in self._titles().items())
+        default = self.generations.get(self.default, self.generations[self.profile])
+        return f'{grub_entry("NixOS", default.build)}submenu "{GRUB_SUBMENU}" --class submenu {{\n{entries}}}\n'
+
+    def _titles(self) -> dict[str, int]:
+        known = (self.generations[number] for number in sorted(self.bootable, reverse=True))
+        return {grub_title(each.number, each.date, each.build): each.number for each in known}
+
+    def _next_entry(self) -> int | None:
+        """Return the generation that GRUB's environment chooses. It takes its default for unknown titles."""
+        block = self._files.find(GRUB_ENVIRONMENT) if self._files is not None else None
+        chosen = re.search(rf"^next_entry={GRUB_SUBMENU}>(.+)", block.data.decode(), re.MULTILINE) if block else None
+        return self._titles().get(chosen[1]) if chosen else None
 
     # Runs
 
@@ -183,7 +207,7 @@ class InstalledSystem:
     @property
     def oneshot(self) -> int | None:
         """The generation that is chosen for the next boot only."""
-        return self.menu.entries.get(self.menu.once)
+        return self._next_entry() or self.menu.entries.get(self.menu.once)
 
     @oneshot.setter
     def oneshot(self, number: int | None) -> None:
@@ -192,13 +216,15 @@ class InstalledSystem:
     @property
     def chosen(self) -> int:
         """The generation that boots next."""
-        number = self.menu.starts()
+        number = self._next_entry() or self.menu.starts()
         return number if number is not None and number in self.bootable else self.profile
 
     def next_boot(self) -> int:
         """Return the generation to boot now, and clear a choice that is for one boot only."""
         number = self.chosen
         self.menu.once = ""
+        if self._next_entry():
+            self.files.write(GRUB_ENVIRONMENT, b"# GRUB Environment Block\n".ljust(1024, b"#"))
         return number
 
     def boot(self, generation: int, boot_id: str) -> None:

@@ -1,8 +1,9 @@
-"""Simulated `nix`: build, eval, flake metadata and show, copy, path-info, config show."""
+"""Simulated `nix`: build, eval, flake metadata and show, copy, path-info, store ls and cat, config show."""
 
 from __future__ import annotations
 
 import asyncio
+import dataclasses
 import hashlib
 import json
 import os
@@ -12,17 +13,26 @@ import shutil
 import sys
 from pathlib import Path
 
-from plasmatui.sim.host.builds import STORE, Build, Toplevel, closure_lines, store_hash, store_path
+from plasmatui.sim.host.builds import (
+    STORE,
+    Build,
+    Toplevel,
+    closure_lines,
+    kernel_parameters,
+    kernel_path,
+    store_hash,
+    store_path,
+)
 from plasmatui.sim.host.commands.arguments import Options, UsageError
 from plasmatui.sim.tools.building import build_all, drv_path
 from plasmatui.sim.tools.evaluate import Installable, known_node, parse, to_build, to_value
 from plasmatui.sim.tools.nixlog import TALKATIVE, UNKNOWN, NixLog
-from plasmatui.sim.tools.site import Site, ToolError, complain, link_result, say
+from plasmatui.sim.tools.site import Derivation, Site, ToolError, complain, link_result, say
 
 VERSION = "2.34.8"
 EVALUATION_SECONDS = 2.5
 _VALUES = ("log-format", "extra-experimental-features", "experimental-features", "apply", "out-link", "o", "to",
-           "store", "eval-store", "max-jobs", "j", "cores", "json-format", "include", "I")  # fmt: skip
+           "store", "eval-store", "max-jobs", "j", "cores", "json-format", "expr", "include", "I")  # fmt: skip
 _PAIRS = ("--option", "--arg", "--argstr", "--override-input")
 
 
@@ -44,11 +54,12 @@ async def run(site: Site, arguments: list[str]) -> int:
         build_logs="print-build-logs" in options,
     )
     command, *words = options.rest
-    if command in ("flake", "config") and words:
+    if command in ("flake", "config", "store") and words:
         command, *words = f"{command} {words[0]}", *words[1:]
     handler = {
         "build": _build, "eval": _eval, "flake metadata": _metadata, "flake show": _show, "flake check": _check,
-        "copy": _copy, "path-info": _path_info, "config show": _config,
+        "copy": _copy, "path-info": _path_info, "config show": _config, "store ls": _store_ls,
+        "store cat": _store_cat,
     }.get(command)  # fmt: skip
     if handler is None:
         raise ToolError(f"error: '{command}' is not a recognised command\nTry 'nix --help' for more information.")
@@ -103,12 +114,12 @@ async def evaluated(site: Site, text: str, log: NixLog) -> Installable:
 
 
 async def _build(site: Site, options: Options, words: list[str], log: NixLog) -> int:
-    wanted: list[tuple[Installable, Build]] = []
-    for text in words or ["."]:
-        installable = await evaluated(site, text, log)
-        wanted.append((installable, to_build(installable)))
-    builds = [build for _, build in wanted]
-    broken = [build for installable, build in wanted if installable.flake.configuration(known_node(installable)).broken]
+    if "expr" in options:
+        wanted = [site.derivation(path) for path in re.findall(r'import "([^"]+)"', options["expr"])]
+    else:
+        wanted = [_derivation(await evaluated(site, text, log)) for text in words or ["."]]
+    builds = [each.build for each in wanted]
+    broken = [each.build for each in wanted if each.broken]
     if "dry-run" in options:
         new = [build for build in builds if build.path not in site.builds()]
         for build in new:
@@ -129,10 +140,25 @@ async def _build(site: Site, options: Options, words: list[str], log: NixLog) ->
     return 0
 
 
+def _derivation(installable: Installable) -> Derivation:
+    return Derivation(to_build(installable), installable.flake.configuration(known_node(installable)).broken)
+
+
+def _instantiate(site: Site, config: Installable, part: str) -> str:
+    """Write the derivation of an attribute of `system.build` to the store, and return its path."""
+    found = _derivation(dataclasses.replace(config, parts=(*config.parts, "system", "build", part)))
+    site.add_derivation(drv_path(found.build), found)
+    return drv_path(found.build)
+
+
 async def _eval(site: Site, options: Options, words: list[str], log: NixLog) -> int:
     if not words:
         raise ToolError("error: no installable given")
-    value = to_value(await evaluated(site, words[0], log), options.get("apply"))
+    installable, apply = await evaluated(site, words[0], log), options.get("apply")
+    value = to_value(installable, apply)
+    if "derivations = " in apply:
+        parts = re.findall(r"config\.system\.build\.(\w+)\.drvPath", apply)
+        value = {"derivations": [_instantiate(site, installable, part) for part in parts], "options": value}
     if "raw" in options:
         sys.stdout.write(str(value))
         sys.stdout.flush()
@@ -272,6 +298,27 @@ async def _path_info(site: Site, options: Options, words: list[str], log: NixLog
     else:
         for path, info in result.items():
             say(f"{path}\t{info['closureSize']}" if "closure-size" in options else path)
+    return 0
+
+
+def _system(site: Site, path: str) -> Toplevel:
+    if not isinstance(build := site.builds().get(path), Toplevel):
+        raise ToolError(f"error: path '{path}' is not valid")
+    return build
+
+
+async def _store_ls(site: Site, _options: Options, words: list[str], _log: NixLog) -> int:
+    """`nix store ls --json --recursive SYSTEM`."""
+    build = _system(site, words[0])
+    parts = ("kernel", "initrd", "kernel-modules")
+    links = {part: {"type": "symlink", "target": kernel_path(build, part)} for part in parts}
+    say(json.dumps({"type": "directory", "entries": links | {"kernel-params": {"type": "regular"}}}))
+    return 0
+
+
+async def _store_cat(site: Site, _options: Options, words: list[str], _log: NixLog) -> int:
+    """`nix store cat SYSTEM/kernel-params`."""
+    say(kernel_parameters(_system(site, words[0].removesuffix("/kernel-params"))))
     return 0
 
 

@@ -35,6 +35,13 @@ class Settings(msgspec.Struct):
     speed: float = 1.0
 
 
+class Derivation(msgspec.Struct, frozen=True):
+    """What an evaluation leaves in the store. `broken`: its build fails."""
+
+    build: Build
+    broken: bool
+
+
 class Site:
     """Access to the rack's data. `directory` is the rack's."""
 
@@ -77,6 +84,19 @@ class Site:
             temporary = self._file(f".store.{os.getpid()}")
             temporary.write_bytes(msgspec.json.encode(list(known.values())))
             temporary.replace(self._file("store.json"))
+
+    def add_derivation(self, path: str, derivation: Derivation) -> None:
+        self.local(path).parent.mkdir(exist_ok=True)
+        temporary = self._file(f".derivation.{os.getpid()}")
+        temporary.write_bytes(msgspec.json.encode(derivation))
+        temporary.replace(self.local(path))
+
+    def derivation(self, path: str) -> Derivation:
+        """Raises: ToolError: it is not in the store."""
+        try:
+            return msgspec.json.decode(self.local(path).read_bytes(), type=Derivation)
+        except FileNotFoundError:
+            raise ToolError(f"error: path '{path}' does not exist") from None
 
     @contextmanager
     def _locked(self) -> Iterator[None]:

@@ -17,9 +17,9 @@ from plasmatui.inventory.nodesets import NodeSetError, resolve
 from plasmatui.inventory.text.tree import parse
 from plasmatui.model.node import Node
 from plasmatui.nix.failures import explain
+from plasmatui.nix.grub import parse_menu
 from plasmatui.nix.jsonlog import BuildLog
 from plasmatui.nix.progress import AnywhereProgress
-from plasmatui.nix.trials import grub_entry
 from plasmatui.text import clean_text, decode
 from plasmatui.ui.console.vt import Vt
 from plasmatui.watch.console.reader import ConsoleReader
@@ -148,7 +148,7 @@ TARGETS: Final = (
     _target("text", data.consoles, lambda raw: clean_text(decode(raw), 200, 50)),
     _target("nixos-anywhere", _tools, _anywhere),
     _target("nix-log", _tools, _build),
-    _target("grub-menu", _menus, lambda raw: grub_entry(decode(raw), 12)),
+    _target("grub-menu", _menus, lambda raw: parse_menu(decode(raw), {})),
     _target("failures", _tools, lambda raw: explain(1, raw)),
     _target("yaml", _yaml, lambda raw: parse(decode(raw))),
     _target("node-set", lambda: [b"node[01-03],@worker!node04"], _nodes),

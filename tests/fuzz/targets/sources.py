@@ -17,10 +17,11 @@ from plasmatui.nix.disks.disks import parse_disks
 from plasmatui.nix.failures import explain
 from plasmatui.nix.flake import parse_built, parse_metadata, parse_names, parse_outputs
 from plasmatui.nix.generations import parse_links, parse_list
+from plasmatui.nix.grub import parse_environment, parse_menu
 from plasmatui.nix.jsonlog import BuildLog
 from plasmatui.nix.progress import AnywhereProgress
+from plasmatui.nix.switching import read_outcome
 from plasmatui.nix.tools import OutputError
-from plasmatui.nix.trials import grub_entry, parse_kernels
 from plasmatui.text import is_clean
 from plasmatui.watch.sources.base import Batch, Start
 from plasmatui.watch.sources.base import Position as SourcePosition
@@ -191,8 +192,8 @@ def tools(raw: bytes) -> None:
             read(text)
     parse_installer(text)
     parse_mounted(text)
-    parse_kernels(text)
-    grub_entry(text, 12)
+    read_outcome(4, text)
+    parse_menu(text, parse_environment(text))
 
 
 _NUMBERS: Final = (0, 1, 5, -1, 10**18, 10**30, 1 << 63, True, "x", None, 1.5)

@@ -56,6 +56,7 @@ class Setup:
         blank: its disk is empty, and it is off. Otherwise it boots generation 1.
         installer: the installer's image is built and deployed.
         loader: "systemd-boot" or "grub".
+        entry_limit: the `configurationLimit` of its systems' boot loader.
         tied: the lab ends with the process that started it, however that ends.
     """
 
@@ -63,6 +64,7 @@ class Setup:
     blank: bool = False
     installer: bool = False
     loader: str = "systemd-boot"
+    entry_limit: int = 100
     tied: bool = True
     debian: str = str(DEBIAN)
     cgroups: list[str] = field(
@@ -168,7 +170,8 @@ class Lab:
         """Make the flake describe a new system: the defaults of flake.nix with `settings`. Returns its version."""
         file, setup = self.directory / "flake/settings.json", self.setup
         number = int(json.loads(file.read_text())["version"]) + 1 if file.exists() else 1
-        usual = {"loader": setup.loader} | ({"network": "DHCP=ipv4"} if setup.qemu else {})
+        usual = {"loader": setup.loader, "entryLimit": str(setup.entry_limit)}
+        usual |= {"network": "DHCP=ipv4"} if setup.qemu else {}
         file.write_text(json.dumps(usual | settings | {"version": str(number)}))
         return f"25.11.{number}"
 

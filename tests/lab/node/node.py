@@ -45,7 +45,9 @@ class Node:
         return self.plasmatui(words[0], "node01", "--yes", *words[1:])
 
     def update(self, *options: str, settle: int = SETTLE) -> int:
-        return self.order("update", "--settle", str(settle), *options)
+        """A container has no one-time boot, so its reboots need consent."""
+        consent = ("--without-way-back",) if "--reboot" in options and not self.lab.setup.qemu else ()
+        return self.order("update", "--settle", str(settle), *options, *consent)
 
     def json(self, *words: str) -> Any:
         return json.loads(self.lab.run(*PLASMATUI, *words, "--json").stdout)
@@ -80,9 +82,10 @@ class Node:
         return self.ssh("cat /run/booted-system/nixos-version")
 
     def default(self) -> str:
-        """The system that the boot loader starts by default. The profile must name the same."""
+        """The system that the boot loader starts by default. The profile must name it, or the system whose
+        specialisation it is."""
         loader, profile = self.ssh(f"{_DEFAULT_SYSTEM}cat /nix/var/nix/profiles/system/nixos-version").split()
-        assert loader == profile, f"the boot loader starts {loader}, the profile names {profile}"
+        assert loader.partition("-")[0] == profile, f"the boot loader starts {loader}, the profile names {profile}"
         return loader
 
     def activated(self) -> list[str]:

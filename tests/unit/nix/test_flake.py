@@ -31,12 +31,12 @@ def write(tmp_path: Path, text: str) -> Path:
 
 
 def test_vectors() -> None:
-    assert flake.build_argv("nix", NODE01)[3:] == (
+    assert flake.parts_argv("nix", NODE01, flake.installed_parts(wipe=True))[3:] == (
         *("build", "--json", "--no-link", "--log-format", "internal-json"),
         '/f#nixosConfigurations."node01".config.system.build.toplevel',
         '/f#nixosConfigurations."node01".config.system.build.diskoScript',
     )
-    assert flake.build_argv("nix", NODE01, wipe=False)[-1].endswith(".mountScript")
+    assert flake.installed_parts(wipe=False)[-1] == "mountScript"
     assert flake.names_argv("nix", "/f")[-3:] == ("/f#nixosConfigurations", "--apply", "builtins.attrNames")
     with pytest.raises(ValueError, match="host name"):
         flake.attribute("/f", 'x".y')

@@ -73,6 +73,7 @@ def test_only_generations_and_store_paths_are_chosen() -> None:
     [
         ("LoadState=not-found\nActiveState=inactive\n", UnitState(False, False)),
         ("LoadState=loaded\nActiveState=activating\nResult=success\nExecMainStatus=0\n", UnitState(True, True)),
+        ("LoadState=loaded\nActiveState=inactive\nResult=success\nExecMainStatus=0\nJob=71\n", UnitState(True, True)),
         ("LoadState=loaded\nActiveState=active\nResult=success\nExecMainCode=1\nExecMainStatus=0\n",
          UnitState(True, False, 0)),
         ("LoadState=loaded\nActiveState=failed\nResult=exit-code\nExecMainCode=1\nExecMainStatus=4\n",
@@ -84,43 +85,6 @@ def test_only_generations_and_store_paths_are_chosen() -> None:
 )  # fmt: skip
 def test_how_an_activation_stands(output: str, state: UnitState) -> None:
     assert g.parse_unit(output) == state
-
-
-def test_exit_codes() -> None:
-    words = {code: g.explain_code(code) for code in (0, 1, 2, 4, 100)}
-    assert {code: (found.switched, found.word) for code, found in words.items()} == {
-        0: (True, "done"), 1: (False, "refused"), 2: (False, "activation-failed"), 4: (True, "units-failed"),
-        100: (False, "reboot-needed"),
-    }  # fmt: skip
-    assert g.failed_units("warning: the following units failed: a.service, b.service\n") == ("a.service", "b.service")
-
-
-INHIBITED = """\
-Checking switch inhibitors...
-There are changes to critical components of the system:
-
-dbus-implementation : dbus -> broker
-
-Switching into this system is not recommended.
-
-Pre-switch check 'switchInhibitors' failed
-Pre-switch checks failed
-"""
-
-
-def test_another_d_bus_is_seen_where_no_system_records_it() -> None:
-    assert g.bus_argv("/nix/store/x")[-1] == "/nix/store/x/etc/systemd/system/dbus-broker.service"
-    assert g.parse_bus("/nix/store/x/etc/systemd/system/dbus-broker.service\n").startswith(g.NOT_LIVE)
-    assert [g.parse_bus(each) for each in ("", "/a\n/b\n")] == ["", ""]
-
-
-def test_a_refused_live_switch_is_told_from_a_check_that_failed() -> None:
-    refused = g.explain_code(1, INHIBITED)
-    assert (refused.switched, refused.word) == (False, "reboot-needed")
-    assert refused.message == f"{g.NOT_LIVE}: dbus-implementation: dbus -> broker"
-    own = "Pre-switch check 'disk-space' failed\nPre-switch checks failed\n"
-    assert g.explain_code(1, own).word == "refused"
-    assert g.explain_code(1, "Could not acquire lock\n").word == "refused"
 
 
 rows = st.sampled_from([*NG_TABLE.splitlines(), *BASH_TABLE.splitlines(), b"[", NG, BASH, b"system-3-link\t1\t/x"])

@@ -12,7 +12,7 @@ def previous(generations, runs, boots=None, marks=(), comin=()):
         f"{PROFILES}/system-profiles/comin-{n}-link": (at, f"/nix/store/{s}") for n, (s, at) in enumerate(comin, 1)
     }
     links |= {f"{MARKS}/{system}": (at, word) for system, word, at in marks}
-    known = history.entries(links, {path: links[path][1] for path in history.generation_links(links)})
+    known = history.entries(links, {path: target for path, (_, target) in links.items()})
     facts = SystemFacts(0.0, SystemKind.NIXOS, base=f"/nix/store/{runs}", next=f"/nix/store/{boots or runs}")
     found = history.previous(known, facts)
     return found and found.system.removeprefix("/nix/store/")

@@ -36,9 +36,9 @@ def test_packages_are_compared_by_name_and_version() -> None:
 
 def test_equal_systems_and_one_change_are_told() -> None:
     same = parse_closure(OLD)
-    assert str(compare(same, same)) == "the system grows by 0 B to 111 MB; no packages change"
-    one = Changes((PackageChange("x", ("1",), ("2",), -5),), 2_000_005, 2_000_000)
-    assert str(one) == "the system shrinks by 5 B to 2 MB; 1 package changes"
+    assert str(compare(same, same)) == "no packages change"
+    one = Changes((PackageChange("x", ("1",), ("2",), -5),), 2_050_000, 2_000_000)
+    assert str(one) == "the system shrinks by 50 kB to 2 MB; 1 package changes"
 
 
 @pytest.mark.parametrize("output", ["", "error: path is not valid", "/nix/store/x 12"])

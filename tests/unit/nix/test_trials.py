@@ -1,4 +1,4 @@
-"""A system on trial: the way back that is armed before, and what only a reboot changes."""
+"""A system on trial: the way back that is armed before."""
 
 from __future__ import annotations
 
@@ -35,37 +35,3 @@ def test_only_store_paths_are_activated(path: str) -> None:
         trials.activate_argv(TRIAL, path, "switch")
     with pytest.raises(ValueError, match="store path"):
         trials.back_argv(BACK, TRIAL, path, 90)
-
-
-def test_what_only_a_reboot_changes() -> None:
-    same = "/k\n/k\n/i\n/i\n/m\n/m\n"
-    assert trials.parse_kernels(same) == ()
-    assert trials.parse_kernels("/k\n/k\n/i\n/j\n/m\n/n\n") == ("initrd", "kernel-modules")
-    assert trials.parse_kernels("realpath: no\n") == trials.COMPARED, "what cannot be told counts as another one"
-    argv = trials.kernel_argv(NEW)
-    assert argv[-6:] == (
-        "/run/booted-system/kernel", f"{NEW}/kernel", "/run/booted-system/initrd", f"{NEW}/initrd",
-        "/run/booted-system/kernel-modules", f"{NEW}/kernel-modules",
-    )  # fmt: skip
-
-
-MENU = """
-submenu "NixOS - Profile 'x'" --class submenu {
-menuentry "NixOS - Configuration 4 (2026-01-01 - 25.05)" --class nixos { }
-}
-menuentry "NixOS - Default" --class nixos --unrestricted { }
-submenu "NixOS - All configurations" --class submenu {
-menuentry "NixOS - Configuration 42 (2026-11-28 - 25.11.20251201.aaaaaaa)" --class nixos {
-}
-  menuentry "NixOS - Configuration 41 (2026-10-28 - 25.11)" --class nixos {
-"""
-
-
-def test_an_entry_of_grub_is_named_by_its_submenu_and_title() -> None:
-    assert trials.grub_entry(MENU, 42) == (
-        "NixOS - All configurations>NixOS - Configuration 42 (2026-11-28 - 25.11.20251201.aaaaaaa)"
-    )
-    assert trials.grub_entry(MENU, 41).startswith("NixOS - All configurations>NixOS - Configuration 41 ")
-    assert trials.grub_entry(MENU, 2) == "", "not a part of another number"
-    assert trials.grub_entry('menuentry "NixOS - Configuration 7" { }', 7) == "NixOS - Configuration 7"
-    assert trials.grub_entry("", 7) == ""

@@ -2,80 +2,77 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import dataclass
-from typing import Any, cast
+from types import SimpleNamespace
 
 import pytest
 
+from plasmatui.nix.switching import Result, last_run, read_outcome
 from plasmatui.operations.runner.endings import NodeFailedError
-from plasmatui.operations.runner.work import NodeWork
-from plasmatui.operations.update import activation
+from plasmatui.operations.update.activation import Activation, require_success
 
-UNIT = "ActiveState=failed\nLoadState=loaded\nResult=success\nExecMainCode=1\nExecMainStatus={code}\n"
+BEGUN = "activating the configuration...\n"
 SECRET = "age: error: no identity matched any of the recipients\nActivation script snippet 'agenixInstall' failed (1)\n"
-UNITS = "warning: the following units failed: x.service\n"
+UNITS = "warning: the following units failed: x.service, old.mount\n"
+INHIBITED = """\
+Checking switch inhibitors...
+There are changes to critical components of the system:
+
+dbus-implementation : dbus -> broker
+
+Pre-switch check 'switchInhibitors' failed
+Pre-switch checks failed
+"""
 
 
-@dataclass
-class Ran:
-    out: bytes
-
-
-@dataclass
-class Host:
-    """A node whose unit has ended."""
-
-    code: int
-    printed: str
-
-    async def run(self, argv: Sequence[str], **_: Any) -> Ran:
-        if argv[:2] == ("systemctl", "show"):
-            return Ran(UNIT.format(code=self.code).encode())
-        return Ran(self.printed.encode() if argv[0] == "journalctl" else b"")
-
-
-class Work:
-    node = "a"
-
-    def log(self, _: str) -> None:
-        """Nobody reads it."""
-
-
-async def outcome(monkeypatch: pytest.MonkeyPatch, code: int, printed: str) -> activation.Outcome | None:
-    monkeypatch.setattr(activation, "system", lambda _: Host(code, printed))
-    return await activation.ended(cast(NodeWork, Work()), "x.service")
+async def judge(code, output):
+    """x.service and old.mount had failed before."""
+    done = Activation(read_outcome(code, output), code, output)
+    await require_success(SimpleNamespace(node="a"), done, ("x.service", "old.mount"))
+    return done.outcome
 
 
 @pytest.mark.parametrize(
     ("code", "printed", "finding", "says", "advises"),
     [
         (2, f"activating the configuration...\n{SECRET}", "activation-failed", "no identity matched", "agenix --rekey"),
-        (1, "Could not acquire lock\n", "activation-failed", "another activation is running", "reset-failed"),
+        *((code, "Could not acquire lock\n", "activation-refused", "another", "Wait") for code in (1, 4, 11)),
+        (2, "This is not a NixOS installation!\n", "activation-refused", "does not run NixOS", ""),
+        (1, "Pre-switch check 'space' failed\nPre-switch checks failed\n", "activation-refused", "check space", ""),
+        (2, f"{BEGUN}Could not acquire lock\nFailed to run activate script\n", "activation-failed", "", ""),
+        (4, f"{BEGUN}Failed to start app.service\n", "activation-failed", "app.service", "journalctl -u app.service"),
+        (4, f"{BEGUN}Failed to reload a.service: It is masked.\n{UNITS}", "activation-failed", "a.service", ""),
+        (4, f"{BEGUN}A dependency job for a.service failed. See\n{UNITS}", "activation-failed", "a.service", ""),
+        (4, f"{BEGUN}warning: user activation for ann failed\n{UNITS}", "activation-failed", "for ann", ""),
+        (4, f"{BEGUN}{SECRET}{UNITS}", "activation-failed", "before that a secret of agenix", "agenix --rekey"),
+        (4, f"{BEGUN}Failed to run activate script\n{UNITS}", "activation-failed", "activate script", ""),
+        (4, BEGUN, "activation-failed", "it names none", ""),
         (1, "OSError: [Errno 28] No space left on device: '/boot/x'\nFailed to install bootloader\n",
          "bootloader-failed", "the boot partition is full", "Delete old generations"),
         (7, "strange\n", "activation-failed", "the activation ended with code 7: strange", ""),
     ],
 )  # fmt: skip
-async def test_why_it_was_not_switched(
-    monkeypatch: pytest.MonkeyPatch, code: int, printed: str, finding: str, says: str, advises: str
-) -> None:
+async def test_why_it_was_not_switched(code, printed, finding, says, advises):
     with pytest.raises(NodeFailedError) as error:
-        await outcome(monkeypatch, code, printed)
+        await judge(code, printed)
     assert error.value.id == finding
     assert error.value.message.startswith("a: ")
     assert says in error.value.message
     assert advises in error.value.remedy
 
 
-async def test_units_that_failed_and_what_came_before(monkeypatch: pytest.MonkeyPatch) -> None:
-    alone = await outcome(monkeypatch, 4, UNITS)
-    assert alone is not None
-    assert alone.switched
-    assert alone.message.endswith("failed: x.service")
-    after = await outcome(monkeypatch, 4, f"{SECRET}{UNITS}")
-    assert after is not None
-    assert "x.service; before that a secret of agenix" in after.message
-    well = await outcome(monkeypatch, 0, "")
-    assert well is not None
-    assert well.word == "done"
+async def test_only_units_that_had_failed_before_are_excused():
+    own = "Failed to start plasmatui-update-7.service - [systemd-run] /nix/store/a/bin/switch-to-configuration test.\n"
+    assert (await judge(4, f"{BEGUN}Failed to start x.service\n{UNITS}{own}")).units == ("x.service", "old.mount")
+
+
+@pytest.mark.parametrize(("code", "output", "reason"), [(1, INHIBITED, "dbus -> broker"), (100, "", "init")])
+async def test_system_that_needs_a_reboot_is_no_failure(code, output, reason):
+    outcome = await judge(code, output)
+    assert outcome.result is Result.NEEDS_REBOOT
+    assert reason in outcome.message
+
+
+def test_earlier_runs_of_the_unit_do_not_count():
+    start = "Starting [systemd-run] /nix/store/a/bin/switch-to-configuration boot...\n"
+    journal = f"{start}Could not acquire lock\n{start}Failed to install bootloader\n"
+    assert read_outcome(1, last_run(journal)).result is Result.FAILED

@@ -19,7 +19,7 @@ from plasmatui.inventory.loader import load
 from plasmatui.model.command import CommandError
 from plasmatui.model.facts import SystemFacts
 from plasmatui.model.words import PowerAction
-from plasmatui.nix import bootentries, generations, trials
+from plasmatui.nix import bootentries, generations, switching, trials
 from plasmatui.nix.anywhere import parse_installer
 from plasmatui.nix.disks import disks
 from plasmatui.remote.facts import FACTS_ARGV, parse_facts
@@ -206,8 +206,7 @@ async def test_a_generation_is_chosen_activated_and_booted(rack: Rack, node: Rem
     assert await state() == generations.UnitState(known=True, running=False, code=0)
     log = await node(*generations.unit_log_argv(unit))
     assert "activating the configuration..." in log.out
-    for argv in generations.release_argvs(unit):
-        await node(*argv)
+    await node(*generations.release_argv(unit))
     assert not (await state()).known
     assert (system.default, system.current) == (2, system.generations[2].build)
     compared = await facts_of(node)
@@ -224,9 +223,9 @@ async def test_activations_that_fail(rack: Rack, node: Remote, code: int) -> Non
     await node(*generations.choose_argv(1))
     done = await node(f"{PROFILE}/bin/switch-to-configuration", "switch")
     assert done.code == code
-    assert (system.current is not before) is generations.explain_code(code).switched
+    assert (system.current is not before) is (code == 4)
     if code == 4:
-        assert generations.failed_units(done.err) == ("plasmavmc.service",)
+        assert switching.read_outcome(code, done.err).units == ("plasmavmc.service",)
         assert (await node("systemctl", "is-system-running")).out == "degraded\n"
 
 

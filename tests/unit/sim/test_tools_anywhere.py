@@ -75,7 +75,12 @@ async def test_an_installation_by_phases_as_the_product_calls_it(rack: Rack, mac
     built = questions.parse_built(
         (
             await run(
-                rack, *questions.build_argv("nix", questions.Location(flake(rack), ("nixosConfigurations", "node02")))
+                rack,
+                *questions.parts_argv(
+                    "nix",
+                    questions.Location(flake(rack), ("nixosConfigurations", "node02")),
+                    questions.installed_parts(wipe=True),
+                ),
             )
         ).out
     )

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
+from plasmatui.nix import derivations, switching
 from plasmatui.nix import flake as questions
-from plasmatui.nix import generations
 from plasmatui.nix.configuration import configuration_argv, parse_configuration
 from plasmatui.nix.flake import Location
 from plasmatui.nix.jsonlog import BuildLog
@@ -26,6 +26,11 @@ async def rack() -> AsyncIterator[Rack]:
     async with Rack(RackOptions(nodes=3, port=0, on=1, speed=400)) as made:
         await reachable(made.machines["node01"])
         yield made
+
+
+def build_argv(rack: Rack, node: str, *scripts: str) -> tuple[str, ...]:
+    at = questions.Location(flake(rack), ("nixosConfigurations", node))
+    return questions.parts_argv("nix", at, ("toplevel", *scripts))
 
 
 async def test_what_is_asked_of_a_flake(rack: Rack) -> None:
@@ -51,27 +56,21 @@ async def test_what_is_asked_of_a_flake(rack: Rack) -> None:
 
 
 async def test_a_build_tells_its_progress_and_is_made_once(rack: Rack) -> None:
-    first = await run(
-        rack, *questions.build_argv("nix", questions.Location(flake(rack), ("nixosConfigurations", "node02")))
-    )
+    first = await run(rack, *build_argv(rack, "node02", "diskoScript"))
     built = questions.parse_built(first.out)
     log = BuildLog()
     for line in first.err.splitlines():
         log.feed(line.encode() + b"\n")
     log.finish()
     assert (log.progress.builds, log.progress.builds_expected, log.progress.errors) == (5, 5, ())
-    again = await run(
-        rack, *questions.build_argv("nix", questions.Location(flake(rack), ("nixosConfigurations", "node02")))
-    )
+    again = await run(rack, *build_argv(rack, "node02", "diskoScript"))
     assert questions.parse_built(again.out) == built
     assert "building '" not in again.err
     mount = questions.parse_built(
         (
             await run(
                 rack,
-                *questions.build_argv(
-                    "nix", questions.Location(flake(rack), ("nixosConfigurations", "node02")), wipe=False
-                ),
+                *build_argv(rack, "node02", "mountScript"),
             )
         ).out
     )
@@ -79,7 +78,7 @@ async def test_a_build_tells_its_progress_and_is_made_once(rack: Rack) -> None:
 
 
 async def test_an_edited_flake_makes_another_build(rack: Rack) -> None:
-    argv = questions.system_argv("nix", questions.Location(flake(rack), ("nixosConfigurations", "node01")))
+    argv = build_argv(rack, "node01")
     before = questions.parse_built((await run(rack, *argv)).out).toplevel
     edited = toyflake.load(rack.provisioning.flake)
     edited.version = "25.11.20251201.fedcba9"
@@ -113,13 +112,7 @@ async def test_faults_of_the_flake(rack: Rack) -> None:
 
 
 async def test_a_copy_is_followed_in_bytes(rack: Rack, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    built = questions.parse_built(
-        (
-            await run(
-                rack, *questions.system_argv("nix", questions.Location(flake(rack), ("nixosConfigurations", "node01")))
-            )
-        ).out
-    )
+    built = questions.parse_built((await run(rack, *build_argv(rack, "node01"))).out)
     monkeypatch.setenv("NIX_SSHOPTS", f"-i {rack.provisioning.ssh_key} -p {rack.nodes['node01'].sshd.port}")
     log_path = tmp_path / "log.json"
     argv = questions.copy_argv("nix", [built.toplevel], host(rack, "node01"))
@@ -149,9 +142,8 @@ async def test_a_node_builds_its_own_system(rack: Rack, monkeypatch: pytest.Monk
     monkeypatch.setenv("NIX_SSHOPTS", f"-i {key} -p {port}")
     built = await run(
         rack,
-        *questions.there_argv(
-            "nix", questions.Location(flake(rack), ("nixosConfigurations", "node01")), host(rack, "node01")
-        ),
+        *build_argv(rack, "node01"),
+        *derivations.store_arguments(host(rack, "node01")),
     )
     path = questions.parse_built(built.out).toplevel
     system = rack.machines["node01"].system
@@ -188,4 +180,4 @@ async def test_both_families_of_exit_codes(rack: Rack, monkeypatch: pytest.Monke
         rack, "nixos-rebuild", "switch", "--flake", flake(rack, "node01"), "--target-host", host(rack, "node01")
     )
     assert done.code == code
-    assert generations.failed_units(done.err) == ("plasmavmc.service",)
+    assert switching.read_outcome(4, done.err).units == ("plasmavmc.service",)

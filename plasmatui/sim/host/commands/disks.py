@@ -95,6 +95,9 @@ async def _lsblk(call: Call) -> int:
         columns = ["name", "fstype", "label", "uuid", "mountpoints"]
     if "O" in options:
         columns = list(_row(call.host, call.host.disks[0], None))
+    if "s" in options:  # what a device lies on
+        call.say(*(("raid1",) if "grub-on-raid" in call.host.faults else ()), "part", "disk")
+        return 0
     wrong = [column for column in columns if column not in _row(call.host, call.host.disks[0], None)]
     if wrong:
         return call.fail(f"lsblk: unknown column: {','.join(wrong)}")

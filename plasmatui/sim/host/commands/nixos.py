@@ -131,8 +131,8 @@ async def switch_to_configuration(call: Call) -> int:
         return call.fail(f"Usage: {call.argv[0]} [{'|'.join(ACTIONS)}]")
     if call.user != "root":
         return call.fail(f"{call.argv[0]}: Permission denied", 126)
-    if call.host.switching:
-        return call.fail("Could not acquire lock")
+    if call.host.switching or "switch-locked" in call.host.faults:
+        return call.fail("Could not acquire lock", 11)  # the exit code is errno, EAGAIN
     call.host.switching = True
     try:
         return await _Switch(call, system, build).run(action)
@@ -202,8 +202,9 @@ class _Switch:
                       f"[Errno 28] No space left on device: '{kernel}' -> '/boot/EFI/nixos/initrd.efi'")  # fmt: skip
         else:
             host, newest = self._call.host, self._system.generations[max(self._system.generations)].build
+            limit = int(host.faults.number("entry-limit")) if "entry-limit" in host.faults and host.identity.uefi else 0
             default = newest if "lanzaboote" in host.faults else self._build
-            self._system.set_boot_default(default.path, uefi=host.identity.uefi)
+            self._system.set_boot_default(default.path, uefi=host.identity.uefi, limit=limit)
 
     def _changed(self) -> list[str]:
         """Return running units whose definition differs in the new system."""
@@ -246,7 +247,7 @@ class _Switch:
         await self._call.sleep(_ACTIVATION_SECONDS)
         self._say("setting up /etc...")
         if self._fault == 2:
-            self._say("Activation script snippet 'users' failed (1)")
+            self._say("Activation script snippet 'users' failed (1)", "Failed to run activate script")
             for name in changed:
                 units.start(name)
             return 2
@@ -270,6 +271,9 @@ class _Switch:
         return self._end()
 
     def _end(self) -> int:
+        if "start-job-fails" in self._call.host.faults and self._build != self._system.booted:
+            self._say("Failed to start backup.service")  # its job ended with "dependency", so it is only inactive
+            return 4
         if self._fault == 4:
             units = self._system.units
             units.define(_FAILED_UNIT)

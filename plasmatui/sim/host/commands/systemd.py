@@ -14,7 +14,6 @@ from dataclasses import replace
 
 from plasmatui.sim.host.commands.arguments import Options
 from plasmatui.sim.host.commands.journal import short_form
-from plasmatui.sim.host.node_files import GRUB_SUBMENU, grub_title
 from plasmatui.sim.host.shell import Call, Command, no_input
 from plasmatui.sim.host.units import Unit, UnitState, full_name
 
@@ -405,31 +404,4 @@ async def _bootctl(call: Call) -> int:
     return 0
 
 
-async def _grub_reboot(call: Call) -> int:
-    """`grub-reboot SUBMENU>TITLE`: choose the entry for the next boot only."""
-    system = call.host.system
-    titles = {f"{GRUB_SUBMENU}>{grub_title(system, number)}": number for number in system.bootable} if system else {}
-    if system is None or call.host.identity.uefi:
-        return call.fail("grub-reboot: error: cannot find a GRUB environment block")
-    system.oneshot = titles.get(call.arguments[0] if call.arguments else "")  # GRUB uses its default for unknown titles
-    if "grub-on-raid" in call.host.faults:
-        call.say("", "WARNING: Detected GRUB environment block on diskfilter device",
-                 f"{call.arguments[0]} will remain the default boot entry until manually cleared with:",
-                 "    grub-editenv /boot/grub/grubenv unset next_entry", "")  # fmt: skip
-    return 0
-
-
-async def _grub_editenv(call: Call) -> int:
-    """`grub-editenv FILE unset next_entry`."""
-    if call.host.system is None or call.host.identity.uefi or call.arguments[1:] != ["unset", "next_entry"]:
-        return call.fail("grub-editenv: error: cannot open `/boot/grub/grubenv.new': No such file or directory.")
-    call.host.system.oneshot = None
-    return 0
-
-
-COMMANDS: dict[str, Command] = {
-    "systemctl": _systemctl,
-    "bootctl": _bootctl,
-    "grub-reboot": _grub_reboot,
-    "grub-editenv": _grub_editenv,
-}
+COMMANDS: dict[str, Command] = {"systemctl": _systemctl, "bootctl": _bootctl}

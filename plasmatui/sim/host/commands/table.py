@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import itertools
 import posixpath
 
 from plasmatui.sim.host.builds import DiskoScript
@@ -26,11 +27,9 @@ _TABLE: dict[str, Command] = {
     **hardware.COMMANDS,
 }
 _BINARIES = ("/run/current-system/sw/bin", "/run/wrappers/bin", "/bin", "/usr/bin")
-_INSTALLED_ONLY = frozenset({"bootctl", "grub-reboot", "nixos-rebuild"})
+_INSTALLED_ONLY = frozenset({"bootctl", "nixos-rebuild"})
 _INSTALLER_ONLY = frozenset({"nixos-install", "nixos-generate-config"})
-_NEEDS_ROOT = frozenset(
-    {"nixos-install", "bootctl", "grub-reboot", "reboot", "poweroff", "systemd-run", "nixos-generate-config"}
-)
+_NEEDS_ROOT = frozenset({"nixos-install", "bootctl", "reboot", "poweroff", "systemd-run", "nixos-generate-config"})
 
 
 def find_command(host: Host, name: str) -> Command | None:
@@ -147,7 +146,7 @@ async def _env(call: Call) -> int:
 
 async def _timeout(call: Call) -> int:
     """`timeout SECONDS COMMAND`. The limit is ignored, because simulated time may run faster."""
-    arguments = [word for word in call.arguments if not word.startswith("-")]
+    arguments = list(itertools.dropwhile(lambda word: word.startswith("-"), call.arguments))
     return await shell_of(call).call(call.with_argv(arguments[1:])) if len(arguments) > 1 else 0
 
 

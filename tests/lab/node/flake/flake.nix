@@ -8,6 +8,7 @@
       defaults = {
         version = "1";
         loader = "systemd-boot"; # or "grub"
+        entryLimit = "100"; # its configurationLimit
         initrdTag = "0"; # another one makes another initrd, which needs a reboot
         kernelParams = ""; # "root=/dev/vdb9" panics
         network = "Address=192.0.2.11/24"; # lines of [Network], systemd.network(5)

@@ -1,0 +1,69 @@
+"""Evaluate a system once, for its derivations and some of its options, and build it from those derivations."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterable, Sequence
+from pathlib import Path
+from typing import Annotated, Any
+
+import msgspec
+
+from plasmatui.model.system import LockedFlake
+from plasmatui.nix import flake
+from plasmatui.nix.evaluation import options_function
+from plasmatui.nix.flake import FEATURES, JSON_LOG, Location
+
+SYSTEM = ("toplevel",)
+"""Attributes of `system.build`."""
+
+
+class Evaluated(msgspec.Struct, frozen=True):
+    """Paths of derivations in this host's store, and options by name as `evaluation.options_function` reads them."""
+
+    derivations: tuple[Annotated[str, msgspec.Meta(pattern=r'^/[^"\\$\s]+\.drv$')], ...]
+    options: dict[str, Any]
+
+
+def evaluate_argv(nix: str, at: Location, parts: Sequence[str], options: Iterable[str]) -> tuple[str, ...]:
+    """Print `Evaluated`. `parts` are attributes of `system.build`."""
+    derivations = " ".join(f"config.system.build.{part}.drvPath" for part in parts)
+    function = f"config: {{ derivations = [ {derivations} ]; options = ({options_function(options)}) config; }}"
+    return (*flake.apply_argv(nix, at, function), *JSON_LOG)
+
+
+def parse_evaluated(output: bytes) -> Evaluated:
+    """Raises: OutputError."""
+    return flake.decode(output, Evaluated, "the derivations of a system")
+
+
+def realise_argv(nix: str, at: Location, derivations: Sequence[str]) -> tuple[str, ...]:
+    """Build derivations; see `flake.parse_built`. They are imported, since their path alone means their outputs up to
+    nix 2.14, and the file itself after that."""
+    named = {f"part{index}": json.dumps(path) for index, path in enumerate(derivations)}
+    expression = f"{{ {''.join(f'{name} = import {path}; ' for name, path in named.items())}}}"
+    build = (nix, *FEATURES, "build", "--json", "--no-link", *JSON_LOG, *at.options)
+    return (*build, "--impure", "--expr", expression, *named)
+
+
+def store_arguments(host: str) -> tuple[str, ...]:
+    """Return the arguments that make nix build on `host` (`user@address`), in that host's store."""
+    return ("--eval-store", "auto", "--store", f"ssh-ng://{host}")
+
+
+def were_collected(derivations: Iterable[str], printed: str) -> bool:
+    """Whether a build failed because the garbage collector has deleted one of its derivations since the evaluation."""
+    gone = r"['\"]?(?:: No such file| is not valid| does not exist)"
+    return any(re.search(re.escape(path) + gone, printed) for path in derivations)
+
+
+def has_settings(at: Location, locked: LockedFlake | None) -> bool:
+    """Whether a flake may have `nixConfig`, such as binary caches. nix applies that only to a build that names the
+    flake, so it cannot be built from its derivations."""
+    if at.file or locked is None:
+        return not at.file
+    try:
+        return b"nixConfig" in Path(locked.path, locked.directory, "flake.nix").read_bytes()
+    except OSError:
+        return True

@@ -1,0 +1,141 @@
+"""Read GRUB's menu, and choose an entry for one boot, without GRUB's programs: NixOS has none in PATH with
+`device = "nodev"`.
+
+Sources: nixpkgs `install-grub.pl`; the GRUB manual ("default", "Environment block", "Authentication and
+authorisation"); GRUB's `lib/envblk.c`.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Final
+
+from plasmatui.nix.bootentries import BootEntry
+
+MENU: Final = "/boot/grub/grub.cfg"
+ENVIRONMENT: Final = "/boot/grub/grubenv"
+NEXT_ENTRY: Final = "next_entry"
+
+STORAGE_ARGV: Final = (
+    "sh",
+    "-c",
+    f"grub-probe --target=abstraction {MENU}; findmnt -no FSTYPE -T {MENU}; "
+    f'lsblk -nsro TYPE "$(findmnt -nvo SOURCE -T {MENU} | tail -n 1)"',
+)
+"""Print on what the menu is stored; see `unwritable`."""
+
+_HEADER: Final = "# GRUB Environment Block\n"
+_BLOCK_BYTES: Final = 1024
+_MAX_DEPTH: Final = 16
+_UNWRITABLE: Final = {r"diskfilter|\w*raid\w*": "RAID", "lvm": "LVM", "btrfs": "Btrfs", "zfs": "ZFS"}
+_TOKEN: Final = re.compile(
+    r"""#.*|"(?P<double>(?:\\.|[^"\\\n]){0,999})"|'(?P<single>[^'\n]{0,999})'|(?:\$\{\w+\}|[^\s{};])+|[{};\n]"""
+)
+_GENERATION: Final = re.compile(r" - Configuration (\d{1,9})\b")
+
+
+@dataclass
+class _Item:
+    """A menu entry, or a submenu if it has `items`. `path`: its titles as GRUB's `default` takes them."""
+
+    title: str = ""
+    path: str = ""
+    open_to_all: bool = True
+    init: str = ""
+    items: list[_Item] = field(default_factory=list)
+
+
+@dataclass(frozen=True)
+class Menu:
+    """GRUB's menu.
+
+    Attributes:
+        entries: those that start a NixOS system. The id is the path of titles.
+        locked: the ids of those that ask for a password.
+    """
+
+    entries: tuple[BootEntry, ...]
+    locked: frozenset[str]
+
+
+def parse_menu(text: str, environment: Mapping[str, str]) -> Menu:
+    """Parse `grub.cfg`. The default entry is the one that boots if no `next_entry` is set."""
+    top = _Item()
+    blocks, items, words = [top], list[_Item](), list[str]()
+    default, has_password = "0", False
+    for token in _TOKEN.finditer(text):
+        if token[0] not in ("{", "}", ";", "\n"):
+            if not token[0].startswith("#"):
+                words.append(token["double"] or token["single"] or token[0])
+            continue
+        command, argument = [*words, "", ""][:2]
+        if token[0] == "{":
+            is_item = command in ("menuentry", "submenu") and len(blocks) < _MAX_DEPTH
+            blocks.append(_add(blocks[-1], argument, "--unrestricted" in words, items) if is_item else blocks[-1])
+        elif command == "set" and argument.startswith("default=") and NEXT_ENTRY not in argument:
+            default = " ".join(words[1:]).removeprefix("default=").strip("\"'")
+        elif command == "set" and argument.startswith("superusers="):
+            has_password = True
+        elif init := next((word for word in words if word.startswith("init=")), ""):
+            blocks[-1].init = init.removeprefix("init=")
+        if token[0] == "}" and len(blocks) > 1:
+            blocks.pop()
+        words = []
+    boots = _resolve(top, environment.get("saved_entry", "") if "saved_entry" in default else default)
+    systems = [item for item in items if item.init]
+    return Menu(
+        tuple(BootEntry(item.path, _generation(item.title), item.init, item is boots) for item in systems),
+        frozenset(item.path for item in systems if has_password and not item.open_to_all),
+    )
+
+
+def _add(parent: _Item, title: str, unrestricted: bool, items: list[_Item]) -> _Item:
+    name = title.replace(">", ">>")
+    item = _Item(title, f"{parent.path}>{name}" if parent.path else name, parent.open_to_all and unrestricted)
+    parent.items.append(item)
+    items.append(item)
+    return item
+
+
+def _generation(title: str) -> int:
+    return int(found[1]) if (found := _GENERATION.search(title)) else 0
+
+
+def _resolve(menu: _Item, path: str) -> _Item:
+    """Return the entry for titles or positions. Where one is missing, GRUB takes the first entry."""
+    names = [name.replace("\0", ">") for name in path.replace(">>", "\0").split(">")]
+    while menu.items:
+        name = names.pop(0) if names else ""
+        found = (item for index, item in enumerate(menu.items) if name in (item.title, str(index)))
+        menu = next(found, menu.items[0])
+    return menu
+
+
+def parse_environment(block: str) -> dict[str, str]:
+    """Return the variables of `grubenv`."""
+    found = re.findall(r"^([^#=\n][^=\n]*)=((?:\\[\s\S]|[^\\\n])*)", block[: 4 * _BLOCK_BYTES], re.MULTILINE)
+    return {name: re.sub(r"\\([\s\S])", r"\1", value) for name, value in found}
+
+
+def choose_argv(environment: Mapping[str, str], entry: str) -> tuple[str, ...]:
+    """Boot an entry once; "" cancels that. The other variables stay.
+
+    Raises:
+        ValueError: they do not fit into the block.
+    """
+    variables = {name: value for name, value in {**environment, NEXT_ENTRY: entry}.items() if value}
+    escaped = {name: re.sub(r"([\\\n])", r"\\\1", value) for name, value in variables.items()}
+    text = _HEADER + "".join(f"{name}={value}\n" for name, value in escaped.items())
+    if (free := _BLOCK_BYTES - len(text.encode())) < 0:
+        raise ValueError(f"{ENVIRONMENT} has no room for {NEXT_ENTRY}")
+    script = f'printf %s "$1" > {ENVIRONMENT}.new && mv {ENVIRONMENT}.new {ENVIRONMENT} && sync -f {ENVIRONMENT}'
+    return ("sh", "-c", script, "sh", text + "#" * free)
+
+
+def unwritable(storage: str) -> str:
+    """Return the name of a storage on which GRUB cannot clear `next_entry`, from the output of `STORAGE_ARGV`; or "".
+    There the chosen entry would boot every time."""
+    words = storage.split()
+    return next((name for kind, name in _UNWRITABLE.items() if any(re.fullmatch(kind, word) for word in words)), "")

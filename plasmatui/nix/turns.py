@@ -1,0 +1,102 @@
+"""Lets this host evaluate only as many configurations at once as its cores and its free memory allow."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import itertools
+import os
+import re
+from collections.abc import AsyncIterator, Callable
+from pathlib import Path
+from typing import Final
+from weakref import WeakKeyDictionary
+
+BYTES_EACH: Final = 1 << 30
+"""Memory for one evaluation. That of a plain NixOS 26.11 system peaks at 0.8 GB, with nix 2.26."""
+
+_MAX_SHOWN: Final = 32
+"""Evaluations, from the head of the queue, that show each new count. All of a thousand would flood the clients."""
+
+Show = Callable[[str], None]
+
+
+def free_memory(root: Path = Path("/")) -> int:
+    """Return the bytes that new programs can take: what the kernel calls available, or less if a cgroup limits it."""
+    found = [_number(root / "proc/meminfo", r"^MemAvailable: +(\d+)") * 1024]
+    own = re.search(r"^0::/(.*)", _text(root / "proc/self/cgroup"), re.MULTILINE)
+    for group in (Path(own[1]), *Path(own[1]).parents) if own else ():
+        directory = root / "sys/fs/cgroup" / group
+        if limit := _number(directory / "memory.max", r"^(\d+)"):
+            # Not `memory.current`, which counts caches that the kernel would drop.
+            found.append(limit - _number(directory / "memory.stat", r"^anon (\d+)"))
+    return min(found)
+
+
+def _number(path: Path, pattern: str) -> int:
+    return int(found[1]) if (found := re.search(pattern, _text(path), re.MULTILINE)) else 0
+
+
+def _text(path: Path) -> str:
+    try:
+        return path.read_text(errors="replace")
+    except OSError:
+        return ""
+
+
+class Turns:
+    """The queue of evaluations. One always runs, however little memory there is."""
+
+    def __init__(self, cores: int, memory: Callable[[], int] = free_memory) -> None:
+        self._cores = cores
+        self._memory = memory
+        self._allowed = 1
+        self._done = 0
+        self._waiting: dict[asyncio.Event, Show] = {}
+        self._running: dict[asyncio.Event, Show] = {}
+
+    @contextlib.asynccontextmanager
+    async def take(self, show: Show = lambda _: None) -> AsyncIterator[None]:
+        """Wait for a turn, and hold it. `show` gets texts such as "12 of 30 evaluated"."""
+        begun = asyncio.Event()
+        self._waiting[begun] = show
+        try:
+            self._admit()
+            show(self._progress())
+            await begun.wait()
+            yield
+            self._done += 1
+        finally:
+            self._waiting.pop(begun, None)
+            self._running.pop(begun, None)
+            self._admit()
+            for each in itertools.islice(itertools.chain(self._running.values(), self._waiting.values()), _MAX_SHOWN):
+                each(self._progress())
+            if not self._running:
+                self._done = 0
+
+    def _admit(self) -> None:
+        if self._waiting and not self._running:
+            # Measured while none runs, since an evaluation takes its memory only little by little.
+            self._allowed = min(self._cores, self._memory() // BYTES_EACH)
+        while self._waiting and (not self._running or self._has_room()):
+            begun = next(iter(self._waiting))
+            self._running[begun] = self._waiting.pop(begun)
+            begun.set()
+
+    def _has_room(self) -> bool:
+        return len(self._running) < self._allowed and self._memory() >= BYTES_EACH
+
+    def _progress(self) -> str:
+        return f"{self._done} of {self._done + len(self._running) + len(self._waiting)} evaluated"
+
+
+_of_loop: WeakKeyDictionary[asyncio.AbstractEventLoop, Turns] = WeakKeyDictionary()
+
+
+def turn(show: Show = lambda _: None) -> contextlib.AbstractAsyncContextManager[None]:
+    """Return a turn in this process's one queue. Time limits of an evaluation belong inside it."""
+    loop = asyncio.get_running_loop()
+    if loop not in _of_loop:
+        _of_loop[loop] = Turns(len(os.sched_getaffinity(0)))
+    return _of_loop[loop].take(show)

@@ -1,0 +1,212 @@
+"""Runs nix on this host for one node: waits for a turn, shows its progress, and explains a failure."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import time
+from collections.abc import AsyncIterator, Callable, Sequence
+from contextlib import AbstractAsyncContextManager, AbstractContextManager
+from dataclasses import dataclass
+from typing import Any, Final, Protocol, TypeVar
+
+from plasmatui.model.system import LockedFlake
+from plasmatui.nix import derivations, flake
+from plasmatui.nix.evaluation import run_at
+from plasmatui.nix.flake import Built, Location
+from plasmatui.nix.jsonlog import BuildLog
+from plasmatui.nix.programs import Ran, run_local
+from plasmatui.nix.tools import OutputError, find_tool, nix_environment
+from plasmatui.nix.turns import turn
+from plasmatui.operations.runner.endings import NodeFailedError, explained
+from plasmatui.operations.runner.site import Site
+from plasmatui.operations.runner.work import NodeWork
+from plasmatui.text import clean_line
+
+T = TypeVar("T")
+
+BUILD_LIMIT: Final = 3 * 3600.0
+"""Seconds for one call of nix. An evaluation may have to download inputs, or to build."""
+
+MAX_LIVE_LINES: Final = 5000
+"""Lines of nix that are logged while it runs. Of more, only the last ones follow: the log has room for later steps."""
+
+PROGRESS_INTERVAL: Final = 0.25
+KEPT_FLAKES: Final = 2
+"""Number of locked flakes of which the evaluations of plans are kept."""
+
+Argv = Callable[[str, Location], tuple[str, ...]]
+"""Returns a command for the path of nix and the location of a configuration."""
+
+
+class Listener(Protocol):
+    """Receives the output of nix: one node's part of an operation, or a plan."""
+
+    def progress(self, text: str, percent: float | None = None) -> None: ...
+
+    def log(self, text: str) -> None: ...
+
+    def unlimited(self) -> AbstractContextManager[None]:
+        """Suspend the listener's own time limit while nix waits in a queue."""
+
+
+class PlanProgress:
+    """Shows in one line what nix does for all nodes of a plan. `systems`: how many are built."""
+
+    def __init__(self, site: Site, systems: int = 0) -> None:
+        self.built = 0
+        self._systems = systems
+        self._show = site.progress
+        self._shown = float("-inf")
+
+    def progress(self, text: str, percent: float | None = None) -> None:
+        if self._show is not None and text and time.monotonic() - self._shown >= PROGRESS_INTERVAL:
+            self._shown = time.monotonic()
+            self._show(clean_line(f"{self.built} of {self._systems} systems built; {text}" if self._systems else text))
+
+    def log(self, text: str) -> None:
+        """Drop a line of nix. If it fails, its error explains why."""
+
+    def unlimited(self) -> AbstractContextManager[None]:
+        return contextlib.nullcontext()
+
+
+@dataclass(frozen=True)
+class Nix:
+    """nix for one node. Its methods raise `NodeFailedError` with the finding that explains a failure, `CommandError`
+    if nix is missing, and `TimeoutError`.
+
+    Attributes:
+        locked: the order's flake, if it could be locked.
+        host, env: `user@address` of the node and the environment that reaches it, if it builds its system itself.
+    """
+
+    node: str
+    site: Site
+    listener: Listener
+    locked: LockedFlake | None = None
+    host: str = ""
+    env: dict[str, str] | None = None
+
+    @classmethod
+    def of(cls, work: NodeWork, host: str = "", env: dict[str, str] | None = None) -> Nix:
+        return cls(work.node, work.site, work, work.flake, host, env)
+
+    async def build(self, parts: Sequence[str], options: Sequence[str] = ()) -> tuple[Built, dict[str, Any]]:
+        """Build attributes of `system.build`. Return them, and options of the configuration from the same evaluation.
+
+        The build holds no turn of an evaluation, so no node's evaluation waits for another node's compiler.
+        """
+        early = () if await asyncio.to_thread(derivations.has_settings, self._location(), self.locked) else parts
+        found = await self.read(early, options) if early or options else derivations.Evaluated((), {})
+        self.listener.progress("waits for other builds")
+        async with self._after(self.site.building):
+            if early:
+                argv = derivations.realise_argv(self._program(), self._location(), found.derivations)
+                ran, log = await self._run(argv)
+            if not early or (ran.code != 0 and derivations.were_collected(found.derivations, log.printed)):
+                ran, log = await self._evaluate(lambda program, at: flake.parts_argv(program, at, parts))
+        return self.parsed(flake.parse_built, await self._output(ran, log)), found.options
+
+    async def read(self, parts: Sequence[str], options: Sequence[str]) -> derivations.Evaluated:
+        """Evaluate the derivations of attributes of `system.build`, and options."""
+        output = await self.evaluate(
+            lambda program, at: derivations.evaluate_argv(program, at, parts, options),
+            lambda program, at: derivations.evaluate_argv(program, at, parts, ()),
+        )
+        return self.parsed(derivations.parse_evaluated, output)
+
+    async def evaluate(self, argv: Argv, essential: Argv) -> bytes:
+        """Return the output of an evaluation. An operation gets the one that its plan has made.
+
+        Args:
+            essential: the same without the options that only give advice. It is run if the evaluation aborts, as the
+                reading of some renamed options makes it do; Nix cannot catch that.
+        """
+        at, planning = self._location(), isinstance(self.listener, PlanProgress)
+        command, kept = argv(self._program(), at), self.site.evaluated.get(at.source, {})
+        if command in kept:
+            return kept[command] if planning else kept.pop(command)
+        ran, log = await self._evaluate(argv)
+        if ran.code != 0 and "evaluation aborted" in log.printed and essential(self._program(), at) != command:
+            self.listener.log("the evaluation aborted; it is repeated without the options that plasmatui reads")
+            ran, log = await self._evaluate(essential)
+        output = await self._output(ran, log)
+        if planning and self._cannot_change(at):
+            self.site.evaluated.setdefault(at.source, {})[command] = output
+            for source in list(self.site.evaluated)[:-KEPT_FLAKES]:
+                del self.site.evaluated[source]
+        return output
+
+    def parsed(self, parse: Callable[[bytes], T], output: bytes) -> T:
+        try:
+            return parse(output)
+        except OutputError as error:
+            raise NodeFailedError("build-failed", f"{self.node}: nix on this host: {error}") from error
+
+    def _cannot_change(self, at: Location) -> bool:
+        impure = any(option.startswith(("--impure", "--override-")) for option in at.options)
+        return at.source == self.site.inventory().locked_flake and not impure
+
+    def _program(self) -> str:
+        return str(find_tool("nix", self.site.inventory()))
+
+    def _location(self) -> Location:
+        try:
+            return flake.location(self.site.inventory(), self.node)
+        except ValueError as error:
+            raise NodeFailedError("install-flake-missing", f"{self.node}: {error}") from error
+
+    def _environment(self) -> dict[str, str]:
+        return self.env or nix_environment(self.site.inventory())
+
+    @contextlib.asynccontextmanager
+    async def _after(self, queue: AbstractAsyncContextManager[None]) -> AsyncIterator[None]:
+        async with contextlib.AsyncExitStack() as held:
+            with self.listener.unlimited():
+                await held.enter_async_context(queue)
+            yield
+
+    async def _evaluate(self, argv: Argv) -> tuple[Ran, BuildLog]:
+        location, program = self._location(), self._program()
+        logs: list[BuildLog] = []
+
+        async def attempt(at: Location) -> Ran:
+            if at != location:
+                self.listener.log(f"its configuration is {at}")
+            ran, log = await self._run(argv(program, at))
+            logs.append(log)
+            return ran
+
+        async with self._after(turn(self.listener.progress)):
+            return await run_at(location, program, self._environment(), attempt), logs[-1]
+
+    async def _run(self, argv: tuple[str, ...]) -> tuple[Ran, BuildLog]:
+        lines = 0
+
+        def on_line(line: str) -> None:
+            nonlocal lines
+            lines += 1
+            if lines <= MAX_LIVE_LINES:
+                last = "... too much to show while it runs; its end follows"
+                self.listener.log(line if lines < MAX_LIVE_LINES else last)
+
+        log = BuildLog(on_line)
+
+        def take(data: bytes) -> None:
+            log.feed(data)
+            if (progress := log.progress).text:
+                self.listener.progress(progress.text, progress.percent)
+
+        store = derivations.store_arguments(self.host) if self.host else ()
+        async with asyncio.timeout(BUILD_LIMIT):
+            ran = await run_local((*argv, *store), self._environment(), take)
+        log.finish()
+        for line in log.tail if lines >= MAX_LIVE_LINES else ():
+            self.listener.log(line)
+        return ran, log
+
+    async def _output(self, ran: Ran, log: BuildLog) -> bytes:
+        if ran.code != 0:
+            raise await explained(self.node, ran.code, log.printed)
+        return ran.out

@@ -1,0 +1,91 @@
+"""What decides whether a node reboots for a system, and whether it can return: read with one SSH command."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Final
+
+from plasmatui.model.command import Completed
+from plasmatui.model.consequences import Change
+from plasmatui.model.facts import SystemFacts
+from plasmatui.nix import bootparts, history, loader
+from plasmatui.nix.bootparts import BootParts
+from plasmatui.operations.runner.site import Site
+from plasmatui.operations.update.generations import LIMIT, nixos_facts, parse_history, systems_at
+from plasmatui.operations.update.method import OldSystem
+from plasmatui.remote.batch import run_batch
+from plasmatui.remote.facts import FACTS_ARGV
+
+if TYPE_CHECKING:
+    from plasmatui.remote.host import Host
+
+NO_WAY_BACK: Final = "no-way-back"
+"""Id of the error of a node that is not rebooted, because it could not return."""
+
+
+@dataclass(frozen=True)
+class BootState:
+    """What a node runs, its generations and boot loader, and how a new system differs from the booted one.
+
+    Attributes:
+        runs: the new system, or its specialisation of the name that runs now.
+    """
+
+    facts: SystemFacts
+    history: tuple[history.Entry, ...]
+    loader: loader.Loader
+    changes: tuple[Change, ...]
+    runs: str
+
+    @property
+    def running(self) -> OldSystem:
+        return OldSystem.of(self.facts, self.history)
+
+    def no_way_back(self, old: OldSystem, limit: int | None = None) -> str:
+        """Return why the node could not boot the new system once and return; "" if it can."""
+        return loader.no_way_back(self.loader, old.trial(), self.history, limit)
+
+
+def refusal(why: str) -> str:
+    """Return the words for a reboot that is not done, because it has no way back."""
+    return f"no way back from its reboot: {why}. To reboot it all the same, give --without-way-back"
+
+
+def changes_argvs(toplevel: str) -> tuple[Sequence[str], ...]:
+    """Print the parts of the booted system and of another one on the node; see `parse_changes`."""
+    return (*bootparts.node_argvs(bootparts.BOOTED), *bootparts.node_argvs(toplevel))
+
+
+def parse_changes(results: Sequence[Completed], new: BootParts | None = None) -> tuple[Change, ...]:
+    """Return what a boot of the other system would change. `new`: its parts, if it is not on the node."""
+    outputs = [each.out for each in results]
+    return bootparts.boot_changes(bootparts.parse_node(*outputs[:2]), new or bootparts.parse_node(*outputs[2:4]))
+
+
+async def read_changes(host: Host, toplevel: str) -> tuple[Change, ...]:
+    """Return what a boot of a system on the node would change. Raises `CommandError`."""
+    return parse_changes(await run_batch(host, changes_argvs(toplevel), limit=LIMIT, sudo=False))
+
+
+async def read_boot_state(node: str, site: Site, new: str, parts: BootParts | None = None) -> BootState:
+    """Read the state for a change to the system `new`. `parts`: those of `new`, if it is not on the node.
+
+    Raises: as `observe_nixos`.
+    """
+    programs = (FACTS_ARGV, *history.ARGVS, *loader.ARGVS, *changes_argvs(new))
+    host = site.hosts().system(node)
+    first, *results = await run_batch(host, programs, limit=LIMIT)
+    facts, middle = nixos_facts(node, site, first), len(history.ARGVS) + len(loader.ARGVS)
+    if facts.specialisation and parts is None:  # the one of that name is kept, and may have another kernel
+        (runs,) = await systems_at(host, [f"{new}/specialisation/{facts.specialisation}"])
+        changes = await read_changes(host, runs or new)
+    else:
+        runs, changes = "", parse_changes(results[middle:], parts)
+    return BootState(
+        facts,
+        parse_history(node, results[: len(history.ARGVS)]),
+        loader.parse_loader([each.out for each in results[len(history.ARGVS) : middle]], facts.next),
+        changes,
+        runs or new,
+    )

@@ -1,0 +1,57 @@
+"""Runs several programs on a node with one SSH command: each command costs two round trips."""
+
+from __future__ import annotations
+
+import re
+import secrets
+import shlex
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from plasmatui.model.command import CommandError, CommandFailedError, Completed
+from plasmatui.text import last_lines
+
+if TYPE_CHECKING:
+    from plasmatui.remote.host import Host
+
+
+class Guard(tuple[str, ...]):
+    """A program that decides: if it fails, those after it are not run."""
+
+    __slots__ = ()
+
+
+class Required(Guard):
+    """The same, and its failure is an error."""
+
+    __slots__ = ()
+
+
+async def run_batch(
+    host: Host, programs: Sequence[Sequence[str]], *, limit: float, sudo: bool | None = None
+) -> list[Completed]:
+    """Run programs in order, whatever their exit status. Return their results, up to a `Guard` that has failed.
+
+    Raises:
+        CommandFailedError: one that is `Required` has failed.
+        CommandError: as `Host.run`. Any number of them may have run.
+    """
+    end = f"end-{secrets.token_hex(4)}"  # no journal line or file that is printed can know it
+    script = "; ".join(
+        f"{shlex.join(argv)}; s=$?; echo; echo {end} $s; echo {end} >&2"
+        + ("; test $s = 0 || exit 0" if isinstance(argv, Guard) else "")
+        for argv in programs
+    )
+    ran = await host.run(("sh", "-c", script), limit=limit, sudo=sudo, check=True)
+    parts = re.split(rf"\n{end} (\d{{1,3}})\n".encode(), ran.out)
+    outputs = list(zip(parts[1::2], parts[::2], strict=False))
+    # Only the end of standard error is kept.
+    errors = ([b""] * len(outputs) + ran.err.split(f"{end}\n".encode())[:-1])[-len(outputs) :]
+    results = [Completed(int(status), out, err) for (status, out), err in zip(outputs, errors, strict=False)]
+    last = programs[len(results) - 1] if results and results[-1].status != 0 else ()
+    if isinstance(last, Required):
+        failed = results[-1]
+        raise CommandFailedError(host.node, last, failed.status, last_lines(failed.out + failed.err))
+    if len(results) != len(programs) and not isinstance(last, Guard):
+        raise CommandError("command-failed", f"{host.node}: {len(results)} of {len(programs)} programs gave a result")
+    return results

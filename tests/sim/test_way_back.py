@@ -1,0 +1,197 @@
+"""Plan and operation agree on the reboot and on the way back; results of an activation; what an update costs."""
+
+import asyncio
+import itertools
+
+import pytest
+
+from plasmatui.model import wire
+from plasmatui.model.consequences import Change, Reboot, WayBack
+from plasmatui.model.operation import RollbackOrder, UpdateOrder
+from plasmatui.model.system import Mark
+from plasmatui.model.words import OperationState
+from plasmatui.nix import history
+from plasmatui.sim import toyflake
+from plasmatui.sim.host import ssh_session
+from plasmatui.sim.tools import nix
+from tests.support.operator import Operator, step_of, told
+from tests.support.quicksite import quick_site
+from tests.support.updates import release, system_of, workers
+
+DONE, FAILED = OperationState.DONE, OperationState.FAILED
+QUICK = {"settle": 6, "soak": 1}
+DAYS = itertools.count(1)
+LONG = 4000.0
+
+
+@pytest.fixture(scope="module")
+def site():
+    with quick_site(nodes=5, on=5, speed=10.0, seed=6) as made:
+        made.engine()
+        made.consoles_open(5)
+        made.do(asyncio.sleep(10))  # until the services answer
+        yield made
+
+
+@pytest.fixture
+def rack(site):
+    yield site
+    for name in site.rack.rack.nodes:
+        site.rack.clear(name)
+
+
+@pytest.fixture
+def node(rack):
+    return workers(rack, uefi=True)[0]
+
+
+def new_system(rack, node, *, kernel=False, **configuration):
+    day = next(DAYS)
+    release(rack, day, f"6.18.{day}" if kernel else system_of(rack, node).booted.kernel)
+    flake = toyflake.load(rack.rack.rack.provisioning.flake)
+    for name, value in configuration.items():
+        setattr(flake.nodes[node], name, value)
+    toyflake.save(rack.rack.rack.provisioning.flake, flake)
+
+
+def unread_plan(rack, order, node):
+    """The plan of an order with -y, which builds nothing."""
+    return Operator(rack).ask(wire.PlanOrder(order, (node,), unattended=True)).plan
+
+
+def run(rack, plan):
+    operator = Operator(rack)
+    return operator.ended(operator.begin(plan), LONG)
+
+
+def update(rack, node, **options):
+    return run(rack, Operator(rack).plan(UpdateOrder(**QUICK | options), node))
+
+
+def marks(rack, node):
+    files = system_of(rack, node).files
+    return [file.data.decode() for _, file in files.walk(history.MARKS) if file.is_link]
+
+
+def boots(rack, node):
+    return rack.rack.rack.machines[node].counters.boots
+
+
+def test_other_parameters_alone_are_a_reboot_in_plan_and_operation(rack, node):
+    luks = {"boot.initrd.luks.devices.*.device": {"root": "/dev/sda2"}}
+    new_system(rack, node, options=luks)
+    (plan,) = Operator(rack).plan(UpdateOrder(), node).nodes
+    assert (plan.consequences.reboots, plan.consequences.way_back) == (Reboot.NO, WayBack.TIMER)
+    assert "passphrase" not in str(plan.notes)
+
+    new_system(rack, node, parameters="iommu=pt")
+    plan = Operator(rack).plan(UpdateOrder(**QUICK), node)
+    expected = plan.nodes[0].consequences
+    assert (expected.reboots, expected.way_back) == (Reboot.YES, WayBack.ONE_TIME_BOOT)
+    assert expected.boot_changes == (Change("kernel parameters", "", "iommu=pt"),)
+    assert "passphrase of root" in str(plan.nodes[0].notes)
+    before, record = boots(rack, node), run(rack, plan)
+    assert (record.state, boots(rack, node)) == (DONE, before + 1), told(record)
+    assert "passphrase of root" in record.nodes[0].message
+
+
+def test_without_a_way_back_a_reboot_needs_consent(rack):
+    node = workers(rack, uefi=False)[0]
+    system = system_of(rack, node)
+    was = system.current, boots(rack, node)
+    rack.rack.fault(node, "grub-on-raid")
+    new_system(rack, node, kernel=True)
+    assert "no way back" in Operator(rack).plan(UpdateOrder(), node).nodes[0].skipped
+    (part,) = run(rack, unread_plan(rack, UpdateOrder(**QUICK), node)).nodes
+    assert (part.error, system.current, boots(rack, node)) == ("no-way-back", *was)
+    assert "RAID" in part.message
+    assert "--without-way-back" in part.message
+    assert step_of(part, "see-before") is None, "it was not even drained"
+
+    plan = Operator(rack).plan(UpdateOrder(**QUICK, without_way_back=True), node)
+    assert plan.nodes[0].consequences.way_back is WayBack.NONE
+    record = run(rack, plan)
+    assert record.state is DONE, told(record)
+    assert "no one-time boot" in record.nodes[0].message
+    assert (system.oneshot, system.chosen) == (None, system.profile)
+
+    (back,) = Operator(rack).plan(RollbackOrder(), node).nodes
+    assert (back.consequences.reboots, back.consequences.boot_changes[0].part) == (Reboot.NO, "Linux")
+    assert "no way back" in Operator(rack).plan(RollbackOrder(reboot=True), node).nodes[0].skipped
+
+
+def test_old_system_keeps_its_entry_under_a_limit_after_a_rejected_kernel(rack, node):
+    system = system_of(rack, node)
+    was = system.current
+    for _ in range(2):
+        new_system(rack, node, kernel=True)
+        rack.rack.fault(node, "entry-limit=2")
+        rack.rack.fault(node, "update-panics")
+        (part,) = update(rack, node).nodes
+        assert part.error == "kernel-panic", part.message
+        assert system.booted is system.current is system.generations[system.default].build is was, part.message
+
+
+def test_node_is_not_rebooted_if_the_loader_drops_the_old_system(rack, node):
+    """Nothing shows this limit before the loader is written."""
+    system = system_of(rack, node)
+    was = system.current, boots(rack, node), marks(rack, node).count(Mark.REJECTED)
+    new_system(rack, node, kernel=True)
+    rack.rack.fault(node, "entry-limit=1")
+    (part,) = update(rack, node).nodes
+    assert part.error == "no-way-back", part.message
+    assert (system.current, boots(rack, node), marks(rack, node).count(Mark.REJECTED)) == was
+    assert system.generations[system.chosen].build is system.current
+    assert "keeps one generation only" in Operator(rack).plan(UpdateOrder(), node).nodes[0].skipped
+    rack.rack.clear(node)
+    new_system(rack, node)
+    assert update(rack, node).state is DONE
+
+
+def test_unit_that_does_not_start_fails_the_update_although_no_unit_has_failed(rack, node):
+    was = system_of(rack, node).current
+    new_system(rack, node)
+    rack.rack.fault(node, "start-job-fails")
+    (part,) = update(rack, node).nodes
+    assert (part.error, system_of(rack, node).current) == ("activation-failed", was)
+    assert "backup.service" in part.message
+
+
+@pytest.mark.parametrize("fault", ["switch-locked", "switch-fails=1"])
+@pytest.mark.parametrize("next_boot", [False, True])
+def test_activation_that_is_not_begun_rejects_nothing_and_leaves_no_cordon(rack, node, fault, next_boot):
+    system = system_of(rack, node)
+    was = system.current, system.profile, marks(rack, node).count(Mark.REJECTED)
+    new_system(rack, node)
+    rack.rack.fault(node, fault)
+    (part,) = update(rack, node, next_boot=next_boot).nodes
+    assert part.error == "activation-refused", part.message
+    assert (system.current, system.profile, marks(rack, node).count(Mark.REJECTED)) == was
+    assert not [unit.name for unit in system.units.all() if unit.name.startswith("plasmatui-")]
+    assert not Operator(rack).states()[node].flags
+
+
+def test_update_evaluates_once_and_needs_at_most_30_commands(rack, node, monkeypatch):
+    evaluations, commands = [], []
+    evaluated, run_command = nix.evaluated, ssh_session._Session._command
+
+    async def count_evaluation(site, text, log):
+        evaluations.extend([text] if "nixosConfigurations" in text else [])
+        return await evaluated(site, text, log)
+
+    async def count_command(session, process, line):
+        commands.extend([line] if session._host.hostname == node and "nix-store" not in line else [])  # not nix copy
+        return await run_command(session, process, line)
+
+    monkeypatch.setattr(nix, "evaluated", count_evaluation)
+    new_system(rack, node)
+    assert update(rack, node).state is DONE
+    assert len(evaluations) == 1, "the operation has the plan's evaluation"
+
+    new_system(rack, node, kernel=True)
+    monkeypatch.setattr(ssh_session._Session, "_command", count_command)
+    record = run(rack, unread_plan(rack, UpdateOrder(), node))
+    assert (record.state, step_of(record.nodes[0], "reboot").result) == (DONE, "done")
+    assert len(evaluations) == 2
+    assert len(commands) <= 30, "\n".join(repr(line[:160]) for line in commands)
+    assert not [unit.name for unit in system_of(rack, node).units.all() if unit.name.startswith("plasmatui-")]

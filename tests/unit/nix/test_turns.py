@@ -1,0 +1,55 @@
+"""The queue of evaluations."""
+
+import asyncio
+
+import pytest
+
+from plasmatui.nix.turns import BYTES_EACH, Turns, free_memory
+
+pytestmark = pytest.mark.simulated_time
+
+
+@pytest.mark.parametrize(("cores", "gigabytes", "at_once"), [(2, 64, 2), (32, 3.5, 3), (32, 0.2, 1)])
+async def test_cores_and_memory_limit_evaluations(cores, gigabytes, at_once):
+    turns, running, counts, shown = Turns(cores, lambda: int(gigabytes * BYTES_EACH)), set(), [], []
+
+    async def evaluate(number):
+        async with turns.take(shown.append):
+            running.add(number)
+            counts.append(len(running))
+            await asyncio.sleep(10)
+            running.remove(number)
+
+    await asyncio.gather(*map(evaluate, range(30)))
+    assert (len(counts), max(counts)) == (30, at_once)
+    assert "12 of 30 evaluated" in shown
+
+
+async def test_cancelled_evaluations_give_their_turns_back():
+    turns = Turns(1)
+
+    async def evaluate():
+        async with turns.take():
+            await asyncio.sleep(10)
+
+    tasks = [asyncio.create_task(evaluate()) for _ in range(3)]
+    await asyncio.sleep(1)
+    tasks[0].cancel()
+    tasks[1].cancel()
+    await asyncio.wait_for(tasks[2], 11)
+
+
+def test_limit_of_a_cgroup_counts_without_its_caches(tmp_path):
+    files = {
+        "proc/meminfo": "MemTotal: 9000 kB\nMemAvailable:    8000 kB\n",
+        "proc/self/cgroup": "0::/a/b\n",
+        "sys/fs/cgroup/a/b/memory.max": "max\n",
+        "sys/fs/cgroup/a/memory.max": "5000\n",
+        "sys/fs/cgroup/a/memory.stat": "anon 1000\nfile 4000\n",
+    }
+    for name, text in files.items():
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text(text)
+    assert free_memory(tmp_path) == 4000
+    (tmp_path / "proc/self/cgroup").unlink()
+    assert free_memory(tmp_path) == 8000 * 1024
