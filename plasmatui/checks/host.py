@@ -106,8 +106,7 @@ async def tools(context: Context) -> Found:
         try:
             path = str(find_tool(name, inventory))
         except CommandError as error:
-            fix = f"install {name}, or name its directory as tools"
-            return Found(FAILED, error.message.removeprefix(f"{name} is "), fix)
+            return Found(FAILED, error.message, f"install {name}, or name its directory as tools")
         if name != "nix":
             return Found(OK)
         try:

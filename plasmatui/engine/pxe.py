@@ -204,15 +204,9 @@ def _import_pxe() -> None:
 
 def _script_warnings(images: Any) -> tuple[str, ...]:
     """Return the warnings about the rendered boot script."""
-    from plasmatui.pxe.images.check import check_boot_script
-    from plasmatui.pxe.images.store import StoreError
+    from plasmatui.pxe.images.check import script_warnings
 
-    try:
-        checks = check_boot_script(images)
-    except (OSError, StoreError):
-        return ()
-    wanted = [each for each in checks if each.ok is False or (each.ok is None and "not active" in each.message)]
-    return tuple(clean_line(each.message, 400) for each in wanted)
+    return tuple(clean_line(each, 400) for each in script_warnings(images))
 
 
 class _NothingError(Exception):

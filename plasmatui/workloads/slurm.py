@@ -66,13 +66,10 @@ class _Node:
     state: str
     flags: frozenset[str]
     reason: str
+    cause: str
+    """The reason without what slurmctld appends to it, such as " : reboot issued"."""
     user: str
     started: str
-
-    @property
-    def cause(self) -> str:
-        """The reason without what slurmctld appends to it, such as " : reboot issued"."""
-        return self.reason.partition(" : ")[0]
 
     @property
     def responds(self) -> bool:
@@ -225,7 +222,8 @@ def _parse_node(record: str) -> tuple[str, tuple[str, str], _Node | Unreadable]:
     if not flags or flags[0] not in _STATES:
         return name, aliases, Unreadable(f"State={state}")
     reason, user = found.groups("") if (found := _REASON.search(record)) else ("", "")
-    return name, aliases, _Node(name, state, frozenset(flags), reason, user, fields.get("SlurmdStartTime", ""))
+    cause = reason.partition(" : ")[0]
+    return name, aliases, _Node(name, state, frozenset(flags), reason, cause, user, fields.get("SlurmdStartTime", ""))
 
 
 def _drain(node: str) -> tuple[str, ...]:

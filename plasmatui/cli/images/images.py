@@ -344,10 +344,7 @@ def _switched(store: Store, profile: str, before: str, after: str, as_json: bool
 
 def _warn_of_script(store: Store) -> None:
     """Warn if the rendered boot script does not match the active version."""
-    from plasmatui.pxe.images.check import check_boot_script
-    from plasmatui.pxe.images.store import StoreError
+    from plasmatui.pxe.images.check import script_warnings
 
-    with contextlib.suppress(OSError, StoreError):
-        for check in check_boot_script(store):
-            if check.ok is False or (check.ok is None and "not active" in check.message):
-                note(clean(f"plasmatui: warning: {check.message}"))
+    for warning in script_warnings(store):
+        note(clean(f"plasmatui: warning: {warning}"))

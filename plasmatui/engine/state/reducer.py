@@ -34,7 +34,8 @@ ROUTINE = ("BMC answers", "console open", "power is on", "power is off", "health
 LOCKED = "locked"
 """Flag of a locked node, stored beside the flags of its lifecycle."""
 
-_OF_ROUTINE = ("BMC ", "console ", "power is ", "health is ")
+_PASSING = ("bmc", "console", "health")
+"""Kinds of events that a routine one outdates."""
 
 _SILENT = (BmcStatus.NONE, BmcStatus.WAITING, BmcStatus.REFUSED)
 
@@ -45,7 +46,8 @@ def reduce(state: NodeState, event: Event) -> NodeState:
     if after is state:
         return state
     text = describe(state, event)
-    if not text or (text in ROUTINE and state.last_event and not state.last_event.startswith(_OF_ROUTINE)):
+    lasts = state.last_event and state.last_event not in ROUTINE and state.last_event_kind not in _PASSING
+    if not text or (text in ROUTINE and lasts):
         return after
     return msgspec.structs.replace(after, last_event=text, last_event_at=event.wall, last_event_kind=event.kind)
 

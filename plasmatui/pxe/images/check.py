@@ -51,6 +51,7 @@ class Check:
     name: str
     ok: bool | None
     message: str
+    outdated: bool = False
 
 
 @dataclass(frozen=True)
@@ -247,6 +248,14 @@ def check_boot_script(store: Store) -> list[Check]:
     return checks or [Check("boot-script", True, f"what {path} asks for is there")]
 
 
+def script_warnings(store: Store) -> list[str]:
+    """Return why the rendered boot script boots nothing, or an old version. Nothing if it cannot be read."""
+    try:
+        return [check.message for check in check_boot_script(store) if check.ok is False or check.outdated]
+    except (OSError, StoreError):
+        return []
+
+
 def _same_init(store: Store, script: Path, asked: str, init: str) -> list[Check]:
     beside = (store.root / asked).parent / SCRIPT
     try:
@@ -259,5 +268,6 @@ def _same_init(store: Store, script: Path, asked: str, init: str) -> list[Check]
         ]
     version = version_of_path(f"/{asked}")
     if version and version not in store.active().values():
-        return [Check("boot-script", None, f"{script} boots {version}, which is not active: render it again")]
+        text = f"{script} boots {version}, which is not active: render it again"
+        return [Check("boot-script", None, text, outdated=True)]
     return []
