@@ -9,8 +9,9 @@ import pytest
 
 from plasmatui.journal.locks import MemoryLocks
 from plasmatui.model.identity import Contradiction
-from plasmatui.model.operation import Basis, Pace, Step
+from plasmatui.model.operation import NodeRecord, OperationRecord, Pace, Step
 from plasmatui.model.step import Effect
+from plasmatui.model.words import OperationState
 from plasmatui.operations import kinds
 from plasmatui.operations.kind import Kind
 from plasmatui.operations.runner.runner import Runner
@@ -61,13 +62,14 @@ async def test_a_node_that_another_engine_has_taken_is_not_wiped(booted, monkeyp
     assert await outcome(booted) == {"n1": (FAILED, "refused", "boot"), "n2": (DONE, "", "boot", "wipe")}
 
 
-async def test_a_lock_keeps_out_an_order_whose_plan_knew_nothing_of_locks(monkeypatch) -> None:
-    """Such as a waiting order that an earlier version stored."""
+async def test_a_lock_keeps_out_an_order_that_an_earlier_version_left_waiting(monkeypatch) -> None:
+    """It has no plan to compare the lock with."""
     world = World()
     monkeypatch.setitem(kinds.KINDS, type(ORDER), Kind(world.act, world.steps, lambda _: 3, bmc=False, verb="wipe"))
     rig = Rig(world)
     rig.site = replace(rig.site, locked=lambda nodes, _: "olga has locked it" if "n1" in nodes else "")
     rig.runner = Runner(rig.site, MemoryLocks(), pace=Pace)
-    rig.runner.start(ORDER, ("n1", "n2"), "anna", bases={"n1": Basis(), "n2": Basis()})
+    nodes = tuple(NodeRecord(name, OperationState.WAITING) for name in ("n1", "n2"))
+    rig.runner.resume(OperationRecord(1, ORDER, "anna", "cli", 1.0, OperationState.WAITING, nodes, Pace()), 5.0)
     assert [node.error for node in (await rig.ended()).nodes] == ["locked", ""]
     assert list(world.done) == ["n2"]
