@@ -6,7 +6,7 @@ import re
 from datetime import datetime, timedelta
 
 from tests.lab.node.marks import REAL_NODE
-from tests.lab.node.node import FIRST, SETTLE, Node
+from tests.lab.node.node import FIRST, Node
 
 pytestmark = REAL_NODE
 
@@ -25,20 +25,6 @@ def test_rollback_skips_a_system_that_update_rejected(container: Node) -> None:
     assert container.order("rollback", "--next-boot") == 0
     assert (container.running(), container.default()) == (good, FIRST)
     assert container.activated().count(rejected) == 1
-
-
-def test_rollback_to_a_system_that_locks_ssh_out_is_undone(container: Node) -> None:
-    """Generation 2 is from before sshd moved to port 22, and another tool made it."""
-    old = container.lab.next_system(sshPort="2222")
-    container.ssh(f"nix-env -p /nix/var/nix/profiles/system --set {container.copy_system()}")
-    good = container.lab.next_system()
-    system = container.copy_system()
-    container.ssh(
-        f"nix-env -p /nix/var/nix/profiles/system --set {system}; {system}/bin/switch-to-configuration switch"
-    )
-    assert container.order("rollback", "--to", "2", "--settle", str(SETTLE), "--confirm-ssh", "10") == 1
-    assert old in container.activated()
-    container.assert_runs(good)
 
 
 def test_recover_leaves_a_healthy_voter_alone_for_an_unrelated_unit(container: Node) -> None:

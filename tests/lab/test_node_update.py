@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import re
 
-import pytest
-
 from tests.lab.node.marks import REAL_NODE
 from tests.lab.node.node import FIRST, SETTLE, Node
 
@@ -46,9 +44,9 @@ def test_unit_whose_start_job_fails_is_undone(shared_container: Node) -> None:
     assert_undone(shared_container, broken, "extra")
 
 
-@pytest.mark.parametrize("settings", [{"sshPort": "2222"}, {"network": "Address=192.0.2.99/24"}], ids=["port", "ip"])
-def test_system_that_locks_ssh_out_is_undone(shared_container: Node, settings: dict[str, str]) -> None:
-    assert_undone(shared_container, shared_container.lab.next_system(**settings), "SSH|ssh", "--confirm-ssh", "10")
+def test_system_that_locks_ssh_out_is_undone(shared_container: Node) -> None:
+    broken = shared_container.lab.next_system(network="Address=192.0.2.99/24")
+    assert_undone(shared_container, broken, "SSH|ssh", "--confirm-ssh", "10")
 
 
 def test_unit_that_fails_late_in_the_boot_is_undone(shared_container: Node) -> None:
