@@ -23,7 +23,7 @@ MACHINES = (10, 1000, 10_000)
 CLIENTS = (1, 16, 64)
 INITRD = 300_000_000
 REQUESTS = 8000
-_NGINX = """{2}daemon off; worker_processes 1; pid {0}/nginx.pid; error_log {0}/nginx.err;
+_NGINX = """{2}daemon off; master_process off; pid {0}/nginx.pid; error_log {0}/nginx.err;
 events {{ worker_connections 512; }}
 http {{ access_log {0}/nginx.log; sendfile on; tcp_nopush on; client_body_temp_path {0}/t1; proxy_temp_path {0}/t2;
 fastcgi_temp_path {0}/t3; uwsgi_temp_path {0}/t4; scgi_temp_path {0}/t5;
@@ -78,8 +78,8 @@ async def initrds(report: Report) -> None:
                 rate = clients * INITRD / seconds / 1e6
                 report.add(
                     Figure(
-                        f"300 MB to {clients} clients",
-                        seconds,
+                        f"300 MB to {clients} clients: CPU time",
+                        cpu,
                         "s",
                         reference=beside,
                         beside="nginx",
@@ -91,12 +91,14 @@ async def initrds(report: Report) -> None:
 
 
 async def _by_nginx(nginx: str, root: Path, clients: int) -> float:
+    """Return nginx's CPU seconds."""
     port = _free_port()
     (root / "nginx.conf").write_text(_NGINX.format(root, port, "" if os.getuid() else "user root; "))
     server = await asyncio.create_subprocess_exec(nginx, "-c", str(root / "nginx.conf"), stderr=subprocess.DEVNULL)
     try:
         await _listening(port)
-        return await _fetch(port, clients)
+        await _fetch(port, clients)
+        return max(cpu_seconds(server.pid), 0.01)
     finally:
         server.terminate()
         await server.wait()

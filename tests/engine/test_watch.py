@@ -214,6 +214,24 @@ async def test_machines_that_nobody_knows_are_listed_and_enrolled(
             await client.ask(wire.EnrolNode("n10", STRANGER))
 
 
+async def test_our_own_checks_stay_out_of_the_logs(start: Start, inventory: Inventory, server: Server) -> None:
+    running = await start(inventory=inventory)
+    await following(running)
+    server.fetch("10.0.100.51", "/first")
+    server.write(
+        server.http, '127.0.0.1 - - [26/Dec/2026:06:44:24 +0000] "HEAD /boot/x HTTP/1.1" 200 0 "-" "plasmatui"'
+    )
+    server.write(server.dhcp, "in.tftpd[7]: RRQ from 127.0.0.1 filename ipxe.efi")
+    server.write(server.dhcp, "in.tftpd[7]: RRQ from 127.0.0.17 filename ipxe.efi")
+    server.fetch("10.0.100.51", "/last")
+    async with await running.client() as client:
+        texts: list[str] = []
+        while not all(any(word in text for text in texts) for word in ("/last", "127.0.0.17")):
+            await asyncio.sleep(0.05)
+            texts = [line.text for line in (await client.ask(wire.ListLogs(LogFilter(), 0, limit=30))).lines]
+    assert len(texts) == 3, texts
+
+
 async def test_logs_in_pages_searched_and_followed(start: Start, inventory: Inventory, server: Server) -> None:
     running = await start(inventory=inventory)
     await following(running)

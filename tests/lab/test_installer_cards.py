@@ -46,7 +46,7 @@ def test_the_manuals_debian_profile_fetches_its_answers_through_the_card_that_bo
         path = written(tmp_path, "", args=PROFILES["debian"]["install"]["args"])
         text = path.read_text().replace("10.0.100.10,", f"{HOST}, http_port: {server.server_port},")
         path.write_text(text.replace("10.0.100.", "10.0.2."))
-        files["/script"] = fill(load(path), "node01", "T", lambda _: "ssh-ed25519 AAAA").script.encode()
+        files["/script"] = fill(load(path), "node01", "T", lambda _: "ssh-ed25519 AAAA", trial=False).script.encode()
         files["/boot/os/linux"] = (NETBOOT / "linux").read_bytes()
         files["/boot/os/initrd"] = (NETBOOT / "initrd.gz").read_bytes()
         threading.Thread(target=server.serve_forever, daemon=True).start()
@@ -56,7 +56,7 @@ def test_the_manuals_debian_profile_fetches_its_answers_through_the_card_that_bo
             -device virtio-net-pci,netdev=boot,bootindex=1"""
         with subprocess.Popen(words.split(), stdin=subprocess.DEVNULL) as qemu:
             try:
-                wait_for("the request for the answers", lambda: "/answers/node01/T/a.cfg" in asked, 900)
+                wait_for("the request for the answers", lambda: "/answers/node01/T/a.cfg" in asked, 280)
             finally:
                 qemu.kill()
                 server.shutdown()

@@ -10,6 +10,7 @@ import re
 import shutil
 from collections.abc import Iterator
 from pathlib import Path
+from types import SimpleNamespace
 
 import httpx
 import pytest
@@ -18,11 +19,15 @@ from plasmatui.inventory.loader import load
 from plasmatui.inventory.text.edit import Edit, EditError, Editor
 from plasmatui.model import wire
 from plasmatui.model.bmc import Device
+from plasmatui.model.facts import Identity
+from plasmatui.model.identity import marks_of
 from plasmatui.model.operation import BootOrder, PowerOrder
 from plasmatui.model.words import OperationState, PowerAction
+from plasmatui.operations.power.learning import Verdict, whose
 from plasmatui.paths import boot_states
 from plasmatui.pxe.builtin import status
 from plasmatui.pxe.builtin.status import Fault, Mode, Status
+from plasmatui.pxe.installers.arrivals import Arrival
 from plasmatui.pxe.service.files import Images
 from plasmatui.pxe.service.machines import InventorySource
 from plasmatui.pxe.service.once import BootStates
@@ -161,6 +166,31 @@ def test_a_stranger_that_boots_meanwhile_is_a_question_and_never_the_node() -> N
         assert lab.entry("node01") == ((), "")
 
 
+def test_a_card_is_taken_only_if_the_evidence_names_one_node() -> None:
+    uuid, other = "4c4c4544-0009-4a10-8031-b7c04f393509", "4c4c4544-0008-4a10-8031-b7c04f393508"
+
+    def verdict(bmcs: tuple[str, str], shown_by: str = "", asked: str = uuid) -> Verdict:
+        marks = {
+            node: marks_of(Identity("bmc", 0.0, each)).get("uuid", "") for node, each in zip("ab", bmcs, strict=True)
+        }
+        console = {shown_by: Identity("console", 0.0, macs=(STRANGER,))}
+        site = SimpleNamespace(
+            inventory=lambda: SimpleNamespace(nodes="ab"),
+            identities=SimpleNamespace(marks=lambda node: (marks[node], "")),
+            state=lambda node: SimpleNamespace(facts=SimpleNamespace(identity=lambda _: console.get(node))),
+        )
+        return whose(Arrival(STRANGER, 0.0, uuid=asked), "a", site)[0]
+
+    assert verdict((uuid, other)) is Verdict.OURS
+    assert verdict((other, "")) is Verdict.UNKNOWN
+    assert verdict((other, ""), "a") is Verdict.OURS
+    assert verdict((other, uuid)) is Verdict.OTHER
+    assert verdict((uuid, uuid)) is Verdict.UNKNOWN
+    assert verdict((uuid, other), "b") is Verdict.CONTRADICTED
+    filler = "03000200-0400-0500-0006-000700080009"
+    assert verdict((filler, other), asked=filler) is Verdict.UNKNOWN
+
+
 def test_a_machine_without_bmc_is_switched_on_and_confirmed_by_a_person() -> None:
     with started({"node01": UNSEEN}) as lab:
         lab.site.inventory.write_text(
@@ -223,6 +253,8 @@ def test_a_plan_refuses_what_cannot_boot_and_a_cancel_ends_the_offer() -> None:
 
         (lab.site.directory / "http/nixos/installer/initrd").unlink()
         assert "images fetch" in lab.operator.plan(BootOrder(), "node01").nodes[0].skipped
+        services = {each.name: each for each in lab.operator.ask(wire.AskPxeServices()).services}
+        assert (services["images"].state, services["images"].fix) == ("failed", "plasmatui images fetch")
         lab.publish(Status(faults=(Fault("boot-servers-port", "The port is taken.", "Stop the other."),)))
         assert "The port is taken. Stop the other." in lab.operator.plan(BootOrder(), "node01").nodes[0].skipped
         assert not lab.operator.plan(BootOrder(disk=True), "node01").nodes[0].skipped

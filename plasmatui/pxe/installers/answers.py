@@ -38,6 +38,8 @@ REPORT, REPORT_FAILURE = "report/done", "report/failed"
 _BOOTING_CARD: Final = "BOOTIF=01-${mac:hexhyp}"
 """Names the card that booted, as pxelinux does. Without it, an installer with several cards asks, or waits for all. It
 comes first, because what follows `---` is kept for the installed system."""
+_DEBIAN_INSTALLER: Final = re.compile(r"(?:^| )(?:auto=true|auto-install/|preseed/|(?:debconf/)?priority=)")
+"""It follows BOOTIF only with `interface=auto`, and asks for the card before it has read its answers."""
 _NAMES_CARD: Final = re.compile(
     r"(?:^| )(?:BOOTIF=|(?:rd\.bootif|bond|team|vlan|bootdev|ksdevice)=|ip=\S*:|(?:netcfg/choose_)?interface=(?!auto))"
 )
@@ -164,7 +166,10 @@ def _arguments(installer: Installer, values: Mapping[str, str], label: str) -> s
         return values[name]
 
     arguments = _ARGUMENT.sub(value, installer.args)
-    return arguments if _NAMES_CARD.search(arguments) else f"{_BOOTING_CARD} {arguments}"
+    if _NAMES_CARD.search(arguments):
+        return arguments
+    asks = _DEBIAN_INSTALLER.search(arguments) and "interface=auto" not in arguments
+    return " ".join((_BOOTING_CARD, *(["interface=auto"] if asks else []), arguments))
 
 
 def _script(installer: Installer, server: str, arguments: str) -> str:

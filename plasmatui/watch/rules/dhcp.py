@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from plasmatui.model.boot import Signal, SignalKind
 from plasmatui.model.words import Severity, Stage
+from plasmatui.watch.boots import APART
 from plasmatui.watch.facts import ALSO_ANSWERS, Exchange, Mark
 from plasmatui.watch.parsers.own_words import PARTNER
 from plasmatui.watch.rules import remedies
@@ -68,7 +69,7 @@ def rogue(case: Case) -> Hit | None:
     known = {ip for e in exchanges for ip in e.ips}
     for mark in case.reading.facts.find(K.PXE_ADDRESS, K.IPXE_ADDRESS):
         signal = mark.first
-        if signal.ip and ":" not in signal.ip and known and signal.ip not in known:
+        if signal.ip and ":" not in signal.ip and known and signal.ip not in known and not _learnt_since(case, signal):
             return _rogue_hit(case, f"The machine got {signal.ip}, but not from our DHCP server.", signal)
     ours = {s.server for e in exchanges for s in (e.offer, e.ack) if s is not None and s.server}
     ours |= {e.taken.server for e in exchanges if e.taken is not None and e.ack is not None}
@@ -79,6 +80,15 @@ def rogue(case: Case) -> Hit | None:
         if _from_elsewhere(exchange, ours):
             return _rogue_hit(case, f"The machine accepted the offer of another DHCP server, {taken.server}.", taken)
     return _two_servers(case) or _given_away(case) or _refused_by_another(case)
+
+
+def _learnt_since(case: Case, address: Signal) -> bool:
+    """Whether the machine went on to boot from our servers, whose log has only later leases for it. Its card was
+    unknown at first, and had an address of the pool."""
+    facts = case.reading.facts
+    if address.wall is None or facts.fetched < 2:
+        return False
+    return all((each.first.wall or 0.0) > address.wall + APART for each in facts.exchanges)
 
 
 def _from_elsewhere(exchange: Exchange, ours: set[str]) -> bool:

@@ -25,6 +25,7 @@ _ENTRY_LIMIT: Final = 4 << 20
 _USUAL: Final = 100
 """Bytes of a typical message."""
 _LOOK: Final = 2.0
+_ACCESS_TIMEOUT: Final = 10.0
 _BATCH: Final = 256
 _DENIED: Final = ("insufficient permissions", "not seeing messages from other users")
 
@@ -163,7 +164,7 @@ class JournalSource(Supervised):
         stream = await self._commands.run(["journalctl", "--lines=0", "--no-pager", f"--unit={self.unit}"])
         try:
             with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(_LOOK):
+                async with asyncio.timeout(_ACCESS_TIMEOUT):
                     while await stream.read():
                         pass
         finally:

@@ -127,6 +127,10 @@ def test_the_booting_card_is_named_unless_the_arguments_choose_one(tmp_path: Pat
     assert ("BOOTIF=01-${mac:hexhyp} url=" in script) == added
 
 
+def test_debians_installer_is_told_to_follow_the_booting_card(tmp_path: Path) -> None:
+    assert " interface=auto auto=true " in filled(tmp_path, args="auto=true priority=critical url={answers}").script
+
+
 def test_the_script_has_all_files_and_leaves_ipxe_its_settings(tmp_path: Path) -> None:
     (tmp_path / "meta-data").write_text("instance-id: {{ node }}\n")
     answers = filled(

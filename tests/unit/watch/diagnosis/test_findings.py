@@ -173,6 +173,8 @@ GOOD: list[tuple[str, list[Signal]]] = [
     ("ignored, then answered", [signal(K.DHCP_IGNORED, mac=MAC, code="unknown-mac"), *net_boot(A)]),
     ("script falls back", [*FETCHED, failed(f"{SERVER}/node.ipxe", "2d0c613b"), *KERNEL_RUNS[6:], *RUNS[-2:], console(K.LOGIN, code="installer")]),  # noqa: E501 - one case, one line
     ("autoexec.ipxe", [*UP, failed("tftp://10.0.0.10/autoexec.ipxe", "2d12613b"), *FETCHED[-1:], *KERNEL_RUNS[6:]]),
+    ("autoexec.ipxe in the TFTP log", [*LOADER, tftp(IP, 7, "/usr/lib/ipxe/autoexec.ipxe", K.TFTP_ERROR, code="not-found"), *lease(A, 11, **IPXE)]),  # noqa: E501 - one case, one line
+    ("a card that was learnt during the boot", [*console_boot(1000, ip="10.0.0.200")[:9], *(http("10.0.0.200", name, 1020) for name in ("/bzImage", "/initrd")), *lease(A, 1040)]),  # noqa: E501 - one case, one line
     ("iPXE asks twice", [*RAN, console(K.IPXE_NO_ADDRESS), *console_boot(None)[5:]]),
     ("curl in the installer", [*console_boot(None), http(IP, "/initrd-missing", 1100, 404, ipxe=False, text="curl/8")]),
     ("a transfer stands still, then goes on", [*console_boot(None)[:8], console(K.IPXE_FETCH, file=INITRD, code="stalled"), *console_boot(None)[8:]]),  # noqa: E501 - one case, one line
@@ -184,6 +186,18 @@ GOOD: list[tuple[str, list[Signal]]] = [
 @pytest.mark.parametrize(("how", "signals"), GOOD, ids=[name for name, _ in GOOD])
 def test_good_boots_have_no_error(how: str, signals: list[Signal]) -> None:
     assert errors(judged(signals)) == []
+
+
+def test_an_empty_disk_is_not_blamed_on_the_web_server() -> None:
+    empty = failed("", "1d0c6539", "Boot from SAN device 0x80 failed: Input/output error")
+    assert errors(judged([*FETCHED, http(IP, "/boot.ipxe"), empty])) == ["boot-script-error"]
+
+
+def test_a_loader_that_is_fetched_again_was_not_slow() -> None:
+    boot = judged(
+        [*LOADER, console(K.IPXE_START, 4), http(IP, "/boot.ipxe", 8), tftp(IP, 64), tftp(IP, 64.5, kind=K.TFTP_DONE)]
+    )
+    assert "tftp-slow" not in [finding.id for finding in boot.findings]
 
 
 def test_consequences_are_told_as_such() -> None:

@@ -24,7 +24,9 @@ if after and not begin:
     sys.exit("Failed to seek to cursor: Invalid argument")
 for entry in entries[begin : begin + 3]:
     print(json.dumps(entry), flush=True)
-if {hint!r}:
+if {hint!r} and "--output=json" not in sys.argv:  # JSON makes journalctl quiet
+    sys.exit({hint!r})
+if {hint!r} and {loud}:
     print({hint!r}, file=sys.stderr, flush=True)
     time.sleep(60)
 if begin + 3 >= len(entries) and "--follow" in sys.argv:
@@ -40,7 +42,7 @@ class Fake:
         self.directory = directory
         monkeypatch.setenv("PATH", f"{directory}:/usr/bin:/bin")
 
-    def write(self, entries: list[dict[str, object]], hint: str = "") -> None:
+    def write(self, entries: list[dict[str, object]], hint: str = "", *, loud: bool = True) -> None:
         (self.directory / "entries").write_text(json.dumps(entries))
         program = self.directory / "journalctl"
         program.write_text(
@@ -49,6 +51,7 @@ class Fake:
                 entries=str(self.directory / "entries"),
                 calls=str(self.directory / "calls"),
                 hint=hint,
+                loud=loud,
             )
         )
         program.chmod(0o755)
@@ -134,9 +137,11 @@ async def test_binary_and_repeated_messages(fake: Fake) -> None:
     assert [raw.split(b": ", 1)[1] for raw in collector.raws] == [b"hi\xff", b"a", b"b", b"", b"two", b"lines"]
 
 
-async def test_a_journal_that_may_not_be_read(fake: Fake) -> None:
+@pytest.mark.parametrize("loud", [True, False])
+async def test_a_journal_that_may_not_be_read(fake: Fake, monkeypatch: pytest.MonkeyPatch, loud: bool) -> None:
+    monkeypatch.setattr("plasmatui.watch.sources.journal._LOOK", 0.1)
     hint = "Hint: You are currently not seeing messages from other users and the system."
-    fake.write([], hint)
+    fake.write([], hint, loud=loud)
     reader = source(Collector())
     reader.start()
     await until(lambda: reader.state.status is SourceStatus.FAILED)
