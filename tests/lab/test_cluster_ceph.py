@@ -76,12 +76,11 @@ def test_daemons_are_found_by_their_hosts_whatever_their_names_and_buckets(rack,
     assert "without n[2-3]: unsafe to stop" in plasmatui.refused("power off n[2-3] --yes")
 
     conf = f"-c {rack.dir}/ceph.conf"
-    for node, name in (("n1", "b"), ("n2", "c")):
-        monitor = f"ceph-mon {conf} -i {name} --mon-data {rack.dir}/mon-{name} --public-addr {rack[node].address}"
-        rack.must(f"ceph mon getmap -o map && {monitor} --mkfs --monmap map")
-        rack[node].ssh(f"{monitor} </dev/null >/dev/null 2>&1")
-        until(lambda name=name: name in json.loads(rack.must("ceph status -f json"))["quorum_names"], f"mon.{name}")
-    assert "without n[1-2]: not enough monitors" in plasmatui.refused("power off n[1-2] --yes")
+    monitor = f"ceph-mon {conf} -i b --mon-data {rack.dir}/mon-b --public-addr {rack['n2'].address}"
+    rack.must(f"ceph mon getmap -o map && {monitor} --mkfs --monmap map")
+    rack["n2"].ssh(f"{monitor} </dev/null >/dev/null 2>&1")
+    until(lambda: "b" in json.loads(rack.must("ceph status -f json"))["quorum_names"], "the second monitor")
+    assert "without n2: not enough monitors" in plasmatui.refused("power off n2 --yes")
 
     rack.must("ceph osd pool create meta 1 && ceph fs new files meta data --force")
     rack["n3"].ssh(f"ceph-mds {conf} -i only </dev/null >/dev/null 2>&1")

@@ -55,7 +55,7 @@ def test_import_then_update_through_a_jump_host_as_deploy_user(container: Node, 
         tar -C / -c usr/bin/sudo usr/libexec/sudo etc/pam.d/sudo | {shlex.join((*SSH, f"set -e{TAKE_SUDO}"))}
         mkdir -p /run/sshd
         /usr/sbin/sshd -f /dev/null -h "$PWD/gate-key" -E "$PWD/gate.log" -o ListenAddress=127.0.0.1:2200 \\
-            -o PidFile=none -o StrictModes=no -o AuthorizedKeysFile={own}/fleet.pub
+            -o LogLevel=DEBUG1 -o PidFile=none -o StrictModes=no -o AuthorizedKeysFile={own}/fleet.pub
         echo "[127.0.0.1]:2200 $(cat gate-key.pub)" > {own}/known_hosts
         cat known_hosts >> {own}/known_hosts
     """)
@@ -73,4 +73,6 @@ def test_import_then_update_through_a_jump_host_as_deploy_user(container: Node, 
     assert "Only if it needs a reboot:" in container.output
     assert container.plasmatui("-i", "fleet.yaml", "update", "@all", "--yes", "--settle", str(SETTLE)) == 0
     container.assert_runs(new)
-    assert (lab.directory / "gate.log").read_text().count("Accepted publickey") >= 2, "by the engine, and by nix"
+    assert (lab.directory / "gate.log").read_text().count("server_request_direct_tcpip") >= 2, (
+        "by the engine, and by nix"
+    )
