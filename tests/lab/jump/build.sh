@@ -15,7 +15,7 @@ mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | sed -n 1p
 # nix is for installations, which only a walk by hand reaches.
 later="pipx dnsmasq-base ipxe nix-setup-systemd"
 mmdebstrap --variant=apt --skip=check/qemu,cleanup/apt \
-    --include=systemd-sysv,dbus,libpam-systemd,login,adduser,openssh-server,sudo,tmux,iproute2 \
+    --include=systemd-sysv,dbus,libpam-systemd,login,adduser,openssh-server,sudo,tmux,iproute2,tzdata \
     --aptopt="$out/apt.conf" --aptopt='Acquire::Languages "none"' --dpkgopt=force-unsafe-io \
     --dpkgopt='path-exclude=/usr/share/doc/*' --dpkgopt='path-exclude=/usr/share/locale/*' \
     --customize-hook="APT_CONFIG=\$MMDEBSTRAP_APT_CONFIG apt-get -qq --download-only install $later" \

@@ -1,0 +1,104 @@
+"""From a blank host to the installer's login, by the manual's own commands, typed into a terminal over SSH.
+
+One rack is tried by default. PLASMATUI_LAB_ALL_RACKS=1 tries them all.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import time
+from collections.abc import Iterator
+
+import pytest
+
+from plasmatui.ui.dialogs.base import GUARD
+from tests.conftest import REQUIRE_LAB
+from tests.lab.jump.lab import (
+    BMC_ADDRESS,
+    BMC_PASSWORD,
+    BMC_USER,
+    MACS,
+    ROUTER,
+    SOURCES,
+    SUDO_PASSWORD,
+    JumpLab,
+    Rack,
+    missing,
+)
+from tests.lab.node.lab import LabError
+from tests.lab.node.marks import REAL_NODE
+
+pytestmark = [*REAL_NODE, pytest.mark.vm]
+
+RACKS = {"uefi-alone": {}}
+if os.environ.get("PLASMATUI_LAB_ALL_RACKS"):
+    RACKS |= {
+        "uefi-router": {"router": True},
+        "bios-alone": {"uefi": False},
+        "bios-router": {"uefi": False, "router": True},
+        "two-cards": {"macs": list(MACS)},
+    }
+
+
+def manual(page: str) -> tuple[list[str], str]:
+    """The commands of a page's block that ends with `setup`, and the page."""
+    text = (SOURCES / page).read_text()
+    (block,) = re.findall(r"\n\n((?:    .+\n)+?    \S*plasmatui setup)\n\n", text)
+    return [line.strip() for line in block.splitlines()], text
+
+
+@pytest.fixture(params=RACKS)
+def lab(request, tmp_path) -> Iterator[JumpLab]:
+    if reason := missing():
+        if REQUIRE_LAB:
+            raise LabError(reason)
+        pytest.skip(reason)
+    lab = JumpLab(tmp_path / "lab")
+    try:
+        lab.start(Rack(**RACKS[request.param]))
+        yield lab
+    finally:
+        lab.stop()
+        print(lab.logs())  # noqa: T201 - shown if the test failed
+
+
+def test_three_commands_lead_to_the_installer_s_login(lab: JumpLab) -> None:
+    commands, page = manual("docs/real-rack.md")
+    assert len(commands) == 3
+    assert manual("README.md")[0] == commands
+    answers = {
+        r"\[sudo\] password": SUDO_PASSWORD,
+        r"Continue\?": "",
+        "BMC addresses:": BMC_ADDRESS,
+        "BMC user": BMC_USER,
+        "BMC password": BMC_PASSWORD,
+        "Names": "",
+        "Firmware": "" if lab.setup.uefi else "bios",
+        "Card that": "",
+        r"as root\?": "",
+    }
+    terminal = lab.log_in()
+    terminal.run("cd plasmatui", {})
+    for command in commands:
+        screen = terminal.run(command, answers, until="Press enter to open the screen")
+    assert ("addresses come from " + ROUTER if lab.setup.router else "get an address of 10.0.100.") in screen
+    assert sum("[sudo]" in question for question in terminal.questions) == 2  # apt and setup
+    assert lab.bmc.orders() == []
+
+    terminal.press("Enter")
+    terminal.wait_for(r"(?s)1 off.*B boot a machine")
+    keys = re.search(r"press `(.)`, `(.)` and `(.)`", page).groups()
+    terminal.press(keys[0])
+    terminal.wait_for("installer, from the network")
+    terminal.press(keys[1])
+    terminal.wait_for(r"\[ y: ")
+    time.sleep(GUARD)  # until then, the dialog takes the key for one that was typed ahead
+    terminal.press(keys[2])
+    screen = terminal.wait_for(r"operation 1 boot installer +. (done|failed)|Q answer")
+    assert "✓ done" in screen, screen
+
+    terminal.press("s")
+    terminal.wait_for("root@nixos:.*#")
+    assert "VARIANT_ID=installer" in terminal.run("cat /etc/os-release", {})
+    assert MACS[0] in lab.ssh("cat .config/plasmatui/inventory.yaml").stdout
