@@ -7,6 +7,9 @@ from msgspec.structs import replace
 from plasmatui.model.step import Effect, Phase, PhaseRecord, PhaseState, Step, StepRecord
 from plasmatui.model.words import OperationState, StepResult
 
+BEFORE_THE_TURN = frozenset((Phase.PREPARE, Phase.BUILD, Phase.COPY))
+"""Phases that nodes which take turns go through together."""
+
 
 class Phases:
     """The phases of one node's plan, in the order in which they end.
@@ -44,6 +47,8 @@ class Phases:
             last = own[-1] if own else None
             running = last is not None and last is steps[-1] and last.result is None and not state.ended
             passed = state is OperationState.DONE or reached >= self._last.get(phase, -1)
+            # A node that waits for its turn is prepared, although it looks at its system again when the turn comes.
+            passed = passed or (phase in BEFORE_THE_TURN and bool(own) and steps[-1].effect is Effect.QUEUES)
             if running:
                 now = PhaseState.RUNNING
             elif phase is failed or (phase is Phase.GO_BACK and last is not None and last.result in _BAD):

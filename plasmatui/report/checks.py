@@ -7,6 +7,7 @@ from collections.abc import Iterable, Sequence
 
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.checks import CheckAnswer, CheckState
+from plasmatui.model.operation import without_node
 from plasmatui.report import glyphs
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import Part, TextLine, text_line
@@ -35,7 +36,7 @@ def answer_lines(glyph: Glyphs, answer: CheckAnswer, seen: str = "", *, key: str
     lines = [text_line(*head, key=key, hang=HANG)]
     if answer.reason:
         lines.append(text_line((f"{_BELOW}{answer.reason}", "")))
-    if answer.nodes and not answer.reason.startswith(f"{fold(answer.nodes)}: "):
+    if answer.nodes and without_node(answer.reason, fold(answer.nodes)) == answer.reason:
         lines.append(text_line((f"{_BELOW}nodes ", "role-muted"), (fold(answer.nodes), "bold")))
     if answer.fix:
         lines.append(text_line((f"{_BELOW}fix: ", "role-muted"), (answer.fix, "role-busy")))

@@ -13,13 +13,14 @@ from plasmatui import units
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.consequences import Change, Consequences, Loss, Reboot, WayBack, Work
 from plasmatui.model.operation import NodePlan, NodeRecord, Plan, Summary, without_node
+from plasmatui.model.phases import BEFORE_THE_TURN
 from plasmatui.model.step import Phase, PhaseRecord
 from plasmatui.model.system import Disk, flake_of
 from plasmatui.model.words import Power
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import Part, TextLine, text_line
 from plasmatui.report.plan import pace_text
-from plasmatui.report.progress import BEFORE_THE_TURN, estimate
+from plasmatui.report.progress import estimate
 
 LABEL = 9
 """Width of the first column."""

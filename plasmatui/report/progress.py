@@ -9,6 +9,7 @@ import msgspec
 
 from plasmatui import units
 from plasmatui.model.operation import NodeRecord, Pace
+from plasmatui.model.phases import BEFORE_THE_TURN
 from plasmatui.model.step import Phase, PhaseRecord, PhaseState
 from plasmatui.model.words import OperationState
 
@@ -25,9 +26,6 @@ cache, and the other phases are a few calls or a restart of services. `docs/oper
 
 OVERDUE: Final = 0.05
 """Share of its expected time that is left of a phase which takes longer. Only its end completes it."""
-
-BEFORE_THE_TURN: Final = frozenset((Phase.PREPARE, Phase.BUILD, Phase.COPY))
-"""Phases that nodes which take turns go through together."""
 
 
 class Estimate(msgspec.Struct, frozen=True):
@@ -63,14 +61,15 @@ def estimate(nodes: Sequence[NodeRecord], now: float, pace: Pace = Pace()) -> Es
     """Return the times of nodes that work at this pace, or in waves. A phase is expected to take what it took on the
     nodes that have passed it, else its usual time at this site, else its default."""
     measured = _measured(nodes)
-    totals, lefts = _Schedule(pace), _Schedule(pace)
+    totals, stated, lefts = _Schedule(pace), _Schedule(pace), _Schedule(pace)
     known = guessed = 0.0
     for node in nodes:
-        whole, rest = [0.0, 0.0], [0.0, 0.0]  # together with other nodes, and in its turn
+        whole, usual, rest = [0.0, 0.0], [0.0, 0.0], [0.0, 0.0]  # together with other nodes, and in its turn
         for phase in node.phases:
             expected = measured.get(phase.phase, phase.usual or DEFAULTS[phase.phase])
             turn = bool(node.wave) and phase.phase not in BEFORE_THE_TURN
             whole[turn] += expected
+            usual[turn] += phase.usual or DEFAULTS[phase.phase]
             if phase.state in (PhaseState.PENDING, PhaseState.RUNNING) and not node.state.ended:
                 left = max(expected - spent(phase, now), OVERDUE * expected)
                 rest[turn] += left
@@ -79,8 +78,11 @@ def estimate(nodes: Sequence[NodeRecord], now: float, pace: Pace = Pace()) -> Es
                 else:
                     guessed += left
         totals.add(node.wave, *whole, begun=False)
+        stated.add(node.wave, *usual, begun=False)
         lefts.add(node.wave, *rest, begun=bool(node.steps) or node.state.ended)
-    return Estimate(totals.seconds, lefts.seconds, guessed > known)
+    if guessed > known:  # compare a guess with guesses: on quick machines, what is done would weigh nothing
+        return Estimate(max(totals.seconds, stated.seconds), lefts.seconds, guessed=True)
+    return Estimate(totals.seconds, lefts.seconds)
 
 
 def _measured(nodes: Sequence[NodeRecord]) -> Mapping[Phase, float]:

@@ -47,6 +47,9 @@ async def bad_link(report: Report) -> None:
                     names = tuple(sorted(watcher.states)[-BOOTING:])
                     await client.ask(wire.StartOrder(BootOrder(), names, Pace(BOOTING)))
                     await asyncio.to_thread(_keys, report, terminal)
+                    names = tuple(sorted(watcher.states)[ON : ON + BOOTING])
+                    await client.ask(wire.StartOrder(BootOrder(), names, Pace(BOOTING)))
+                    await asyncio.to_thread(_pipeline, report, terminal)
             finally:
                 with contextlib.suppress(EngineUnreachableError):  # when it has ended before it answers
                     await client.ask(wire.StopEngine(force=True))
@@ -81,3 +84,21 @@ def _keys(report: Report, terminal: Terminal) -> None:
     what = f"key at 256 kbit/s and 150 ms while {BOOTING} nodes boot"
     report.add(Figure(f"{what}: p50", percentile(times, 0.5), "ms", DELAY * 1000, "round trip"))
     report.add(Figure(f"{what}: p99", percentile(times, 0.99), "ms", DELAY * 1000, "round trip", KEY_GOAL, note=load))
+
+
+def _pipeline(report: Report, terminal: Terminal) -> None:
+    """The Operations view with a row for each node that boots, and the console of the first."""
+    terminal.read(8.0)
+    before, times = terminal.received, []
+    terminal.send(b"4")
+    terminal.read(1.0)
+    report.add(
+        Figure("a change to the pipeline, and its first second", terminal.received - before, "B", goal=BYTES_GOAL)
+    )
+    for index in range(30):
+        terminal.read(0.4)
+        begin = time.perf_counter()
+        terminal.send(b"e")
+        assert terminal.read(5.0, until=b"commands" if index % 2 else b"pipeline")
+        times.append((time.perf_counter() - begin + DELAY / 2) * 1000)
+    report.add(Figure("key in the pipeline: p99", percentile(times, 0.99), "ms", DELAY * 1000, "round trip", KEY_GOAL))

@@ -41,6 +41,7 @@ REBOOT = timed(
 UPDATE = (
     *timed(("Build the system", Phase.BUILD, 48), ("Copy the system", Phase.COPY, 6)),
     (TURN, 0),
+    *timed(("Read what it runs", Phase.COPY, 0)),
     REBOOT[0],
     *timed(("Activate it on trial", Phase.SWITCH, 9)),
     *REBOOT[1:],

@@ -6,6 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from plasmatui.cli.orders.records import operation_lines
+from plasmatui.model.event import AuditLine
 from plasmatui.model.operation import ProvisionOrder, RebootOrder, UpdateOrder
 from plasmatui.model.step import Phase, PhaseRecord
 from plasmatui.model.words import OperationState
@@ -76,6 +77,8 @@ async def test_a_thousand_nodes_fit_and_the_end_says_where_the_time_went(cockpit
 async def test_a_cell_has_its_own_steps_and_output_and_commands_are_one_key_away(cockpit) -> None:
     world = world_with(operation(7, ProvisionOrder(), [row("node001", INSTALL, NOW - 370)]), 2)
     world.page = 300
+    sent = ((NOW - 300, "nix build /flake#a"), (NOW - 9, "nix copy"))
+    world.audit = tuple(AuditLine(n, at, "anna", "node001", text, operation=7) for n, (at, text) in enumerate(sent))
     printed(world, "node001", (NOW - 350, "building x"), *((NOW - 9, f"copying {n}") for n in range(99)))
     async with cockpit(world, (80, 24)) as ui:
         await ui.press("4")
@@ -87,7 +90,9 @@ async def test_a_cell_has_its_own_steps_and_output_and_commands_are_one_key_away
         assert "copying" not in ui.text()
         await ui.press("e")
         assert "ssh NODE build" in ui.text()
+        await ui.settle(lambda: "nix build /flake#a" in ui.text())
         assert "ssh NODE install" not in ui.text()
+        assert "nix copy" not in ui.text()
         await ui.press("escape", "left")
         await ui.settle(lambda: "copying 98" in ui.text())
 

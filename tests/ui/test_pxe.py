@@ -6,6 +6,8 @@ import msgspec
 
 from plasmatui.client import EngineError
 from plasmatui.model import wire
+from plasmatui.model.node import Finding
+from plasmatui.model.words import Severity
 from plasmatui.paths import state_root
 from tests.ui.fake import NOW, FakeWorld
 
@@ -230,3 +232,13 @@ async def test_a_service_opens_its_log(cockpit) -> None:
         await ui.settle(lambda: ui.main.view_name == "logs")
         await ui.press("escape", "escape")
         await ui.settle(lambda: ui.main.view_name == "boot")
+
+
+async def test_a_missing_image_is_a_problem(cockpit) -> None:
+    world = FakeWorld()
+    world.images = wire.Images("/srv/boot", NOW)
+    async with cockpit(world, (160, 40)) as ui:
+        await ui.press("6")
+        await ui.settle(lambda: "no image is published" in ui.text())
+        world.change("node02", findings=(Finding("kernel-missing", Severity.ERROR, "No kernel.", "Publish it.", NOW),))
+        await ui.settle(lambda: "1 node found no image" in ui.text() and "node02 found no kernel" in ui.text())

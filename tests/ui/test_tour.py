@@ -4,13 +4,17 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
 from msgspec.structs import replace
 
 from plasmatui.model import wire
 from plasmatui.model.node import Finding, StageState
 from plasmatui.model.operation import BootOrder, NodeRecord
 from plasmatui.model.words import OperationState, Severity, Stage
+from plasmatui.report.operation import order_words
+from tests.support.rackengine import printing
 from tests.ui.fake import NOW, FakeWorld
+from tests.ui.rack import rack_world
 
 NODES = ("node02", "node04", "node08")
 
@@ -50,3 +54,32 @@ async def test_without_a_fresh_simulated_rack_nothing_is_ordered(cockpit) -> Non
     async with cockpit() as ui:
         assert not ui.world.of(wire.StartOrder)
         assert not _line(ui)
+
+
+@pytest.mark.slow
+async def test_the_bottom_line_alone_leads_through_install_drain_and_rollback(
+    cockpit, private_directories, monkeypatch
+) -> None:
+    async with rack_world(private_directories / "rack", monkeypatch, nodes=8, on=5) as world:
+        nodes = await world.rack.opening()
+        async with cockpit(world, grid=True, tour=nodes) as ui:
+
+            async def follow(words: str, *choices: str) -> None:
+                """Press the key that the line offers with these words, and confirm the dialog."""
+                await ui.settle(lambda: words in _line(ui), 300)
+                await ui.press(_line(ui).partition(f" {words}")[0][-1], *choices)
+                await ui.settle(lambda: getattr(ui.dialog, "plan", None) is not None, 120)
+                await ui.pilot.pause(1)
+                await (ui.type(f"{ui.dialog.phrase}") if ui.dialog.level == 3 else ui.press("y"))
+                if ui.dialog is not ui.main:
+                    await ui.press("enter")
+
+            with printing():
+                await follow("boot it again")
+                await follow("install NixOS", "i")
+                await follow("drain it:")
+                await follow("undrain it")
+                await follow("roll it back", "enter")
+                await ui.settle(lambda: "The rack is yours" in _line(ui), 300)
+            ended = [(order_words(each.order), each.state) for each in world.operations.values()][3:]
+            assert ended == [(words, "done") for words in ("install", "drain", "undrain", "rollback")]

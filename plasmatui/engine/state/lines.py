@@ -168,7 +168,7 @@ def _stage(before: StageState | None, after: StageState | None) -> str:
             "stopped": f"boot stopped: {after.stage.words}",
         }
         return word[after.outcome]
-    if before is not None and before.stage == after.stage and after.state == "done":
+    if after.state == "done" and (after.outcome != "running" or (before is not None and before.stage == after.stage)):
         return ""
     return f"boot: {after.stage.words}{' failed' if after.state == 'failed' else ''}"
 

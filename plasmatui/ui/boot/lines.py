@@ -54,6 +54,9 @@ def section_lines(context: Context) -> list[list[TextLine]]:
     return [_services(context), _images(context), _drift(context), _unknown(context)]
 
 
+_NO_IMAGE = frozenset(("kernel-missing", "initrd-missing"))
+
+
 def wrong_parts(context: Context) -> list[Part]:
     """Summarise the problems, for the line above the view."""
     store, side = context.store, context.store.pxe
@@ -70,12 +73,21 @@ def wrong_parts(context: Context) -> list[Part]:
     warn += sum(not check.ok for check in (side.images.script if side.images is not None else ()))
     counted = (
         (failed, "service failed", "services failed", "error"),
+        (len(_without_image(context)), "node found no image", "nodes found no image", "error"),
         (damaged, "image damaged", "images damaged", "error"),
         (warn, "warning", "warnings", "warning"),
         (differ, "file differs", "files differ", "warning"),
         (unknown, "unknown machine", "unknown machines", "warning"),
     )
-    return [(f"  {n} {one if n == 1 else many}", f"bold role-{role}") for n, one, many, role in counted if n]
+    parts = [(f"  {n} {one if n == 1 else many}", f"bold role-{role}") for n, one, many, role in counted if n]
+    empty = side.images is not None and not (images or side.images.unmanaged or side.images.problem)
+    return [*parts, ("  no image is published", "bold role-warning")] if empty else parts
+
+
+def _without_image(context: Context) -> list[str]:
+    """Return the nodes whose boot has stopped because the server lacks a file of their image."""
+    states = context.store.states.values()
+    return [state.name for state in states if any(finding.id in _NO_IMAGE for finding in state.findings)]
 
 
 def _heading(context: Context, title: str, kind: type[Look], at: float | None, *more: Part) -> TextLine:
@@ -115,6 +127,10 @@ def _images(context: Context) -> list[TextLine]:
     if told is None:
         return [_heading(context, "Images", wire.AskImages, None), _nothing("images", "not known yet")]
     lines = [_heading(context, "Images", wire.AskImages, told.at, (f"  {told.root}", "role-muted"))]
+    if missed := _without_image(context):
+        lines.append(
+            text_line((f"   {context.glyphs['error']} {fold(missed)} found no kernel or initrd", "role-error"))
+        )
     if told.problem:
         return [*lines, _nothing("images", f"{context.glyphs['error']} {told.problem}", "role-error")]
     for version in told.versions:

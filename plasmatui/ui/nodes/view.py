@@ -4,6 +4,7 @@ of the boot servers."""
 from __future__ import annotations
 
 import time
+from collections import Counter
 from collections.abc import Collection, Mapping
 from pathlib import Path
 
@@ -391,9 +392,9 @@ class NodesView(FilteringView):
 
     def on_clicked(self, event: Clicked) -> None:
         """A click on a count shows only those nodes, or all again."""
-        number, _, word = event.text.partition(" ")
+        counts = Counter(self.conditions.values())
         for each in Condition:
-            if event.text == sign_of(each, self.context.glyphs) or (number.isdigit() and word == each):
+            if event.text in (sign_of(each, self.context.glyphs), f"{counts[each]} {each}"):
                 event.stop()
                 self._only(None if each is self.only_condition else each)
 

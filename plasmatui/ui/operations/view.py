@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from textual.app import ComposeResult
 from textual.timer import Timer
 
+from plasmatui import units
 from plasmatui.model import wire
 from plasmatui.model.operation import NodeRecord, OperationRecord
 from plasmatui.model.step import Phase
@@ -29,7 +30,7 @@ from plasmatui.ui.screens.messages import (
     OperationRequested,
     PromptRequested,
 )
-from plasmatui.ui.state.store import OPERATIONS_KEPT, Dirt, Topic
+from plasmatui.ui.state.store import AUDIT_KEPT, OPERATIONS_KEPT, Dirt, Topic
 
 TICK = 1.0
 """Seconds between two updates of the duration of running steps."""
@@ -143,7 +144,7 @@ class OperationsView(View):
         if Topic.LINK in dirt.topics:
             self._asked.clear()
             self._fetch_once()
-        if Topic.OPERATIONS in dirt.topics:
+        if Topic.OPERATIONS in dirt.topics or (self.in_commands and Topic.AUDIT in dirt.topics):
             self._redraw()
 
     def thawed(self) -> None:
@@ -205,7 +206,9 @@ class OperationsView(View):
         phase, rows = self._phase or pipeline.current(node), self.app.size.height - AROUND
         below = rows - min(self._height, int(rows * LIST_SHARE))
         self.title.say(self._title(node, phase), self._keys())
-        self.about.set_lines(self._commands(node, phase) if self.in_commands else self._about(record, node, below))
+        self.about.set_lines(
+            self._commands(record, node, phase) if self.in_commands else self._about(record, node, below)
+        )
         self.about.display = bool(self.about.lines) and not self.in_log
         most = below if node.state is OperationState.DONE else max(4, below - 4)
         self.about.styles.height = "1fr" if self.in_commands else min(len(self.about.lines), most)
@@ -233,9 +236,24 @@ class OperationsView(View):
         self.tile.use(None)
         self.tile.console.display = False
 
-    def _commands(self, node: NodeRecord, phase: Phase | None) -> list[TextLine]:
-        shown = replace(node, steps=tuple(step for step in node.steps if phase in (None, step.phase)))
-        return steps(self.context.glyphs, self.context.clock(), shown, 1) or [text_line((" No step has begun.", ""))]
+    def _commands(self, record: OperationRecord, node: NodeRecord, phase: Phase | None) -> list[TextLine]:
+        """Return the steps with their planned commands, and then what the audit has as sent in them."""
+        shown = tuple(step for step in node.steps if phase in (None, step.phase))
+        now = self.context.clock()
+        lines = steps(self.context.glyphs, now, replace(node, steps=shown), 1)
+        sent = [
+            text_line((f" {units.clock(line.wall)} ", "role-muted"), (line.text, ""), hang=11)
+            for line in self.context.store.audit
+            if (line.operation, line.node) == (record.number, node.node)
+            and any(step.begin <= line.wall <= (step.end or now) for step in shown)
+        ]
+        title = [text_line(), text_line((" Sent", "bold"))] if sent else []
+        return [*lines, *title, *sent] or [text_line((" No step has begun.", ""))]
+
+    async def _fetch_audit(self, record: OperationRecord, node: str) -> None:
+        reply = await self.context.link.ask(wire.ListAudit(AUDIT_KEPT, (node,), record.begin, until=record.end))
+        assert isinstance(reply, wire.Audit)
+        self.context.store.remember_audit(reply.lines)
 
     def _about(self, record: OperationRecord, node: NodeRecord, room: int) -> list[TextLine]:
         """Explain the node. Where the time went follows if it is done, or if there is `room` beside its failure."""
@@ -446,7 +464,10 @@ class OperationsView(View):
         self._bring(log=not self.in_log)
 
     def action_commands(self) -> None:
-        self._bring(commands=not self.in_commands and self.node() is not None)
+        record, node = self.record(), self.node()
+        self._bring(commands=not self.in_commands and node is not None)
+        if self.in_commands and record is not None and node is not None:
+            self.spawn(self._fetch_audit(record, node.node), "commands")
 
     def _bring(self, *, log: bool = False, commands: bool = False) -> None:
         """Show the log or the commands on top of the list, or the list again."""

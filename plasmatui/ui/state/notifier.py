@@ -19,7 +19,6 @@ APART = 5.0
 """Shortest time in seconds between toasts while many nodes have news. Each toast lays out the whole screen."""
 
 _REACHED = {"installer-up": "ready to install", "healthy": "healthy"}
-_HELP = ": what to do"
 
 
 class _Seen(msgspec.Struct, frozen=True):
@@ -40,6 +39,10 @@ class Notifier:
         self._since = (-1.0, 0.0)
         self._waiting: dict[str, list[str]] = {"error": [], "warning": [], "information": []}
         self._told = self._next = -APART
+        self._failing: set[str] = set()
+        """The nodes of the waiting errors."""
+        self._toasts: dict[str, str] = {}
+        """By node, the last toast that had its findings and no other news."""
 
     def news(self, names: Iterable[str], explained: str = "") -> list[tuple[str, str]]:
         """Return texts of toasts with their severity. `explained`: the node whose findings are already visible."""
@@ -53,8 +56,16 @@ class Notifier:
         told = [(severity, _text(lines)) for severity, lines in self._waiting.items() if lines]
         for lines in self._waiting.values():
             lines.clear()
-        help_ = f"\n{self._context.keymap.first('global.problems')}{_HELP}"
-        return [(text + (help_ if severity == "error" else ""), severity) for severity, text in told]
+        help_ = f"\n{self._context.keymap.first('global.problems')}: what to do"
+        told = [(severity, text + (help_ if severity == "error" else "")) for severity, text in told]
+        if len(self._failing) == 1:
+            self._toasts[self._failing.pop()] = self._context.glyphs.text(dict(told)["error"])
+        self._failing.clear()
+        return [(text, severity) for severity, text in told]
+
+    def is_only_about(self, toast: str, node: str) -> bool:
+        """Return whether a toast has findings of this node, and no other news."""
+        return self._toasts.get(node) == toast
 
     def _compare(self, names: Iterable[str], explained: str) -> None:
         """Add what is new of these nodes to the waiting lines."""
@@ -62,6 +73,7 @@ class Notifier:
         quiet = (store.link.since, store.at) != self._since
         if quiet:
             self._seen.clear()
+            self._failing.clear()
             for lines in self._waiting.values():
                 lines.clear()
             self._since = (store.link.since, store.at)
@@ -75,7 +87,8 @@ class Notifier:
             self._seen[name] = now
             if before is None or quiet:
                 continue
-            if name != explained:
+            if name != explained and now.errors - before.errors:
+                self._failing.add(name)
                 bad += [f"{name}: {self._why(state, finding)}" for finding in sorted(now.errors - before.errors)]
             up_before = now.outcome == "healthy" and not (before.boots or now.boots)
             if now.outcome != before.outcome and now.outcome in _REACHED and not up_before:
@@ -112,12 +125,6 @@ def _seen(state: NodeState, since: float) -> _Seen:
     stage = state.stage
     boots = bool(state.operation) or (stage is not None and stage.outcome == "running" and stage.since >= since)
     return _Seen(errors, stage.outcome if stage is not None else "", state.health, boots)
-
-
-def is_only_about(toast: str, node: str) -> bool:
-    """Return whether a toast has findings of this node, and no other news."""
-    *news, last = toast.split("\n")
-    return last.endswith(_HELP) and all(line.startswith(f"{node}: ") for line in news)
 
 
 def _text(lines: list[str]) -> str:

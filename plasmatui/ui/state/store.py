@@ -116,8 +116,6 @@ class Store(msgspec.Struct, eq=False):
     nodes: dict[str, Node] = field(default_factory=dict)
     states: dict[str, NodeState] = field(default_factory=dict)
     operations: dict[int, OperationRecord] = field(default_factory=dict)
-    usual_parts: dict[int, float] = field(default_factory=dict)
-    """By operation: usual duration of a node's part in such operations (`works.usual_part`)."""
     events: deque[EventLine] = field(default_factory=lambda: deque(maxlen=EVENTS_KEPT))
     audit: deque[AuditLine] = field(default_factory=lambda: deque(maxlen=AUDIT_KEPT))
     notices: tuple[str, ...] = ()

@@ -45,3 +45,9 @@ def test_nodes_share_the_places_of_the_pace() -> None:
 
 def test_without_phases_nothing_is_claimed() -> None:
     assert estimate([NodeRecord("n1")], NOW).fraction is None
+
+
+def test_on_quick_machines_a_first_run_still_makes_progress() -> None:
+    quick = tuple((step, seconds / 20) for step, seconds in INSTALL)
+    found = estimate([row("n1", quick, NOW - 16)], NOW)
+    assert 0.45 < found.fraction < 0.55, "it installs"
