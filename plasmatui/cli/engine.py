@@ -13,7 +13,7 @@ import click
 from plasmatui import units
 from plasmatui.base import pidfd
 from plasmatui.cli.engine_link import engine as connected
-from plasmatui.cli.engine_link import expect, run_async
+from plasmatui.cli.engine_link import expect, require_writable, run_async
 from plasmatui.cli.failure import DONE, FAILED, UNREACHABLE, Failure
 from plasmatui.cli.output import clean, note, print_json, result
 from plasmatui.cli.settings import Settings
@@ -134,6 +134,21 @@ def _end_process(pid: int) -> None:
 def reload(settings: Settings) -> int:
     """Make the running engine read the inventory again. It refuses an invalid one and lists every error."""
     return run_async(_reload(settings))
+
+
+@engine.command()
+@click.pass_obj
+def acknowledge(settings: Settings) -> int:
+    """End the notice that the journal was lost. Lock and drain the nodes again first that were locked or drained."""
+    require_writable(settings)
+    return run_async(_acknowledge(settings))
+
+
+async def _acknowledge(settings: Settings) -> int:
+    async with connected(settings, notices=False) as client:
+        notes = expect(await client.ask(wire.AcknowledgeLoss()), wire.Done).notes
+    result(f"acknowledged: {clean(notes[0])}" if notes else "the journal was not lost; there is nothing to acknowledge")
+    return DONE
 
 
 async def _reload(settings: Settings) -> int:

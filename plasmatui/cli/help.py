@@ -92,7 +92,7 @@ GROUPS: Final = {
         "serve": "Serve boot scripts and images over HTTP.",
     },
     "plasmatui itself": {
-        "engine": "The background process: start stop reload status run.",
+        "engine": "The background process: start stop reload status run acknowledge.",
         "clusters": "List the engines of this host.",
         "info": "Print versions and paths.",
         "sim": "Run a simulated rack until ctrl-c.",

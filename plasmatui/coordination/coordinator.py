@@ -63,6 +63,9 @@ class Facts(Protocol):
     def tell(self, key: str, value: bytes) -> None:
         """Write a fact as soon as the store can be reached. The last write of any engine wins."""
 
+    def is_queued(self, key: str) -> bool:
+        """Whether a fact of `tell` has yet to be written."""
+
     def audit(self, line: AuditLine) -> None:
         """Same as `tell`, for an audit line."""
 
@@ -78,6 +81,9 @@ class NoFacts:
 
     def tell(self, key: str, value: bytes) -> None:
         pass
+
+    def is_queued(self, key: str) -> bool:
+        return False
 
     def audit(self, line: AuditLine) -> None:
         pass

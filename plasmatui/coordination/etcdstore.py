@@ -114,7 +114,7 @@ class EtcdCoordinator:
     def _reserved_by(self, node: str, holder: Holder) -> str:
         text = f"{node} is reserved by {holder}"
         if holder.engine in self._session.view.engines:
-            return text
+            return f"{text}; plasmatui ops cancel {holder.operation} {node} on {holder.host} frees it"
         return f"{text}, whose engine does not answer; if {holder.host} is gone: plasmatui unlock {node} --break-lock"
 
     # --- the engine's life ----------------------------------------------------------------------------------------

@@ -109,6 +109,9 @@ class SharedFacts:
     def tell(self, key: str, value: bytes) -> None:
         self._later[key] = value
 
+    def is_queued(self, key: str) -> bool:
+        return key in self._later
+
     def audit(self, line: AuditLine) -> None:
         self._lines.append(line)
 

@@ -33,6 +33,7 @@ from plasmatui.engine.operations.step_logs import OperationLogs, tidy
 from plasmatui.engine.operations.withheld import Withheld
 from plasmatui.engine.process.description import Description
 from plasmatui.engine.process.idleness import Idleness
+from plasmatui.engine.process.lost_journal import LostJournal, emptied
 from plasmatui.engine.process.memory import return_memory
 from plasmatui.engine.process.meter import Meter
 from plasmatui.engine.process.metrics_port import MetricsPort
@@ -144,6 +145,7 @@ class Engine:
         self._backend: Backend = backend(inventory, self._event, self._consoles.on_data)
         self._watch.boots.event_logs.read = lambda node: self._backend.controller(node).sel()
         self._memory = Memory(journal)
+        self.lost_journal = LostJournal(paths, self._store)
         self._heritage = PreviousEngine(self._memory, self._consoles, self._store, journal, self._tasks.spawn)
         self._marks = MarkRequests(self._store, self._memory)
         self._logs = OperationLogs(paths.operations)
@@ -205,6 +207,7 @@ class Engine:
             lambda: [node for node, busy in self._runner.busy().items() if busy.begun],
             self._tasks.spawn,
         )
+        self._marks.operations = self._runner.having
         self._withheld = Withheld(self._store, journal, locks, guard, self._runner.wake)
         self._health = HealthWatch(
             self._store,
@@ -306,9 +309,12 @@ class Engine:
         agreed = await open_shared_store(inventory)
         said: list[str] = []
         journal = SqliteJournal(paths.journal, said.append)
+        gone = emptied(paths)
         await journal.open()
         engine = cls(paths, inventory, backend, journal, await journal.last_numbers(), idle, agreed)
         journal.on_problem = engine._journal_says
+        if gone:
+            engine.lost_journal.happened(gone)
         for text in said:
             engine._journal_says(text)
         await engine._begin(before_serving)
@@ -322,6 +328,7 @@ class Engine:
         await self._memory.recall()
         self._heritage.recall()
         self._marks.recall()
+        self._marks.share_again()
         self._guard.recall()
         self._inventory.say()
         self._logs.start()
@@ -521,10 +528,13 @@ class Engine:
         log.warning("%s", text)
         self._store.notice("journal", self._journal.problem)
         self._store.note(text)
+        if replaced := self._journal.take_replaced():
+            self.lost_journal.happened(replaced)
 
     def _beat(self) -> None:
         self._team_consoles.look()
         self._heritage.beat()
+        self._marks.forget_shared()
         self._store.notice("journal behind", self._journal.late)
         self._store.notice("another engine", self._other_engine())
         self._store.notice("boot servers", boot_servers_notice(self._inventory.current))

@@ -95,6 +95,7 @@ class SqliteJournal:
         self.lost = 0
         self._path = path
         self.on_problem = on_problem
+        self._replaced = ""
         self._retry = retry
         self._pending: deque[Row] = deque()
         self._operations: dict[int, Unwritten] = {}
@@ -129,6 +130,11 @@ class SqliteJournal:
         if thread is not None:
             await asyncio.get_running_loop().run_in_executor(self._readers, thread.join, CLOSE_LIMIT)
         self._readers.shutdown(wait=False)
+
+    def take_replaced(self) -> str:
+        """Return once why a new journal was begun in place of a damaged one, or ""."""
+        replaced, self._replaced = self._replaced, ""
+        return replaced
 
     @property
     def late(self) -> str:
@@ -216,6 +222,7 @@ class SqliteJournal:
                 if connection is None:
                     connection, told = open_journal(self._path, corrupt=corrupt)
                     if told:
+                        self._replaced = told
                         self._tell(told)
                     if operations.split_old(connection):
                         with contextlib.suppress(sqlite3.OperationalError):  # it needs room for a copy

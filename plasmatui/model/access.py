@@ -36,6 +36,7 @@ REQUEST_ROLES: dict[type, Role] = {
     requests.AskEngine: Role.VIEWER,
     requests.StopEngine: Role.ADMIN,
     requests.Reload: Role.ADMIN,
+    requests.AcknowledgeLoss: Role.OPERATOR,
     requests.RefreshInventory: Role.VIEWER,  # every plan does the same
     requests.AskTimeline: Role.VIEWER,
     requests.ListLogs: Role.VIEWER,

@@ -26,7 +26,9 @@ class Problem(msgspec.Struct, frozen=True):
 
 
 class Done(msgspec.Struct, frozen=True, tag="done"):
-    pass
+    """`notes`: what the user should know about it."""
+
+    notes: tuple[str, ...] = ()
 
 
 class NodeAnswer(msgspec.Struct, frozen=True, tag="node-answer"):

@@ -77,6 +77,8 @@ class Basis(msgspec.Struct, frozen=True, omit_defaults=True):
         protocol: by which `bmc` was read; no digest.
         running: the system that it runs and boots next, for orders that change or boot it.
         lock: its lock, or that it has none.
+        behind: the last operation that is at work on it, or waits to be. awaited: the one that waits for the machine,
+            and that a power order cuts into. Both are numbers, 0 for none.
     """
 
     entry: str = ""
@@ -89,6 +91,8 @@ class Basis(msgspec.Struct, frozen=True, omit_defaults=True):
     protocol: str = ""
     running: str = ""
     lock: str = ""
+    behind: int = 0
+    awaited: int = 0
 
 
 class Summary(msgspec.Struct, frozen=True):
@@ -183,6 +187,7 @@ class NodeRecord(msgspec.Struct, frozen=True):
         basis: what was confirmed for it. None in records of older versions, and once it has ended.
         phases: those of its plan, in the order in which they end.
         wave: its turn, from 1; 0: the nodes do not take turns.
+        behind: the operation that it waits for before it begins; 0: none.
         omitted: number of earlier steps that are left out of `steps`. Always 0 unless a summary was asked for.
     """
 
@@ -202,6 +207,7 @@ class NodeRecord(msgspec.Struct, frozen=True):
     phases: tuple[PhaseRecord, ...] = ()
     wave: int = 0
     omitted: int = 0
+    behind: int = 0
 
     @property
     def disturbed(self) -> bool:

@@ -60,7 +60,8 @@ class StartOrder(msgspec.Struct, frozen=True, tag="start"):
     `bases`: what the confirmed plan rests on (`starting.start_request`). If that no longer holds, nothing starts and
     the reply is `PlanChanged`. Nodes without a basis are listed as failed. None confirms all nodes as they are now.
     `unattended`: a node that differs from the plan at its turn fails, instead of waiting for an answer.
-    `override`: names of workloads whose guard is not asked.
+    `override`: names of workloads whose guard is not asked. `attached`: if this connection ends, what still
+    waits for another operation is taken back (`starting.taken_back`).
     """
 
     order: Order
@@ -71,6 +72,7 @@ class StartOrder(msgspec.Struct, frozen=True, tag="start"):
     bases: dict[str, Basis] | None = None
     unattended: bool = False
     override: tuple[str, ...] = ()
+    attached: bool = False
 
 
 class CancelOperation(msgspec.Struct, frozen=True, tag="cancel-operation"):
@@ -111,6 +113,7 @@ class RetryOperation(msgspec.Struct, frozen=True, tag="retry-operation"):
     unattended: bool = False
     planned: Order | None = None
     override: tuple[str, ...] = ()
+    attached: bool = False
 
 
 class AskOperationLog(msgspec.Struct, frozen=True, tag="operation-log"):
@@ -219,6 +222,10 @@ class StopEngine(msgspec.Struct, frozen=True, tag="stop"):
 
 class Reload(msgspec.Struct, frozen=True, tag="reload"):
     """Read the inventory again. Reply: `Snapshot`; Problem "inventory" with all errors if it is invalid."""
+
+
+class AcknowledgeLoss(msgspec.Struct, frozen=True, tag="acknowledge-loss"):
+    """End the notice that the journal was lost. Reply: `Done`, with that notice if there was one."""
 
 
 class RefreshInventory(msgspec.Struct, frozen=True, tag="refresh-inventory"):
@@ -391,6 +398,7 @@ RequestBody = (
     | StopEngine
     | Reload
     | RefreshInventory
+    | AcknowledgeLoss
     | AskTimeline
     | ListLogs
     | ListOldLogs

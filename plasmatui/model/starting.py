@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from plasmatui.model.operation import Basis, Plan
+from plasmatui.model.operation import Basis, OperationRecord, Plan
 from plasmatui.model.orders.bmc import RestartBmcOrder, SetBiosOrder, SetBmcPasswordOrder
 from plasmatui.model.orders.boot import BootOrder
 from plasmatui.model.orders.power import BootDeviceOrder, IdentifyOrder, PowerOrder
 from plasmatui.model.requests import RetryOperation, StartOrder
+from plasmatui.model.words import OperationState
 
 TO_BMCS = (PowerOrder, BootDeviceOrder, IdentifyOrder, RestartBmcOrder, BootOrder, SetBiosOrder, SetBmcPasswordOrder)
 """Orders that go to BMCs. Their record lists the nodes that the plan left out as failed, with the finding."""
@@ -32,6 +33,19 @@ def retry_request(
 ) -> RetryOperation:
     """Return the request that retries an operation by a plan of `retries.plan_of_retry`."""
     return RetryOperation(number, override, break_lock, bases_of(plan), unattended, plan.order, guards)
+
+
+def taken_back(record: OperationRecord) -> tuple[str, ...]:
+    """Return the nodes that are cancelled if the command that gave the order is interrupted: those of a power order
+    that wait for another operation, or all if no node has begun for that reason."""
+    waiting = tuple(node.node for node in record.nodes if node.behind and not node.state.ended)
+    unended = [node for node in record.nodes if not node.state.ended]
+    begun = any(node.state is not OperationState.WAITING for node in unended) or any(
+        node.state is OperationState.DONE for node in record.nodes
+    )
+    if not waiting or isinstance(record.order, PowerOrder):
+        return waiting
+    return () if begun else tuple(node.node for node in unended)
 
 
 def bases_of(plan: Plan) -> dict[str, Basis]:

@@ -47,6 +47,7 @@ class Kind:
         urgent: it may be an emergency, so it does not wait to learn which machine a silent node is.
         vacant: it is refused for a node that is in use.
         replaces: the node may be new hardware.
+        prepares: later orders may count on it, so it lends no node that waits for its turn.
         on_system: the plan names the system that the node runs, and holds only for that.
         leaves: returns how the order leaves a node.
         by_hand: returns whether a person switches a node on, so that it needs no BMC.
@@ -68,6 +69,7 @@ class Kind:
     urgent: bool = False
     vacant: bool = False
     replaces: bool = False
+    prepares: bool = False
     on_system: bool = False
     leaves: Callable[[Any], Leaves] = lambda _: Leaves.IN_SERVICE
     by_hand: Callable[[str, Site], bool] | None = None

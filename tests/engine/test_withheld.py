@@ -124,7 +124,10 @@ async def test_what_another_version_began_is_held_until_a_person_decides(
 
         waits = await client.ask(wire.StartOrder(PowerOrder(PowerAction.ON), ("n1",)))
         assert isinstance(waits, wire.OperationReply)
-        assert waits.operation.nodes[0].message == "n1 waits for the end of operation 1, which holds it"
+        assert (
+            waits.operation.nodes[0].message
+            == "n1: operation 1 cannot be continued; plasmatui ops cancel 1 frees the node"
+        )
         for request in (wire.ReleaseOperation(1), wire.HoldOperation(1)):
             with pytest.raises(EngineError, match="this version cannot continue it"):
                 await client.ask(request)
@@ -133,6 +136,7 @@ async def test_what_another_version_began_is_held_until_a_person_decides(
         reply = await client.ask(wire.CancelOperation(1))
         assert isinstance(reply, wire.OperationReply)
         assert [node.state for node in reply.operation.nodes] == [CANCELLED, OperationState.DONE]
+        await client.ask(wire.StartOrder(PowerOrder(PowerAction.ON), ("n1",)))
         await until(lambda: running.backend.machines["n1"].power_is == "on")
         if change is not another_state:  # that is gone with the cancel, and the record is like one of ours
             with pytest.raises(EngineError, match="Give the order again"):

@@ -120,8 +120,13 @@ def test_without_the_store_no_voter_is_disturbed_and_looking_goes_on(team: Team)
     assert "the shared store cannot be used" in refused.out + refused.err
     assert team.on(0, "nodes").code == 0
     assert team.on(0, "drain", "node04", "--yes").code == 0  # no voter
+    locked = team.on(0, "lock", "node04", "--reason", "hands inside")
+    assert (locked.code, "only this host knows the lock" in " ".join(locked.err.split())) == (0, True), locked
+    assert [team.on(0, "engine", word).code for word in ("stop", "start")] == [0, 0]
     team.etcd.start("n1")
     team.etcd.wait_healthy()
     wait_for("the store", lambda: "WARNING" not in team.on(0, "engine", "status").out)
+    wait_for("the lock", lambda: "hands inside" in team.on(1, "power", "on", "node04", "--plan").out)
+    assert team.on(0, "unlock", "node04").code == 0
     done = team.on(0, "drain", "node01", "--yes")
     assert done.code == 0, done

@@ -5,8 +5,10 @@ from __future__ import annotations
 import asyncio
 import re
 import time
+from collections.abc import Callable
 
 from plasmatui.bmc.controller import BmcError
+from plasmatui.inventory.windows import DAYS
 from plasmatui.model import wire
 from plasmatui.model.facts import Identity
 from plasmatui.model.operation import OperationRecord, Plan
@@ -48,6 +50,18 @@ def deploy_elsewhere(site: Site, node: str) -> str:
     system.profile, system.current = number, build
     system.set_boot_default(build.path)
     return build.version
+
+
+def close_window(site: Site) -> Callable[[], None]:
+    """Give the inventory a maintenance window that is days away. Return a function that opens one."""
+    window = f"windows: ['{DAYS[(time.localtime().tm_wday + 3) % 7]} 03:00-03:01'], "
+
+    def write(old: str, new: str) -> None:
+        site.inventory.write_text(site.inventory.read_text().replace(old, new, 1))
+        Operator(site).ask(wire.Reload())
+
+    write("policy: {", "policy: {" + window)
+    return lambda: write(window, "")
 
 
 async def switch_off(machine) -> None:

@@ -10,6 +10,7 @@ from plasmatui.cli.engine_link import Watcher
 from plasmatui.cli.failure import INTERRUPTED, Failure
 from plasmatui.cli.orders.records import describe, held_words
 from plasmatui.cli.output import LiveLine, clean, note
+from plasmatui.cli.sets import fold
 from plasmatui.client.errors import EngineError, EngineUnreachableError
 from plasmatui.model import wire
 from plasmatui.model.operation import NodeRecord, OperationRecord
@@ -32,6 +33,8 @@ async def follow(watcher: Watcher, record: OperationRecord, *, unattended: bool 
     printed: set[str] = set()
     # A push may have overtaken the reply's reader: what is kept already is as new or newer.
     current: OperationRecord = watcher.operations.setdefault(record.number, record)
+    for text in waits(current):
+        note(text)
     try:
         while not current.state.ended:
             for text in _news(current, printed):
@@ -73,8 +76,24 @@ def _news(record: OperationRecord, printed: set[str]) -> list[str]:
     return news
 
 
-def interrupted(number: int) -> Failure:
+def waits(record: OperationRecord) -> list[str]:
+    """Return a line for each operation that nodes of this one wait for."""
+    behind: dict[int, list[str]] = {}
+    for node in record.nodes:
+        if node.behind:
+            behind.setdefault(node.behind, []).append(node.node)
+    return [
+        f"plasmatui: {fold(nodes)} {'waits' if len(nodes) == 1 else 'wait'} for operation {number}; "
+        f"to end that one: plasmatui ops cancel {number}"
+        for number, nodes in behind.items()
+    ]
+
+
+def interrupted(number: int, taken_back: tuple[str, ...] = ()) -> Failure:
     """Return how a command ends that was interrupted while it followed an operation."""
+    if taken_back:
+        text = f"Operation {number} had not begun with {fold(taken_back)}, and was taken back there"
+        return Failure(INTERRUPTED, text, "to leave an order waiting, give it with --detach")
     return Failure(
         INTERRUPTED,
         f"Stopped watching. Operation {number} continues in the background",

@@ -12,19 +12,19 @@ import msgspec
 
 from plasmatui.cli.engine_link import Records, Watcher, engine, expect, require_writable, restarted, run_async
 from plasmatui.cli.failure import DONE, INTERRUPTED, REFUSED, USAGE, Failure
-from plasmatui.cli.orders.following import follow, interrupted
+from plasmatui.cli.orders.following import follow, interrupted, waits
 from plasmatui.cli.orders.options import OrderOptions
 from plasmatui.cli.orders.plans import confirm, print_plan, warn_of_skipped
 from plasmatui.cli.orders.records import NodeJson, print_outcome
 from plasmatui.cli.output import LiveLine, clean, note, print_json, result
-from plasmatui.cli.sets import pick
+from plasmatui.cli.sets import fold, pick
 from plasmatui.cli.settings import Settings
 from plasmatui.client.errors import EngineError, EngineUnreachableError
 from plasmatui.model import wire
 from plasmatui.model.access import role_of_order
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import OperationRecord, Order, Plan, RollbackOrder
-from plasmatui.model.starting import start_request
+from plasmatui.model.starting import start_request, taken_back
 from plasmatui.model.words import Role
 
 if TYPE_CHECKING:
@@ -88,7 +88,7 @@ def start(
     Raises:
         Failure: refused, not confirmed, or interrupted; a started operation goes on.
     """
-    started: list[int] = []
+    started: list[OperationRecord] = []
     while True:
         check_guard(plan, options)
         warn_of_skipped(plan, options.as_json)
@@ -97,7 +97,7 @@ def start(
             outcome = run_async(_start(settings, request(plan), plan, options, node_json, started))
         except KeyboardInterrupt:
             if started:
-                raise interrupted(started[0]) from None
+                raise interrupted(started[-1].number, taken_back(started[-1])) from None
             text = "interrupted before the engine named an operation"
             raise Failure(INTERRUPTED, text, "plasmatui ops list shows whether one runs") from None
         if isinstance(outcome, int):
@@ -122,6 +122,9 @@ def check_guard(plan: Plan, options: OrderOptions) -> None:
         note(f"plasmatui: the lock is broken: {clean(plan.locked)}")
     if plan.own_locks and (options.yes or options.confirm):  # else the question shows it
         note(f"plasmatui: going on despite your own lock: {clean(plan.own_locks)}")
+    if options.yes and (awaited := [node for node in plan.nodes if node.basis.awaited]):
+        numbers = " and ".join(map(str, sorted({node.basis.awaited for node in awaited})))
+        note(f"plasmatui: acting at once although operation {numbers} waits for {fold(node.node for node in awaited)}")
     if options.refusal(plan):
         raise Failure(REFUSED, f"refused: {plan.refused}", "see what it would do: the same command with --plan")
     if options.override_quorum:
@@ -200,20 +203,24 @@ async def _start(
     plan: Plan,
     options: OrderOptions,
     node_json: NodeJson,
-    started: list[int],
+    started: list[OperationRecord],
 ) -> int | wire.PlanChanged:
-    """Start and follow the operation, and pass its number to `started`. Return the exit code, or the new plan."""
+    """Start and follow the operation, and keep its last record in `started`. Return the exit code, or the new plan."""
     async with engine(settings, notices=False) as client:
         watcher = Watcher(client)
         await watcher.begin()
-        reply = await client.ask(request)
+        reply = await client.ask(msgspec.structs.replace(request, attached=not options.detach))
         if isinstance(reply, wire.PlanChanged):
             return reply
         record = expect(reply, wire.OperationReply).operation
-        started.append(record.number)
         if options.detach:
+            for text in waits(record):
+                note(text)
             return _print_detached(record, options.as_json)
-        record, states = await follow_on(settings, watcher, record, unattended=options.yes)
+        try:
+            record, states = await follow_on(settings, watcher, record, unattended=options.yes)
+        finally:
+            started.append(watcher.operations.get(record.number, record))
     return print_outcome(record, plan, states, node_json, options.as_json)
 
 

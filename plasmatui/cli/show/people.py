@@ -168,7 +168,7 @@ def lock(settings: Settings, node_set: str, reason: str, until: str | None, as_j
     """Lock the nodes of SET against changes by other users.
 
     Changes no machine. Other users can neither change these nodes nor type on their consoles. An admin can override the
-    lock with --break-lock. Running operations go on.
+    lock with --break-lock. Operations leave the nodes alone that they have not touched yet, and finish the others.
     """
     require_writable(settings)
     end = _later(until) if until else 0.0
@@ -212,5 +212,6 @@ async def _ask(
 ) -> tuple[str, ...]:
     async with engine(settings) as client:
         names = pick(node_set, client.welcome.nodes)
-        await client.ask(body(names))
+        for text in expect(await client.ask(body(names)), wire.Done).notes:
+            say(f"plasmatui: {clean(text)}")
     return names

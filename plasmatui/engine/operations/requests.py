@@ -64,6 +64,7 @@ class OperationRequests:
         self._marks = marks
         self._cluster = cluster
         self._refresh = refresh
+        self._attached: dict[int, list[int]] = {}  # by client: its operations
         self.handlers: dict[type, Handler] = {
             wire.PlanOrder: self._plan,
             wire.StartOrder: self._start,
@@ -74,6 +75,16 @@ class OperationRequests:
             wire.ListOperations: self._operations,
             wire.AskOperationLog: self._log,
         }
+
+    def left(self, session: Session) -> None:
+        """Take back the orders of a client that has gone, as far as they still wait for other operations."""
+        for number in self._attached.pop(session.id.number, ()):
+            self._runner.take_back(number, session.id.user, session.id.origin)
+
+    def _started(self, session: Session, record: OperationRecord, *, attached: bool) -> wire.OperationReply:
+        if attached:
+            self._attached.setdefault(session.id.number, []).append(record.number)
+        return wire.OperationReply(record)
 
     async def _plan(self, session: Session, number: int, body: wire.PlanOrder) -> wire.ReplyBody:
         await self._refresh()
@@ -109,7 +120,7 @@ class OperationRequests:
             )
         except StoppingError:
             raise _stopping() from None
-        return wire.OperationReply(record)
+        return self._started(session, record, attached=body.attached)
 
     async def _changed(
         self,
@@ -224,7 +235,7 @@ class OperationRequests:
                 bases=body.bases,
                 unattended=body.unattended,
             )
-            return wire.OperationReply(again)
+            return self._started(session, again, attached=body.attached)
         except StoppingError:
             raise _stopping() from None
 

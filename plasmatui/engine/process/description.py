@@ -14,6 +14,7 @@ from plasmatui.coordination.coordinator import Coordinator
 from plasmatui.engine.consoles.consoles import ConsoleHub
 from plasmatui.engine.operations.withheld import Withheld
 from plasmatui.engine.process.idleness import Idleness
+from plasmatui.engine.process.lost_journal import NOTICE
 from plasmatui.engine.process.meter import Meter
 from plasmatui.engine.server.server import Server
 from plasmatui.engine.server.sharing import Sharing
@@ -74,7 +75,9 @@ class Description:
             },
             lag_p99_ms=self.meter.lag_p99_ms,
             cpu_percent=self.meter.cpu_percent,
-            journal=((self.journal.problem or self.journal.late) + lost).removeprefix("; "),
+            journal=(
+                (self.journal.problem or self.journal.late or self.store.notices.get(NOTICE, "")) + lost
+            ).removeprefix("; "),
             idle_exit=self.idleness.limit,
             held=self.withheld.said,
             other_engine=self.other_engine(),

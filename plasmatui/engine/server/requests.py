@@ -16,6 +16,7 @@ from plasmatui.engine.operations.requests import ACTING, OperationRequests
 from plasmatui.engine.operations.step_logs import OperationLogs
 from plasmatui.engine.operations.withheld import Withheld
 from plasmatui.engine.ports import ProblemError, known_nodes
+from plasmatui.engine.process.lost_journal import LostJournal
 from plasmatui.engine.pxe import PxeRequests
 from plasmatui.engine.server.session import Session
 from plasmatui.engine.server.watch_requests import WatchRequests
@@ -49,6 +50,7 @@ _ACTING = (
     wire.ConsoleReopen,
     wire.StopEngine,
     wire.Reload,
+    wire.AcknowledgeLoss,
     wire.ActivateImage,
     wire.RollBackImage,
     wire.PutNote,
@@ -80,6 +82,8 @@ class Systems(Protocol):
 
 class Control(Protocol):
     """Controls the engine."""
+
+    lost_journal: LostJournal
 
     def status(self) -> wire.EngineStatus: ...
 
@@ -151,6 +155,7 @@ class RequestHandler:
             wire.StopEngine: self._stop,
             wire.Reload: self._reload,
             wire.RefreshInventory: self._refresh,
+            wire.AcknowledgeLoss: self._acknowledge,
             wire.Here: self._here,
             **marks.handlers,
             **self._operation_requests.handlers,
@@ -186,9 +191,11 @@ class RequestHandler:
         raise ProblemError("role", f"{what}: needs the role {needed}, and {session.id.user} is {session.role} here")
 
     def left(self, session: Session) -> None:
-        """Implements `session.Handler`. Operations go on; the client's consoles and write permissions are released."""
+        """Implements `session.Handler`. Operations that have begun go on. The client's consoles and write
+        permissions are released."""
         self._consoles.leave_all(session.id.number)
         self._watch_requests.left(session)
+        self._operation_requests.left(session)
 
     # --- state ----------------------------------------------------------------------------------------------------
 
@@ -289,6 +296,15 @@ class RequestHandler:
 
     async def _refresh(self, _: Session, __: int, ___: wire.RefreshInventory) -> wire.ReplyBody:
         return self._store.snapshot() if await self._control.refresh() else wire.Done()
+
+    async def _acknowledge(self, session: Session, _: int, __: wire.AcknowledgeLoss) -> wire.ReplyBody:
+        try:
+            notice = self._control.lost_journal.acknowledge()
+        except OSError as error:
+            raise ProblemError("refused", f"the notice cannot be removed: {error}") from None
+        if notice:
+            self._store.audit(session.id.user, "", "acknowledge the lost journal", "done", origin=session.id.origin)
+        return wire.Done((notice,) if notice else ())
 
     async def _here(self, session: Session, _: int, body: wire.Here) -> wire.ReplyBody:
         session.place = clean_line(body.place, 64)

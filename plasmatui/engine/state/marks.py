@@ -15,6 +15,7 @@ from plasmatui.coordination.coordinator import Alone, CoordinationError, Coordin
 from plasmatui.engine.ports import ProblemError, known_nodes
 from plasmatui.engine.server.session import Session
 from plasmatui.engine.state.store import Store
+from plasmatui.inventory.nodesets import fold
 from plasmatui.journal.memory import Memory, decoded
 from plasmatui.model import wire
 from plasmatui.model.command import CommandError
@@ -26,7 +27,8 @@ from plasmatui.text import clean_line
 
 LOCK = "lock:"
 NOTES = "notes:"
-"""Journal key prefixes, before a node's name."""
+UNSHARED = "unshared-lock:"
+"""Journal key prefixes, before a node's name. The last marks a lock that other engines may not know yet."""
 
 LONGEST = 500
 """Most characters of a note, and of the reason of a lock."""
@@ -46,11 +48,13 @@ class MarkRequests:
     Attributes:
         coordinator: shares notes and locks with other engines.
         refuse_older: makes a node refuse commands with a lower token.
+        operations: see `Runner.having`.
     """
 
     def __init__(self, store: Store, memory: Memory) -> None:
         self.coordinator: Coordinator = Alone()
         self.refuse_older: Callable[[str, int], Awaitable[None]] | None = None
+        self.operations: Callable[[tuple[str, ...]], dict[tuple[int, str, bool], list[str]]] = lambda _: {}
         self._store = store
         self._memory = memory
         self._timer: asyncio.TimerHandle | None = None
@@ -72,6 +76,18 @@ class MarkRequests:
                 told = tuple(decoded(bytes(note), _note.decode, odd) for note in notes)
                 self._store.tell(node, "journal", NotesChanged(told))
         self._expire()
+
+    def share_again(self) -> None:
+        """Pass on the locks that the previous engine could not. Call it before other engines' locks are read."""
+        for node, changed in self._memory.under(UNSHARED).items():
+            if changed:
+                self.coordinator.facts.tell(f"lock/{node}", changed)
+
+    def forget_shared(self) -> None:
+        """Note in the journal which locks have reached the shared store since."""
+        for node in self._memory.under(UNSHARED):
+            if not self._is_unshared(node):
+                self._memory.put(UNSHARED + node, b"")
 
     def close(self) -> None:
         """Stop the timers that end locks."""
@@ -177,7 +193,11 @@ class MarkRequests:
             await self._put_shared(node, lock, session.id.user)
             self._audit(session, node, "lock", lock_words(before), lock_words(lock))
         self._expire()
-        return wire.Done()
+        notes = [_going_on(*operation, fold(names)) for operation, names in self.operations(nodes).items()]
+        if unshared := [node for node in nodes if self._is_unshared(node)]:
+            why = self.coordinator.problem or "the shared store did not answer"
+            notes.append(f"{fold(unshared)}: only this host knows the lock, until it can tell the others: {why}")
+        return wire.Done(tuple(notes))
 
     async def _unlock(self, session: Session, _: int, body: wire.UnlockNodes) -> wire.ReplyBody:
         nodes = known_nodes(body.nodes, self._store.nodes)
@@ -214,10 +234,25 @@ class MarkRequests:
             self._audit(session, node, f"take the node from {taken}{''.join(notes)}", "held", "free")
 
     async def _put_shared(self, node: str, lock: NodeLock | None, by: str) -> None:
-        if not await self._share("lock", node, LockChanged(lock, by)):
+        """A lock must not depend on the shared store: it is passed on later. Ending one that others know does."""
+        changed = LockChanged(lock, by)
+        later = self._is_unshared(node) or (lock is not None and bool(self.coordinator.problem))
+        try:
+            first = later or await self._share("lock", node, changed)
+        except ProblemError:
+            if lock is None:
+                raise
+            first = later = True
+        if not first:
             await self.refresh()
             raise ProblemError("locked", f"{node} was locked or unlocked on another host at this moment: look again")
+        if later:
+            self.coordinator.facts.tell(f"lock/{node}", _encode(changed))
+            self._memory.put(UNSHARED + node, _encode(changed))
         self._put(node, lock, by)
+
+    def _is_unshared(self, node: str) -> bool:
+        return self.coordinator.facts.is_queued(f"lock/{node}")
 
     def _put(self, node: str, lock: NodeLock | None, by: str) -> None:
         self._memory.put(LOCK + node, _encode(lock))
@@ -242,6 +277,12 @@ class MarkRequests:
             # Checked at least once a day, because the clock may be set meanwhile.
             delay = min(max(0.05, min(ends) - now), 86400.0)
             self._timer = asyncio.get_running_loop().call_later(delay, self._expire)
+
+
+def _going_on(number: int, order: str, finishes: bool, nodes: str) -> str:
+    if finishes:
+        return f"operation {number} ({order}) has begun with {nodes} and goes on; plasmatui ops cancel {number} ends it"
+    return f"operation {number} ({order}) has not touched {nodes} yet, and will not while the lock stands"
 
 
 def is_own(lock: NodeLock, origin: Origin) -> bool:

@@ -49,7 +49,7 @@ MARGIN: Final = 64 * 1024 * 1024
 """Bytes that must stay free on this host's disk after a backup."""
 
 
-@does(BackupOrder, steps, bmc=False, look=look, waves=waves_of)
+@does(BackupOrder, steps, bmc=False, look=look, waves=waves_of, prepares=True)
 async def back_up(work: NodeWork, order: BackupOrder) -> None:
     """Back up the node. On a failure, restore its earlier state and mark the written files as partial."""
     found = await work.remember("check-node", lambda: _check(work, order), NodeData)

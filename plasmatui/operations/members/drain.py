@@ -170,7 +170,7 @@ def _seen_empty(node: str, facts: tuple[WorkloadFacts, ...], site: Site) -> bool
     return sum(each.cordoned and each.count == 0 for each in facts) == len(cordon_steps(node, site, again=True))
 
 
-@does(DrainOrder, steps, bmc=False, look=look, leaves=lambda _: Leaves.OUT)
+@does(DrainOrder, steps, bmc=False, look=look, prepares=True, leaves=lambda _: Leaves.OUT)
 async def drain(work: NodeWork, order: DrainOrder) -> None:
     """Take the node out of service."""
     if work.node in order.off:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 
-from plasmatui.model.operation import NodeRecord, Origin, Pace
+from plasmatui.model.operation import NodeRecord, Origin, Pace, Step
 from plasmatui.operations.runner.contract import Contract
 from plasmatui.operations.runner.ports import Absence
 from plasmatui.operations.runner.rollout import Turns
@@ -26,6 +26,8 @@ class OperationContext:
         pace: how fast the operation runs. turns: which nodes may start now, where nodes take turns.
         intent: awaited before a step starts, so that the step is in the journal first.
         gate: awaited before a step starts; blocks while the operation is held. held: whether it is held.
+        regain: awaited after `gate`; blocks while the node is lent to another operation. If it was, returns its steps
+            as they are now. Raises `NodeFailedError` if another engine has taken it.
         contract: compares a node with the confirmed plan. unattended: nobody can answer if it differs.
     """
 
@@ -44,6 +46,7 @@ class OperationContext:
     show: Callable[[NodeRecord], None]
     intent: Callable[[], Awaitable[bool]]
     gate: Callable[[], Awaitable[None]]
+    regain: Callable[[], Awaitable[tuple[Step, ...] | None]]
     held: Callable[[], bool]
     contract: Contract
     unattended: bool

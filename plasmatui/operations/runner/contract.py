@@ -17,6 +17,7 @@ from plasmatui.model.identity import FINDING, NEW_HARDWARE
 from plasmatui.model.node import NodeLock, NodeState
 from plasmatui.model.operation import Basis, NodePlan, Order, Step
 from plasmatui.model.starting import TO_BMCS
+from plasmatui.model.step import Effect
 from plasmatui.model.wire import Problem
 from plasmatui.operations.kinds import kind_of
 from plasmatui.operations.runner.locking import building_from
@@ -141,7 +142,9 @@ class Contract:
         bmc, system = (mark and _digest(mark) for mark in (site.identities.marks(node) if same else ("", "")))
         return Basis(
             entry=_digest(_entry((site.latest or site.inventory)(), node)),
-            commands=_digest([(step.id, step.command) for step in self.steps_of(node)]),
+            commands=_digest(
+                [(step.id, step.command) for step in self.steps_of(node) if step.effect is not Effect.QUEUES]
+            ),
             answers=_answers((site.latest or site.inventory)(), node) if self._destroys(node) else "",
             data=_digest(site.memory.get(WIPED + node)) if self._destroys(node) else "",
             bmc=bmc,

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import dataclasses
 import os
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 import msgspec
 
@@ -18,10 +18,11 @@ from plasmatui.model.wire import Problem
 from plasmatui.model.words import Power
 from plasmatui.operations.kind import Kind, Leaves
 from plasmatui.operations.kinds import kind_of, level_of, word_of
+from plasmatui.operations.runner.claims import Access, Claim
 from plasmatui.operations.runner.contract import Contract, entry_is_outdated
 from plasmatui.operations.runner.locking import building_from, locked, with_flake
 from plasmatui.operations.runner.outlook import Outlook
-from plasmatui.operations.runner.ports import Judgement, Locks
+from plasmatui.operations.runner.ports import Judgement
 from plasmatui.operations.runner.records import unwritable
 from plasmatui.operations.runner.site import Site
 from plasmatui.paths import agents
@@ -40,25 +41,28 @@ AGENT = (
 
 
 async def make_plan(
-    order: Order, nodes: tuple[str, ...], pace: Pace, site: Site, locks: Locks, *, retry: bool = False
+    order: Order, nodes: tuple[str, ...], pace: Pace, site: Site, claims: Mapping[str, Claim], *, retry: bool = False
 ) -> Plan:
-    """Return what `order` would do to each of `nodes`. Changes nothing, but may query nodes and raft groups."""
+    """Return what `order` would do to each of `nodes`. Changes nothing, but may query nodes and raft groups.
+    `claims`: for each node."""
     with snapshot():
-        return await _plan(order, nodes, pace, site, locks, retry=retry)
+        return await _plan(order, nodes, pace, site, claims, retry=retry)
 
 
-async def _plan(order: Order, nodes: tuple[str, ...], pace: Pace, site: Site, locks: Locks, *, retry: bool) -> Plan:
+async def _plan(
+    order: Order, nodes: tuple[str, ...], pace: Pace, site: Site, claims: Mapping[str, Claim], *, retry: bool
+) -> Plan:
     kind = kind_of(order)
     nodes = tuple(dict.fromkeys(nodes))
     order, unlocked = await locked(order, nodes, site)
     flake, site = flake_of(order), building_from(site, order)
     inventory = site.inventory()  # what changes while the plan is made is not part of it
-    plans = tuple(_node_plan(kind, order, node, site, locks) for node in nodes)
+    plans = tuple(_node_plan(kind, order, node, site, claims[node]) for node in nodes)
     contract = Contract(
         order, dataclasses.replace(site, inventory=lambda: inventory, latest=None), len(nodes), retry=retry
     )
     taking = tuple(plan.node for plan in plans if not plan.skipped)
-    await contract.observe([node for node in taking if not locks.holder(node)])  # the others are asked at their turn
+    await contract.observe([node for node in taking if claims[node].access is not Access.WAITS])  # those: at their turn
     plans = tuple(plan if plan.skipped else _objected(plan, contract.contradiction(plan.node)) for plan in plans)
     problem = await unwritable((step for plan in plans for step in plan.steps), site)
     if problem is not None:
@@ -67,7 +71,9 @@ async def _plan(order: Order, nodes: tuple[str, ...], pace: Pace, site: Site, lo
         order, looked = await kind.look(order, open_, site)
         found = iter(looked)
         off = () if kind.powers else await is_off([plan.node for plan in looked if plan.skipped], site)
-        plans = tuple(plan if plan.skipped else in_use(_if_off(next(found), off, kind), locks) for plan in plans)
+        plans = tuple(
+            plan if plan.skipped else in_use(_if_off(next(found), off, kind), claims[plan.node]) for plan in plans
+        )
     plans = tuple(_objected(plan, contract.objection(plan.node)) if plan.node in taking else plan for plan in plans)
     boot_notes: tuple[str, ...] = ()
     if kind.downloads or kind.vacant:
@@ -118,40 +124,36 @@ def phrase_of(kind: Kind, order: Order, nodes: tuple[str, ...]) -> str:
     return nodes[0] if len(nodes) == 1 else f"{kind.verb or word_of(order)} {len(nodes)}"
 
 
-def obstacle(kind: Kind, node: str, site: Site) -> Problem | None:
+def obstacle(kind: Kind, node: str, site: Site, claim: Claim) -> Problem | None:
     """Return why `node` would be left out of the operation, or None."""
     by_hand = kind.by_hand is not None and kind.by_hand(node, site)
     if not kind.bmc and kind.powers and node not in site.inventory().bmcs:
         return Problem("no-bmc", f"{node} has no BMC in the inventory")
     if held := site.coordinator.held(node):
         return Problem("locked", held)
+    if claim.access is Access.REFUSED:
+        return Problem("refused", claim.text)
     if entry_is_outdated(node, site):
         text = "has changed in the inventory, and an operation still uses its old entry"
         return Problem("busy", f"{node} {text}; give the order again when that has ended")
     return site.machines.unusable(node) if kind.bmc and not by_hand else None
 
 
-def queued(node: str, holder: int) -> str:
-    """Return the message for a node that another operation holds."""
-    return f"{node} waits for the end of operation {holder}, which holds it"
-
-
-def in_use(plan: NodePlan, locks: Locks) -> NodePlan:
+def in_use(plan: NodePlan, claim: Claim) -> NodePlan:
     """Return a plan that leaves its node out because of the operation that works on it, if there is one: what the node
     answers meanwhile, such as an installer's host key, would mislead."""
-    holder = locks.holder(plan.node) if plan.skipped else 0
+    holder = claim.holder if plan.skipped and claim.access is Access.WAITS else 0
     if not holder:
         return plan
     why = f"operation {holder} works on it; when it has ended (plasmatui ops follow {holder}), give the order again"
     return NodePlan(plan.node, skipped=f"{plan.node}: {why}", error=plan.error)
 
 
-def _node_plan(kind: Kind, order: Order, node: str, site: Site, locks: Locks) -> NodePlan:
-    problem = obstacle(kind, node, site)
+def _node_plan(kind: Kind, order: Order, node: str, site: Site, claim: Claim) -> NodePlan:
+    problem = obstacle(kind, node, site, claim)
     if problem is not None:
         return NodePlan(node, skipped=problem.message, error=problem.id)
-    holder = locks.holder(node)
-    return NodePlan(node, kind.steps(order, node, site), notes=(queued(node, holder),) if holder else ())
+    return NodePlan(node, kind.steps(order, node, site), notes=(claim.text,) if claim.holder else ())
 
 
 async def is_off(nodes: Sequence[str], site: Site) -> tuple[str, ...]:

@@ -200,6 +200,7 @@ async def wait_turn(work: NodeWork, order: Rolling, left: str, *, had_turn: bool
     if stopped:
         work.amend(StepResult.SKIPPED, stopped)
         raise NodeLeftError(f"{stopped}; {left}")
+    await work.check_plan()
 
 
 async def _turn(work: NodeWork, order: Rolling) -> str:
@@ -267,11 +268,10 @@ async def in_maintenance(
 
 async def out_of_service(work: NodeWork, order: Rolling) -> None:
     """Run `out_steps`."""
-    ids = {step.id for step in out_steps(order, work.node, work.site)}
     if order.drain:
         await empty(work, work.turns.together(work.node), again=was_drained(work.node, work.site))
     if (
-        "wait-window" in ids
+        work.is_planned("wait-window")
         and not work.committed
         and (stopped := await work.look("wait-window", lambda: _window(work, order)))
     ):

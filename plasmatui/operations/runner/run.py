@@ -5,29 +5,42 @@ from __future__ import annotations
 import asyncio
 import time
 from collections import Counter, deque
-from collections.abc import Callable, Collection
+from collections.abc import Collection
+from dataclasses import dataclass
+from functools import partial
 from typing import Final
 
 import msgspec
 
 from plasmatui.bmc.controller import BmcError
 from plasmatui.model.event import OperationTouched
-from plasmatui.model.operation import NodeRecord, OperationRecord, Pace, Step
+from plasmatui.model.operation import Basis, NodeRecord, OperationRecord, Pace, PowerOrder, RollbackOrder, Step
 from plasmatui.model.phases import ended
-from plasmatui.model.words import OperationState
+from plasmatui.model.step import Effect
+from plasmatui.model.words import OperationState, PowerAction
+from plasmatui.operations.kind import Leaves
 from plasmatui.operations.kinds import kind_of, order_of, word_of
+from plasmatui.operations.runner.claims import Access, Claim, Pause, booted_until, is_touched
 from plasmatui.operations.runner.context import OperationContext
-from plasmatui.operations.runner.contract import WIPED, Contract
+from plasmatui.operations.runner.contract import WIPED, Contract, running_of
+from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.locking import building_from
 from plasmatui.operations.runner.pacing import Budget, Starts
-from plasmatui.operations.runner.plans import queued
-from plasmatui.operations.runner.ports import Locks
 from plasmatui.operations.runner.rollout import Turns
+from plasmatui.operations.runner.sharing import Claimant, Sharing
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.work import NodeWork
 
 BATCH: Final = 64
 """Number of nodes to start before the event loop runs other tasks."""
+
+
+@dataclass
+class _Wait:
+    """A node that has waited for other operations. `boot`: as it was then. `last`: the highest of their numbers."""
+
+    boot: tuple[str, str]
+    last: int = 0
 
 
 class Run:
@@ -36,32 +49,34 @@ class Run:
     Args:
         record: the steps in it are those of an earlier run.
         resumed: an earlier engine started this operation.
-        freed: called when a node is released that other operations may wait for.
     """
 
     def __init__(
         self,
         record: OperationRecord,
         site: Site,
-        locks: Locks,
+        sharing: Sharing,
         budget: Budget,
         *,
         resumed: bool,
-        freed: Callable[[], None],
     ) -> None:
         self.header = msgspec.structs.replace(record, nodes=(), size=len(record.nodes))
         self.task: asyncio.Task[None] | None = None
         self._site = site = building_from(site, order_of(record))
-        self._locks = locks
+        self._sharing = sharing
         self._budget = budget
         self._resumed = resumed
         self._begun = frozenset(node.node for node in record.nodes if node.steps)
-        self._freed = freed
         self._order = order_of(record)
         self._kind = kind_of(self._order)
         self._contract = Contract(self._order, site, len(record.nodes))
         self._index = {node.node: place for place, node in enumerate(record.nodes)}
-        self._peers = frozenset(self._index)
+        self.peers = frozenset(self._index)
+        self._claimant = Claimant(self._order, self.peers)
+        self._waits: dict[str, _Wait] = {}
+        self._at_gate: set[str] = set()
+        self._paced = False  # the pace has held a node back
+        self._lent: set[str] = set()  # since they were last reserved
         self._states = Counter(node.state for node in record.nodes)
         racks = {node.name: node.rack for node in site.inventory().nodes.values()}
         waves = self._kind.waves(self._order, tuple(self._index), site) if self._kind.waves is not None else ()
@@ -88,23 +103,31 @@ class Run:
         return msgspec.structs.replace(self.header, nodes=tuple(self._nodes))
 
     def publish(self) -> None:
-        """Publish the results that are known at the start, and lock the free nodes."""
+        """Publish the results that are known at the start, and take the nodes that it may have."""
         number = self.header.number
-        held = self._locks.take([node.node for node in self._nodes if not node.state.ended], number)
-        self._nodes = [
-            msgspec.structs.replace(node, message=queued(node.node, held[node.node])) if node.node in held else node
-            for node in self._nodes
-        ]
+        for index, node in enumerate(self._nodes):
+            if node.state.ended:
+                continue
+            if self._had_it_last(node):
+                self._sharing.pass_to(node.node, self)
+            elif (claim := self._claim(node)).holder:
+                self._nodes[index] = self._queued(node, claim)
         self._set_state()
         self._site.ledger.changed(self.record)
         for node in self._nodes:
-            if node.node not in held:
+            if not node.behind:
                 self._touch(node)
             if node.state.ended:
                 self._turns.ended(node)
             elif self._was_disturbed(node):
                 self._disturbed.add(node.node)
                 self._site.guard.resume(node.node, number)
+
+    def _had_it_last(self, node: NodeRecord) -> bool:
+        """Whether this operation was at work on a node when the engine ended, although an earlier one has it, too."""
+        if not self._resumed or not node.steps or node.steps[-1].effect is Effect.QUEUES:
+            return False
+        return self._sharing.is_untouched(node.node)
 
     def _was_disturbed(self, node: NodeRecord) -> bool:
         """Whether an earlier run of this operation disturbed the node, which may still be out of service."""
@@ -124,6 +147,35 @@ class Run:
     def has_begun(self, node: str) -> bool:
         """Whether any step was started for a node, by this engine or an earlier one."""
         return node in self._works or node in self._begun
+
+    def finishes(self, node: str) -> bool:
+        """Whether the node's part has gone too far for a lock to stop it."""
+        return not self._works[node].stops_at_lock if node in self._works else is_touched(self.row(node))
+
+    # --- for `Sharing` --------------------------------------------------------------------------------------------
+
+    def row(self, node: str) -> NodeRecord:
+        return self._nodes[self._index[node]]
+
+    def pause(self, node: str) -> Pause:
+        work = self._works.get(node)
+        if self.header.held and (work is None or node in self._at_gate):
+            return Pause.HELD
+        if work is None:
+            slow = self._kind.resumes or self.header.pace.stagger > 0  # else its turn comes within seconds
+            return Pause.PACE if slow and self._paced and node not in self._begun else Pause.NONE
+        return Pause.GUARD if work.waits_for_guard else Pause.NONE
+
+    def lent(self, node: str, borrower: OperationRecord) -> None:
+        self._lent.add(node)
+        if node in self._works:
+            self._works[node].interruptions += 1
+        elif isinstance(self._order, PowerOrder) and kind_of(order_of(borrower)).powers:
+            self._end(_cancelled(self.row(node), f"the later operation {borrower.number} took its place"))
+            self.wake()
+
+    def got(self, node: str) -> None:
+        self._touch(self.row(node))
 
     # --- orders ---------------------------------------------------------------------------------------------------
 
@@ -161,6 +213,7 @@ class Run:
         self.header = msgspec.structs.replace(self.header, held=reason)
         self._set_state()
         self._site.ledger.changed(self.header)
+        self._sharing.wake()
 
     def release(self) -> None:
         """Continue after `hold`."""
@@ -223,9 +276,10 @@ class Run:
             while self._unstarted:
                 node = self._nodes[self._index[self._unstarted[0]]]
                 if node.state is OperationState.WAITING:
+                    pause = max(self._starts.wait(), self._budget.wait() if self._kind.downloads else 0.0)
+                    self._paced |= pause > 0 or self._starts.full or not self._starts.fits(node.node)
                     if self._leave or not self._open.is_set() or self._starts.full:
                         return None
-                    pause = max(self._starts.wait(), self._budget.wait() if self._kind.downloads else 0.0)
                     if pause > 0 or begun == BATCH:
                         return pause
                     if self._starts.fits(node.node) and self._lock(node):
@@ -239,12 +293,64 @@ class Run:
             self._unstarted.extendleft(reversed(passed))
 
     def _lock(self, node: NodeRecord) -> bool:
-        """Lock a node. While another operation holds it, show that in its record."""
-        holder = self._locks.take((node.node,), self.header.number).get(node.node, 0)
-        text = queued(node.node, holder) if holder else ""
-        if node.message != text:
-            self._keep(msgspec.structs.replace(node, message=text))
-        return not holder
+        """Take a node. While another operation has it, show that in its record, or end it if waiting has no point."""
+        name, had = node.node, self._sharing.holder(node.node) == self.header.number
+        claim = self._claim(node)
+        if claim.access is Access.WAITS:
+            if node.behind != claim.holder:
+                self._keep(self._queued(node, claim))
+            return False
+        if claim.access is Access.CUTS_IN:
+            why = f"{name}: operation {claim.holder} has begun to wait for the machine since the order was given"
+            self._void(node, why)
+        elif claim.access is Access.REFUSED:
+            self._end(msgspec.structs.replace(node, state=OperationState.FAILED, error="refused", message=claim.text))
+        elif self._has_booted(name) and not self._locked(name):
+            self._void(node, f"{name} has booted since the order was given")
+        else:
+            if name in self._waits:
+                self._keep(msgspec.structs.replace(node, message="", behind=0, basis=self._rebased(node)))
+            if not had:
+                self.got(name)
+            return True
+        return False
+
+    def _claim(self, node: NodeRecord) -> Claim:
+        cuts_into = node.basis.awaited if node.basis is not None else 0
+        return self._sharing.take(self._claimant, node.node, self, cuts_into=cuts_into)
+
+    def _queued(self, node: NodeRecord, claim: Claim) -> NodeRecord:
+        wait = self._waits.setdefault(node.node, _Wait(self._boot(node.node)))
+        wait.last = max(wait.last, claim.holder)
+        return msgspec.structs.replace(node, message=claim.text, behind=claim.holder)
+
+    def _rebased(self, node: NodeRecord) -> Basis | None:
+        """Return the basis of a node that has waited. The system that it got from the operations which its plan named
+        is no surprise, except to a rollback, which has chosen its target by the system before."""
+        basis = node.basis
+        if basis is None or self._waits[node.node].last > basis.behind or isinstance(self._order, RollbackOrder):
+            return basis
+        return msgspec.structs.replace(basis, running=basis.running and running_of(self._site.state(node.node)))
+
+    def _has_booted(self, node: str) -> bool:
+        """Whether a power order is void. A machine that boots by itself counts only if the order has waited for another
+        operation: one in a boot loop must not escape every order."""
+        if not isinstance(self._order, PowerOrder) or self._order.action is PowerAction.ON:
+            return False
+        if self._sharing.last_boot(node)[0] > self.header.begin:
+            return True
+        marks = zip(self._waits[node].boot, self._boot(node), strict=True) if node in self._waits else ()
+        return any(before and now and before != now for before, now in marks)
+
+    def _boot(self, node: str) -> tuple[str, str]:
+        """Return what tells this boot of a node from others: its number and its id, each "" if it is not known."""
+        boot, system = self._site.boots.current(node), self._site.state(node).facts.system
+        current = system is not None and (boot is None or system.at >= (boot.begin or 0.0))
+        return str(boot.number) if boot is not None else "0", system.boot_id if system is not None and current else ""
+
+    def _void(self, node: NodeRecord, why: str) -> None:
+        text = f"{why}, so nothing was done; give it again if it is still needed"
+        self._end(msgspec.structs.replace(node, state=OperationState.FAILED, error="refused", message=text))
 
     def _start(self, node: NodeRecord) -> None:
         node = self._nodes[self._index[node.node]]
@@ -267,6 +373,7 @@ class Run:
             return
         self._states_before[node.node] = self._site.ledger.standing(node.node)
         self._starts.begin(node.node)
+        self._lent.discard(node.node)
         work = self._work(msgspec.structs.replace(node, planned=len(steps)), steps)
         self._works[node.node] = work
         task = asyncio.create_task(self._node(work), name=f"operation {self.header.number}: {node.node}")
@@ -289,7 +396,7 @@ class Run:
             word_of(self._order),
             record.by,
             record.override,
-            self._peers,
+            self.peers,
             bool(record.retry_of),
             record.origin,
             record.pace,
@@ -298,7 +405,8 @@ class Run:
             keep=self._keep,
             show=self._show,
             intent=self._site.ledger.intent,
-            gate=self._gate,
+            gate=partial(self._gate, node.node),
+            regain=partial(self._regain, node.node),
             held=lambda: not self._open.is_set(),
             contract=self._contract,
             unattended=record.unattended,
@@ -307,8 +415,34 @@ class Run:
         )
         return NodeWork(node, steps, self._site, context, disturbed=node.node in self._disturbed)
 
-    async def _gate(self) -> None:
-        await self._open.wait()
+    async def _gate(self, node: str) -> None:
+        if self._open.is_set():
+            return
+        self._at_gate.add(node)
+        self._sharing.changed(node)
+        try:
+            await self._open.wait()
+        finally:
+            self._at_gate.discard(node)
+
+    async def _regain(self, node: str) -> tuple[Step, ...] | None:
+        """See `OperationContext.regain`."""
+        if node not in self._lent:
+            return None
+        while node in self._lent:
+            had = self._sharing.holder(node) == self.header.number
+            if self._sharing.take(self._claimant, node, self).holder:
+                await self._sharing.news()
+                continue
+            if not had:
+                self.got(node)
+            self._lent.discard(node)
+            if held := await self._site.coordinator.hold(node, self.header):
+                raise NodeFailedError("locked", held)
+        try:
+            return self._kind.steps(self._order, node, self._site)
+        except (BmcError, KeyError):  # the comparison with the plan says that the entry has changed
+            return None
 
     async def _node(self, work: NodeWork) -> None:
         try:
@@ -324,7 +458,7 @@ class Run:
             if work.destroyed:
                 self._site.memory.put(WIPED + work.node, self.header.mark.encode())
             if self._stopped:
-                self._locks.release(work.node, self.header.number)
+                self._sharing.release(work.node, self.header.number)
             else:
                 self._end(work.whole)
 
@@ -355,6 +489,7 @@ class Run:
         self._set_state()
         if self.header is not before:
             self._site.ledger.changed(self.header)
+        self._sharing.changed(node.node)
 
     def _show(self, node: NodeRecord) -> None:
         self._put(node)
@@ -374,14 +509,14 @@ class Run:
 
             if problem := withdraw(self._site.inventory(), node.node, self.header.mark):
                 node = msgspec.structs.replace(node, message=f"{node.message}; {problem}".removeprefix("; "))
-        node = msgspec.structs.replace(node, basis=None, phases=ended(node.phases))
+        node = msgspec.structs.replace(node, basis=None, behind=0, phases=ended(node.phases))
         self._keep(node)
         self._audit_end(node)
         self._turns.ended(node)
-        self._locks.release(node.node, self.header.number)
-        self._site.coordinator.released()
         self._touch(node)
-        self._freed()
+        ends_off = self._kind.leaves(self._order) is Leaves.OFF
+        self._sharing.release(node.node, self.header.number, 0.0 if ends_off else booted_until(node, time.time()))
+        self._site.coordinator.released()
 
     def _audit(self, node: str, result: str, before: str = "", after: str = "") -> None:
         record = self.header

@@ -26,15 +26,18 @@ from plasmatui.model.operation import (
     Pace,
     PaceChoice,
     Plan,
+    PowerOrder,
     Step,
     StepRecord,
 )
 from plasmatui.model.phases import Phases
 from plasmatui.model.retries import failed_nodes
+from plasmatui.model.starting import taken_back
 from plasmatui.model.system import flake_of
 from plasmatui.model.words import OperationState, StepResult
 from plasmatui.operations.kinds import kind_of, order_of, word_of
 from plasmatui.operations.power.identify import Lights
+from plasmatui.operations.runner.claims import Access, Claim
 from plasmatui.operations.runner.contract import Contract
 from plasmatui.operations.runner.history import last_of_each
 from plasmatui.operations.runner.locking import is_foreign, locked
@@ -42,6 +45,7 @@ from plasmatui.operations.runner.pacing import Budget
 from plasmatui.operations.runner.plans import command_line, make_plan, obstacle, pace_options
 from plasmatui.operations.runner.ports import Locks
 from plasmatui.operations.runner.run import Run
+from plasmatui.operations.runner.sharing import Claimant, Sharing
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.usage import INSTALLED
 
@@ -81,10 +85,10 @@ class Runner:
 
     def __init__(self, site: Site, locks: Locks, *, pace: Callable[[], Pace], first_number: int = 1) -> None:
         self._site = site
-        self._locks = locks
         self._pace = pace
         self._next = first_number
         self._runs: dict[int, Run] = {}
+        self._sharing = Sharing(locks, self._runs)
         self._budget = Budget()
         self._lights = Lights(site.ledger)
         self._closed = False
@@ -126,8 +130,16 @@ class Runner:
         """Return what `start` would do, or `retry`. For `progress`, see `Site`."""
         chosen = msgspec.structs.replace(self._pace_for(order, pace), **msgspec.to_builtins(choice))
         site = dataclasses.replace(self._site, progress=progress)
-        plan = await make_plan(order, nodes, self._pace_for(order, chosen), site, self._locks, retry=retry)
-        return msgspec.structs.replace(plan, cli=plan.cli + pace_options(choice))
+        claims = self._claims(order, nodes)
+        queues = {node: self._queue(node, claim) for node, claim in claims.items() if claim.holder}
+        plan = await make_plan(order, nodes, self._pace_for(order, chosen), site, claims, retry=retry)
+        plans = tuple(
+            msgspec.structs.replace(each, basis=msgspec.structs.replace(each.basis, **queues[each.node]))
+            if each.node in queues and not each.skipped
+            else each
+            for each in plan.nodes
+        )
+        return msgspec.structs.replace(plan, nodes=plans, cli=plan.cli + pace_options(choice))
 
     async def with_lock(self, order: Order, nodes: tuple[str, ...]) -> Order:
         """Return an order that is started without a plan with its flake as it is now."""
@@ -139,12 +151,16 @@ class Runner:
             return ("the inventory names another flake than the one that was locked",)
         bases = {node: basis for node, basis in bases.items() if basis.entry}  # the others were not described
         contract = Contract(order, self._site, len(bases), retry=retry)
-        await contract.observe([node for node in bases if not self._locks.holder(node)])
+        claims = self._claims(order, bases)
+        await contract.observe([node for node in bases if claims[node].access is not Access.WAITS])
+        claims = self._claims(order, bases)
         found: dict[str, list[str]] = {}
         for node, basis in bases.items():
-            objection = contract.objection(node)
+            objection, claim = contract.objection(node), claims[node]
+            if basis.behind and claim.access is Access.WAITS:  # that operation may be changing the system
+                basis = msgspec.structs.replace(basis, running="")
             texts = (objection.message.removeprefix(f"{node}: "),) if objection else contract.differences(node, basis)
-            for text in texts:
+            for text in (*texts, *self._queue_differences(order, node, basis, claim)):
                 found.setdefault(text, []).append(node)
         return tuple(f"{fold(nodes)}: {text}" for text, nodes in found.items())
 
@@ -163,8 +179,8 @@ class Runner:
         bases: Mapping[str, Basis] | None = None,
         unattended: bool = False,
     ) -> OperationRecord:
-        """Start an operation. Nodes that cannot take part are listed as failed, with the reason. Nodes that another
-        operation holds wait for it.
+        """Start an operation. Nodes that cannot take part are listed as failed, with the reason. For nodes that another
+        operation holds, see `claims`.
 
         Args:
             override: a person overrode all guards. overridden: only those of these workloads.
@@ -178,7 +194,8 @@ class Runner:
         """
         nodes = tuple(dict.fromkeys(nodes))
         contract = Contract(order, self._site)
-        records = tuple(self._admit(order, node, contract, bases) for node in nodes)
+        claims = self._claims(order, nodes)
+        records = tuple(self._admit(order, node, contract, bases, claims[node]) for node in nodes)
         return self._begin(
             order,
             records,
@@ -221,7 +238,8 @@ class Runner:
             raise UnknownOperationError(record.number)
         order = order_of(record)
         contract = Contract(order, self._site)
-        records = tuple(self._admit_again(order, node, contract, bases) for node in again)
+        claims = self._claims(order, [node.node for node in again])
+        records = tuple(self._admit_again(order, node, contract, bases, claims[node.node]) for node in again)
         return self._begin(
             order,
             records,
@@ -269,6 +287,24 @@ class Runner:
         else:
             run.cancel(f"cancelled by {by}")
         return run.record
+
+    def take_back(self, number: int, by: str, origin: Origin) -> None:
+        """Cancel what still waits for another operation, because the command that gave the order has ended."""
+        run = self._runs.get(number)
+        if run is not None and not self._closed and (nodes := taken_back(run.record)):
+            text = f"take back operation {number} for {fold(nodes)}, since its command has ended"
+            self._site.ledger.audit(by, "", text, "done", origin=origin, operation=number)
+            run.cancel_nodes(frozenset(nodes), "its command ended")
+
+    def having(self, nodes: Collection[str]) -> dict[tuple[int, str, bool], list[str]]:
+        """Return the operations that have not ended for some of `nodes`: number, order, and whether they have touched
+        the nodes that are listed with them."""
+        found: dict[tuple[int, str, bool], list[str]] = {}
+        for node in nodes:
+            for run in map(self._runs.__getitem__, self._sharing.having(node)):
+                key = run.header.number, order_of(run.header).brief(), run.finishes(node)
+                found.setdefault(key, []).append(node)
+        return found
 
     def hold(self, number: int, by: str, origin: Origin = NOWHERE) -> OperationRecord:
         """Start no further node and no further step until `release`. Raises `UnknownOperationError`."""
@@ -323,6 +359,28 @@ class Runner:
             raise UnknownOperationError(number)
         return run
 
+    def _claims(self, order: Order, nodes: Collection[str]) -> dict[str, Claim]:
+        claimant, now = Claimant(order, frozenset(nodes)), time.time()
+        return {node: self._sharing.claim(claimant, node, now) for node in nodes}
+
+    def _queue(self, node: str, claim: Claim) -> dict[str, int]:
+        """Return the parts of a basis that are about other operations."""
+        if claim.access is Access.WAITS:
+            return {"behind": max(claim.holder, *self._sharing.having(node), 0)}
+        return {"awaited": claim.holder} if claim.access is Access.CUTS_IN else {}
+
+    def _queue_differences(self, order: Order, node: str, confirmed: Basis, claim: Claim) -> tuple[str, ...]:
+        """Return what other operations have begun or ended with a node since its power order was planned."""
+        if not isinstance(order, PowerOrder):
+            return ()
+        awaited = self._queue(node, claim).get("awaited", 0)
+        if awaited != confirmed.awaited:
+            return (
+                f"operation {awaited} waits for it now" if awaited else f"operation {confirmed.awaited} has gone on",
+            )
+        booter = self._sharing.last_boot(node)[1]
+        return (f"operation {booter} has booted it",) if booter == confirmed.behind != 0 else ()
+
     def _begin(
         self,
         order: Order,
@@ -371,7 +429,7 @@ class Runner:
     def _launch(self, record: OperationRecord, *, resumed: bool) -> OperationRecord:
         number = record.number
         record = msgspec.structs.replace(record, program=__version__, format=RECORD_FORMAT)
-        run = Run(record, self._site, self._locks, self._budget, resumed=resumed, freed=self.wake)
+        run = Run(record, self._site, self._sharing, self._budget, resumed=resumed)
         self._runs[number] = run
         run.publish()
         run.task = asyncio.create_task(run.run(), name=f"operation {number}")
@@ -390,12 +448,14 @@ class Runner:
             max(0, pace.bandwidth or usual.bandwidth),
         )
 
-    def _admit(self, order: Order, node: str, contract: Contract, bases: Mapping[str, Basis] | None) -> NodeRecord:
-        if (problem := obstacle(kind_of(order), node, self._site)) is not None:
+    def _admit(
+        self, order: Order, node: str, contract: Contract, bases: Mapping[str, Basis] | None, claim: Claim
+    ) -> NodeRecord:
+        if (problem := obstacle(kind_of(order), node, self._site, claim)) is not None:
             return NodeRecord(node, OperationState.FAILED, error=problem.id, message=problem.message)
         if (problem := contract.objection(node)) is not None:
             return NodeRecord(node, OperationState.FAILED, error=problem.id, message=problem.message)
-        confirmed = Basis() if bases is None else bases.get(node)
+        confirmed = msgspec.structs.replace(Basis(), **self._queue(node, claim)) if bases is None else bases.get(node)
         if confirmed is None:
             text = f"{node} was left out of the plan that was confirmed; give the order again for it"
             return NodeRecord(node, OperationState.FAILED, error="refused", message=text)
@@ -404,7 +464,7 @@ class Runner:
         return NodeRecord(node, state, basis=contract.completed(node, confirmed), phases=phases.of((), state))
 
     def _admit_again(
-        self, order: Order, node: NodeRecord, contract: Contract, bases: Mapping[str, Basis] | None
+        self, order: Order, node: NodeRecord, contract: Contract, bases: Mapping[str, Basis] | None, claim: Claim
     ) -> NodeRecord:
         """As `_admit`, with the steps that a retry keeps. An installation that was left half-way is over once the node
         has been put into service: its retry would count the node as wiped, and not ask whether it is in use."""
@@ -414,12 +474,11 @@ class Runner:
         if _is_half_installed(planned, kept) and lifecycle in INSTALLED:
             text = f"{node.node} has been installed since and is {lifecycle}, so there is nothing to try again"
             return NodeRecord(node.node, OperationState.FAILED, error="refused", message=text, steps=kept)
-        return msgspec.structs.replace(self._admit(order, node.node, contract, bases), steps=kept)
+        return msgspec.structs.replace(self._admit(order, node.node, contract, bases, claim), steps=kept)
 
     def wake(self) -> None:
         """Check waiting operations again, because nodes were released."""
-        for run in self._runs.values():
-            run.wake()
+        self._sharing.wake()
 
     def _ended(self, number: int, task: asyncio.Task[None]) -> None:
         run = self._runs.pop(number)
@@ -465,7 +524,7 @@ def _waiting(node: NodeRecord) -> NodeRecord:
         for step in node.steps
     )
     return msgspec.structs.replace(
-        node, state=OperationState.WAITING, steps=steps, question="", answers=(), message="", error=""
+        node, state=OperationState.WAITING, steps=steps, question="", answers=(), message="", error="", behind=0
     )
 
 

@@ -67,6 +67,7 @@ class NodeWork:
     Attributes:
         former_boot: number of the boot that this run's last power order or reboot ended; 0: none; None: unknown.
         destroyed: this run has begun a step that destroys data.
+        interruptions: how often the node was lent to another operation.
     """
 
     def __init__(
@@ -84,9 +85,9 @@ class NodeWork:
         self.number = context.number
         self.by = context.by
         self.history = History(last_of_each(record.steps), lambda: self.record.steps)
-        self._steps = {step.id: step for step in steps}
         self._context = context
-        self._phases = Phases(steps, functools.partial(site.ledger.usual, context.word))
+        self._plan(steps)
+        self.interruptions = 0
         self._before_waiting: str | None = None
         self._reported = 0.0
         self._said = self._risk = self._attempt = ""
@@ -109,9 +110,8 @@ class NodeWork:
         self.former_boot: int | None = None
         self.destroyed = False
         self._met: set[str] = set()
-        self._check = TurnCheck(self.node, site, context, functools.partial(self.ask, undisturbed=True))
+        self._check = TurnCheck(self.node, site, context, self._ask_about_difference)
         self._untouched = not any(self.history.was_begun(step.id) for step in steps if step.disruptive or step.destroys)
-        self._switching = [step for step in steps if step.phase is Phase.SWITCH and context.contract.on_system]
         self._guard = GuardCheck(
             self.node,
             site.guard,
@@ -121,6 +121,11 @@ class NodeWork:
             must_finish=lambda: self._committed,
             say=self._say_waiting,
         )
+
+    def _plan(self, steps: tuple[Step, ...]) -> None:
+        self._steps = {step.id: step for step in steps}
+        self._phases = Phases(steps, functools.partial(self.site.ledger.usual, self._context.word))
+        self._switching = [step for step in steps if step.phase is Phase.SWITCH and self._context.contract.on_system]
 
     # --- for the orders --------------------------------------------------------------------------------------------
 
@@ -187,6 +192,7 @@ class NodeWork:
                 if step.disruptive:
                     self._guard.resume()
                 return
+            interruptions = self.interruptions
             await self.check_records()
             if self._context.contract.to_bmc and not self._has_begun(self._steps.values()):
                 with self._cancellable():
@@ -195,6 +201,10 @@ class NodeWork:
                 await self._pass_guard(step, restores=restores)
             elif step.destroys or (step in self._switching and not self._has_begun(self._switching)):
                 await self.check_plan()
+            await self._open_gate()
+            if interruptions != self.interruptions:  # what was checked before another operation had the node is void
+                prior = None
+                continue
             if step.destroys and not restores:
                 self.check_identity()
             started = await self._begin(step)
@@ -326,6 +336,15 @@ class NodeWork:
 
     # --- for the runner -------------------------------------------------------------------------------------------
 
+    @property
+    def waits_for_guard(self) -> bool:
+        return self._before_waiting is not None
+
+    @property
+    def stops_at_lock(self) -> bool:
+        """Whether a lock that is set now keeps the node from being changed."""
+        return self._untouched and bool(self._basis().lock)
+
     async def run(self, act: Callable[[NodeWork], Awaitable[None]]) -> None:
         """Run the node's part. Its record always reaches an ended state, unless it is suspended. A failure affects
         only this node."""
@@ -366,6 +385,12 @@ class NodeWork:
         await self._open_gate()
         if self._untouched:
             await self._check.before_disturbing(self._basis(), lambda now: self.update(basis=now))
+
+    async def _ask_about_difference(self, question: str, answers: tuple[str, ...]) -> str:
+        answer = await self.ask(question, answers, undisturbed=True)
+        if answer != STOP:
+            await self._open_gate()
+        return answer
 
     def _basis(self) -> Basis:
         """Return what must still hold. Once the node is being given its system, that is its own doing. A lock does not
@@ -613,14 +638,16 @@ class NodeWork:
             limit.reschedule(loop.time() + left)
 
     async def _open_gate(self) -> None:
-        """Wait while the operation is held, unless the node's part must be finished."""
-        if not self._committed:
-            try:
+        """Wait while the operation is held, unless the node's part must be finished, and while the node is lent."""
+        try:
+            if not self._committed:
                 await self._context.gate()
-            except asyncio.CancelledError:
-                if not self._leave:
-                    raise
-                self._uncancel()
+            if not self._is_left() and (steps := await self._context.regain()) is not None:
+                self._plan(steps)  # it may have been drained meanwhile
+        except asyncio.CancelledError:
+            if not self._leave:
+                raise
+            self._uncancel()
         if self._is_left():
             raise NodeLeftError(self._left())
 

@@ -42,7 +42,7 @@ WIPING = ["install", "provision", "reprovision", "add", "replace", "decommission
 def test_order(cli: Cli, engine: FakeEngine, arguments: tuple[str, ...], order: Order) -> None:
     outcome = cli(*arguments, "--yes")
     assert outcome.code == 0
-    assert engine.asked(wire.StartOrder) == [wire.StartOrder(order, ("node01",), POLICY)]
+    assert engine.asked(wire.StartOrder) == [wire.StartOrder(order, ("node01",), POLICY, attached=True)]
 
 
 @pytest.mark.parametrize("arguments", [arguments for arguments, _ in ORDERS], ids=" ".join)
