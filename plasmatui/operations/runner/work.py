@@ -88,6 +88,7 @@ class NodeWork:
         self._context = context
         self._plan(steps)
         self.interruptions = 0
+        self._compared: object = None  # the circumstances of the last comparison with the plan
         self._before_waiting: str | None = None
         self._reported = 0.0
         self._said = self._risk = self._attempt = ""
@@ -192,17 +193,18 @@ class NodeWork:
                 if step.disruptive:
                     self._guard.resume()
                 return
-            interruptions = self.interruptions
+            checked = self._circumstances()
+            switches = step in self._switching and not self._has_begun(self._switching)
             await self.check_records()
             if self._context.contract.to_bmc and not self._has_begun(self._steps.values()):
                 with self._cancellable():
                     await self._check.before_bmc()
             if step.disruptive:
                 await self._pass_guard(step, restores=restores)
-            elif step.destroys or (step in self._switching and not self._has_begun(self._switching)):
+            elif step.destroys or switches or (self._untouched and checked != self._compared):
                 await self.check_plan()
             await self._open_gate()
-            if interruptions != self.interruptions:  # what was checked before another operation had the node is void
+            if checked != self._circumstances():
                 prior = None
                 continue
             if step.destroys and not restores:
@@ -383,6 +385,7 @@ class NodeWork:
     async def _may_go_on(self) -> None:
         """Wait while the operation is held. Then compare the node with the plan, unless it is disturbed already."""
         await self._open_gate()
+        self._compared = self._circumstances()
         if self._untouched:
             await self._check.before_disturbing(self._basis(), lambda now: self.update(basis=now))
 
@@ -391,6 +394,10 @@ class NodeWork:
         if answer != STOP:
             await self._open_gate()
         return answer
+
+    def _circumstances(self) -> object:
+        """Return what makes the checks before a step void if it changes while they wait for answers."""
+        return self.interruptions, self.site.state(self.node).lock
 
     def _basis(self) -> Basis:
         """Return what must still hold. Once the node is being given its system, that is its own doing. A lock does not

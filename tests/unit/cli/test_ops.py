@@ -267,7 +267,7 @@ def test_retry_after_the_wipe_destroys_nothing_more(cli: Cli, engine: FakeEngine
     assert "that are wiped" not in plan.out
     outcome = cli("ops", "retry", "1", "--yes")
     assert (outcome.code, outcome.out) == (0, "node02: installed\n")
-    assert engine.asked(wire.RetryOperation) == [wire.RetryOperation(1)]
+    assert engine.asked(wire.RetryOperation) == [wire.RetryOperation(1, attached=True)]
 
 
 def test_retry_before_the_wipe_takes_the_phrase(cli: Cli, engine: FakeEngine) -> None:
@@ -301,7 +301,7 @@ def test_retry_is_guarded(cli: Cli, engine: FakeEngine) -> None:
     assert cli("ops", "retry", "1", "--yes", "--override-quorum", "prod").code == 4
     assert engine.asked(wire.RetryOperation) == []
     cli("ops", "retry", "1", "--yes", "--override-quorum", "lab")
-    assert engine.asked(wire.RetryOperation) == [wire.RetryOperation(1, "lab")]
+    assert engine.asked(wire.RetryOperation) == [wire.RetryOperation(1, "lab", attached=True)]
 
 
 def test_nothing_to_retry(cli: Cli, engine: FakeEngine) -> None:
