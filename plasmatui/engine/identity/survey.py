@@ -114,9 +114,9 @@ class Survey:
     async def reread_bmc(self, node: str, since: float) -> None:
         evidence = self._known.rack.nodes.get(node)
         for _ in range(2):  # one lost answer may be chance
-            if evidence is None or not evidence.marks["bmc"] or self._read_at.get(node, -math.inf) >= since:
+            if evidence is None or not evidence.marks["bmc"] or self._machines.unusable(node) is not None:
                 return
-            if self._machines.unusable(node) is not None:
+            if self._read_at.get(node, -math.inf) >= since and (node, "bmc False") not in self._tasks:
                 return
             task = self._spawn(node, "bmc False", lambda: self._read_bmc(node, full=False))
             await _within(SLOW, [task])
@@ -373,6 +373,8 @@ class Survey:
     def _ask_bmc(self, node: str, *, full: bool = False) -> asyncio.Task[None] | None:
         """Read a BMC once in each session, and again while it is in doubt. `full`: also serial number and model, which
         take IPMI some more requests."""
+        if (running := self._tasks.get((node, f"bmc {full}"))) is not None:
+            return running
         session = self._session(node)
         done = self._sessions.get(node) in ((*session, True), (*session, full))
         if done and time.monotonic() - self._read_at.get(node, math.inf) >= FRESH:
@@ -393,9 +395,7 @@ class Survey:
         if uuid != before and self._known.rack.count("bmc", uuid) == 2:
             other = next(each.node.name for each in self._known.rack.all("bmc", uuid) if each.node.name != node)
             if self._machines.unusable(other) is None:
-                with contextlib.suppress(TimeoutError):
-                    async with asyncio.timeout(PATIENCE):
-                        await self._read_one_bmc(other, full=False)
+                await self._read_one_bmc(other, full=False)
 
     async def _read_one_bmc(self, node: str, *, full: bool) -> None:
         route = self._route(node, "bmc")
