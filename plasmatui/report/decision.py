@@ -69,12 +69,14 @@ def decision_lines(glyph: Glyphs, plan: Plan, now: Now | None = None, *, whole: 
         "Moves": _moves(taking),
         "Changes": each_node(lambda known: _changes(known, whole=whole)),
         "Edits": [[("the inventory file", "")]] if any(node.diff for node in plan.nodes) else [],
-        "Way back": each_node(_way_back),
+        "Way back": each_node(_way_back, "bold role-error" if _without_way_back(taking) else ""),
         "Takes": _takes(plan, taking),
         "Quorum": _quorum(glyph, plan, guarded=guarded),
         "Locked": [[(text, "bold role-warning")] for text in (plan.own_locks and f"by you: {plan.own_locks}",) if text],
         "Mind": [*rows(notes, "role-warning", count), *([] if guarded else [[(note, "")] for note in plan.notes])],
     }
+    if plan.verdict.refused:  # a low dialog must not hide it
+        what = {"Quorum": what["Quorum"], **what}
     where: dict[str, list[Row]] = {
         "Running": _running(summaries, count, whole=whole),
         "Machine": rows([each for each in machines if each[1]], "", count),
@@ -168,6 +170,10 @@ def _way_back(known: Consequences) -> str:
         WayBack.NONE: f"NONE: {known.no_way_back}" if known.no_way_back else "NONE",
         WayBack.UNKNOWN: "not known yet; it is checked on the node",
     }[known.way_back]
+
+
+def _without_way_back(taking: list[NodePlan]) -> bool:
+    return any(node.consequences.way_back is WayBack.NONE for node in taking)
 
 
 def _total(work: Iterable[Work]) -> list[Work]:

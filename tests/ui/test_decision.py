@@ -55,10 +55,15 @@ async def test_dialogs_of_the_real_planner(rack_cockpit) -> None:
         assert squeezed(plan_lines(ui.dialog.plan))[1:4] == rows[:3], "--plan begins with the same rows"
         await ui.press("escape")
 
+        rows = await dialog_of(ui, "update node04")
+        assert rows[0] == "Reboots yes: Linux 6.12.41 → 6.12.58"
+        assert [row.split()[0] for row in rows[1:6]] == ["Moves", "Changes", "Way", "Takes", "Quorum"]
+        await ui.press("escape")
+
         text = "\n".join(await dialog_of(ui, "power off node[02-07]"))
         assert "4 of 6 on, and will be interrupted: node[02-05]" in text
         assert re.search(r"Loses node\[02-05\] \d+ VMs, stopped without a drain", text)
-        assert "node03 will be refused" in text
+        assert "node03 will be refused" in ui.text()
         assert "safe" not in text
         await ui.press("escape")
 
