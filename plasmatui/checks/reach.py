@@ -56,14 +56,25 @@ async def probe(host: Host, ports: Iterable[Port]) -> dict[Port, Reached]:
     Raises:
         CommandError
     """
-    paths = {f"{each.address}/{each.port}": each for each in ports if _ADDRESS.fullmatch(each.address)}
-    if not paths:
+    ports = tuple(ports)
+    if not _paths(ports):
         return {}
-    argv = ("env", "LC_ALL=C", "sh", "-c", _SCRIPT, "sh", _CONNECT, *paths)
-    found = {}
-    for line in (
-        (await host.run(argv, limit=TIMEOUT, sudo=False, most=64 * 1024)).out.decode(errors="replace").splitlines()
-    ):
+    ran = await host.run(probe_argv(ports), limit=TIMEOUT, sudo=False, most=64 * 1024)
+    return parse_probe(ran.out.decode(errors="replace"), ports)
+
+
+def _paths(ports: Iterable[Port]) -> dict[str, Port]:
+    return {f"{each.address}/{each.port}": each for each in ports if _ADDRESS.fullmatch(each.address)}
+
+
+def probe_argv(ports: Iterable[Port]) -> tuple[str, ...]:
+    """Return the program of `probe`."""
+    return ("env", "LC_ALL=C", "sh", "-c", _SCRIPT, "sh", _CONNECT, *_paths(ports))
+
+
+def parse_probe(output: str, ports: Iterable[Port]) -> dict[Port, Reached]:
+    paths, found = _paths(ports), {}
+    for line in output.splitlines():
         port = paths.get(line.partition(" ")[0])
         if port is not None and (times := _OPEN.search(line)):
             found[port] = Reached(seconds=float(times[2]) - float(times[1]) if times[1] else None)

@@ -28,7 +28,7 @@ MAX_IO_WAIT: Final = 25.0
 """Percent of the last minute in which all tasks waited for a disk (Linux, Documentation/accounting/psi.rst)."""
 
 _DF: Final = "; ".join(f"df -B1 --output=size,avail,target {path}" for path in ("/", "/nix/store", "/var/lib"))
-_ARGV: Final = ("env", "LC_ALL=C", "sh", "-c", f"uptime; nproc; free -k; cat /proc/pressure/io; {_DF}")
+USAGE_ARGV: Final = ("env", "LC_ALL=C", "sh", "-c", f"uptime; nproc; free -k; cat /proc/pressure/io; {_DF}")
 
 _LOAD: Final = re.compile(r"load average: [0-9.]+, ([0-9]{1,6}\.[0-9]+).*\n([1-9][0-9]{0,5})\n")
 _MEMORY: Final = re.compile(r"^Mem: +([0-9]{1,15})(?: +[0-9]+){4} +([0-9]{1,15})$", re.MULTILINE)
@@ -38,7 +38,7 @@ _DISK: Final = re.compile(r"^ *([1-9][0-9]{0,18}) +([0-9]{1,19}) +(/.*)$", re.MU
 
 async def read_usage(host: Host) -> NodeUsage | None:
     """Return a node's usage, None if it does not report it. Raises `CommandError`."""
-    return parse_usage((await host.run(_ARGV, limit=TIMEOUT, most=16 * 1024)).out.decode(errors="replace"))
+    return parse_usage((await host.run(USAGE_ARGV, limit=TIMEOUT, most=16 * 1024)).out.decode(errors="replace"))
 
 
 def parse_usage(text: str) -> NodeUsage | None:

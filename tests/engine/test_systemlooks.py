@@ -71,7 +71,11 @@ class FakeHosts:
 
 
 @pytest.fixture
-def hosts() -> FakeHosts:
+def hosts(monkeypatch: pytest.MonkeyPatch) -> FakeHosts:
+    async def one_by_one(host, programs, **_):
+        return [await host.run(argv) for argv in programs]
+
+    monkeypatch.setattr(system_looks, "run_batch", one_by_one)
     return FakeHosts()
 
 

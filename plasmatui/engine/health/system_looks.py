@@ -15,8 +15,8 @@ from typing import TYPE_CHECKING, Any, Final
 
 import msgspec
 
-from plasmatui.checks.reach import needed_ports, probe, unreached, voters_of
-from plasmatui.checks.usage import read_usage, shortages
+from plasmatui.checks.reach import needed_ports, parse_probe, probe_argv, unreached, voters_of
+from plasmatui.checks.usage import USAGE_ARGV, parse_usage, shortages
 from plasmatui.engine.health.raised import Raised
 from plasmatui.engine.ports import ProblemError
 from plasmatui.engine.server.session import Session
@@ -30,6 +30,7 @@ from plasmatui.model.findings import FINDINGS
 from plasmatui.model.health import JoinSeen, NodeSystem
 from plasmatui.model.node import Finding
 from plasmatui.model.words import Health, Lifecycle, Power
+from plasmatui.remote.batch import run_batch
 from plasmatui.remote.facts import read_facts
 from plasmatui.remote.units import FAILED_ARGV, parse_failed
 from plasmatui.text import clean_line
@@ -215,14 +216,12 @@ class SystemLooks:
         identity, state = await read_facts(host)
         self._store.tell(node, "ssh", FactsSeen(identity, state))
         inventory = self._inventory()
-        serving = {name for name, each in self._store.states.items() if each.health is Health.OK and not each.operation}
+        voters = (self._store.states.get(name) for name, each in inventory.nodes.items() if each.voter)
+        serving = {each.name for each in voters if each is not None and each.health is Health.OK and not each.operation}
         ports = needed_ports(inventory, node, voters_of(inventory, serving)) if node in inventory.nodes else []
-        joins, failed, mirrors, usage, reached = await asyncio.gather(
-            self._joins(node, host),
-            host.run(FAILED_ARGV, limit=LIMIT),
-            host.run(MIRRORS_ARGV, limit=LIMIT),
-            read_usage(host),
-            probe(host, ports),
+        programs = (FAILED_ARGV, MIRRORS_ARGV, USAGE_ARGV, probe_argv(ports))
+        joins, (failed, mirrors, usage, reached) = await asyncio.gather(
+            self._joins(node, host), run_batch(host, programs, limit=2 * LIMIT)
         )
         return NodeSystem(
             node,
@@ -235,8 +234,8 @@ class SystemLooks:
             joins=joins,
             failed=parse_failed(failed.out)[:FAILED_SHOWN] if failed.status == 0 else (),
             mirrors=tuple(str(disk) for disk in parse_mirrors(mirrors.out.decode(errors="replace"))),
-            usage=usage,
-            unreached=unreached(reached)[:FAILED_SHOWN],
+            usage=parse_usage(usage.out.decode(errors="replace")),
+            unreached=unreached(parse_probe(reached.out.decode(errors="replace"), ports))[:FAILED_SHOWN],
         )
 
     async def _with_declared(self, system: NodeSystem) -> NodeSystem:

@@ -23,8 +23,6 @@ K = SignalKind
 
 _DOTS: Final = re.compile(rb"^ *((?:https?|tftp)://[^\s.]+(?:\.[^\s.]++)*)\.{12,} *$")
 """A download without data for over ten seconds: iPXE prints one dot per second (src/core/monojob.c)."""
-_MANY: Final = 3
-"""Fewer lines at once are not worth a search for inert ones."""
 _SEEN_CAP: Final = 4096
 _JOINED_CAP: Final = 4096
 
@@ -156,9 +154,6 @@ class ConsoleReader:
     def on_lines(self, lines: bytes, first: int) -> None:
         """See `LineSink.on_lines`."""
         each = lines.split(b"\n")
-        if len(each) < _MANY:
-            self._one_by_one(each, first)
-            return
         done = 0
         for index, need in _inert(self.rules).others(lines):
             if index > done:

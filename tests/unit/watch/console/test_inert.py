@@ -41,9 +41,11 @@ def signals(chunks):
 @pytest.mark.parametrize(
     "console", [MIXED, CLOCKED, *RECORDED], ids=["mixed", "clocked", *(path.stem for path in RECORDED)]
 )
-def test_whole_console_gives_the_signals_of_its_single_lines(console):
+def test_whole_console_gives_the_signals_of_its_single_lines(console, monkeypatch):
     data = console if isinstance(console, bytes) else console.read_bytes()
-    assert signals([data]) == signals(data.splitlines(keepends=True))
+    whole = signals([data])
+    monkeypatch.setattr(ConsoleReader, "_may_skip", lambda _: False)
+    assert whole == signals(data.splitlines(keepends=True))
 
 
 def test_line_is_judged_once_whatever_its_numbers():
