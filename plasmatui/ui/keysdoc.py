@@ -12,7 +12,7 @@ _HEAD = """# Keys
 This page is generated from the registry of actions (`python -m plasmatui.ui.keysdoc > docs/keys.md`).
 
 Lower-case looks, UPPER-CASE acts: no lower-case letter, Enter, Backspace or Delete ever changes a machine. An acting
-key opens a dialog with the decision and Cancel in focus; tab shows the exact commands. Levels: 1 reversible,
+key opens a dialog with the decision and Cancel in focus; tab shows the steps. Levels: 1 reversible,
 2 disruptive (`y` is ignored for the first 500 ms), 3 destructive (a text must be typed; paste is disabled).
 
 Keys can be changed by id in `keymap.yaml` in the configuration directory (`$XDG_CONFIG_HOME/plasmatui`): several are

@@ -63,7 +63,7 @@ def _seconds(ctx: click.Context, param: click.Parameter, text: str | None) -> fl
     return seconds
 
 
-_PLAN = click.option("--plan", is_flag=True, help="Print the exact commands; do nothing.")
+_PLAN = click.option("--plan", is_flag=True, help="Print the steps, with the commands known beforehand; do nothing.")
 _YES = click.option("--yes", "-y", is_flag=True, help="Do not ask, and stop a node that asks a question later.")
 _CONFIRM = click.option(
     "--confirm",

@@ -211,7 +211,7 @@ ACTIONS: tuple[Action, ...] = (
     _a("operations.next_phase", "right", "Next phase of the node", "phase(1)",
        help="Its steps and their output are below. After the last one: the phase that runs or has failed."),
     _a("operations.previous_phase", "left", "Previous phase of the node", "phase(-1)"),
-    _a("operations.commands", "e", "Show the exact commands of the phase, or the list", "commands"),
+    _a("operations.commands", "e", "Show the planned commands of the phase, or the list", "commands"),
     _a("operations.log", "l tab", "Show the node's whole log, or the list", "log"),
     _a("operations.answer", "Q", "Answer a held node's question ...", "answer", confirm=2, dialog="AnswerDialog",
        footer="answer", word="ops release NUMBER", help="Before data is deleted, you type the node's name."),
