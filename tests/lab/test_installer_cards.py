@@ -20,6 +20,7 @@ from tests.unit.pxe.test_answers import written
 
 pytestmark = [
     pytest.mark.lab,
+    pytest.mark.timeout(660),
     pytest.mark.needs("qemu-system-x86_64"),
     pytest.mark.skipif(
         not os.environ.get("PLASMATUI_LAB_INSTALLER"),
@@ -46,17 +47,20 @@ def test_the_manuals_debian_profile_fetches_its_answers_through_the_card_that_bo
         path = written(tmp_path, "", args=PROFILES["debian"]["install"]["args"])
         text = path.read_text().replace("10.0.100.10,", f"{HOST}, http_port: {server.server_port},")
         path.write_text(text.replace("10.0.100.", "10.0.2."))
-        files["/script"] = fill(load(path), "node01", "T", lambda _: "ssh-ed25519 AAAA", trial=False).script.encode()
+        # By TFTP, since the installer would take a URL from DHCP for its answers.
+        (tmp_path / "script").write_text(
+            fill(load(path), "node01", "T", lambda _: "ssh-ed25519 AAAA", trial=False).script
+        )
         files["/boot/os/linux"] = (NETBOOT / "linux").read_bytes()
         files["/boot/os/initrd"] = (NETBOOT / "initrd.gz").read_bytes()
         threading.Thread(target=server.serve_forever, daemon=True).start()
         words = f"""qemu-system-x86_64 -accel tcg -m 1024 -nodefaults -display none -serial file:{tmp_path}/console
             -netdev user,id=other,net=10.0.3.0/24,restrict=on,ipv6=off -device virtio-net-pci,netdev=other,romfile=
-            -netdev user,id=boot,ipv6=off,bootfile=http://{HOST}:{server.server_port}/script
+            -netdev user,id=boot,ipv6=off,tftp={tmp_path},bootfile=script
             -device virtio-net-pci,netdev=boot,bootindex=1"""
         with subprocess.Popen(words.split(), stdin=subprocess.DEVNULL) as qemu:
             try:
-                wait_for("the request for the answers", lambda: "/answers/node01/T/a.cfg" in asked, 280)
+                wait_for("the request for the answers", lambda: "/answers/node01/T/a.cfg" in asked, 600)
             finally:
                 qemu.kill()
                 server.shutdown()
