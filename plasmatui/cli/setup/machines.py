@@ -28,7 +28,7 @@ from plasmatui.offline.discovery import PORTS, Found, addresses, log_on
 class Rack:
     """The user's machines, each BMC with its login. `imported`: they come from a list or a flake."""
 
-    machines: Sequence[Machine] = ()
+    machines: Sequence[Machine]
     domain: str = ""
     imported: bool = False
 
@@ -36,7 +36,7 @@ class Rack:
 def ask_machines(answers: Answers, questions: Questions) -> Rack:
     def locate(text: str) -> Rack | tuple[Found, ...]:
         if text == NONE:
-            return Rack()
+            return ()
         if os.path.lexists(path := os.path.expanduser(text)) or flake_at(path):
             return _import(path)
         return _search(text, answers)
@@ -47,6 +47,8 @@ def ask_machines(answers: Answers, questions: Questions) -> Rack:
     located = questions.ask("BMC addresses", "--machines", answers.machines, locate)
     if isinstance(located, Rack):
         return replace(located, machines=_with_login(located.machines, answers, questions))
+    if not located:
+        return Rack([Machine(name, "") for name in questions.ask("Names", "--names", answers.names, _names, "node01")])
     found, user, password = _log_in(located, answers, questions)
     show_bmcs(found)
     names = questions.ask("Names", "--names", answers.names, lambda text: _names(text, len(found)), _usual_names(found))
@@ -146,8 +148,10 @@ def _usual_names(found: Sequence[Found]) -> str:
     return fold(f"node{number:0{width}}" for number in range(1, len(found) + 1))
 
 
-def _names(text: str, count: int) -> list[str]:
+def _names(text: str, count: int = 0) -> list[str]:
+    """Return the names of a list of patterns. `count` 0: any number will do."""
     names = [name for pattern in re.findall(r"(?:\[[^]]*\]|[^,\s])+", text) for name in expand(pattern)]
+    count = count or len(names) or 1
     if len(names) != count or len({name.lower() for name in names}) != count:
         raise ValueError(f"found {len(set(names))} different names, expected {count}: one for each machine")
     for name in names:

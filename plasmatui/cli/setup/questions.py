@@ -16,7 +16,7 @@ from plasmatui.text import clean_text
 T = TypeVar("T")
 
 NONE = "none"
-"""The answer for no machines, or no installer."""
+"""The answer for no BMCs, or no installer."""
 
 
 @dataclass(frozen=True)

@@ -178,7 +178,8 @@ def test_a_list_is_imported_with_its_passwords_and_the_user_s_key_stays_in_use(h
 
 
 def test_machines_without_a_bmc_need_no_login(host):
-    assert host.setup("--machines", "none", "--interface", "lan0", "--no-services", "--yes") == 0
+    assert host.setup("--machines", "none", "--names", "a,b", "--interface", "lan0", "--no-services", "--yes") == 0
+    assert (list(load(host.inventory).nodes), load(host.inventory).bmcs) == (["a", "b"], {})
     assert Path(load(host.inventory).pxe.assets, "nixos/installer/initrd").exists()
     assert not host.ran()
 
