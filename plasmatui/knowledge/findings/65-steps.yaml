@@ -32,6 +32,17 @@ findings:
     example:
       - 'chainfire: 2 of 3 voters healthy (node01 in transition); without node02 1 would be left, 2 are needed'
 
+  - id: locked
+    severity: error
+    step_error: true
+    cause: Somebody has locked the node, or an operation on another host has it. The node was left alone.
+    remedy: >-
+      Ask whom the message names. When the node is free, run `plasmatui ops retry NUMBER`. An admin can add
+      `--break-lock`.
+    seen: The node is locked or reserved when its turn comes.
+    example:
+      - 'node07 is locked by anna since 14:02: hands inside; it was not disturbed'
+
   - id: peers
     severity: error
     step_error: true

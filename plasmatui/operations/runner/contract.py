@@ -86,6 +86,9 @@ class Contract:
 
     def contradiction(self, node: str, system: str = "") -> Problem | None:
         """Return why the order might reach another machine than the one that was meant, or None."""
+        return _about(node, self._contradiction(node, system))
+
+    def _contradiction(self, node: str, system: str) -> Problem | None:
         if not self._needs_identity(node):
             return None
         found = self._site.identities.contradictions(node, system)
@@ -97,7 +100,7 @@ class Contract:
             if any(each.proven for each in found)
             else f"; if it is right, plasmatui accept {node} accepts this machine"
         )
-        return Problem(FINDING, f"{node}: {first.text}. Correct the inventory{accept}")
+        return Problem(FINDING, f"{first.text}. Correct the inventory{accept}")
 
     async def another_bmc(self, node: str, since: float) -> Problem | None:
         """Ask the node's BMC which machine it has. Return why that is not the node's, or None.
@@ -115,7 +118,11 @@ class Contract:
 
     def objection(self, node: str, system: str = "") -> Problem | None:
         """Return why the order must not be carried out on a node, whatever was confirmed, or None."""
-        if (problem := self.contradiction(node, system)) is not None:
+        return _about(node, self.obstacle(node, system))
+
+    def obstacle(self, node: str, system: str = "") -> Problem | None:
+        """As `objection`, in words that do not begin with the node's name."""
+        if (problem := self._contradiction(node, system)) is not None:
             return problem
         if not self._kind.vacant or self._retry or node not in self._uses:
             return None
@@ -124,7 +131,7 @@ class Contract:
         ):
             return None
         ways = f"plasmatui reprovision {node} drains and reinstalls it; if it is dead or off: plasmatui replace {node}"
-        return Problem("refused", f"{node}: it is in use ({reason}), so nothing is installed over it: {ways}")
+        return Problem("refused", f"it is in use ({reason}), so nothing is installed over it: {ways}")
 
     def described(self, plan: NodePlan) -> NodePlan:
         """Return a node's plan with its basis, and with a summary if it disturbs the node."""
@@ -209,6 +216,10 @@ class Contract:
             steps = self._kind.steps(self.order, node, self._neutral) if node in inventory.nodes else ()
             known = self._steps[node] = self.order, inventory, steps
         return known[2]
+
+
+def _about(node: str, problem: Problem | None) -> Problem | None:
+    return problem and Problem(problem.id, f"{node}: {problem.message}")
 
 
 def running_of(state: NodeState) -> str:

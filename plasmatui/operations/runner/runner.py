@@ -156,10 +156,10 @@ class Runner:
         claims = self._claims(order, bases)
         found: dict[str, list[str]] = {}
         for node, basis in bases.items():
-            objection, claim = contract.objection(node), claims[node]
+            objection, claim = contract.obstacle(node), claims[node]
             if basis.behind and claim.access is Access.WAITS:  # that operation may be changing the system
                 basis = msgspec.structs.replace(basis, running="")
-            texts = (objection.message.removeprefix(f"{node}: "),) if objection else contract.differences(node, basis)
+            texts = (objection.message,) if objection else contract.differences(node, basis)
             for text in (*texts, *self._queue_differences(order, node, basis, claim)):
                 found.setdefault(text, []).append(node)
         return tuple(f"{fold(nodes)}: {text}" for text, nodes in found.items())

@@ -140,7 +140,9 @@ def test_power_change(cli: Cli, engine: FakeEngine, action: PowerAction) -> None
     outcome = cli("power", action, "node[01-02]", "--yes")
     after = "off" if action in (PowerAction.OFF, PowerAction.SOFT) else "on"
     assert (outcome.code, outcome.out) == (0, f"node[01-02]: off -> {after}\n")
-    assert engine.asked(wire.StartOrder) == [wire.StartOrder(PowerOrder(action), ("node01", "node02"), POLICY)]
+    assert engine.asked(wire.StartOrder) == [
+        wire.StartOrder(PowerOrder(action), ("node01", "node02"), POLICY, attached=True)
+    ]
 
 
 def test_power_change_json(cli: Cli, engine: FakeEngine) -> None:
