@@ -62,14 +62,34 @@ async def test_a_node_that_another_engine_has_taken_is_not_wiped(booted, monkeyp
     assert await outcome(booted) == {"n1": (FAILED, "refused", "boot"), "n2": (DONE, "", "boot", "wipe")}
 
 
-async def test_a_lock_keeps_out_an_order_that_an_earlier_version_left_waiting(monkeypatch) -> None:
-    """It has no plan to compare the lock with."""
-    world = World()
+@pytest.fixture
+async def locked(monkeypatch: pytest.MonkeyPatch):
+    """A rig, and the set of its nodes that somebody has locked."""
+    world, nodes = World(), set()
     monkeypatch.setitem(kinds.KINDS, type(ORDER), Kind(world.act, world.steps, lambda _: 3, bmc=False, verb="wipe"))
     rig = Rig(world)
-    rig.site = replace(rig.site, locked=lambda nodes, _: "olga has locked it" if "n1" in nodes else "")
+    rig.site = replace(rig.site, locked=lambda asked, _: "olga has locked it" if nodes & set(asked) else "")
     rig.runner = Runner(rig.site, MemoryLocks(), pace=Pace)
-    nodes = tuple(NodeRecord(name, OperationState.WAITING) for name in ("n1", "n2"))
-    rig.runner.resume(OperationRecord(1, ORDER, "anna", "cli", 1.0, OperationState.WAITING, nodes, Pace()), 5.0)
+    yield rig, nodes
+    await rig.runner.close(0.1)
+
+
+async def test_a_node_that_is_locked_while_it_is_prepared_is_not_wiped(locked) -> None:
+    rig, nodes = locked
+    prepared = rig.world.gates["prepare"] = asyncio.Event()
+    rig.runner.start(ORDER, ("n1", "n2"), "anna")
+    await until(lambda: rig.world.running == {"n1", "n2"})
+    nodes.add("n1")
+    prepared.set()
     assert [node.error for node in (await rig.ended()).nodes] == ["locked", ""]
-    assert list(world.done) == ["n2"]
+    assert list(rig.world.done) == ["n2"]
+
+
+async def test_a_lock_keeps_out_an_order_that_an_earlier_version_left_waiting(locked) -> None:
+    """It has no plan to compare the lock with."""
+    rig, nodes = locked
+    nodes.add("n1")
+    rows = tuple(NodeRecord(name, OperationState.WAITING) for name in ("n1", "n2"))
+    rig.runner.resume(OperationRecord(1, ORDER, "anna", "cli", 1.0, OperationState.WAITING, rows, Pace()), 5.0)
+    assert [node.error for node in (await rig.ended()).nodes] == ["locked", ""]
+    assert list(rig.world.done) == ["n2"]

@@ -11,7 +11,9 @@ import pytest
 
 from plasmatui.certs.sshkeys import make_key, public_half
 from plasmatui.inventory.loader import load
+from plasmatui.inventory.text.edit import EditError
 from plasmatui.pxe.builtin.status import Fault, Status
+from plasmatui.setup.files import Files
 from plasmatui.setup.flake import DisksError, read_candidates
 from plasmatui.setup.missing import Missing, find_missing
 from plasmatui.setup.services import ENGINE, SERVE, Services
@@ -242,3 +244,11 @@ def test_systemd_reads_units_with_odd_paths(tmp_path):
     verify = ["env", "SYSTEMD_LOG_LEVEL=debug", "systemd-analyze", "verify", tmp_path / ENGINE, tmp_path / SERVE]
     done = subprocess.run(verify, capture_output=True, text=True, check=True)
     assert r'my \"rack\" 100% \$\$HOME\\/inventory.yaml" serve' in done.stdout
+
+
+def test_an_inventory_that_appears_during_the_questions_is_not_replaced(host):
+    files = Files(host.inventory)
+    write_own(host)
+    with pytest.raises(EditError):
+        files.create_inventory(OWN.replace("mine", "theirs"))
+    assert (host.inventory.read_text(), files.owns(host.inventory)) == (OWN, False)
