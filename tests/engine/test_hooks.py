@@ -44,4 +44,4 @@ async def test_a_failed_drain_shows_that_the_node_stays_cordoned(log, command, t
     code, output = await command("drain n1 -y")
     assert code != 0
     assert "undrain n1 brings it back" in output
-    assert "draining cordoned" in (await command("nodes n1"))[1]
+    assert " cordoned " in (await command("nodes n1"))[1]

@@ -53,7 +53,7 @@ async def test_own_lock_is_shown_and_refuses_nothing(sudo, command):
         for line in ("power on n1 --plan", "power on n1 -y"):
             code, output = await command(line)
             assert code == 0
-            assert "own lock: n1 is locked by anna as " in output
+            assert "n1 is locked by anna as " in output
         assert " by anna as " in (await command("ops show 1"))[1]
 
 

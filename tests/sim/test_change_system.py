@@ -185,6 +185,7 @@ def test_drained_node_stays_drained_and_its_services_are_judged(rack, operator, 
     assert not ended()
 
 
+@pytest.mark.needs("ssh")
 def test_copied_system_survives_garbage_collection_and_is_released_afterwards(rack, operator):
     first, second = workers(rack, uefi=True)[0], workers(rack, uefi=False)[0]
     version = release(rack, next(DAYS), system_of(rack, first).booted.kernel)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import msgspec
+import pytest
 
 from plasmatui.model import wire
 from plasmatui.model.operation import Pace, ProvisionOrder, ReprovisionOrder
@@ -118,6 +119,7 @@ BAD = {
 }
 
 
+@pytest.mark.slow
 def test_twelve_nodes_and_four_that_fail() -> None:
     """Five at once; nothing waits for those that fail."""
     nodes = [f"node{number:02}" for number in range(1, 13)]

@@ -215,6 +215,7 @@ class Bmcs:
             if time.monotonic() >= end:
                 return False
             await asyncio.sleep(0.05)
+        self._look()  # as the real fleet does: whoever waited finds the new state in the engine
         return True
 
     async def query(self, node: str, what: str) -> wire.NodeAnswer:

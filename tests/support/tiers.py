@@ -41,8 +41,10 @@ LEFT_OUT = (
         ),
     ),
     Group(
-        "more cases of updates, backups and rotated certificates",
-        paths=_files("sim", "update update_boots update_engine backup cert_rotation"),
+        "more cases of updates, installers, boot logs, backups and rotated keys",
+        paths=_files(
+            "sim", "update update_boots update_engine provision_answers boot_evidence backup cert_rotation key_rotation"
+        ),
     ),
     Group(
         "views of the screen that change no machine",
@@ -50,13 +52,17 @@ LEFT_OUT = (
             TESTS / "ui/widgets",
             *_files(
                 "ui",
-                """boot consoles documented_keys frames health keys large link logs monkey mouse narrowing nodes pxe
-                small snapshots themes timeline toasts tour travel typing view_errors""",
+                """boot cockpit commandline consoles documented_keys first_steps frames health keeping keys large link
+                logs monkey mouse narrowing nodes pxe small snapshots themes timeline toasts tour travel typing
+                view_errors""",
             ),
         ),
     ),
     Group("the simulator's own tests", paths=(TESTS / "unit/sim",)),
-    Group("fuzzing", paths=(TESTS / "fuzz",)),
+    Group(
+        "fuzzing, imports from other tools, and building the package",
+        paths=(TESTS / "fuzz", TESTS / "unit/importing", TESTS / "unit/packaging/test_wheel.py"),
+    ),
     Group("single tests that are marked as slow", ("slow",)),
 )
 
@@ -66,7 +72,7 @@ RETRIES = 3
 LONGEST = (
     *_files("lab", "cluster_ceph cluster_kubernetes cluster_slurm node_update node_rollback node_drain pxe_boots"),
     *_files("sim", "engine_killed_anywhere mistakes bad_days two_engines new_rack engine_killed change_system"),
-    *_files("sim", "provision etcd update update_boots boot_watch voters_die"),
+    *_files("sim", "provision way_back etcd update update_boots boot_watch voters_die"),
     *_files("pty", "survival terminals hostile_screen"),
     *_files("lab", "sushy_emulator pxe_servers"),
     *_files("ui", "system_orders operations"),

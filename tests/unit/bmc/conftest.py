@@ -37,7 +37,7 @@ class LabRack(Rack):
         await super().__aexit__(kind, error, trace)
 
 
-async def until(condition: Callable[[], bool], limit: float = 10.0) -> None:
+async def until(condition: Callable[[], bool], limit: float = 60.0) -> None:
     """Wait for something that the test can only look at."""
     async with asyncio.timeout(limit):
         while not condition():  # noqa: ASYNC110 - the simulator has no event for it

@@ -23,6 +23,8 @@ from plasmatui.bmc.lines.telnet import BREAK, Telnet
 from plasmatui.model.words import ConsoleStatus, Power
 from tests.unit.bmc.conftest import until
 
+pytestmark = pytest.mark.real_time
+
 SER2NET = bytes.fromhex("fffb03 fffd03 fffb01 fffe01 fffd00 fffb00")
 """What ser2net says first: it will echo and send binary data, and asks for the same."""
 

@@ -15,6 +15,8 @@ from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.words import Power, PowerAction
 from tests.unit.bmc.conftest import until
 
+pytestmark = pytest.mark.real_time
+
 NO_COMMANDS = PowerCommands((), (), ())
 
 

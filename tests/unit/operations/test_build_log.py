@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from plasmatui.operations.install import flake
+from plasmatui.operations.install import nix_calls
 
 
 class Listener:
@@ -29,7 +29,7 @@ class Listener:
 
 async def run(listener: Listener, script: str) -> None:
     async with asyncio.timeout(20):
-        await flake._logged(("/bin/sh", "-c", script), dict(os.environ), listener)
+        await nix_calls.Nix("n1", None, listener, env=dict(os.environ))._run(("/bin/sh", "-c", script))
 
 
 async def test_lines_come_while_the_program_runs(tmp_path: Path) -> None:
@@ -41,7 +41,7 @@ async def test_lines_come_while_the_program_runs(tmp_path: Path) -> None:
 async def test_of_very_long_output_the_beginning_and_the_end_are_logged(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(flake, "MOST_LIVE", 10)
+    monkeypatch.setattr(nix_calls, "MAX_LIVE_LINES", 10)
     listener = Listener(tmp_path / "go")
     await run(listener, "for i in $(seq 200); do echo line $i >&2; done")
     assert listener.lines[:9] == [f"line {i}" for i in range(1, 10)]

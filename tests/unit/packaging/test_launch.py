@@ -39,4 +39,6 @@ def test_engine_starts_although_the_interpreter_has_no_libraries(tmp_path):
 
 def test_no_other_module_starts_the_interpreter():
     sources = Path(plasmatui.__file__).parent
-    assert [file.name for file in sources.rglob("*.py") if "sys.executable" in file.read_text()] == ["launch.py"]
+    found = {str(file.relative_to(sources)) for file in sources.rglob("*.py") if "sys.executable" in file.read_text()}
+    # A unit of systemd outlives upgrades, so it cannot keep today's path of the libraries.
+    assert found - {"setup/services.py"} == {"base/launch.py"}

@@ -150,6 +150,7 @@ async def test_bmc_that_demands_a_new_password_gets_it_and_never_quotes_it(stub,
 
 
 @pytest.mark.real_time
+@pytest.mark.needs("ssh")
 async def test_redfish_goes_through_the_jump_host(stub, certificate, tmp_path, monkeypatch):
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.delenv("SSH_AUTH_SOCK", raising=False)
