@@ -117,7 +117,10 @@ def test_named_node_that_is_off_is_not_healthy(rack, operator):
 
 
 @pytest.mark.slow
-def test_rollback_takes_parallel_as_batch(rack):
+def test_rollback_with_parallel_takes_that_many_at_once(rack):
+    time.sleep(30)  # nodes that are not healthy yet would go first
     done = rack.cli("rollback", "node[04-06]", "--parallel", "3", "--plan", "--json")
-    assert [node["consequences"]["wave"] for node in done.json()["nodes"].values()] == [1, 2, 2]
+    assert [node["consequences"]["wave"] for node in done.json()["nodes"].values()] == [1, 1, 1], [
+        node["notes"] for node in done.json()["nodes"].values()
+    ]
     assert "ignoring" not in done.err

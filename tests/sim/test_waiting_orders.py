@@ -118,10 +118,10 @@ def test_node_that_waits_for_its_window_is_free_for_others(rack, operator, resta
     reboot = at(operator, operator.start(RebootOrder(soak=1), NODE), "wait-turn")
     drain = operator.start(DrainOrder(), NODE)
     operator.wait(drain, "the drain", lambda record: record.nodes[0].disturbed)
+    open_window()
     if restart:
         rack.stop_engine(signal.SIGKILL)
         rack.engine()
-    open_window()
     first, second = operator.ended(drain), operator.ended(reboot)
     assert (first.state, second.state, boots(rack)) == (DONE, DONE, before + 1), (told(first), told(second))
     assert first.end <= step_of(second.nodes[0], "reboot").begin

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import dataclasses
 import itertools
 from collections.abc import Callable
 from typing import TYPE_CHECKING
@@ -42,11 +41,8 @@ def give_order(settings: Settings, order: Order, node_set: str, options: OrderOp
     """
     if not options.plan:
         require_writable(settings)
-    if isinstance(order, RollbackOrder) and options.parallel and order.batch == 1 and order.turns(1):
-        order, options = (
-            msgspec.structs.replace(order, batch=options.parallel),
-            dataclasses.replace(options, parallel=None),
-        )
+    if isinstance(order, RollbackOrder) and options.parallel and order.batch in (1, options.parallel):
+        order = msgspec.structs.replace(order, batch=options.parallel, canary=options.parallel == 1)
     warn_of_unused_pace(order, options)
     plan = run_async(_plan(settings, order, node_set, options))
     if options.plan:
@@ -65,9 +61,9 @@ def warn_of_unused_pace(order: Order, options: OrderOptions) -> None:
     """Name the pace options that have no effect, because the order's nodes take turns."""
     if not (turns := order.turns(1)):
         return
-    copies = order.turns(1) != order.turns(2)
+    used = order.turns(1) != order.turns(2) or (isinstance(order, RollbackOrder) and order.batch == options.parallel)
     given = {
-        "--parallel": None if copies else options.parallel,
+        "--parallel": None if used else options.parallel,
         "--stagger": options.stagger,
         "--per-rack": options.per_rack,
     }

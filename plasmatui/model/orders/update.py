@@ -140,7 +140,7 @@ class RollbackOrder(BaseOrder, frozen=True, tag="rollback"):
     """Return SET to an earlier generation of its system.
 
     It is tried as in an update: one node after the other, drained, and with a way back. Unhealthy nodes go first and at
-    once. No maintenance window is waited for. --parallel N is the same as --batch N.
+    once. No maintenance window is waited for. --parallel N is --batch N without a first node alone.
     """
 
     to: Annotated[
@@ -177,11 +177,15 @@ class RollbackOrder(BaseOrder, frozen=True, tag="rollback"):
     """Nodes with pods or jobs, which come after the empty ones, filled in by the plan."""
     targets: tuple[RollbackTarget, ...] = ()
     """What each node returns to, filled in by the plan. It stays the same in a new plan and in a retry."""
+    canary: bool = True
+    """False for `--parallel N`, which takes N nodes at once from the start."""
     without_way_back: WithoutWayBack = False
 
     def turns(self, copies: int) -> str:
         """See `BaseOrder.turns`."""
-        return "" if self.next_boot and not self.reboot else _turns(self.batch)
+        if self.next_boot and not self.reboot:
+            return ""
+        return _turns(self.batch) if self.canary else f"{self.batch} workers at a time, voters one by one"
 
     def brief(self) -> str:
         return f"rollback to {self.to}" if self.to else "rollback"

@@ -66,7 +66,8 @@ def waves_of(order: UpdateOrder | RebootOrder | RollbackOrder, nodes: tuple[str,
     later = tuple(node for node in ill if node not in voters)[1:]
     first = tuple(node for node in ill if node not in later)
     others = sorted((node for node in nodes if node not in ill), key=frozenset(order.busy).__contains__)
-    return (*filter(None, (first, later)), *waves(others, voters, order.leaders, order.batch))
+    canary = not isinstance(order, RollbackOrder) or order.canary
+    return (*filter(None, (first, later)), *waves(others, voters, order.leaders, order.batch, canary=canary))
 
 
 def is_canary(work: NodeWork) -> bool:

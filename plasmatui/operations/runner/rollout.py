@@ -17,15 +17,17 @@ RENEWED: Final = 1.0
 """Seconds after which a waiting node reports again what it waits for."""
 
 
-def waves(nodes: Sequence[str], voters: Collection[str], leaders: Collection[str], batch: int) -> Waves:
-    """Group nodes into waves: first one non-voter alone as the canary, then the other non-voters in groups of
-    `batch`, then the voters one by one, raft leaders last. Within that, keep the order of `nodes`."""
+def waves(
+    nodes: Sequence[str], voters: Collection[str], leaders: Collection[str], batch: int, *, canary: bool = True
+) -> Waves:
+    """Group nodes into waves: first one non-voter alone if there is a `canary`, then the other non-voters in
+    groups of `batch`, then the voters one by one, raft leaders last. Within that, keep the order of `nodes`."""
     workers = [node for node in nodes if node not in voters]
     voting = sorted((node for node in nodes if node in voters), key=lambda node: node in leaders)
-    rest = workers[1:]
+    first, rest = (workers[:1], workers[1:]) if canary else ([], workers)
     size = max(1, batch)
     batches = [tuple(rest[begin : begin + size]) for begin in range(0, len(rest), size)]
-    return (*(tuple(workers[:1]),) * bool(workers), *batches, *((node,) for node in voting))
+    return (*(tuple(first),) * bool(first), *batches, *((node,) for node in voting))
 
 
 class Turns:
