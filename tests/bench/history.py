@@ -68,18 +68,18 @@ async def updates(report: Report) -> None:
 
 
 async def year(report: Report) -> None:
-    """Each day an update of all nodes, and each week a power cycle of all at once, followed by a new client."""
+    """Each day an update of all nodes, and each week all are switched off and on at once. Each order has a new client."""
     with _site(FEW) as inventory:
         async with _engine(inventory, "short"):
             await _order(inventory, UpdateOrder(batch=10), FEW)
         first = await _start_and_nodes(inventory)
         async with _engine(inventory, "short") as pid:
             held = {}
-            await _order(inventory, PowerOrder(PowerAction.ON), FEW)
             for day in range(1, DAYS + 1):
                 await _order(inventory, UpdateOrder(batch=25), FEW)
                 if day % 7 == 0:
-                    await _order(inventory, PowerOrder(PowerAction.CYCLE), FEW)
+                    await _order(inventory, PowerOrder(PowerAction.OFF), FEW)
+                    await _order(inventory, PowerOrder(PowerAction.ON), FEW)
                 if day in (DAYS // 2, DAYS):
                     disk = sum(each.stat().st_size for each in engine_paths(inventory).state.rglob("*")) / 1e6
                     held[day] = (resident_mb(pid), len(os.listdir(f"/proc/{pid}/fd")), disk)

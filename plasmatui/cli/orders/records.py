@@ -43,7 +43,9 @@ def print_outcome(
     """Print the outcome of every node and return the exit code."""
     records = {node.node: node for node in record.nodes}
     for skipped in plan.nodes if plan is not None else ():
-        if skipped.skipped and skipped.node not in records:
+        # A BMC that the plan found dead may be tried again at the start. The engine then only knows "left out".
+        known = records.get(skipped.node)
+        if skipped.skipped and (known is None or (skipped.error and known.error == "refused")):
             records[skipped.node] = NodeRecord(
                 skipped.node, OperationState.FAILED, error=skipped.error or SKIPPED, message=skipped.skipped
             )
