@@ -270,7 +270,7 @@ def _mark_failed(reading: Reading, stage: Stage, evidence: list[Signal]) -> None
         if stage is Stage.INITRD_START and stage in spans and spans[stage].done:
             stage = Stage.INSTALLER_UP
         if stage not in spans and (reading.network or stage is not Stage.INSTALLER_UP):
-            spans[stage] = Span(stage)
+            spans[stage] = Span(stage, tries=1)
             spans[stage].see(evidence[-1], reading.facts.order)
     if stage in spans and not spans[stage].done:
         spans[stage].failed = True
