@@ -217,6 +217,7 @@ class ClusterClients:
         held, name = await self._open(node, known), self.host_name(node)
         headers = {"Accept-Encoding": "identity"} | ({"Authorization": f"Bearer {token}"} if token else {})
         url = self.etcd_url(node, service) + path
+        sent.note(f"{method} {path} to {service} on {node}")
         try:
             async with (
                 httpx.AsyncClient(verify=held.context, trust_env=False, timeout=_STREAM_TIMEOUT) as http,

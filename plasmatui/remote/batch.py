@@ -8,6 +8,7 @@ import shlex
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
+from plasmatui.base import sent
 from plasmatui.model.command import CommandError, CommandFailedError, Completed
 from plasmatui.text import last_lines
 
@@ -42,9 +43,16 @@ async def run_batch(
         + ("; test $s = 0 || exit 0" if isinstance(argv, Guard) else "")
         for argv in programs
     )
-    ran = await host.run(("sh", "-c", script), limit=limit, sudo=sudo, check=True)
-    parts = re.split(rf"\n{end} (\d{{1,3}})\n".encode(), ran.out)
-    outputs = list(zip(parts[1::2], parts[::2], strict=False))
+    begun = len(programs)
+    try:
+        with sent.listening(None):  # the audit gets the programs, not the script around them
+            ran = await host.run(("sh", "-c", script), limit=limit, sudo=sudo, check=True)
+        parts = re.split(rf"\n{end} (\d{{1,3}})\n".encode(), ran.out)
+        outputs = list(zip(parts[1::2], parts[::2], strict=False))
+        begun = len(outputs)
+    finally:
+        for argv in programs[:begun]:
+            sent.note(argv, host=host.node)
     # Only the end of standard error is kept.
     errors = ([b""] * len(outputs) + ran.err.split(f"{end}\n".encode())[:-1])[-len(outputs) :]
     results = [Completed(int(status), out, err) for (status, out), err in zip(outputs, errors, strict=False)]

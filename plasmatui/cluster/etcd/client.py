@@ -17,6 +17,7 @@ from typing import Any, Final, TypeAlias
 
 import httpx
 
+from plasmatui.base import sent
 from plasmatui.base.tls import causes, verified
 from plasmatui.cluster.certificate import end as certificate_end
 from plasmatui.text import clean_line
@@ -127,6 +128,8 @@ class EtcdClient:
         """
         changing = path not in _READS if changes is None else changes
         seconds = limit if limit is not None else WRITE_LIMIT if changing else READ_LIMIT
+        if changing:
+            sent.note(f"POST /v3/{path}")
         last = EtcdError("no endpoint is given")
         for member in [endpoint.rstrip("/")] if endpoint else list(self.endpoints):
             try:

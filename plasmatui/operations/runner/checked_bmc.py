@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
 
+from plasmatui.base import sent
 from plasmatui.bmc.controller import Controller
 from plasmatui.model.bmc import BootDevice
 from plasmatui.model.words import PowerAction
@@ -17,12 +18,16 @@ class CheckedBmc:
         self._check = check
 
     async def order_power(self, action: PowerAction) -> str:
-        await self._check()
+        await self._checked()
         return await self._controller.order_power(action)
 
     async def set_boot_device(self, boot: BootDevice) -> None:
-        await self._check()
+        await self._checked()
         await self._controller.set_boot_device(boot)
+
+    async def _checked(self) -> None:
+        with sent.listening(None):  # what the check reads is not the step's command
+            await self._check()
 
     def __getattr__(self, name: str) -> object:
         return getattr(self._controller, name)

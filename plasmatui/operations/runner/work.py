@@ -15,6 +15,7 @@ from typing import Final, TypeVar, cast
 
 import msgspec
 
+from plasmatui.base import sent
 from plasmatui.bmc.controller import BmcError, Controller
 from plasmatui.model.command import CommandError
 from plasmatui.model.event import Payload
@@ -47,12 +48,30 @@ T = TypeVar("T")
 PROGRESS_PACE: Final = 0.5
 """Seconds between two reports of a step's progress."""
 
+MAX_SENT: Final = 100
+"""Different commands of one step that the audit gets."""
+
 _QUOTING: Final = frozenset({"message", "evidence", "question"})
 """Fields of a record that may quote the output of a program."""
 
 
 async def _not_done() -> bool:
     return False
+
+
+class _Sent:
+    """The commands that one step has sent, each once: a drain repeats its own for hours."""
+
+    def __init__(self) -> None:
+        self._commands: dict[str, None] = {}
+
+    def add(self, command: str) -> None:
+        if len(self._commands) < MAX_SENT:
+            self._commands[command] = None
+
+    def take(self) -> str:
+        commands, self._commands = self._commands, {}
+        return "; ".join(commands) + ("; ..." if len(commands) == MAX_SENT else "")
 
 
 class NodeWork:
@@ -111,6 +130,7 @@ class NodeWork:
         self.former_boot: int | None = None
         self.destroyed = False
         self._met: set[str] = set()
+        self._sent = _Sent()
         self._check = TurnCheck(self.node, site, context, self._ask_about_difference)
         self._untouched = not any(self.history.was_begun(step.id) for step in steps if step.disruptive or step.destroys)
         self._guard = GuardCheck(
@@ -249,7 +269,8 @@ class NodeWork:
         the guard."""
 
         async def confirm_and_do() -> object:
-            refused = await self.site.coordinator.confirm(self.node, self.number, destroys=step.destroys)
+            with sent.listening(None):
+                refused = await self.site.coordinator.confirm(self.node, self.number, destroys=step.destroys)
             if refused and not self._context.override:
                 raise NodeFailedError("refused", f"{self.node}: {step.text} is not begun: {refused}")
             with fenced(self.node, self.site.coordinator.token(self.node)):
@@ -305,7 +326,7 @@ class NodeWork:
         steps = list(self.record.steps)
         index = max(index for index, step in enumerate(steps) if step.id == id_)
         encoded = msgspec.json.encode(value).decode()
-        steps[index] = msgspec.structs.replace(steps[index], value=encoded, message=clean_text(message))
+        steps[index] = msgspec.structs.replace(steps[index], value=encoded, message=clean_text(message, own=True))
         self.update(steps=tuple(steps))
 
     def recall(self, id_: str, kind: type[T]) -> T | None:
@@ -444,9 +465,10 @@ class NodeWork:
                 )
                 raise NodeFailedError("journal", text)
             async with self._guard.watched(step.limit, self._at_risk), asyncio.timeout(step.limit) as self._limit:
-                return await do()
+                with sent.listening(self._sent.add if acts else None):
+                    return await do()
         except (BmcError, CommandError) as error:
-            raise self._failed(started, error.id, clean_line(error.message), acts) from None
+            raise self._failed(started, error.id, clean_line(error.message, own=True), acts) from None
         except NodeFailedError as error:
             raise self._failed(started, error.id, error.message, acts, error.evidence, error.remedy) from None
         except NodeLeftError as error:
@@ -681,7 +703,9 @@ class NodeWork:
         """Change the node's record ("before", "after", "message" ...)."""
         for name in fields.keys() & _QUOTING:
             value = fields[name]
-            fields[name] = tuple(map(clean_text, value)) if isinstance(value, tuple) else clean_text(str(value))
+            fields[name] = (
+                tuple(map(clean_text, value)) if isinstance(value, tuple) else clean_text(str(value), own=True)
+            )
         self.record = msgspec.structs.replace(self.record, **fields)
         self._context.keep(self.whole)
 
@@ -721,7 +745,9 @@ class NodeWork:
     def amend(self, result: StepResult, message: str) -> None:
         """Correct the result of the last step: it ran, but found something that changes the result."""
         *others, last = self.record.steps
-        self.update(steps=(*others, msgspec.structs.replace(last, result=result, message=clean_text(message))))
+        self.update(
+            steps=(*others, msgspec.structs.replace(last, result=result, message=clean_text(message, own=True)))
+        )
 
     def progress(self, text: str, percent: float | None = None) -> None:
         """Show what the running step does now. Sent at most twice a second."""
@@ -730,7 +756,7 @@ class NodeWork:
             return
         *others, last = self.record.steps
         self._said = text
-        text = clean_line(f"{self._risk}; {text}" if self._risk and text else self._risk or text, 200)
+        text = clean_line(f"{self._risk}; {text}" if self._risk and text else self._risk or text, 200, own=True)
         if (last.progress, last.percent) == (text, percent):
             return
         self._reported = now
@@ -787,13 +813,13 @@ class NodeWork:
 
     def _end(self, started: StepRecord, result: StepResult, message: str) -> None:
         last = self.record.steps[-1]
-        ended = msgspec.structs.replace(last, end=time.time(), result=result, message=clean_text(message))
+        ended = msgspec.structs.replace(last, end=time.time(), result=result, message=clean_text(message, own=True))
         self.update(steps=(*self.record.steps[:-1], ended))
 
     def _audit(self, step: Step, result: str) -> None:
-        self.site.ledger.audit(
-            self.by, self.node, step.command, clean_text(result), origin=self._context.origin, operation=self.number
-        )
+        """Audit what a step has sent. If that is nothing, or went a way that notes nothing, its plan stands for it."""
+        text, result = self._sent.take() or step.command, clean_text(result, own=True)
+        self.site.ledger.audit(self.by, self.node, text, result, origin=self._context.origin, operation=self.number)
 
     def _last_step(self) -> str:
         return f'"{self.record.steps[-1].text}"' if self.record.steps else "the beginning"

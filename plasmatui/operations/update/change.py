@@ -13,7 +13,7 @@ from collections.abc import AsyncIterator
 import msgspec
 
 from plasmatui.model import consequences
-from plasmatui.model.command import CommandError
+from plasmatui.model.command import CommandError, shown
 from plasmatui.model.consequences import Reboot
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Effect, Phase
@@ -156,6 +156,7 @@ async def _unpin(work: NodeWork) -> None:
     if system(work).connected or not work.committed:  # a node that was lost would only make the order wait
         with work.uncancelled(), contextlib.suppress(CommandError):
             await system(work).run(history.UNPIN_ARGV, limit=LIMIT)
+            work.audit(f"ssh {work.node} {shown(history.UNPIN_ARGV)}", before="", after="")
 
 
 async def change_system(
