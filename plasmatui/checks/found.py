@@ -8,6 +8,7 @@ from typing import Final
 
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.checks import CheckState
+from plasmatui.model.words import without_node
 from plasmatui.text import clean_line
 
 OK, WARNING, FAILED = CheckState.OK, CheckState.WARNING, CheckState.FAILED
@@ -47,7 +48,7 @@ def together(found: Mapping[str, Found], well: str, nothing: str) -> Found:
         reasons = dict.fromkeys(each.reason for each in found.values() if each.reason)
         return skipped("; ".join(list(reasons)[:3]) or nothing)
     wrong = {
-        name: replace(each, reason=each.reason.removeprefix(f"{name}: "))
+        name: replace(each, reason=without_node(each.reason, name))
         for name, each in looked.items()
         if each.state is not OK
     }

@@ -5,6 +5,8 @@ from enum import StrEnum
 
 import msgspec
 
+from plasmatui.model.words import without_node
+
 
 class Identity(msgspec.Struct, frozen=True):
     """What one source says about which machine this is.
@@ -103,7 +105,7 @@ class WorkloadFacts(msgspec.Struct, frozen=True):
     def state(self) -> str:
         """All but the work, in words: "idle+drain, cordoned by ada: bad DIMM"."""
         words = ", ".join(filter(None, (self.status, self.cordoned_by and f"cordoned by {self.cordoned_by}")))
-        return self.problem.removeprefix(f"{self.service}: ") or ": ".join(filter(None, (words, self.reason)))
+        return without_node(self.problem, self.service) or ": ".join(filter(None, (words, self.reason)))
 
     @property
     def load(self) -> str:

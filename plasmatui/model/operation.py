@@ -230,11 +230,6 @@ class Origin(msgspec.Struct, frozen=True):
     login: str | None = None
 
 
-def without_node(text: str, node: str) -> str:
-    """Return a message for a place that names its node already. Messages begin with the name, for logs and scripts."""
-    return text.removeprefix(f"{node}: ")
-
-
 def login_suffix(login: str) -> str:
     """Return the end of `Origin.client` that names a login. The audit log stores and finds it in this form."""
     return f", login {login}"

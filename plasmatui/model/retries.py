@@ -7,7 +7,7 @@ from collections.abc import Mapping
 import msgspec
 
 from plasmatui.model.operation import NodePlan, NodeRecord, OperationRecord, Order, Plan, UnknownOrder
-from plasmatui.model.words import OperationState, StepResult
+from plasmatui.model.words import OperationState, StepResult, without_node
 
 
 def failed_nodes(record: OperationRecord) -> tuple[NodeRecord, ...]:
@@ -40,7 +40,7 @@ def plan_of_retry(plan: Plan, failed: Mapping[str, NodeRecord], number: int) -> 
         done = {step.id for step in failed[node.node].steps if step.result is StepResult.DONE} & destroys
         notes = [*node.notes, *(f"{id_} was done before and is not done again" for id_ in sorted(done))]
         if node.skipped:
-            notes.append(f"not ready now: {node.skipped.removeprefix(f'{node.node}: ')}")
+            notes.append(f"not ready now: {without_node(node.skipped, node.node)}")
         kept = plan.confirm < 3 or (bool(done) and done == destroys)
         if not kept:
             wiped.append(node.node)

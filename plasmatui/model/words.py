@@ -1,4 +1,4 @@
-"""Enumerations that code, screen, command line and journal share."""
+"""Enumerations and wording that code, screen, command line and journal share."""
 
 from __future__ import annotations
 
@@ -203,3 +203,8 @@ class Severity(StrEnum):
     INFO = "info"
     WARNING = "warning"
     ERROR = "error"
+
+
+def without_node(text: str, node: str) -> str:
+    """Return a message for a place that names its node already. Messages begin with the name, for logs and scripts."""
+    return text.removeprefix(f"{node}: ")

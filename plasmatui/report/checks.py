@@ -7,7 +7,7 @@ from collections.abc import Iterable, Sequence
 
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.checks import CheckAnswer, CheckState
-from plasmatui.model.operation import without_node
+from plasmatui.model.words import without_node
 from plasmatui.report import glyphs
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import Part, TextLine, text_line

@@ -12,11 +12,11 @@ from msgspec.structs import replace
 from plasmatui import units
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.consequences import Change, Consequences, Loss, Reboot, WayBack, Work
-from plasmatui.model.operation import NodePlan, NodeRecord, Plan, Summary, without_node
+from plasmatui.model.operation import NodePlan, NodeRecord, Plan, Summary
 from plasmatui.model.phases import BEFORE_THE_TURN
 from plasmatui.model.step import Phase, PhaseRecord
 from plasmatui.model.system import Disk, flake_of
-from plasmatui.model.words import Power
+from plasmatui.model.words import Power, without_node
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import Part, TextLine, text_line
 from plasmatui.report.plan import pace_text

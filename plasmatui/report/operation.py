@@ -14,11 +14,10 @@ from plasmatui.model.operation import (
     Order,
     StepRecord,
     UnknownOrder,
-    without_node,
 )
 from plasmatui.model.orders.own import OwnOrder
 from plasmatui.model.step import Effect, Phase
-from plasmatui.model.words import OperationState, StepResult
+from plasmatui.model.words import OperationState, StepResult, without_node
 from plasmatui.report import glyphs
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import Part, TextLine, text_line

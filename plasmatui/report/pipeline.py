@@ -10,9 +10,9 @@ import msgspec
 
 from plasmatui import units
 from plasmatui.inventory.ranges import fold
-from plasmatui.model.operation import NodeRecord, OperationRecord, without_node
+from plasmatui.model.operation import NodeRecord, OperationRecord
 from plasmatui.model.step import Phase, PhaseRecord, PhaseState
-from plasmatui.model.words import OperationState
+from plasmatui.model.words import OperationState, without_node
 from plasmatui.report import glyphs
 from plasmatui.report import operation as report
 from plasmatui.report.glyphs import Glyphs

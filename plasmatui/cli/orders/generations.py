@@ -13,6 +13,7 @@ from plasmatui.cli.settings import Settings
 from plasmatui.cli.show.hardware import ask_nodes
 from plasmatui.model import wire
 from plasmatui.model.system import Generation
+from plasmatui.model.words import without_node
 
 
 @click.command()
@@ -31,7 +32,7 @@ def generations(settings: Settings, node_set: str, as_json: bool) -> int:
         return code_of_results(failed, len(answers))
     for name, answer in answers.items():
         if answer.problem is not None:
-            reason = clean(answer.problem.message).removeprefix(f"{name}: ")
+            reason = without_node(clean(answer.problem.message), name)
             note(f"{name}: {clean(answer.problem.id)}: {reason}")
             continue
         result(f"{name}:")

@@ -10,10 +10,10 @@ from plasmatui import units
 from plasmatui.cli.failure import REFUSED, code_of_results
 from plasmatui.cli.output import clean, collated, coloured, json_error, note, print_json, result
 from plasmatui.model.node import NodeState
-from plasmatui.model.operation import NodeRecord, OperationRecord, Plan, StepRecord, without_node
+from plasmatui.model.operation import NodeRecord, OperationRecord, Plan, StepRecord
 from plasmatui.model.retries import failed_nodes
 from plasmatui.model.system import flake_of
-from plasmatui.model.words import OperationState
+from plasmatui.model.words import OperationState, without_node
 from plasmatui.report import operation as report
 from plasmatui.report import pipeline
 from plasmatui.report.glyphs import PLAIN

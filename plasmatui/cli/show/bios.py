@@ -10,6 +10,7 @@ from plasmatui.cli.output import clean, coloured, json_error, note, print_json, 
 from plasmatui.cli.sets import ALL
 from plasmatui.cli.settings import Settings
 from plasmatui.cli.show.hardware import ask_nodes
+from plasmatui.model.words import without_node
 
 
 @click.command()
@@ -44,5 +45,5 @@ def bios(settings: Settings, node_set: str, everything: bool, as_json: bool) -> 
         note(f"{fold(without)}: unsupported: BIOS settings need a BMC with driver redfish or auto")
     for node, problem in failed.items():
         if node not in without:
-            note(f"{node}: {clean(problem.id)}: {clean(problem.message).removeprefix(f'{node}: ')}")
+            note(f"{node}: {clean(problem.id)}: {without_node(clean(problem.message), node)}")
     return code_of_results(len(failed), len(answers))

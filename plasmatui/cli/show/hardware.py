@@ -13,6 +13,7 @@ from plasmatui.cli.output import LiveLine, clean, coloured, json_error, note, pr
 from plasmatui.cli.sets import pick
 from plasmatui.cli.settings import Settings
 from plasmatui.model import wire
+from plasmatui.model.words import without_node
 from plasmatui.report.glyphs import PLAIN
 from plasmatui.report.hardware import answer_lines
 
@@ -53,7 +54,7 @@ def _ask_and_print(settings: Settings, what: str, node_set: str, as_json: bool) 
     else:
         for name, answer in answers.items():
             if answer.problem is not None:
-                reason = clean(answer.problem.message).removeprefix(f"{name}: ")
+                reason = without_node(clean(answer.problem.message), name)
                 note(f"{name}: {clean(answer.problem.id)}: {reason}")
                 continue
             result(f"{name}:")

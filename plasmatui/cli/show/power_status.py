@@ -22,7 +22,7 @@ from plasmatui.cli.sets import pick
 from plasmatui.cli.settings import Settings
 from plasmatui.model.node import Node
 from plasmatui.model.protocol import MAX_FRAME, PROTOCOL
-from plasmatui.model.words import Power
+from plasmatui.model.words import Power, without_node
 from plasmatui.paths import NoHomeError, engine_paths, socket_name
 
 HANDSHAKE_LIMIT = 1.0
@@ -64,7 +64,7 @@ def _json(answer: Answer) -> dict[str, object]:
 
 def _text(name: str, answer: Answer) -> str:
     if answer.problem is not None:
-        return f"unknown: {answer.problem.id}: {answer.problem.message.removeprefix(f'{name}: ')}"
+        return f"unknown: {answer.problem.id}: {without_node(answer.problem.message, name)}"
     return str(answer.power or Power.UNKNOWN)
 
 

@@ -11,9 +11,9 @@ from typing import TYPE_CHECKING
 from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.boot import BootTimeline
 from plasmatui.model.command import CommandError
-from plasmatui.model.operation import BootOrder, NodePlan, Order, Step, without_node
+from plasmatui.model.operation import BootOrder, NodePlan, Order, Step
 from plasmatui.model.step import Effect, Phase
-from plasmatui.model.words import Power, PowerAction, Severity, Stage, StepResult
+from plasmatui.model.words import Power, PowerAction, Severity, Stage, StepResult, without_node
 from plasmatui.operations.kind import does
 from plasmatui.operations.power import netboot
 from plasmatui.operations.power.boot_after import boot_after, remember_boot

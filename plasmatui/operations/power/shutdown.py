@@ -8,7 +8,7 @@ from collections.abc import Callable
 from plasmatui.bmc.controller import BmcError
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Effect, Phase
-from plasmatui.model.words import Power, PowerAction, StepResult
+from plasmatui.model.words import Power, PowerAction, StepResult, without_node
 from plasmatui.operations.power.power import OFF_LIMIT, SOFT_LIMIT
 from plasmatui.operations.runner.endings import STOP, NodeLeftError
 from plasmatui.operations.runner.limits import ASK_LIMIT
@@ -60,7 +60,7 @@ async def switch_off(work: NodeWork, *, soft: bool) -> None:
     unsent: list[str] = []
     await work.act("power-off", lambda: _order(work, soft, unsent.append), seen=lambda: _is_off(work))
     if unsent:
-        work.amend(StepResult.SKIPPED, f"not switched off: {unsent[0].removeprefix(f'{work.node}: ')}")
+        work.amend(StepResult.SKIPPED, f"not switched off: {without_node(unsent[0], work.node)}")
     await work.look("see-off", lambda: _see_off(work))
 
 

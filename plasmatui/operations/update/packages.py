@@ -10,8 +10,9 @@ from msgspec.structs import replace
 
 from plasmatui.inventory.nodesets import fold
 from plasmatui.model.command import CommandError
-from plasmatui.model.operation import NodePlan, Step, UpdateOrder, without_node
+from plasmatui.model.operation import NodePlan, Step, UpdateOrder
 from plasmatui.model.system import flake_of
+from plasmatui.model.words import without_node
 from plasmatui.nix import bootparts
 from plasmatui.nix.derivations import SYSTEM
 from plasmatui.nix.generations import PROFILE

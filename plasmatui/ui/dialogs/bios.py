@@ -10,6 +10,7 @@ from plasmatui.client import EngineError, EngineUnreachableError
 from plasmatui.inventory.ranges import fold
 from plasmatui.model import wire
 from plasmatui.model.bios import Bios
+from plasmatui.model.words import without_node
 from plasmatui.report.bios import bios_lines
 from plasmatui.report.lines import TextLine, text_line
 from plasmatui.ui.dialogs.lists import ListDialog
@@ -52,7 +53,7 @@ class BiosDialog(ListDialog[None]):
             async for answer in self.context.link.stream(wire.Query("firmware", self._targets)):
                 problem = answer.problem
                 why = "needs a BMC with Redfish" if problem is None or problem.id == "unsupported" else problem.message
-                self._answers[answer.node] = answer.bios or why.removeprefix(f"{answer.node}: ")
+                self._answers[answer.node] = answer.bios or without_node(why, answer.node)
                 self._count()
                 if len(self._answers).bit_count() == 1:  # not after each answer: comparing takes longer with every one
                     self._show()

@@ -12,8 +12,7 @@ from plasmatui.inventory.ranges import fold
 from plasmatui.model.facts import WorkloadFacts, total_load
 from plasmatui.model.health import GroupState
 from plasmatui.model.node import Finding
-from plasmatui.model.operation import without_node
-from plasmatui.model.words import Health
+from plasmatui.model.words import Health, without_node
 from plasmatui.report import glyphs
 from plasmatui.report.conditions import URGENT, Condition, sign_of, style_of
 from plasmatui.report.glyphs import Glyphs
