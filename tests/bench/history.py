@@ -68,7 +68,7 @@ async def updates(report: Report) -> None:
 
 
 async def year(report: Report) -> None:
-    """Each day an update of all nodes, and each week all are switched off and on at once. Each order has a new client."""
+    """Each day an update of all nodes, and each week all are switched off and on. Each order has a new client."""
     with _site(FEW) as inventory:
         async with _engine(inventory, "short"):
             await _order(inventory, UpdateOrder(batch=10), FEW)
