@@ -70,7 +70,8 @@ class Turns:
             self._waiting.pop(begun, None)
             self._running.pop(begun, None)
             self._admit()
-            for each in itertools.islice(itertools.chain(self._running.values(), self._waiting.values()), _MAX_SHOWN):
+            first = itertools.islice(itertools.chain(self._running.values(), self._waiting.values()), _MAX_SHOWN)
+            for each in dict.fromkeys(first):  # several may share one line of progress
                 each(self._progress())
             if not self._running:
                 self._done = 0

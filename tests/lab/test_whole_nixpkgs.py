@@ -100,11 +100,12 @@ def test_example_of_the_manual(evaluate, name):
     assert "-nixos-system-" in evaluate(f"system (host ({EXAMPLES[name]}))")
 
 
-def test_module_with_engine_and_boot_servers(evaluate):
-    settings = "services.plasmatui = { enable = true; bootService.enable = true; };"
+def test_module_with_the_built_in_boot_servers(evaluate):
+    settings = 'services.plasmatui = { enable = true; bootService = { enable = true; interface = "eth0"; }; };'
     found = evaluate(f"""let it = host {{ imports = [ plasmatui.nixosModules.default ]; {settings} }};
-        in {{ drv = system it; units = builtins.attrNames it.config.systemd.services; }}""")
-    assert {"plasmatui", "plasmatui-serve"} <= set(found["units"])
+        in {{ drv = system it; inherit (it.config.systemd.services.plasmatui-serve) environment; }}""")
+    assert "-dnsmasq-" in found["environment"]["PATH"]
+    assert "-ipxe-" in found["environment"]["PLASMATUI_IPXE"]
 
 
 @pytest.mark.parametrize(
@@ -136,10 +137,9 @@ def test_rendered_node_with_services_of_every_kind(evaluate, tmp_path, layout):
 @pytest.mark.parametrize("profile", [*IMAGES, "p-single"])
 def test_rendered_image(evaluate, tmp_path, profile):
     """The last one is for arm64."""
-    profiles = "".join(f"  {name}: {{}}\n" for name in IMAGES[:-1])
-    text = (
-        inventory().replace("profiles:\n", f"profiles:\n{profiles}").replace("p-single: {", "p-single: {arch: arm64, ")
-    )
+    text = inventory().replace("p-single: {", "p-single: {arch: arm64, ")
+    for own, name in zip(("p-lvm", "p-luks", "p-zfs"), IMAGES, strict=False):
+        text = text.replace(own, name)
     rendered(tmp_path, text)
     parts = "[ toplevel netbootRamdisk netbootIpxeScript ]"
     found = evaluate(f'with rendered."netboot-{profile}".config.system.build; map (each: each.drvPath) {parts}')
