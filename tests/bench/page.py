@@ -62,7 +62,7 @@ ROWS = {
     },
     "replay-console": {"replay of 1 M console lines: CPU": "`replay` of a million console lines: CPU time"},
     "kubernetes": {"CPU of one poll, 1000 nodes and 1900 pods": "poll Kubernetes, 1000 nodes and 1900 pods: CPU time"},
-    "initrds": {"300 MB to 64 clients": "`serve` sends 300 MB to each of 64 clients"},
+    "initrds": {"300 MB to 64 clients: CPU time": "`serve` sends 300 MB to each of 64 clients: CPU time"},
 }
 """By bench: the name of a figure, and its words on the page."""
 
