@@ -33,7 +33,7 @@ async def follow(watcher: Watcher, record: OperationRecord, *, unattended: bool 
     printed: set[str] = set()
     # A push may have overtaken the reply's reader: what is kept already is as new or newer.
     current: OperationRecord = watcher.operations.setdefault(record.number, record)
-    for text in waits(current):
+    for text in waits(record):
         note(text)
     try:
         while not current.state.ended:

@@ -1,0 +1,18 @@
+"""A command says when its order waits for another operation."""
+
+from __future__ import annotations
+
+import asyncio
+
+from tests.engine.running import until
+
+
+async def test_command_says_what_its_order_waits_for(command, start):
+    running = await start()
+    gate = running.backend.machines["n1"].gate = asyncio.Event()
+    await command("power on n1 -y --detach")
+    waiting = asyncio.create_task(command("power on n1 -y"))
+    await until(lambda: len(running.engine._runner.running) == 2)
+    gate.set()
+    code, output = await waiting
+    assert (code, "n1 waits for operation 1" in output) == (0, True), output
