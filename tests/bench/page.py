@@ -62,6 +62,17 @@ ROWS = {
     },
     "replay-console": {"replay of 1 M console lines: CPU": "`replay` of a million console lines: CPU time"},
     "kubernetes": {"CPU of one poll, 1000 nodes and 1900 pods": "poll Kubernetes, 1000 nodes and 1900 pods: CPU time"},
+    "updates": {
+        "update of 1000 nodes: CPU for each": "update of 1000 nodes on a used journal, for each node: CPU time",
+        "update of 1000 nodes: written for each": "the same: written",
+        "update of 1000 nodes: sent for each": "the same: sent to a client",
+    },
+    "year": {
+        "after 365 days: memory": "after a year of daily updates of 100 nodes: memory",
+        "after 365 days: disk": "the same: disk, with reduced limits",
+        "after 365 days: CPU of start": "the same: the engine's start, CPU time",
+        "after 365 days: CPU of nodes": "the same: `nodes`, CPU time",
+    },
     "initrds": {"300 MB to 64 clients: CPU time": "`serve` sends 300 MB to each of 64 clients: CPU time"},
 }
 """By bench: the name of a figure, and its words on the page."""
