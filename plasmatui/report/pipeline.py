@@ -109,8 +109,9 @@ def _calm(node: NodeRecord) -> int:
 
 
 def canary_of(nodes: Sequence[NodeRecord]) -> NodeRecord | None:
-    """Return the node that goes first and alone, if others follow it."""
-    first = [node for node in nodes if node.wave == 1]
+    """Return the node that tries a system or a reboot first and alone, if others follow it."""
+    tries = (Phase.SWITCH, Phase.REBOOT)
+    first = [node for node in nodes if node.wave == 1 and any(each.phase in tries for each in node.phases)]
     return first[0] if len(first) == 1 and any(node.wave > 1 for node in nodes) else None
 
 
