@@ -31,7 +31,7 @@ STOP_LIMIT = 30.0
 
 @click.group()
 def engine() -> None:
-    """The background process: start stop reload status run."""
+    """Start, stop, reload or ask the background process."""
 
 
 @engine.command()

@@ -92,7 +92,7 @@ GROUPS: Final = {
         "serve": "Serve boot scripts and images over HTTP.",
     },
     "plasmatui itself": {
-        "engine": "The background process: start stop reload status run acknowledge.",
+        "engine": "Start, stop, reload or ask the background process.",
         "clusters": "List the engines of this host.",
         "info": "Print versions and paths.",
         "sim": "Run a simulated rack until ctrl-c.",

@@ -486,6 +486,7 @@ async def test_a_lock_keeps_out_what_waits_already(people: People) -> None:
     gate = people.running.backend.machines["n1"].gate = asyncio.Event()
     async with people("olga") as olga, people("ada") as ada:
         await ada.ask(wire.StartOrder(ON, ("n1",)))
+        await until(lambda: "order on" in people.running.backend.machines["n1"].calls)  # or the lock stops it, too
         waiting = await ada.ask(wire.StartOrder(OFF, ("n1",)))
         assert isinstance(waiting, wire.OperationReply)
         await olga.ask(wire.LockNodes(("n1",), "mine"))
