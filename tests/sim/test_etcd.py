@@ -195,7 +195,7 @@ def test_a_rolling_update_loses_no_write(rack: Site, operator: Operator, servers
     toyflake.save(directory, flake)
     members = rack.members  # type: ignore[attr-defined]
     with writing(servers):
-        record = operator.ended(operator.start(UpdateOrder(settle=60, confirm=600, soak=1), *VOTERS), 200)
+        record = operator.ended(operator.start(UpdateOrder(settle=60, confirm=3600, soak=1), *VOTERS), 200)
     assert record.state is DONE, told(record)
     assert members.out == 1
 

@@ -94,7 +94,8 @@ async def test_a_node_has_one_operation(servers: EtcdServers) -> None:
     async with engines(servers, "ab", "nodes") as (a, b):
         assert await a.take("node01", 5) == ""
         refused = await b.take("node01", 6)
-        assert refused == "node01 is reserved by operation 5 of anna on host-a (power off node01)"
+        assert refused.startswith("node01 is reserved by operation 5 of anna on host-a (power off node01)")
+        assert "plasmatui ops cancel 5 node01" in refused
         a.working = {"node01": 7}  # the next one of the same engine
         assert await a.take("node01", 7) == ""
         a.working.clear()
