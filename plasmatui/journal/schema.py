@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import importlib
 import sqlite3
 
 VERSION = 5
@@ -113,3 +114,10 @@ def prepare(connection: sqlite3.Connection) -> None:
         since = _SINCE_4 if version < 4 else ""
         # In one transaction: a partly changed table could not be migrated again.
         connection.executescript(f"BEGIN IMMEDIATE; {_TABLES} {since} PRAGMA user_version={VERSION}; COMMIT;")
+
+
+def __getattr__(name: str) -> object:
+    """Keep the old path of `prune`, whose module imports this one."""
+    if name != "prune":
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+    return importlib.import_module("plasmatui.journal.pruning").prune
