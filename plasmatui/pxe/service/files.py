@@ -221,7 +221,7 @@ def _is_cached(descriptor: int, at: int, length: int) -> bool:
     systems that cannot tell, such as tmpfs and overlayfs, count as cached."""
     try:
         return all(os.preadv(descriptor, [bytearray(1)], each, os.RWF_NOWAIT) for each in (at, at + length - 1))
-    except AttributeError:  # a Python that was built for an old C library, as conda's is
+    except AttributeError:  # conda's Python, built for an old C library, has no RWF_NOWAIT
         return True
     except OSError as error:
         return error.errno == errno.EOPNOTSUPP

@@ -112,9 +112,8 @@ async def rest_of(reader: asyncio.StreamReader) -> bytes:
     return bytes(got)
 
 
-async def test_files_are_served_by_a_python_without_preadv(running, monkeypatch):
-    for name in ("preadv", "RWF_NOWAIT"):
-        monkeypatch.delattr(os, name, raising=False)
+async def test_files_are_served_by_a_python_without_rwf_nowait(running, monkeypatch):
+    monkeypatch.delattr(os, "RWF_NOWAIT", raising=False)
     async with httpx.AsyncClient(base_url=running.url) as client:
         assert (await client.get("/images/initrd")).content == OLD
 
