@@ -33,12 +33,19 @@ async def test_orders_console_and_logout():
             refused_for(rack, CONTROL, 0xC0, 0.5)
             await node.bmc.order_power(PowerAction.OFF)
             assert orders == [b"\x00"]
-            await rack.set_fault("node01", "bmc-latency=1500")
-            await node.bmc.order_power(PowerAction.ON)
-            await rack.clear_faults("node01")
-            assert orders == [b"\x00", b"\x01"]  # a slow answer makes it send nothing twice
             assert rack.sessions == 1
         assert rack.sessions == 0
+
+
+async def test_a_slow_answer_makes_it_send_nothing_twice():
+    """Sessions are not counted here: pyghmi has real time limits, and may log in again after such answers."""
+    async with LabRack(ONE) as rack, watched_rack(rack, driver="pyghmi") as node:
+        assert await node.bmc.power() is Power.ON
+        orders = done(rack, CONTROL)
+        await rack.set_fault("node01", "bmc-latency=1500")
+        await node.bmc.order_power(PowerAction.OFF)
+        await rack.clear_faults("node01")
+        assert orders == [b"\x00"]
 
 
 async def test_console_returns_after_the_process_died():
