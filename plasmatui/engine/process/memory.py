@@ -32,8 +32,8 @@ async def return_memory() -> None:
     """Return free memory to the system every `PACE` seconds. Otherwise glibc keeps it: 11 MB with 1000 nodes, after
     their first connections and queries.
 
-    The work on a node ends as a reference cycle, after it has grown old. Python searches old objects only after many
-    more were made, which took weeks of daily updates and 100 MB. So they are searched here if any have grown old."""
+    A finished `NodeWork` is a reference cycle in the garbage collector's oldest generation. With our thresholds, Python
+    may not collect that generation for weeks. So it is collected here whenever objects have entered it."""
     trim = getattr(ctypes.CDLL(None), "malloc_trim", None)
     while True:
         await asyncio.sleep(PACE)
