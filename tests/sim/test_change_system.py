@@ -22,6 +22,7 @@ from plasmatui.model.operation import (
     UpdateOrder,
 )
 from plasmatui.model.words import Lifecycle, OperationState, PowerAction, RebootRule
+from plasmatui.nix.trials import ARM_DELAY
 from plasmatui.operations.members import recover
 from plasmatui.operations.update import go_back, trial
 from plasmatui.sim.host.system import Generation, make_toplevel
@@ -218,6 +219,20 @@ def test_firmware_that_is_silent_for_long_keeps_its_power(rack, node):
     record = update(rack, node, reboot=RebootRule.INSTEAD)
     assert record.state is DONE, told(record)
     assert counters(rack, node).orders == orders
+
+
+@pytest.mark.parametrize("late", [ARM_DELAY - 0.1, ARM_DELAY + 20], ids=["as its timer fires", "while it counts down"])
+def test_rollback_is_cancelled_in_time_after_a_slow_check(rack, node, monkeypatch, late):
+    host, answers = rack.rack.rack.machines[node].host, trial._answers
+
+    async def slowly(*arguments):
+        await answers(*arguments)
+        timer = next(unit for unit in host.units.all() if unit.name.endswith("-back.timer"))
+        await host.clock.sleep(late - (host.clock.wall() - timer.since) * host.clock.speed)
+
+    monkeypatch.setattr(trial, "_answers", slowly)
+    record = update(rack, node, reboot=RebootRule.NEVER)
+    assert record.state is DONE, told(record)
 
 
 def test_node_that_refuses_the_login_keeps_its_power(rack, operator, node, monkeypatch):

@@ -70,7 +70,7 @@ def test_one_of_two_hosts_takes_a_voter_and_the_other_is_told_who(team: Team) ->
 
 
 def test_updates_of_two_hosts_take_turns(team: Team) -> None:
-    found = team.both("update", "--no-drain", "--soak", "1")
+    found = team.both("update", "--no-drain", "--soak", "1", "--confirm-ssh", "3600")
     assert [done.code for done in found] == [0, 0], "\n".join(done.out + done.err for done in found)
     assert team.losses() == 0
 

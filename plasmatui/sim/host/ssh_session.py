@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import logging
 from collections.abc import Callable
 from typing import cast
 
@@ -12,6 +13,8 @@ from plasmatui.sim.host.commands.table import find_command
 from plasmatui.sim.host.host import Host
 from plasmatui.sim.host.sftp import NodeSftp
 from plasmatui.sim.host.shell import Shell, Write
+
+_log = logging.getLogger(__name__)
 
 USERS = ("root", "nixos", "admin")
 
@@ -113,6 +116,8 @@ class _Session(asyncssh.SSHServerProcess[bytes]):
         if self._running.cancelled():
             process.exit_with_signal(self._killed or "TERM")
         elif (error := self._running.exception()) is not None:
+            # asyncssh only closes the connection, which looks like a fault of the network.
+            _log.error("the simulated shell of %s failed", self._host.identity.name, exc_info=error)
             raise error
         else:
             process.exit(self._running.result())

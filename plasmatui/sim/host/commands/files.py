@@ -70,10 +70,10 @@ async def _head_or_tail(call: Call) -> int:
 
 
 async def _grep(call: Call) -> int:
-    options = Options(call.arguments, ("e",))
+    options = Options(call.arguments, ("e",), tuple("EFHcirqsvx"))
     words = ([options["e"]] if "e" in options else []) + options.rest
     pattern = re.escape(words[0]) if "F" in options else words[0].replace("[[:space:]]", r"\s")
-    expression = re.compile(pattern, re.IGNORECASE if "i" in options else 0)
+    expression = re.compile(f"^(?:{pattern})$" if "x" in options else pattern, re.IGNORECASE if "i" in options else 0)
     if "r" in options:
         return _grep_below(call, expression, words[1:])
     if "H" in options:

@@ -97,12 +97,13 @@ async def _change(call: Call, options: Options, names: list[str]) -> int:
     units, code = call.host.units, 0
     for name in names:
         unit_name = full_name(name)
+        if unit_name in units and (units.is_active(unit_name) or verb == "start"):
+            await call.sleep(0.3)  # first, since a transient unit may end meanwhile
         if unit_name not in units:
             code = call.fail(
                 f"Failed to {verb} {unit_name}: Unit {unit_name} not {'loaded' if verb == 'stop' else 'found'}.", 5
             )
             continue
-        await call.sleep(0.3 if units[unit_name].state is UnitState.ACTIVE or verb == "start" else 0.0)
         if verb in ("stop", "kill"):
             units.stop(unit_name)
             if unit_name in units and units[unit_name].transient:
@@ -269,12 +270,12 @@ async def systemd_run(call: Call, run: Callable[[Call], Awaitable[int]]) -> int:
     async def work() -> int:
         if seconds is not None:
             await call.sleep(seconds)
-            if not units.is_active(name.replace(".service", ".timer")):
+            if units.find(timer.name) is not timer or not units.is_active(timer.name):
                 return 0
-            _begin(call, name, argv)
-            units[name].after = after
-            units.remove(name.replace(".service", ".timer"))
-            if not await _prepared(call, name, options.each("p"), run):
+            unit = units.define(name, " ".join(argv))
+            unit.transient, unit.after = True, after
+            units.remove(timer.name)
+            if not await _prepared(call, unit, argv, options.each("p"), run):
                 return 0
         inner = _inner(call, name, argv, piped=piped)
         given_environ = dict(each.partition("=")[::2] for each in (*options.each("E"), *options.each("setenv")))
@@ -302,22 +303,23 @@ def _options_and_command(arguments: Sequence[str]) -> tuple[Options, list[str]]:
     return Options(head, values, aliases=aliases), given[1:] if given[:1] == ["--"] else given
 
 
-async def _prepared(call: Call, name: str, properties: list[str], run: Callable[[Call], Awaitable[int]]) -> bool:
-    """Wait for starting units in `After=`, then run `ExecStartPre=`. Return False if the unit was stopped in
-    between."""
+async def _prepared(
+    call: Call, unit: Unit, argv: list[str], properties: list[str], run: Callable[[Call], Awaitable[int]]
+) -> bool:
+    """Stay inactive while the unit of `After=` starts, then run `ExecStartPre=`. Return False if the unit was stopped
+    in between."""
     units = call.host.units
     given = dict(part.partition("=")[::2] for part in properties)
-    after = units.find(given.get("After", ""))
-    while after is not None and after.state is UnitState.ACTIVATING:
+    while unit.after and (after := units.find(unit.after)) is not None and after.state is UnitState.ACTIVATING:
         await call.sleep(0.5)
-        after = units.find(after.name)
-    if "ExecStartPre" in given and name in units:
-        units[name].preparing = True
-        await run(_inner(call, name, shlex.split(given["ExecStartPre"]), piped=False))
-    if name not in units or units[name].state is not UnitState.ACTIVATING:
+    if units.find(unit.name) is not unit:
         return False
-    units[name].preparing = False
-    return True
+    _begin(call, unit.name, argv)
+    if "ExecStartPre" in given:
+        unit.preparing = True
+        await run(_inner(call, unit.name, shlex.split(given["ExecStartPre"]), piped=False))
+        unit.preparing = False
+    return unit.state is UnitState.ACTIVATING
 
 
 def _begin(call: Call, name: str, argv: list[str]) -> None:
