@@ -152,6 +152,7 @@ class BootTimeline(msgspec.Struct, frozen=True):
         reached: the last stage that succeeded, or None.
         outcome: "installer-up", "healthy", "stopped" or "running".
         halted: its last sign is a panic or an emergency shell, whichever finding names the cause.
+        nothing_boots: its last sign is that the firmware found nothing to boot.
         finished: in a replay, the program that installs or updates the machine reported its end, and nothing failed.
     """
 
@@ -164,6 +165,7 @@ class BootTimeline(msgspec.Struct, frozen=True):
     findings: tuple[Finding, ...] = ()
     halted: bool = False
     finished: bool = False
+    nothing_boots: bool = False
 
 
 class UnknownClient(msgspec.Struct, frozen=True):

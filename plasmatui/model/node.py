@@ -111,6 +111,7 @@ class StageState(msgspec.Struct, frozen=True):
         begin: Unix seconds when the boot began, 0 if not known.
         whole: usual duration in seconds of whole boots of such machines, None if none is known.
         bytes, total: of the current transfer, None if not known.
+        nothing_boots: as in `BootTimeline`.
     """
 
     stage: Stage
@@ -123,6 +124,7 @@ class StageState(msgspec.Struct, frozen=True):
     whole: float | None = None
     bytes: int | None = None
     total: int | None = None
+    nothing_boots: bool = False
 
 
 class NodeLock(msgspec.Struct, frozen=True):

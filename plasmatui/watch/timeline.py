@@ -11,7 +11,7 @@ from plasmatui.model.boot import BootTimeline, Signal, SignalKind, UnknownClient
 from plasmatui.model.words import Severity, Stage
 from plasmatui.watch.boots import is_late, starts_boot
 from plasmatui.watch.console.rulebook import Rulebook, shipped_rules
-from plasmatui.watch.facts import BootFacts
+from plasmatui.watch.facts import LOGS, BootFacts
 from plasmatui.watch.identity import Identity, NodeIdentity
 from plasmatui.watch.rules.diagnosis import Case, diagnose
 from plasmatui.watch.servers import Servers
@@ -28,6 +28,7 @@ _NOBODY: frozenset[str] = frozenset()
 _WAITS = SignalKind.CONSOLE_WAITS
 _ADDRESSED = (SignalKind.DHCP_ACK, SignalKind.PXE_ADDRESS, SignalKind.IPXE_ADDRESS, SignalKind.HTTP_REQUEST)
 _ENDS = (SignalKind.POWER_OFF, SignalKind.REBOOT, SignalKind.PANIC, SignalKind.NO_BOOT_DEVICE, SignalKind.IPXE_SHELL)
+_GOES_ON = frozenset(SignalKind) - LOGS - {SignalKind.NO_BOOT_DEVICE, SignalKind.FIRMWARE, _WAITS}
 
 
 class _Ended:
@@ -247,6 +248,7 @@ class Correlator:
             halted=case.after(SignalKind.PANIC, SignalKind.EMERGENCY)
             > case.after(SignalKind.LOGIN, SignalKind.SSH_UP, SignalKind.RECOVERED),
             findings=findings,
+            nothing_boots=case.after(SignalKind.NO_BOOT_DEVICE) > case.after(*_GOES_ON),
         )
 
 

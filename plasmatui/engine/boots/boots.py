@@ -403,7 +403,7 @@ class BootWatch:
         since = span.begin if span.begin is not None else boot.begin or 0.0
         stage = StageState(span.stage, since, span.percent, span.usual, span.state, boot.outcome, boot.begin or 0.0)
         if boot.outcome != "running":
-            return stage
+            return replace(stage, nothing_boots=boot.nothing_boots)
         total = span.total or self.usual.size(boot.node, span.stage)
         seen = span.bytes or (int(total * span.percent / 100) if total and span.percent is not None else None)
         return replace(stage, whole=self.usual.whole(boot), bytes=seen, total=total if seen is not None else None)

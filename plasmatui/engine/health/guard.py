@@ -39,7 +39,7 @@ class QuorumGuard:
     still take effect (`effects.py`); after that its own services decide.
 
     Until a raft group was seen, there is either no cluster yet and nothing to guard, or a cluster that cannot be read
-    from here. The guard assumes the first only if every voter is off, in its installer, being installed, or in a
+    from here. The guard assumes the first only if every voter runs no installed system (`undeclared.py`), or is in a
     running operation that passed the same check. Otherwise a voter is only disturbed when a user overrides the guard.
 
     Args:
