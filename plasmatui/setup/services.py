@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import pwd
 import re
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -18,6 +19,7 @@ SYSTEMD: Final = Path("/run/systemd/system")
 """Exists if systemd runs this host (sd_booted(3))."""
 
 _LOGIND, _LINGERING = Path("/run/systemd/seats"), Path("/var/lib/systemd/linger")
+_NIX_STORE: Final = Path("/nix/store")
 _KEPT_VARIABLES: Final = ("XDG_CONFIG_HOME", "XDG_STATE_HOME", "XDG_CACHE_HOME", "PLASMATUI_IPXE")
 _QUERY_TIMEOUT: Final = 30.0
 
@@ -63,6 +65,14 @@ def service_path() -> str:
     return os.pathsep.join((*own, "/nix/var/nix/profiles/default/bin", "/usr/local/bin", "/usr/bin", "/bin"))
 
 
+def _program() -> tuple[str, ...]:
+    """Return the command that starts plasmatui. nixpkgs adds its libraries inside the start script, so the interpreter
+    alone does not find them. The script in a profile also outlives updates and garbage collection."""
+    if not Path(__file__).is_relative_to(_NIX_STORE):
+        return (sys.executable, "-P", "-m", "plasmatui")
+    return (shutil.which("plasmatui", path=service_path()) or sys.argv[0],)
+
+
 class Services:
     """The units for one inventory and this user."""
 
@@ -72,7 +82,7 @@ class Services:
         self._user = f"User={_user()}"
         variables = {"HOME": str(Path.home()), "PATH": service_path()}
         variables |= {name: os.environ[name] for name in _KEPT_VARIABLES if os.environ.get(name)}
-        program = (sys.executable, "-P", "-m", "plasmatui", "-i", str(inventory))
+        program = (*_program(), "-i", str(inventory))
 
         def unit(description: str, after: str, words: tuple[str, ...], own: str) -> str:
             return _COMMON.format(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import shlex
 import shutil
 import subprocess
 from pathlib import Path
@@ -244,6 +245,16 @@ def test_systemd_reads_units_with_odd_paths(tmp_path):
     verify = ["env", "SYSTEMD_LOG_LEVEL=debug", "systemd-analyze", "verify", tmp_path / ENGINE, tmp_path / SERVE]
     done = subprocess.run(verify, capture_output=True, text=True, check=True)
     assert r'my \"rack\" 100% \$\$HOME\\/inventory.yaml" serve' in done.stdout
+
+
+def test_units_start_a_program_from_nix_by_the_script_in_its_profile(tmp_path, monkeypatch):
+    script = tmp_path / ".nix-profile/bin/plasmatui"
+    script.parent.mkdir(parents=True)
+    script.touch(0o755)
+    monkeypatch.setenv("HOME", str(tmp_path))
+    monkeypatch.setattr("plasmatui.setup.services.__file__", "/nix/store/abc-plasmatui/lib/plasmatui/setup/services.py")
+    unit = Services(tmp_path / "inventory.yaml", tmp_path / "environment").texts[SERVE]
+    assert shlex.split(unit.partition("ExecStart=")[2].splitlines()[0])[:2] == [str(script), "-i"]
 
 
 def test_an_inventory_that_appears_during_the_questions_is_not_replaced(host):
