@@ -137,7 +137,7 @@ def _different(bodies: list[dict[str, str]]) -> list[Change]:
 
 def refusal(wanted: BootDevice, has: Override, error: RefusedError, where: str) -> BmcError:
     """Return the error if the BMC refused every change; `error` is its answer to the first."""
-    if wanted.uefi is None or wanted.uefi == has.uefi or MODE not in error.message:
+    if wanted.uefi is None or wanted.uefi == has.uefi or MODE not in error.reason:
         return error
     now = f" is {_WORDS[has.uefi]} and" if has.uefi is not None else ""
     return BmcError(

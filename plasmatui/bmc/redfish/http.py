@@ -94,12 +94,20 @@ def _sendable(value: str) -> str:
 
 
 class RefusedError(BmcError):
-    """The BMC answered with an error: the HTTP `status`, and the `ids` of its messages."""
+    """The BMC answered with an error: the HTTP `status`, the `ids` of its messages, and their text as `reason`."""
 
-    def __init__(self, id: str, message: str, status: int, ids: tuple[str, ...]) -> None:  # noqa: A002 - as BmcError
+    def __init__(
+        self,
+        id: str,  # noqa: A002 - as BmcError
+        message: str,
+        status: int,
+        ids: tuple[str, ...],
+        reason: str = "",
+    ) -> None:
         super().__init__(id, message)
         self.status = status
         self.ids = ids
+        self.reason = reason
 
     def has(self, *words: str) -> bool:
         """Whether one of its messages has an id that ends in one of these words."""
@@ -417,7 +425,7 @@ class RedfishHttp:
         id_ = "unsupported" if answer.status in _NOT_OFFERED else "rejected"
         if answer.status == 503:
             id_, message = "bmc-unreachable", f"{message} (starting or overloaded)"
-        error = RefusedError(id_, message, answer.status, ids)
+        error = RefusedError(id_, message, answer.status, ids, told)
         # sushy repeats a read after any error of the server (note get-retry).
         failed_read = answer.status in (500, 502, 504) and what.startswith("GET ")
         error.temporary = failed_read or answer.status in TEMPORARY_STATUS or not words.isdisjoint(TEMPORARY_MESSAGES)

@@ -107,11 +107,11 @@ async def _insert(http: RedfishHttp, path: str, drive: Json, url: str) -> None:
             await _call(http, path, drive, _INSERT, body | implied, body)
             return
         except RefusedError as error:
-            if attempt == 0 and not _target(drive, _INSERT) and "WriteProtected" in error.message:
+            if attempt == 0 and not _target(drive, _INSERT) and "WriteProtected" in error.reason:
                 del implied["WriteProtected"], more["WriteProtected"]  # Lenovo's XCC does not let it be set (bmclib)
                 continue
-            wanted = {name: value for name, value in more.items() if name in error.message and name not in body}
-            if "UserName" not in body and any(name in error.message for name in _NO_LOGIN):
+            wanted = {name: value for name, value in more.items() if name in error.reason and name not in body}
+            if "UserName" not in body and any(name in error.reason for name in _NO_LOGIN):
                 wanted |= _NO_LOGIN
             if error.temporary or not wanted or attempt == _TRIES - 1:
                 raise
