@@ -24,6 +24,15 @@ from plasmatui.operations.runner.ports import Absence
 from plasmatui.operations.runner.site import Change, Site
 from plasmatui.operations.runner.work import NodeWork
 
+FORGET_KEY = Step(
+    "forget-key",
+    "Forget its SSH host key",
+    "the engine's file of host keys",
+    CHECK_LIMIT,
+    effect=Effect.HARMLESS,
+    repeatable=True,
+)
+
 
 def steps(order: DecommissionOrder, node: str, site: Site) -> tuple[Step, ...]:
     """Return the steps: drain, leave the groups, power off, remove from the inventory. If an earlier run already
@@ -36,14 +45,7 @@ def steps(order: DecommissionOrder, node: str, site: Site) -> tuple[Step, ...]:
         *drain.drain_steps(DrainOrder(), node, site),
         *leave_steps(node, site),
         *off_steps(node, site, soft=True),
-        Step(
-            "forget-key",
-            "Forget its SSH host key",
-            "the engine's file of host keys",
-            CHECK_LIMIT,
-            effect=Effect.HARMLESS,
-            repeatable=True,
-        ),
+        FORGET_KEY,
         Step("see-leftovers", "List what remains of it elsewhere: DNS, monitoring, certificates", "-", CHECK_LIMIT),
         last,
     )
@@ -111,7 +113,7 @@ async def decommission(work: NodeWork, order: DecommissionOrder) -> None:
                 await drain.take_out(work)
                 await leave_groups(work)
         await switch_off(work, soft=True)
-        await work.act("forget-key", lambda: site.hosts().keys.remove(node))
+        await work.act(FORGET_KEY.id, lambda: site.hosts().keys.remove(node))
         await work.remember("see-leftovers", lambda: _leftovers(work), str)
         work.tell(LifecycleChanged(Lifecycle.RETIRED))
     await amend(work, _removal(node))

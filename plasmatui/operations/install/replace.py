@@ -16,8 +16,8 @@ from plasmatui.bmc.controller import BmcError
 from plasmatui.cluster.calls import members_call
 from plasmatui.inventory.text.edit import Editor
 from plasmatui.model.operation import NodePlan, Order, ProvisionOrder, ReplaceOrder, Step
-from plasmatui.model.step import Effect
 from plasmatui.operations.install import provision
+from plasmatui.operations.install.decommission import FORGET_KEY
 from plasmatui.operations.install.first_boot import join_note
 from plasmatui.operations.install.inventory_changes import amend, amend_step, previewed
 from plasmatui.operations.install.joining import groups_of, left_by
@@ -58,14 +58,7 @@ def steps(order: ReplaceOrder, node: str, site: Site) -> tuple[Step, ...]:
         *off_steps(node, site, soft=False),
         *leave_steps(node, site),
         *([amend_step("Write the new machine's addresses into the inventory")] if _changes(order) else []),
-        Step(
-            "forget-key",
-            "Forget its SSH host key",
-            "the engine's file of host keys",
-            CHECK_LIMIT,
-            effect=Effect.HARMLESS,
-            repeatable=True,
-        ),
+        FORGET_KEY,
         *(_to_new_bmc(step, order, node, site) for step in new),
     )
 
@@ -124,7 +117,7 @@ async def replace(work: NodeWork, order: ReplaceOrder) -> None:
     await leave_groups(work)
     if _changes(order):
         await amend(work, _change(order, work.node))
-    await work.act("forget-key", lambda: work.site.hosts().keys.remove(work.node))
+    await work.act(FORGET_KEY.id, lambda: work.site.hosts().keys.remove(work.node))
     await work.look("see-bmc", lambda: _see_bmc(work))
     await provision.provision_machine(work, ProvisionOrder(order.uefi), prepared)
     work.update(after="replaced: voter" if groups_of(work.node, work.site) else "replaced")
