@@ -11,7 +11,7 @@ from typing import Final
 from plasmatui.watch.lines.filter import Finder, Test
 
 BLOCK: Final = 256 * 1024
-"""A block is full when its text has this many bytes."""
+"""A block is full at this size. With many sources, the store makes it smaller."""
 PER_LINE: Final = 18
 _OVERHEAD: Final = 1024
 _FARTHEST: Final = 2**32 - 1
@@ -46,12 +46,8 @@ class Block:
         return len(self.text) + PER_LINE * len(self.begins) + _OVERHEAD
 
     def takes(self, seq: int, number: int) -> bool:
-        """Whether the line with these numbers can be appended to this block."""
-        return (
-            len(self.text) < BLOCK
-            and number == self.first_number + len(self.begins)
-            and seq - self.first_seq < _FARTHEST // 2
-        )
+        """Whether the line with these numbers continues this block."""
+        return number == self.first_number + len(self.begins) and seq - self.first_seq < _FARTHEST // 2
 
     def add(self, raws: Sequence[bytes], seq: int, walls: Sequence[float]) -> None:
         assert isinstance(self.text, bytearray)

@@ -19,7 +19,7 @@ from typing import Final
 import msgspec
 
 from plasmatui.text import clean_line, decode
-from plasmatui.watch.lines.blocks import BLOCK, Block
+from plasmatui.watch.lines.blocks import BLOCK, PER_LINE, Block
 from plasmatui.watch.lines.filter import LineFilter, Test, finder
 from plasmatui.watch.sources.base import LogLine
 
@@ -28,6 +28,7 @@ CAP: Final = 64 << 20
 AHEAD: Final = 60.0
 """If a line's time is more than this many seconds after its arrival, its clock is wrong and the time of arrival is
 used."""
+_SHARE: Final = 4  # fewest blocks in a source's share of the limit
 _RULED: Final = 8  # sampled times for each part of a ruler
 _SLICE: Final = 0.003
 _STEP: Final = 512
@@ -122,10 +123,12 @@ class LineStore:
         times = walls if walls is not None else [line.wall for line in lines]
         begin = 0
         size = 0
+        # Blocks are dropped whole. With many sources they must be small, or a source would lose all its lines at once.
+        block_bytes = min(BLOCK, self.cap // (_SHARE * len(self._rings)))
         for place, line in enumerate(lines):
-            size += len(line.raw)
-            if size > BLOCK or place == len(lines) - 1:
-                self._keep(ring, lines[begin : place + 1], times[begin : place + 1], arrived)
+            size += len(line.raw) + PER_LINE
+            if size > block_bytes or place == len(lines) - 1:
+                self._keep(ring, lines[begin : place + 1], times[begin : place + 1], arrived, block_bytes)
                 if nodes is not None:
                     ring.blocks[-1].own([self._number(node) for node in nodes[begin : place + 1]])
                 begin, size = place + 1, 0
@@ -172,9 +175,13 @@ class LineStore:
         """Return times that divide the stored lines into about `parts` equal parts, the oldest first."""
         lines = sum(ring.lines for ring in self._rings.values())
         step = max(1, lines // (parts * _RULED))
-        marks = sorted(
-            wall for ring in self._rings.values() for block in ring.blocks for wall in block.walls[step // 2 :: step]
-        )
+        marks: list[float] = []
+        first = step // 2
+        for ring in self._rings.values():
+            for block in ring.blocks:  # which may have fewer lines than one step
+                marks += block.walls[first::step]
+                first = (first - len(block)) % step
+        marks.sort()
         parts = min(parts, len(marks))
         return tuple(marks[place * len(marks) // parts] for place in range(parts))
 
@@ -231,10 +238,12 @@ class LineStore:
                 await pace.breathe()
         return Hits(total, tuple(parts), first, last)
 
-    def _keep(self, ring: _Ring, lines: Sequence[LogLine], times: Sequence[float | None], arrived: float) -> None:
+    def _keep(
+        self, ring: _Ring, lines: Sequence[LogLine], times: Sequence[float | None], arrived: float, block_bytes: int
+    ) -> None:
         walls = [arrived if wall is None or wall > arrived + AHEAD else wall for wall in times]
         block = ring.blocks[-1] if ring.blocks else None
-        if block is None or not block.takes(self.next_seq, lines[0].number):
+        if block is None or block.size >= block_bytes or not block.takes(self.next_seq, lines[0].number):
             if block is not None:
                 block.seal()
             block = Block(self.next_seq, lines[0].number, block.ceiling() if block else -math.inf)
@@ -253,8 +262,6 @@ class LineStore:
     def _trim(self) -> None:
         while self.bytes > self.cap:
             ring = max(self._rings.values(), key=lambda ring: ring.bytes)
-            if len(ring.blocks) < 2:
-                return  # each source keeps at least its last block
             block = ring.blocks.popleft()
             ring.lines -= len(block)
             ring.dropped_lines += len(block)

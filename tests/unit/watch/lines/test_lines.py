@@ -12,7 +12,6 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from plasmatui.watch.lines import blocks
 from plasmatui.watch.lines.filter import LineFilter, PatternError, TextMatch
 from plasmatui.watch.lines.store import LineStore, Order, StoredLine
 from plasmatui.watch.sources.base import LogLine
@@ -93,7 +92,7 @@ def fill(batches: list[tuple[str, list[tuple[str, int | None]]]]) -> tuple[LineS
 
 @pytest.mark.slow
 @settings(max_examples=150)
-@given(_BATCHES, _FILTERS, st.sampled_from(Order), st.integers(0, 40), st.integers(1, 9), st.sampled_from([30, 10**6]))
+@given(_BATCHES, _FILTERS, st.sampled_from(Order), st.integers(0, 40), st.integers(1, 9), st.sampled_from([1100, 10**6]))
 def test_queries_agree_with_a_list(
     batches: list[tuple[str, list[tuple[str, int | None]]]],
     wanted: LineFilter,
@@ -103,7 +102,7 @@ def test_queries_agree_with_a_list(
     block: int,
 ) -> None:
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(blocks, "BLOCK", block)
+        patch.setattr("plasmatui.watch.lines.store.BLOCK", block)
         store, model = fill(batches)
     passing = model.passing(wanted, order)
     everything = model.passing(LineFilter(), order)
@@ -165,6 +164,25 @@ def test_the_oldest_of_the_largest_goes_first() -> None:
     kept = store.line(first)
     assert kept is not None
     assert kept.number == counts["kea"].dropped_lines + 1
+
+
+def test_many_consoles_stay_within_the_limit_and_keep_their_last_lines():
+    store, names = LineStore(cap=1 << 20), [f"console n{index}" for index in range(40)]
+    for day in range(20):
+        for name in names:
+            store.add_source(name, "console")
+            store.append(name, many(day * 30 + 1, 30), 1000.0)
+            assert store.bytes <= store.cap
+            assert store.counts()[name].lines >= min(day + 1, 3) * 30
+    assert all(store.dropped(name) for name in names)
+
+
+def test_the_ruler_samples_blocks_that_are_shorter_than_its_step():
+    store = LineStore()
+    store.add_source("kea", "dhcp")
+    for first in range(0, 2000, 10):
+        store.append("kea", many(first, 5), 1000.0)  # the gap in the numbers begins a block
+    assert store.ruler(4) == pytest.approx((0, 5, 10, 15), abs=0.5)
 
 
 def test_a_clock_far_ahead_is_not_believed() -> None:
