@@ -133,6 +133,20 @@ def test_a_write_that_breaks_half_way_is_not_doubled(tmp_path: Path, monkeypatch
         assert each.since(0.0, 100) == (b"one two three", ((1.0, 4), (2.0, 9)))
 
 
+@pytest.mark.parametrize("cut_off", [b"", b"100"])
+def test_the_end_of_a_long_recording_is_read_without_the_rest(tmp_path, monkeypatch, cut_off):
+    files, stamps = SegmentFiles(tmp_path), tuple((1000.0 + index, 7) for index in range(20_000))
+    data = b"".join(b"%06d\n" % index for index in range(20_000))
+    files.write(Chunk(0, data, stamps))
+    with next(tmp_path.glob("*.time")).open("ab") as file:
+        file.write(cut_off)
+    parsed, parse = [], module._parse_stamps
+    monkeypatch.setattr(module, "_parse_stamps", lambda lines, size: parsed.extend(lines) or parse(lines, size))
+    assert files.since(0.0, 1403) == (data[-1403:], ((stamps[-201][0], 3), *stamps[-200:]))
+    assert len(parsed) < 1000
+    assert files.since(0.0, len(data) + 1) == (data, stamps)
+
+
 def test_links_in_the_directory_are_not_followed(tmp_path: Path) -> None:
     target = tmp_path / "target"
     target.write_bytes(b"mine")

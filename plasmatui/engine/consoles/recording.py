@@ -34,6 +34,8 @@ MAX_UNWRITTEN = 1024 * 1024
 STAMP_STEP = 0.1
 """Seconds: chunks closer than this share a timing line."""
 
+_WINDOW = 1024  # bytes that are read first of a timing file's end
+
 
 @dataclass(frozen=True)
 class Chunk:
@@ -139,11 +141,12 @@ class SegmentFiles:
 
     def since(self, wall: float, limit: int) -> tuple[bytes, tuple[tuple[float, int], ...]]:
         """Return at most the last `limit` bytes that arrived since a time, with their (Unix seconds, number of
-        bytes)."""
+        bytes). `wall` 0 costs the same however long the recording is; see `_last_stamps`."""
         data = bytearray()
         stamps: list[tuple[float, int]] = []
         for offset, size in reversed(self._segments):
-            times = _stamps(self._path(offset, "time"), size)
+            path = self._path(offset, "time")
+            times = _stamps(path, size) if wall else _last_stamps(path, size, limit - len(data))
             late = [stamp for stamp in times if stamp[0] >= wall]
             count = min(sum(length for _, length in late), size)
             with open(self._path(offset, "raw"), "rb") as file:
@@ -213,11 +216,33 @@ class SegmentFiles:
         return Extent(self._segments[0][0], last + length)
 
 
+def _last_stamps(path: Path, size: int, wanted: int) -> list[tuple[float, int]]:
+    """Same as `_stamps`, for at least the last `wanted` bytes. Of a long file, only the end is read. If a crash kept
+    the last write out of it, the times are then early by the bytes of that write."""
+    window, length = _WINDOW, path.stat().st_size
+    with path.open("rb") as file:
+        while window < length:
+            file.seek(length - window)
+            stamps = _parse_stamps(file.read().decode(errors="replace").split("\n")[1:-1], size)
+            if sum(count for _, count in stamps) >= wanted:
+                return stamps
+            window *= 4
+    return _stamps(path, size)
+
+
 def _stamps(path: Path, size: int) -> list[tuple[float, int]]:
-    """Read a timing file for `size` bytes. Stop at a line that a crash cut off."""
+    """Read a timing file for `size` bytes. Bytes that it lacks get its last time."""
+    stamps = _parse_stamps(path.read_text(errors="replace").splitlines(), size)
+    if stamps and (left := size - sum(count for _, count in stamps)) > 0:
+        stamps[-1] = stamps[-1][0], stamps[-1][1] + left
+    return stamps
+
+
+def _parse_stamps(lines: list[str], size: int) -> list[tuple[float, int]]:
+    """Read timing lines for at most `size` bytes. Stop at a line that a crash cut off."""
     stamps: list[tuple[float, int]] = []
     left = size
-    for line in path.read_text(errors="replace").splitlines():
+    for line in lines:
         wall, _, count = line.partition(" ")
         try:
             stamp = float(wall), min(left, int(count))
@@ -227,8 +252,6 @@ def _stamps(path: Path, size: int) -> list[tuple[float, int]]:
         left -= stamp[1]
         if not left:
             break
-    if left > 0 and stamps:
-        stamps[-1] = stamps[-1][0], stamps[-1][1] + left
     return stamps
 
 
