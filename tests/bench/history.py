@@ -1,8 +1,8 @@
 """Large updates, and a year of them, through an engine process with its journal and real clients.
 
 An update has its real steps and waves, and each step does nothing but print: what is left is the cost of keeping and
-sending the record. For `year`, the limits of journal, output and recordings are a tenth of the real ones or less, so
-that they are reached in the first half.
+sending the record. For `year`, the limits of journal, output, recordings and stored lines are a tenth of the real ones
+or less, so that they are reached in the first half.
 """
 
 from __future__ import annotations
@@ -39,6 +39,7 @@ from plasmatui.operations import kinds
 from plasmatui.operations.runner.rolling import wait_turn
 from plasmatui.operations.runner.work import NodeWork
 from plasmatui.paths import engine_paths
+from plasmatui.watch.lines import store as lines
 from tests.bench.report import Figure, Report, child_cpu
 from tests.engine.fakes import FakeBackend
 from tests.support.terminal import cpu_seconds, resident_mb
@@ -46,6 +47,11 @@ from tests.support.terminal import cpu_seconds, resident_mb
 DAYS = int(os.environ.get("PLASMATUI_BENCH_DAYS", "365"))
 MANY = int(os.environ.get("PLASMATUI_BENCH_NODES", "1000"))
 FEW = 100
+BOOT = (
+    b"[    0.000000] Linux version 6.12.41\r\n"
+    + b"[    1.000000] a line that a kernel prints as it boots\r\n" * 8
+    + b"<<< NixOS Stage 1 >>>\r\n<<< NixOS Stage 2 >>>\r\nnixos login: \r\n"
+)
 STAGES = (Stage.FIRMWARE, Stage.DISK_BOOT, Stage.KERNEL_START, Stage.INITRD_START, Stage.SERVICES_UP)
 
 
@@ -80,9 +86,11 @@ async def year(report: Report) -> None:
                 if day % 7 == 0:
                     await _order(inventory, PowerOrder(PowerAction.OFF), FEW)
                     await _order(inventory, PowerOrder(PowerAction.ON), FEW)
-                if day in (DAYS // 2, DAYS):
+                if day in (DAYS // 2, DAYS) or day % 30 == 0:
                     disk = sum(each.stat().st_size for each in engine_paths(inventory).state.rglob("*")) / 1e6
                     held[day] = (resident_mb(pid), len(os.listdir(f"/proc/{pid}/fd")), disk)
+                    line = "day {}: {:.1f} MB of memory, {} descriptors, {:.1f} MB on disk".format(day, *held[day])
+                    print(line, flush=True)  # noqa: T201 - the year takes a quarter of an hour
         last = await _start_and_nodes(inventory)
     names = (("memory", "MB"), ("descriptors", ""), ("disk", "MB"))
     for (name, unit), half, end in zip(names, held[DAYS // 2], held[DAYS], strict=True):
@@ -168,13 +176,14 @@ async def _serve(path: Path) -> None:
         async def print_a_line() -> None:
             work.log(f"copying path '/nix/store/{work.number:032}-{work.node}' to the node")
 
+        backends[0].machines[work.node].timers.clear()  # the double keeps one for each power order, for ever
         for step in kind.steps(order, work.node, work.site):
             if step.effect is Effect.QUEUES:
                 await wait_turn(work, order, "")
             elif not step.on_failure:
                 await (work.act if step.effect.changes else work.look)(step.id, print_a_line)
             if step.effect is Effect.STOPS_MACHINE and not step.on_failure:
-                backends[0].on_console(work.node, b"[    1.000000] a line that a kernel prints as it boots\r\n" * 10)
+                backends[0].on_console(work.node, BOOT)
                 for stage in STAGES:
                     work.tell(StageSeen(StageState(stage, time.time(), state="running")))
 
@@ -196,6 +205,7 @@ async def _serve(path: Path) -> None:
 if __name__ == "__main__":
     if sys.argv[2:] == ["short"]:
         pruning.MAX_BYTES //= 10
+        lines.LineStore.__init__.__defaults__ = (lines.CAP // 10,)
         memory.PACE = 1.0  # once a day
         step_logs.KEPT_BYTES, step_logs.TIDY_PACE = 5_000_000, 10.0
         recording.SegmentFiles.__init__.__kwdefaults__["size"] = 4096
