@@ -19,6 +19,9 @@ SIGNALS_KEPT = 2000
 
 DURATIONS_READ = 20_000
 
+SAMPLES = 64
+"""Most recent durations of a profile's stage, from which its usual time is taken."""
+
 _POSITION = "INSERT OR REPLACE INTO positions VALUES (?,?)"
 _SIGNAL = "INSERT INTO signals (node, boot, heard, signal) VALUES (?,?,?,?)"
 _FORGET = "DELETE FROM signals WHERE node = ? AND boot < ?"
@@ -67,7 +70,7 @@ class Recalled(msgspec.Struct, frozen=True):
         positions: of log sources, in their own format.
         signals: of the last two boots of each node, in the order in which they were received.
         boots: the last boot of each node.
-        durations: oldest first.
+        durations: the `SAMPLES` of each stage and those of the last boots, oldest first.
     """
 
     positions: dict[str, bytes] = {}
@@ -136,10 +139,20 @@ def _recall(connection: sqlite3.Connection) -> Recalled:
         if counts[node, boot] <= SIGNALS_KEPT:
             with contextlib.suppress(*UNREADABLE):
                 signals.append(KeptSignal(node, boot, heard, _signal(blob)))
+    durations = _durations(connection, {boot.node: boot.number for boot in boots})
+    return Recalled(positions, tuple(signals), {boot.node: boot for boot in boots}, durations)
+
+
+def _durations(connection: sqlite3.Connection, last_boots: Mapping[str, int]) -> tuple[Duration, ...]:
+    """Return the durations that are still needed. Those of a node's last boot keep it from being counted again."""
     query = "SELECT node, boot, profile, stage, seconds FROM durations ORDER BY number DESC LIMIT ?"
-    rows = connection.execute(query, (DURATIONS_READ,))
-    durations = [Duration(n, b, p, Stage(s), t) for n, b, p, s, t in rows if s in _STAGES]
-    return Recalled(positions, tuple(signals), {boot.node: boot for boot in boots}, tuple(reversed(durations)))
+    counts: dict[tuple[str, str], int] = {}
+    found = []
+    for node, boot, profile, stage, seconds in connection.execute(query, (DURATIONS_READ,)):
+        count = counts[profile, stage] = counts.get((profile, stage), 0) + 1
+        if (count <= SAMPLES or boot == last_boots.get(node)) and stage in _STAGES:
+            found.append(Duration(node, boot, profile, Stage(stage), seconds))
+    return tuple(reversed(found))
 
 
 def _boot(node: str, number: int, blob: bytes) -> BootTimeline:

@@ -59,8 +59,13 @@ def used_bytes(connection: sqlite3.Connection) -> int:
 def _keep(connection: sqlite3.Connection, table: str, kept: int) -> bool:
     """Delete all but the newest rows, and return whether there were any. The newest is needed for the next number."""
     which = "ended" if table == "operations" else "1"
-    # Count rows, since numbers may have gaps. With fewer rows the inner query is NULL, and nothing matches.
-    oldest = f"SELECT number FROM {table} WHERE {which} ORDER BY number DESC LIMIT 1 OFFSET {kept - 1}"  # noqa: S608
+    # Count rows, since numbers may have gaps. Without a condition, SQLite counts them by the page, and visits none.
+    (count,) = connection.execute(f"SELECT COUNT(*) FROM {table}").fetchone()  # noqa: S608
+    if table == "operations":
+        count -= connection.execute("SELECT COUNT(*) FROM operations WHERE NOT ended").fetchone()[0]
+    if count <= kept:
+        return False
+    oldest = f"SELECT number FROM {table} WHERE {which} ORDER BY number LIMIT 1 OFFSET {count - kept}"  # noqa: S608
     old = f"FROM {table} WHERE number < ({oldest}) AND {which}"
     connection.execute("BEGIN IMMEDIATE")
     with connection:

@@ -152,6 +152,11 @@ class Correlator:
             return None
         return self._read(node, track, track.current, now, at_end=at_end)
 
+    def number(self, node: str) -> int:
+        """Return the number of the boot that `timeline` would return, without interpreting it; 0 for none."""
+        track = self._tracks.get(node)
+        return track.current.number if track is not None and track.current.order else 0
+
     def history(self, node: str, after: int = 0) -> tuple[BootTimeline, ...]:
         """Return the past boots after boot number `after`, the latest last."""
         track = self._tracks.get(node)

@@ -2,7 +2,10 @@
 
 import asyncio
 import random
+import signal
 import sqlite3
+import subprocess
+import sys
 import zlib
 from contextlib import closing
 
@@ -10,15 +13,21 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
+from plasmatui.engine.boots.boots import BootWatch
 from plasmatui.engine.process.process import make_directories
 from plasmatui.engine.server import outbound
-from plasmatui.journal import operations, pruning
+from plasmatui.journal import pruning
+from plasmatui.journal.boots import SAMPLES, BootJournal, Duration
+from plasmatui.journal.schema import ROW_BITS, VERSION, prepare
 from plasmatui.journal.sqlite import SqliteJournal
 from plasmatui.model import wire
+from plasmatui.model.boot import BootTimeline
 from plasmatui.model.operation import RECORD_FORMAT, NodeRecord, OperationRecord, Pace, PowerOrder, StepRecord
 from plasmatui.model.step import Effect, Phase, PhaseState
-from plasmatui.model.words import OperationState, PowerAction, StepResult
+from plasmatui.model.words import OperationState, PowerAction, Stage, StepResult
 from plasmatui.paths import engine_paths
+from plasmatui.watch.timeline import Correlator
+from tests.engine.bootserver import KERNEL
 from tests.engine.running import until
 from tests.engine.test_released_state import holds
 
@@ -93,20 +102,34 @@ async def test_old_steps_get_their_effect_phase_and_value(private_directories):
     ]
 
 
-async def test_a_migration_that_is_killed_goes_on(private_directories, monkeypatch):
-    stored = [old_update(number, 4) for number in range(1, 4)]
-    path, values = old_journal(private_directories, stored), operations._values
+KILLED_WHILE_OPENING = """
+import asyncio, os, pathlib, signal, sqlite3, sys
+from plasmatui.journal.sqlite import SqliteJournal
 
-    def dies(number, index, *more):
-        if (number, index) == (2, 2):
-            raise sqlite3.OperationalError("killed")
-        return values(number, index, *more)
+def connect(*arguments, connect=sqlite3.connect, **options):
+    connection = connect(*arguments, **options)
+    connection.execute("PRAGMA cache_size=1")  # so that the open transaction has reached the disk
+    connection.set_trace_callback(lambda sql: sys.argv[2] in sql and os.kill(os.getpid(), signal.SIGKILL))
+    return connection
 
-    with monkeypatch.context() as patch:
-        patch.setattr(operations, "_values", dies)
-        await (await opened(path)).close()
-    with closing(sqlite3.connect(path)) as connection:
-        assert connection.execute("SELECT COUNT(*) FROM operation_nodes").fetchone() == (4,)
+sqlite3.connect = connect
+asyncio.run(SqliteJournal(pathlib.Path(sys.argv[1])).open())
+"""
+
+
+@pytest.mark.parametrize(
+    ("statement", "left"),
+    [("ADD COLUMN operation", (1, 0)), (f"operation_nodes VALUES ({2 << ROW_BITS | 2},", (VERSION, 1))],
+    ids=["in the tables", "in the second operation"],
+)
+async def test_a_migration_that_is_killed_goes_on(private_directories, statement, left):
+    stored = [old_update(number, 4, padding=1000) for number in range(1, 4)]
+    path = old_journal(private_directories, stored)
+    child = subprocess.run([sys.executable, "-c", KILLED_WHILE_OPENING, path, statement], check=False)  # noqa: ASYNC221
+    assert child.returncode == -signal.SIGKILL
+    with closing(sqlite3.connect(f"file:{path}?mode=ro", uri=True)) as connection:  # which leaves the log as it is
+        split = "SELECT user_version, TOTAL(length(record) < 10000) FROM pragma_user_version, operations"
+        assert connection.execute(split).fetchone() == left
     assert holds(msgspec.to_builtins(await SqliteJournal(path).operations(9)), stored[::-1]), "readable halfway"
     journal = await opened(path)
     assert holds(msgspec.to_builtins(await journal.operations(9)), stored[::-1])
@@ -187,6 +210,39 @@ async def test_the_journal_is_pruned_by_bytes(tmp_path, monkeypatch):
     with closing(sqlite3.connect(path)) as connection:
         assert pruning.used_bytes(connection) <= 500_000
         assert connection.execute("SELECT key FROM memory").fetchall() == [("lock:n1",)]
+
+
+def test_pruning_visits_the_rows_that_it_deletes_and_no_others(monkeypatch):
+    monkeypatch.setattr(pruning, "KEPT_EVENTS", 5000)
+    with closing(sqlite3.connect(":memory:", isolation_level=None)) as connection:
+        prepare(connection)
+        connection.executemany("INSERT INTO events VALUES (?, 1, '', '', '', '', '')", zip(range(2, 10_007, 2)))
+        steps = []
+        connection.set_progress_handler(lambda: steps.append(1), 1)
+        pruning.prune(connection)
+        assert 0 < len(steps) < 5000
+        assert connection.execute("SELECT MIN(number), COUNT(*) FROM events").fetchone() == (8, 5000)
+
+
+async def test_a_start_interprets_each_stored_boot_once(start, monkeypatch):
+    running = await start(1, on=("n1",))
+    running.backend.on_console("n1", KERNEL)
+    await until(lambda: running.engine._watch.boots.current("n1"))
+    await running.close()
+    read, interpreted = Correlator._read, []
+    monkeypatch.setattr(Correlator, "_read", lambda *args, **more: interpreted.append(args[1]) or read(*args, **more))
+    monkeypatch.setattr(BootWatch, "_run", lambda _: asyncio.Event().wait())  # which would evaluate it again later
+    assert (await start(1, on=("n1",))).engine._watch.boots.current("n1").number == 1
+    assert interpreted == ["n1"]
+
+
+async def test_a_start_restores_the_durations_that_are_still_needed(tmp_path):
+    journal = await opened(tmp_path / "journal.db")
+    rare, last = Duration("n1", 1, "", Stage.DISK_BOOT, 9.0), Duration("n2", 1, "", Stage.FIRMWARE, 5.0)
+    many = [Duration("n1", boot, "", Stage.FIRMWARE, float(boot)) for boot in range(1, 4 * SAMPLES)]
+    BootJournal(journal).keep(boots=[BootTimeline("n2", 1, None, None, "healthy", ())], durations=[rare, last, *many])
+    assert (await BootJournal(journal).recall()).durations == (rare, last, *many[-SAMPLES:])
+    await journal.close()
 
 
 @pytest.mark.parametrize(

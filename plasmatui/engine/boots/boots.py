@@ -165,8 +165,7 @@ class BootWatch:
             if node not in self._identity.nodes:
                 continue
             alone = self._preludes.recall(boot)
-            known = self._correlator.timeline(node)
-            self._base[node] = boot.number - (known.number if known is not None else int(alone))
+            self._base[node] = boot.number - (self._correlator.number(node) or int(alone))
             self._closed[node] = boot.number - 1
             self._show(node, quietly=True)
 

@@ -6,12 +6,9 @@ from collections import deque
 from collections.abc import Iterable
 from statistics import median
 
-from plasmatui.journal.boots import Duration
+from plasmatui.journal.boots import SAMPLES, Duration
 from plasmatui.model.boot import BootTimeline
 from plasmatui.model.words import Stage
-
-SAMPLES = 64
-"""Most recent durations used for a median."""
 
 ENOUGH = 3
 """Fewest durations needed for a usual time."""

@@ -92,7 +92,9 @@ def fill(batches: list[tuple[str, list[tuple[str, int | None]]]]) -> tuple[LineS
 
 @pytest.mark.slow
 @settings(max_examples=150)
-@given(_BATCHES, _FILTERS, st.sampled_from(Order), st.integers(0, 40), st.integers(1, 9), st.sampled_from([1100, 10**6]))
+@given(
+    _BATCHES, _FILTERS, st.sampled_from(Order), st.integers(0, 40), st.integers(1, 9), st.sampled_from([1100, 10**6])
+)
 def test_queries_agree_with_a_list(
     batches: list[tuple[str, list[tuple[str, int | None]]]],
     wanted: LineFilter,
