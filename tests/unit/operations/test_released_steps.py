@@ -1,0 +1,39 @@
+"""The releases kept what a restart needs in the messages of steps. Today's steps read the same from them."""
+
+from __future__ import annotations
+
+import msgspec
+import pytest
+
+from plasmatui.journal.released_steps import upgraded
+from plasmatui.model.operation import NodeRecord, StepRecord
+from plasmatui.model.words import OperationState, StepResult
+from plasmatui.operations.update.change import Start
+from plasmatui.operations.update.go_back import Reason
+from plasmatui.operations.update.method import OldSystem
+from plasmatui.operations.update.reboots import Need
+from plasmatui.operations.update.rollback import Chosen
+
+OLD, NEW, GPU = "/nix/store/a-old", "/nix/store/b-new", "/nix/store/c-gpu"
+
+
+@pytest.mark.parametrize(
+    ("id_", "message", "value"),
+    [
+        ("read-system", f"3 {OLD}", OldSystem(3, OLD, OLD)),
+        ("read-system", f"3 {OLD} {GPU} gpu", OldSystem(3, OLD, GPU, "gpu")),
+        ("read-system", OLD, OLD),  # of a reboot
+        ("read-running", f"{NEW} 3 {OLD} {OLD}", Start(OldSystem(3, OLD, OLD), NEW)),
+        ("read-generations", f"2 {OLD} good", Chosen(2, OLD, ran_healthy=True)),
+        ("read-generations", f"0 {OLD}", Chosen(0, OLD)),
+        ("check-why", "ssh-lost it does not answer", Reason("ssh-lost", "it does not answer")),
+        ("check-reboot", "nothing that a reboot changes", Need(reboots=False)),
+        ("check-reboot", "needs a reboot: kernel", Need(reboots=True)),
+        ("test", "it cannot be activated live: dbus", "it cannot be activated live: dbus"),
+        ("test", "failed as before: smartd.service", ""),
+    ],
+)
+def test_a_message_becomes_the_value_of_its_step(id_, message, value):
+    step = StepRecord(id_, "", "", 1.0, 2.0, StepResult.DONE, message)
+    (read,) = upgraded(NodeRecord("node01", OperationState.RUNNING, steps=(step,))).steps
+    assert msgspec.json.decode(read.value, type=type(value)) == value
