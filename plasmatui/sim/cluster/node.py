@@ -74,6 +74,7 @@ class Certificates:
         self._contexts: dict[tuple[str, str], ssl.SSLContext] = {}
         self._known: dict[tuple[str, str], bytes] = {}
         self._own: dict[tuple[str, str], ssl.SSLContext] = {}
+        self._loaded: dict[bytes, ssl.SSLContext] = {}
 
     def started(self, node: ClusterNode, service: str) -> None:
         """Load a service's certificate at its start from `NODE-cert.pem` and `NODE-key.pem` in the node's secrets.
@@ -87,11 +88,7 @@ class Certificates:
         if pair[0] is None or pair[1] is None:
             self._own.pop((node.name, service), None)
         else:
-            with tempfile.NamedTemporaryFile(dir=self._directory) as file:
-                file.write(pair[0][0].rstrip() + b"\n" + pair[1][0])
-                file.flush()
-                context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-                context.load_cert_chain(file.name)
+            context = self._load(pair[0][0].rstrip() + b"\n" + pair[1][0])
             known = self._known.get((node.name, service))
             if known not in (None, pair[0][0]) and "certificate-refused" in node.faults:
                 error = ssl.SSLError(1, "key values mismatch (fault certificate-refused)")
@@ -99,6 +96,17 @@ class Certificates:
                 raise error
             self._known[node.name, service] = pair[0][0]
             self._own[node.name, service] = context
+
+    def _load(self, pem: bytes) -> ssl.SSLContext:
+        """Return the context for a certificate with its key. All services of a node share it: loading is slow."""
+        if pem not in self._loaded:
+            with tempfile.NamedTemporaryFile(dir=self._directory) as file:
+                file.write(pem)
+                file.flush()
+                context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+                context.load_cert_chain(file.name)
+            self._loaded[pem] = context
+        return self._loaded[pem]
 
     def context(self, node: ClusterNode, service: str) -> ssl.SSLContext:
         """Return the TLS context that a service uses now."""

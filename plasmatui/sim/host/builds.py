@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import re
-from functools import cache
+from functools import cache, lru_cache
 from typing import TypeAlias
 
 import msgspec
@@ -26,6 +26,7 @@ def store_hash(*parts: str) -> str:
     return "".join(letters)
 
 
+@lru_cache(4096)
 def store_path(name: str, *inputs: str) -> str:
     """Return a store path that depends only on `inputs`."""
     return f"{STORE}/{store_hash(name, *inputs)}-{name}"

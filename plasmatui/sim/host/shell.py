@@ -54,8 +54,8 @@ class Call:
         return view(self.host)
 
     def say(self, *lines: str) -> None:
-        for line in lines:
-            self.write(line.encode() + b"\n")
+        if lines:
+            self.write("".join(f"{line}\n" for line in lines).encode())
 
     def fail(self, text: str, code: int = 1) -> int:
         """Write a reason to standard error and return the exit code."""

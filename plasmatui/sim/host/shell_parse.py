@@ -9,6 +9,8 @@ from dataclasses import dataclass, field
 _OPERATORS = ("2>&1", "&&", "||", "2>>", ">&2", "1>&2", "2>", ">>", ">", "<", "|", ";", "&", "\n")
 _REDIRECTIONS = ("2>>", "2>", ">>", ">", "<")
 _VARIABLE = re.compile(r"\{(\w+|[?#@])(?:(##?|%%?|:-)([^}]*))?\}|([A-Za-z_]\w*|[0-9?#@*$])")
+_LETTERS = re.compile(r"[\w./-]+|.", re.DOTALL)
+"""Letters that have no meaning to the shell, or else a single one."""
 _UNSUPPORTED = "`("
 _DEEPEST = 20
 
@@ -122,8 +124,8 @@ def _word(text: str, at: int) -> tuple[list[Part], int]:
             part, at = _replaced(text, at, quoted=False)
             parts.append(part)
         else:
-            parts.append(Part("text", letter))
-            at += 1
+            part, at = _letters(text, at, quoted=False)
+            parts.append(part)
     return parts, at
 
 
@@ -141,9 +143,15 @@ def _quoted(text: str, at: int) -> tuple[list[Part], int]:
             part, at = _replaced(text, at, quoted=True)
             parts.append(part)
         else:
-            parts.append(Part("text", letter, quoted=True))
-            at += 1
+            part, at = _letters(text, at, quoted=True)
+            parts.append(part)
     raise ShellSyntaxError("unexpected EOF while looking for matching `\"'")
+
+
+def _letters(text: str, at: int, *, quoted: bool) -> tuple[Part, int]:
+    found = _LETTERS.match(text, at)
+    assert found is not None
+    return Part("text", found[0], quoted), found.end()
 
 
 def _replaced(text: str, at: int, *, quoted: bool) -> tuple[Part, int]:

@@ -399,13 +399,13 @@ async def _find(call: Call) -> int:
         places.append(tests.pop(0))
     values = dict(zip(tests[::2], tests[1::2], strict=False))
     form = values.get("-printf", "%p\\n").replace("\\n", "\n").replace("\\t", "\t").replace("\\0", "\0")
-    code = 0
+    code, files = 0, call.files
     for place in places or ["."]:
-        if call.files.find(place, follow=False) is None:
+        if files.find(place, follow=False) is None:
             code = call.fail(f"find: ‘{place}’: No such file or directory")
             continue
-        depth = call.files.resolve(place).count("/")
-        for path, file in call.files.walk(place):
+        depth = files.resolve(place).count("/")
+        for path, file in files.walk(place):
             kind = "l" if file.is_link else "d" if file.is_directory else "b" if stat.S_ISBLK(file.mode) else "f"
             name = posixpath.basename(path)
             if values.get("-type", kind) != kind or not fnmatch.fnmatch(name, values.get("-name", "*")):
