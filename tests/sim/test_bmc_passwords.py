@@ -17,6 +17,8 @@ from plasmatui.model.words import OperationState
 from tests.support.quicksite import quick_site
 from tests.support.rackengine import Bmcs
 
+pytestmark = pytest.mark.usefixtures("services_without_tls")
+
 FIRST, NODES = "as-delivered", tuple(f"node0{number}" for number in range(1, 7))
 
 

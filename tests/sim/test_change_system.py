@@ -31,6 +31,8 @@ from tests.support.operator import Operator, node_of, step_of, told
 from tests.support.quicksite import quick_site
 from tests.support.updates import has_begun, release, system_of, workers
 
+pytestmark = pytest.mark.usefixtures("services_without_tls")
+
 DONE, FAILED = OperationState.DONE, OperationState.FAILED
 QUICK = {"settle": 6, "confirm": 600, "soak": 1}
 DAYS = itertools.count(1)

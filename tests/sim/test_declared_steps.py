@@ -11,6 +11,8 @@ from plasmatui.workloads.registry import Workloads
 from tests.support.operator import Operator, told
 from tests.support.quicksite import quick_site
 
+pytestmark = pytest.mark.usefixtures("services_without_tls")
+
 
 class Alerts:
     """A further step of every drain, declared here alone."""

@@ -12,6 +12,8 @@ from plasmatui.sim import toyflake
 from tests.support.operator import Operator, node_of, told
 from tests.support.quicksite import quick_site
 
+pytestmark = pytest.mark.usefixtures("services_without_tls")
+
 KEXEC = InstallOrder(kexec=True)
 
 

@@ -39,6 +39,8 @@ from tests.sim.test_boot_service import make_images
 from tests.support.operator import Operator, told
 from tests.support.quicksite import QuickSite, quick_site
 
+pytestmark = pytest.mark.usefixtures("services_without_tls")
+
 STRANGER = "02:00:00:00:00:77"
 
 

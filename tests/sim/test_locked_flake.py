@@ -22,6 +22,8 @@ from tests.support.operator import Operator, told
 from tests.support.quicksite import quick_site
 from tests.support.updates import has_begun, release, system_of
 
+pytestmark = pytest.mark.usefixtures("services_without_tls")
+
 DONE = OperationState.DONE
 
 

@@ -28,6 +28,8 @@ from tests.support.operator import Operator
 from tests.support.quicksite import quick_site
 from tests.support.updates import quorum_kept, release, system_of
 
+pytestmark = pytest.mark.usefixtures("services_without_tls")
+
 NODES = [f"node0{number}" for number in range(1, 7)]
 ORDERS = [
     *map(PowerOrder, PowerAction),

@@ -16,6 +16,8 @@ from tests.support.operator import Operator, told
 from tests.support.quicksite import quick_site
 from tests.support.updates import VOTERS, quorum_kept, release, system_of
 
+pytestmark = pytest.mark.usefixtures("services_without_tls")
+
 OFF, CYCLE = PowerOrder(PowerAction.OFF), PowerOrder(PowerAction.CYCLE)
 UPDATE = UpdateOrder(drain=False, soak=1, confirm=3600)
 ROLLBACK = RollbackOrder(drain=False, soak=1, confirm=3600)

@@ -43,6 +43,8 @@ from tests.support.operator import Operator, step_of, told
 from tests.support.quicksite import QuickSite, quick_site
 from tests.unit.pxe.test_answer_examples import DOCS, PROFILES
 
+pytestmark = pytest.mark.usefixtures("services_without_tls")
+
 NODE = "node04"
 SECRET = "$6$salt$the.hash/of-root"
 REPORT = "wget --post-file /target/etc/ssh/ssh_host_ed25519_key.pub {{ report }}"

@@ -14,6 +14,8 @@ from tests.support.operator import Operator, told
 from tests.support.quicksite import quick_site
 from tests.support.site import Site, wait_for
 
+pytestmark = pytest.mark.usefixtures("services_without_tls")
+
 DONE, FAILED = OperationState.DONE, OperationState.FAILED
 
 

@@ -20,6 +20,8 @@ from tests.support.operator import Operator, node_of, step_of, told
 from tests.support.site import Site
 from tests.support.updates import VOTERS, has_begun, quorum_kept, release, site_of_twelve, system_of, workers
 
+pytestmark = pytest.mark.usefixtures("services_without_tls")
+
 DONE, FAILED, CANCELLED = OperationState.DONE, OperationState.FAILED, OperationState.CANCELLED
 
 

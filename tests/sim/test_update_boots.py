@@ -18,6 +18,8 @@ from tests.support.operator import Operator, node_of, step_of, told
 from tests.support.site import Site
 from tests.support.updates import quorum_kept, release, site_of_twelve, system_of, workers
 
+pytestmark = pytest.mark.usefixtures("services_without_tls")
+
 DONE, FAILED = OperationState.DONE, OperationState.FAILED
 
 

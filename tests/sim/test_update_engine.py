@@ -16,6 +16,8 @@ from tests.support.operator import Operator, told
 from tests.support.site import Site, wait_for
 from tests.support.updates import has_begun, release, site_of_twelve, system_of, workers
 
+pytestmark = pytest.mark.usefixtures("services_without_tls")
+
 DONE = OperationState.DONE
 
 

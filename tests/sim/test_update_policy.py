@@ -15,6 +15,8 @@ from tests.support.operator import Operator, step_of, told
 from tests.support.quicksite import quick_site
 from tests.support.site import Site
 
+pytestmark = pytest.mark.usefixtures("services_without_tls")
+
 DAYS = ("Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun")
 
 

@@ -17,6 +17,8 @@ from tests.support.operator import Operator, node_of, step_of, told
 from tests.support.quicksite import quick_site
 from tests.support.site import Site, wait_for
 
+pytestmark = pytest.mark.usefixtures("services_without_tls")
+
 DONE = OperationState.DONE
 RAFT = ("chainfire", "flaredb")
 

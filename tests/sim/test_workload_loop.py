@@ -18,6 +18,8 @@ from tests.support.mistakes import power_orders
 from tests.support.operator import Operator, node_of, told
 from tests.support.quicksite import quick_site
 
+pytestmark = pytest.mark.usefixtures("services_without_tls")
+
 BUSY, IDLE = "node02", "node03"
 REBOOT = RebootOrder(soak=1)
 

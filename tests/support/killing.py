@@ -43,6 +43,9 @@ from plasmatui.operations.kinds import kind_of, order_of, word_of
 from plasmatui.operations.runner.work import NodeWork
 from plasmatui.sim import toyflake
 from plasmatui.sim.rack import Rack, RackOptions
+from plasmatui.watch.console import reader
+from plasmatui.watch.console.rulebook import shipped_rules
+from tests.support.plainhttp import drop_tls
 from tests.support.quickloop import QuickLoop
 from tests.support.rackengine import Engines, Programs, printing
 
@@ -79,7 +82,7 @@ class Story:
         plan, record: its plan, and what is told of it in the end.
         truth: how machines, cluster and inventory stand, and how often what cannot be undone happened.
         questions: what a person was asked.
-        modules: what was imported for it.
+        modules, indexes: what was imported for it, and which indexes of the console rules were built.
         problem: why there is no end.
     """
 
@@ -91,6 +94,7 @@ class Story:
     kills: int = 0
     questions: list[str] = field(default_factory=list)
     modules: tuple[str, ...] = ()
+    indexes: tuple[tuple[int, bool], ...] = ()
 
     def acted(self) -> bool:
         """Whether something was done that the order is for."""
@@ -193,7 +197,7 @@ def begin(order: Order, nodes: tuple[str, ...], kills: Kills = NONE) -> tuple[in
 
         def leave(story: Story) -> Never:
             """What runs here is not tidied up."""
-            story.modules = tuple(sys.modules)
+            story.modules, story.indexes = tuple(sys.modules), tuple(shipped_rules()._indexes)
             with os.fdopen(writing, "wb") as pipe:
                 pipe.write(pickle.dumps(story))
             shutil.rmtree(directory, ignore_errors=True)
@@ -220,6 +224,9 @@ def end(playing: tuple[int, int]) -> Story:
     for name in story.modules:  # the next process has them from its start
         if name not in sys.modules:
             importlib.import_module(name)
+    for phases, of_system in story.indexes:
+        shipped_rules().candidates(b"", phases, of_system=of_system)
+    reader._inert(shipped_rules())
     return story
 
 
@@ -230,6 +237,8 @@ async def _play(
     assert isinstance(loop, QuickLoop)
     patch = pytest.MonkeyPatch()
     Programs(loop).install(patch)
+    if word_of(order) != "certs-rotate":
+        drop_tls(patch)
     for watch in (HealthWatch, SystemLooks):  # they only look, and take most of an engine's start
         watch.run = _watch_nothing  # type: ignore[method-assign,assignment]
     async with Rack(RackOptions(nodes=5, on=4, speed=20, directory=directory, port=0)) as rack:
