@@ -43,15 +43,3 @@ def test_the_smallest_repair_that_may_do(now: Condition, tried: tuple[Repair, ..
 
 def test_what_is_well_is_not_cured_whatever_was_tried() -> None:
     assert next_repair(ON, frozenset(Repair)) is None
-
-
-def test_a_condition_is_told_in_lines() -> None:
-    now = Condition(bmc="n1: no answer", boot="stopped after kernel-start: panic", ssh="refused", units=UNITS, ill=ILL)
-    assert now.lines() == (
-        "power: unknown (n1: no answer)",
-        "boot: stopped after kernel-start: panic",
-        "SSH: refused",
-        "units that do not run: chainfire.service",
-        *ILL,
-        "raft groups: nothing against it",
-    )

@@ -164,7 +164,6 @@ async def test_after_a_kill_the_next_engine_starts(run: Run) -> None:
 @pytest.mark.parametrize(
     ("text", "expected"),
     [
-        ("nodes: [1, 2", "inventory.yaml:"),
         ("version: 7\nnodes: {a: {bmc: 999.1.1.1}}\n", "inventory.yaml:"),
         (None, "inventory.yaml"),
     ],

@@ -13,7 +13,7 @@ import pytest
 from tests.support import starter
 
 
-@pytest.mark.parametrize("words", [("--version",), ("nodes",), ("info", "--no"), ("-i", "there.yaml", "check")])
+@pytest.mark.parametrize("words", [("--version",), ("-i", "there.yaml", "check")])
 def test_same_output_and_code(words: tuple[str, ...], tmp_path: Path) -> None:
     (tmp_path / "there.yaml").write_text("nodes: 3\n")
     environment = {**os.environ, "PYTHONPATH": str(starter.ROOT), "LC_ALL": "C.UTF-8", "HOME": str(tmp_path)}

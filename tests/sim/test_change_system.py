@@ -216,11 +216,14 @@ def test_cancel_during_the_drain_leaves_the_node_in_service(rack, operator, node
 
 
 def test_firmware_that_is_silent_for_long_keeps_its_power(rack, node):
-    orders = counters(rack, node).orders
+    system = system_of(rack, node)
+    was, orders, boots = system.current, counters(rack, node).orders, counters(rack, node).boots
     rack.rack.fault(node, "slow-post=900")
     record = update(rack, node, reboot=RebootRule.INSTEAD)
     assert record.state is DONE, told(record)
-    assert counters(rack, node).orders == orders
+    assert (counters(rack, node).orders, counters(rack, node).boots) == (orders, boots + 1)
+    assert step_of(record.nodes[0], "test") is None, "it is booted instead of switched to"
+    assert system.booted is system.current is system.generations[system.default].build is not was
 
 
 @pytest.mark.parametrize("late", [ARM_DELAY - 0.1, ARM_DELAY + 20], ids=["as its timer fires", "while it counts down"])

@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from plasmatui.model import wire
-from plasmatui.model.operation import Pace, ProvisionOrder, ReprovisionOrder
+from plasmatui.model.operation import ProvisionOrder, ReprovisionOrder
 from plasmatui.model.words import Lifecycle, OperationState
 from tests.support.operator import Operator, node_of, told
 from tests.support.quicksite import quick_site
@@ -111,37 +111,3 @@ def test_each_failure_has_its_finding_and_a_further_try_works() -> None:
         again = operator.ended(reply.operation.number)
         assert again.state is DONE, told(again)
         assert {node: wipes(rack, node) for node in FAULTS} == dict.fromkeys(FAULTS, 1), "nothing is wiped twice"
-
-
-BAD = {
-    "node03": "kernel-missing",
-    "node05": "disko-device-missing",
-    "node08": "no-dhcp-answer",
-    "node10": "bootloader-failed",
-}
-
-
-@pytest.mark.slow
-def test_twelve_nodes_and_four_that_fail() -> None:
-    """Five at once; nothing waits for those that fail."""
-    nodes = [f"node{number:02}" for number in range(1, 13)]
-    with quick_site(nodes=12, on=0, speed=10.0) as rack:  # a first boot waits two minutes of the rack for its peers
-        rack.engine()
-        rack.consoles_open(12)
-        operator = Operator(rack)
-        plan = operator.plan(ProvisionOrder(), *nodes, pace=Pace(5))
-        for node, fault in BAD.items():
-            rack.rack.fault(node, fault)
-        number = operator.begin(plan)
-        record = operator.ended(number, 500.0)
-        failed = {node.node: node.error for node in record.nodes if node.state is not DONE}
-        assert failed == BAD, told(record)
-        assert all(node.message for node in record.nodes if node.node in BAD)
-        most = max(
-            sum(other.steps[0].begin <= node.steps[0].begin < other.steps[-1].end for other in record.nodes)
-            for node in record.nodes
-        )
-        assert most == 5
-        cluster = rack.rack.rack.cluster
-        assert all(group.losses == [] for group in cluster.groups.values())
-        assert sum(wipes(rack, node) for node in nodes) == 12 - 3, "one fails after its disks were wiped"

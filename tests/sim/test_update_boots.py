@@ -124,16 +124,3 @@ def test_nodes_are_rebooted_one_after_the_other_and_stay_well(rack: Site, operat
     ), "the voter goes last"
     assert step_of(node_of(record, "node04"), "balancer-active").result is StepResult.DONE
     assert quorum_kept(rack)
-
-
-def test_a_system_is_booted_instead_of_switched_to_where_that_is_wanted(rack: Site, operator: Operator) -> None:
-    name = workers(rack, uefi=True)[0]
-    version = release(rack, 15)
-    boots = rack.rack.rack.machines[name].counters.boots
-    record = operator.run(UpdateOrder(settle=30, soak=1, reboot=RebootRule.INSTEAD), name)
-    assert record.state is DONE, told(record)
-    assert step_of(record.nodes[0], "test") is None
-    assert rack.rack.rack.machines[name].counters.boots == boots + 1
-    system = system_of(rack, name)
-    assert system.booted is system.current is system.generations[system.default].build
-    assert system.current.version == version

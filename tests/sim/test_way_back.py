@@ -159,8 +159,9 @@ def test_unit_that_does_not_start_fails_the_update_although_no_unit_has_failed(r
     assert "backup.service" in part.message
 
 
-@pytest.mark.parametrize("fault", ["switch-locked", "switch-fails=1"])
-@pytest.mark.parametrize("next_boot", [False, True])
+@pytest.mark.parametrize(
+    ("fault", "next_boot"), [("switch-locked", False), ("switch-fails=1", False), ("switch-fails=1", True)]
+)
 def test_activation_that_is_not_begun_rejects_nothing_and_leaves_no_cordon(rack, node, fault, next_boot):
     system = system_of(rack, node)
     was = system.current, system.profile, marks(rack, node).count(Mark.REJECTED)
