@@ -84,8 +84,9 @@ async def test_nothing_begins_behind_a_node_that_did_not_get_done() -> None:
     for state, words in ((FAILED, "since b failed"), (CANCELLED, "since b was cancelled")):
         turns = Turns((("a",), ("b",), ("v",)))
         turns.ended(NodeRecord("b", state))  # before anybody else was ready: a build that fails
-        assert words in await turns.turn("a", print)
-        assert words in await turns.turn("v", print)
+        async with asyncio.timeout(30.0):
+            assert words in await turns.turn("a", print)
+            assert words in await turns.turn("v", print)
         assert words in turns.stopped
 
 
