@@ -82,7 +82,7 @@ LONGEST = (
 
 @functools.cache
 def _is_below(path: Path, group: Group) -> bool:
-    return any(path.is_relative_to(each) for each in group.paths)
+    return f"{path}/".startswith(tuple(f"{each}/" for each in group.paths))
 
 
 def _belongs(item: pytest.Item, group: Group) -> bool:
