@@ -1,4 +1,8 @@
-"""Machines without a network: what a BMC does, in memory, quickly, and wrong on demand."""
+"""Machines without a network, for the real engine or its runner: a BMC in memory, quick, and wrong on demand.
+
+The simulated rack cannot stop an order at a chosen call or lie in one answer, and the real guard cannot be made to
+refuse at a chosen turn.
+"""
 
 from __future__ import annotations
 

@@ -127,7 +127,10 @@ class Login:
 
 
 class Bmcs:
-    """The BMCs and consoles of a rack, for one engine."""
+    """The BMCs and consoles of a rack, for one engine.
+
+    Real IPMI sessions exchange packets for each poll and keep-alive, and a test lets minutes of simulated time pass.
+    """
 
     def __init__(
         self,
@@ -285,8 +288,8 @@ class _Output:
             takers[self._place](data.encode() if isinstance(data, str) else bytes(data))
         return len(data)
 
-    def flush(self) -> None:
-        self._other.flush()
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._other, name)
 
 
 @contextlib.contextmanager

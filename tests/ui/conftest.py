@@ -14,15 +14,18 @@ from textual._compositor import Compositor
 from textual.keys import _character_to_key
 from textual.pilot import Pilot
 
+from plasmatui.model.operation import OperationRecord
+from plasmatui.model.words import Role
 from plasmatui.ui.app import PlasmatuiApp
+from plasmatui.ui.dialogs import base
 from plasmatui.ui.dialogs.act import ActDialog
 from plasmatui.ui.lines import Line
 from plasmatui.ui.options import TuiOptions
 from plasmatui.ui.screens.main import MainScreen
 from tests.support.rackengine import printing
+from tests.support.rackworld import RackWorld, rack_world
 from tests.ui import clocks, quick
 from tests.ui.fake import FakeWorld, make_app
-from tests.ui.rack import RackWorld, rack_world
 
 
 class Cockpit:
@@ -71,10 +74,24 @@ class Cockpit:
         await self.pilot.pause()
         waited = 0.0
         while until is not None and not until():
-            assert waited < limit, f"not so within {limit} s"
-            await self.pilot.pause(0.02)
-            waited += 0.02
+            assert waited < limit, f"not so within {limit} s:\n{self.text()}"
+            step = max(0.02, waited / 10)  # a long wait is for the rack, and each poll walks all widgets
+            await self.pilot.pause(step)
+            waited += step
         await self.pilot.pause()
+
+    async def plan(self, *keys: str) -> None:
+        """Press keys, and wait until the dialog has its plan and takes an answer."""
+        await self.press(*keys)
+        await self.settle(lambda: getattr(self.dialog, "plan", None) is not None, 200)
+        await self.pilot.pause(base.GUARD)
+
+    async def start(self, *keys: str) -> OperationRecord:
+        """Confirm with these keys, and return the operation that the real engine begins."""
+        number = len(self.world.operations) + 1
+        await self.press(*keys)
+        await self.settle(lambda: number in self.context.store.operations)
+        return self.world.operations[number]
 
     def text(self) -> str:
         """All that is on the screen."""
@@ -143,12 +160,17 @@ def rack_cockpit(
     """Starts the app on the real engine and a simulated rack. `options` are the rack's; `ui.world` is a `RackWorld`."""
 
     @asynccontextmanager
-    async def start(size: tuple[int, int] = (120, 40), *, grid: bool = False, **options: Any) -> AsyncIterator[Cockpit]:
-        async with (
-            rack_world(private_directories / "rack", monkeypatch, **options) as world,
-            cockpit(world, size, grid=grid) as ui,
-        ):
-            with printing():  # after the app has begun, which takes `sys.stdout` for itself
-                yield ui
+    async def start(
+        size: tuple[int, int] = (120, 40),
+        *,
+        role: Role = Role.ADMIN,
+        command: tuple[str, ...] = ("plasmatui",),
+        **options: Any,
+    ) -> AsyncIterator[Cockpit]:
+        async with rack_world(private_directories / "rack", monkeypatch, **options) as world:
+            world.role = role
+            async with cockpit(world, size, command=command) as ui:
+                with printing():  # after the app has begun, which takes `sys.stdout` for itself
+                    yield ui
 
     return start

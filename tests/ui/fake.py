@@ -1,16 +1,22 @@
-"""An engine in memory for tests under Pilot: the methods of `EngineClient`, answers as a test wants them."""
+"""An engine in memory for the tests of the views: the methods of `EngineClient`, answers as a test wants them.
+
+The real engine cannot show a chosen state on a frozen clock, such as a thousand nodes, a boot halfway or hostile text
+in any field. This one plans nothing and runs nothing: a dialog that needs a plan is tested with `rack_cockpit`.
+"""
 
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import re
 from collections.abc import AsyncIterator, Callable
 from pathlib import Path
 from typing import Any
 
 import msgspec
+import pytest
 
-from plasmatui.client import EngineError, EngineUnreachableError
+from plasmatui.client import EngineClient, EngineError, EngineUnreachableError
 from plasmatui.model import wire
 from plasmatui.model.bios import Bios
 from plasmatui.model.bmc import BootDevice, Device, SensorReading
@@ -19,11 +25,13 @@ from plasmatui.model.checks import CHECKS, CheckAnswer, CheckState
 from plasmatui.model.event import AuditLine, EventLine
 from plasmatui.model.health import GroupState, HealthLook, NodeServices, NodeSystem
 from plasmatui.model.node import BmcState, ConsoleState, Finding, Node, NodeState, PenHolder, PowerState
-from plasmatui.model.operation import NodePlan, NodeRecord, OperationRecord, Pace, Plan, PowerOrder, Step
-from plasmatui.model.system import Disk, Generation, Mark
+from plasmatui.model.operation import NodeRecord, OperationRecord, Pace, Plan
+from plasmatui.model.system import Generation, Mark
 from plasmatui.model.words import BmcStatus, ConsoleStatus, OperationState, Power, Role, Severity
 from plasmatui.ui.app import PlasmatuiApp
 from plasmatui.ui.options import TuiOptions
+from tests.support.rackengine import printing
+from tests.support.rackworld import rack_world
 
 NOW = 1_700_000_000.0
 """The clock of all tests: 2023-11-14 22:13:20 UTC."""
@@ -182,12 +190,10 @@ class FakeEngine:
         return self.world.answer(self, body)
 
     async def plan(self, body: wire.PlanOrder, on_progress: Callable[[str], None]) -> Plan:
-        if self.world.building:
-            on_progress(self.world.building)
-            await self.world.built.wait()
-        reply = await self.ask(body)
-        assert isinstance(reply, wire.PlanReply)
-        return reply.plan
+        self.world.asked.append(body)
+        if self.world.planner is None:
+            raise EngineError(wire.Problem("unsupported", "this test has no planner"))
+        return await self.world.planner.plan(body, on_progress)
 
     async def stream(self, body: wire.RequestBody) -> AsyncIterator[Any]:
         self.world.asked.append(body)
@@ -234,15 +240,9 @@ class FakeWorld:
         self.engines: list[FakeEngine] = []
         self.starts: list[bool] = []
         self.down = False
-        self.confirm = 2
-        self.refused = ""
-        self.locked = ""
+        self.planner: EngineClient | None = None
         self.role = Role.ADMIN
         self.actions: dict[str, str] = {}
-        self.phrase = ""
-        self.notes: tuple[str, ...] = ()
-        self.diffs: dict[str, str] = {}
-        self.disks: dict[str, tuple[Disk, ...]] = {}
         self.oplogs: dict[tuple[int, str], bytes] = {}
         self.page = 256_000
         self.seq = 0
@@ -256,8 +256,6 @@ class FakeWorld:
         self.silent: frozenset[str] = frozenset()
         self.speak = asyncio.Event()
         self.reads = asyncio.Event()
-        self.building = ""
-        self.built = asyncio.Event()
         self.logs: list[LogLine] = []
         self.followed: LogFilter | None = None
         self.sources: tuple[SourceState, ...] = (
@@ -389,8 +387,6 @@ class FakeWorld:
             return self.images
         if isinstance(body, wire.AskDrift):
             return self.drift
-        if isinstance(body, wire.PlanOrder):
-            return wire.PlanReply(self.plan(body))
         if isinstance(body, wire.StartOrder):
             number = max(self.operations, default=0) + 1
             records = tuple(NodeRecord(name, OperationState.RUNNING, before="off") for name in body.nodes)
@@ -426,14 +422,6 @@ class FakeWorld:
             return self.put(body.number, held="held by anna")
         if isinstance(body, wire.ReleaseOperation):
             return self.release(body)
-        if isinstance(body, wire.RetryOperation):
-            old = self.operations[body.number]
-            number = max(self.operations) + 1
-            nodes = tuple(NodeRecord(node.node, OperationState.RUNNING) for node in old.nodes if node.error)
-            self.operations[number] = msgspec.structs.replace(
-                old, number=number, nodes=nodes, state=OperationState.RUNNING, end=0.0, retry_of=body.number
-            )
-            return wire.OperationReply(self.operations[number])
         if isinstance(body, wire.AskOperationLog):
             return self.oplog(body)
         return wire.Done()
@@ -495,24 +483,16 @@ class FakeWorld:
         self.change(body.node, console=console)
         return wire.ConsoleReply(console)
 
-    def plan(self, body: wire.PlanOrder) -> Plan:
-        tag = str(body.order.__struct_config__.tag)
-        words = f"power {body.order.action}" if isinstance(body.order, PowerOrder) else tag
-        nodes = tuple(
-            NodePlan(
-                name,
-                (Step("act", words, f"IPMI {words} to {name}", 60.0, True, self.confirm == 3),),
-                disks=self.disks.get(name, ()),
-                diff=self.diffs.get(name, ""),
-            )
-            for name in body.nodes
-        )
-        cli = f"plasmatui {words} {','.join(body.nodes)}"
-        pace = Pace(**msgspec.to_builtins(body.choice))
-        return Plan(body.order, nodes, pace, cli, self.confirm, self.refused, self.phrase, self.notes,
-                    self.locked)  # fmt: skip
-
 
 def make_app(world: FakeWorld, **options: Any) -> PlasmatuiApp:
     """The app on this world, with a frozen clock."""
     return PlasmatuiApp(TuiOptions(Path("inventory.yaml"), connect=world.connect, **options), clock=lambda: NOW)
+
+
+@contextlib.asynccontextmanager
+async def real_plans(world: FakeWorld, directory: Path, patch: pytest.MonkeyPatch) -> AsyncIterator[None]:
+    """While it lasts, a `FakeWorld` gets its plans from the real engine, for machines of its names that are off."""
+    async with rack_world(directory, patch, nodes=len(world.nodes), on=0) as real, await real.connect(False) as client:
+        world.planner = client
+        with printing():
+            yield

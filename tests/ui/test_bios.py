@@ -17,10 +17,7 @@ async def test_the_odd_machine_is_shown_and_a_shows_everything(cockpit) -> None:
         assert "Shared" not in ui.text()
         await ui.press("a")
         await ui.settle(lambda: re.search(r"Shared +\[bold\]", ui.text()))
-
-
-async def test_bios_is_a_command_as_in_the_shell(cockpit) -> None:
-    async with cockpit() as ui:
+        await ui.press("escape")
         await ui.type(":bios node[03-04]")
         await ui.press("enter")
         await ui.settle(lambda: "2 of 2 BMCs answered" in ui.text())

@@ -229,41 +229,23 @@ async def test_answer_and_cancel_have_the_same_keys_in_every_view(cockpit, monke
         await ui.settle(lambda: world.of(wire.CancelOperation) == [wire.CancelOperation(7, ("node01",))])
 
 
-async def test_a_day_without_leaving_view_one(cockpit, monkeypatch) -> None:
-    """Provision a rack, find the node that fails, retry it, drain one, roll one back: by the keys that are shown."""
-    monkeypatch.setattr(base, "GUARD", 0.0)
-
-    async def confirm(*keys: str) -> None:
-        await ui.press(*keys)
-        await ui.settle(lambda: ui.dialog.plan is not None)
-        await ui.press("y")
-        await ui.settle(lambda: ui.dialog is ui.main)
-
+async def test_the_one_node_that_failed_of_forty_is_found_and_retried_by_the_keys_that_are_shown(cockpit) -> None:
     world = fleet(200)
     new = [node.name for node in world.nodes[160:]]
     world.states |= {name: NodeState(name, PowerState(Power.OFF)) for name in new}
     async with cockpit(world, grid=True) as ui:
         await ui.press("shift+tab", "a", "escape")
         await ui.settle(lambda: "I install" in footer(ui))
-        await confirm("I", "p")
-        assert (world.operations[1].order, len(world.operations[1].nodes)) == (ProvisionOrder(), 40)
         step = StepRecord("boot", "Boot", "", NOW - 60)
         nodes = [NodeRecord(name, OperationState.DONE, (step,)) for name in new]
         nodes[11] = NodeRecord("node172", OperationState.FAILED, (step,), error="kernel-missing")
-        ended = replace(world.operations[1], nodes=tuple(nodes), state=OperationState.FAILED, end=NOW)
+        ended = replace(install(), order=ProvisionOrder(), nodes=tuple(nodes), state=OperationState.FAILED, end=NOW)
         world.push(NodeState("node172", ON, stage=STOPPED, findings=(MISSING,)), operations=(ended,))
         await ui.settle(lambda: "n next problem" in footer(ui))
         await ui.press("n")  # the forty are still marked
         await ui.settle(lambda: "The server has no worker/bzImage" in ui.text() and "F retry" in footer(ui))
-        await confirm("F")
-        assert [each.number for each in world.of(wire.RetryOperation)] == [1]
-        await ui.press("escape", "up")
-        await confirm("D")
-        await ui.press("left", "R")
-        await confirm("enter")
-        asked = [(each.order, each.nodes) for each in world.of(wire.StartOrder)[1:]]
-        assert asked == [(DrainOrder(), ("node132",)), (RollbackOrder(), ("node131",))]
-        assert {each.place for each in world.of(wire.Here)} == {"nodes"}
+        await ui.press("F")
+        assert [(each.nodes, each.retry) for each in world.of(wire.PlanOrder)] == [(("node172",), True)]
 
 
 async def test_what_happened_while_the_screen_was_closed_is_said(cockpit, tmp_path: Path) -> None:

@@ -6,8 +6,6 @@ import pytest
 from rich.cells import cell_len
 
 from plasmatui.model import wire
-from plasmatui.model.bmc import BootDevice, Device
-from plasmatui.model.operation import BootDeviceOrder
 from plasmatui.ui.commands.command_line import CommandLine
 from plasmatui.ui.terminal import clipboard
 from plasmatui.ui.terminal.ascii_filter import to_ascii
@@ -29,35 +27,29 @@ async def test_power_opens_the_dialog_with_the_set(cockpit) -> None:
         assert not ui.world.of(wire.StartOrder)
 
 
-async def test_bootdev_takes_the_options_of_the_command_line(cockpit) -> None:
-    async with cockpit() as ui:
-        await command(ui, "bootdev pxe @worker --persistent --uefi")
-        assert ui.act == "bootdev"
-        await ui.settle(lambda: ui.world.of(wire.PlanOrder))
-        assert ui.world.of(wire.PlanOrder)[-1].order == BootDeviceOrder(BootDevice(Device.PXE, True, True))
+WRONG = [
+    ("power cycle", "Missing argument 'SET'"),
+    ("power on nothing01", "no node nothing01"),
+    ("certs node01", "expected certs rotate SET"),
+    ("power up node01", "'up' is not one of"),
+    ("bootdev pxe node01 --bios --uefi", "exclude each other"),
+    ("bootdev floppy node01", "'floppy' is not one of"),
+    ("console node[01-02]", "expected one node, found 2"),
+    ("poewr on node01", "did you mean power"),
+    ("theme nothing", "no theme 'nothing'"),
+    ("power on 'node01", "No closing quotation"),
+    ("[/]", "no command '[/]'"),
+]
 
 
-@pytest.mark.parametrize(
-    ("text", "words"),
-    [
-        ("power cycle", "Missing argument 'SET'"),
-        ("power on nothing01", "no node nothing01"),
-        ("power up node01", "'up' is not one of"),
-        ("bootdev pxe node01 --bios --uefi", "exclude each other"),
-        ("bootdev floppy node01", "'floppy' is not one of"),
-        ("console node[01-02]", "expected one node, found 2"),
-        ("poewr on node01", "did you mean power"),
-        ("theme nothing", "no theme 'nothing'"),
-        ("power on 'node01", "No closing quotation"),
-        ("[/]", "no command '[/]'"),
-    ],
-)
-async def test_what_is_wrong_is_said_and_nothing_done(cockpit, text: str, words: str) -> None:
+async def test_what_is_wrong_is_said_and_nothing_done(cockpit) -> None:
     async with cockpit() as ui:
-        await command(ui, text)
-        assert words in ui.text()
-        assert ui.main.prompt.is_open
-        assert not ui.world.of(wire.PlanOrder)
+        for text, words in WRONG:
+            await command(ui, text)
+            assert words in ui.text()
+            assert ui.main.prompt.is_open
+            assert not ui.world.of(wire.PlanOrder)
+            await ui.press("escape")
 
 
 async def test_words_of_views(cockpit) -> None:
@@ -135,15 +127,17 @@ def test_ascii_keeps_the_width(text: str) -> None:
     assert cell_len(to_ascii(text)) == cell_len(text)
 
 
-@pytest.mark.parametrize(
-    ("word", "told"), [("sort", "Sort by: key o"), ("shutdown", "Power: key P or :power on SET"), ("describe", "Open")]
-)
-async def test_words_of_other_tools(cockpit, word: str, told: str) -> None:
+OTHER_WORDS = [("sort", "Sort by: key o"), ("shutdown", "Power: key P or :power on SET"), ("describe", "Open")]
+
+
+async def test_words_of_other_tools(cockpit) -> None:
     async with cockpit() as ui:
-        await ui.press("colon")
-        await ui.type(word)
-        await ui.press("enter")
-        assert told in ui.text()
-        await ui.press("escape", "ctrl+p")
-        await ui.type(word)
-        assert told.partition(":")[0] in ui.text()
+        for word, told in OTHER_WORDS:
+            await ui.press("colon")
+            await ui.type(word)
+            await ui.press("enter")
+            assert told in ui.text()
+            await ui.press("escape", "ctrl+p")
+            await ui.type(word)
+            assert told.partition(":")[0] in ui.text()
+            await ui.press("escape")

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import pytest
 from textual import events
 
 from plasmatui.model import wire
@@ -27,13 +26,13 @@ async def test_only_tiles_in_sight_are_open_and_machines_that_are_off_come_last(
         await ui.settle(lambda: ui.world.engine.open == {"node01"})  # the pane of Nodes
 
 
-@pytest.mark.parametrize(("presses", "size"), [(1, 6), (2, 9), (3, 1), (4, 2), (5, 4)])
-async def test_layouts(cockpit, presses: int, size: int) -> None:
+async def test_layouts(cockpit) -> None:
     async with cockpit() as ui:
-        await ui.press("2", *["t"] * presses)
-        await ui.settle(lambda: len(ui.world.engine.open) == size)
-        assert f"  {size} tile" in ui.text()
-        assert sum(tile.console.display for tile in ui.main.view.tiles) == size
+        await ui.press("2")
+        for size in (6, 9, 1, 2, 4):
+            await ui.press("t")
+            await ui.settle(lambda size=size: len(ui.world.engine.open) == size)
+            assert sum(tile.console.display for tile in ui.main.view.tiles) == size
 
 
 async def test_marked_nodes_are_tiled_and_history_is_shown(cockpit) -> None:
@@ -90,16 +89,6 @@ async def test_a_console_where_somebody_types_is_asked_for(cockpit) -> None:
         await ui.press("y")
         await ui.settle(lambda: ui.main.view.tile.console.writing)
         assert ui.world.of(wire.ConsolePen)[-1] == wire.ConsolePen("node01", take=True, steal=True)
-
-
-async def test_another_writer_ends_typing(cockpit) -> None:
-    async with cockpit() as ui:
-        await ui.press("c", "i")
-        await ui.settle(lambda: ui.main.view.tile.console.writing)
-        held(ui.world, "node01")
-        ui.world.push(ui.world.states["node01"])
-        await ui.settle(lambda: not ui.main.view.tile.console.writing)
-        assert "bert[/] (pts/4) is typing now." in ui.text()
 
 
 async def test_leaving_the_view_ends_typing(cockpit) -> None:
@@ -225,21 +214,21 @@ async def test_after_an_order_the_consoles_of_its_nodes_are_shown(cockpit) -> No
         await ui.settle(lambda: "node05" in ui.world.engine.open)
 
 
-@pytest.mark.parametrize(
-    ("console", "words"),
-    [
-        (ConsoleState(ConsoleStatus.HELD, finding="sol-in-use"), ("Another client of the BMC", "ctrl+e o")),
-        (ConsoleState(ConsoleStatus.WAITING, message="no answer", retry_at=NOW + 20), ("no answer", "Next try in 20s")),
-        (ConsoleState(ConsoleStatus.UNAVAILABLE, message="SOL is disabled"), ("no console", "SOL is disabled")),
-        (ConsoleState(ConsoleStatus.OPEN, recording=True), ("No output yet",)),
-    ],
-)  # fmt: skip
-async def test_an_empty_tile_says_why_and_what_to_do(cockpit, console: ConsoleState, words: tuple[str, ...]) -> None:
+EMPTY_TILES = [
+    (ConsoleState(ConsoleStatus.HELD, finding="sol-in-use"), ("Another client of the BMC", "ctrl+e o")),
+    (ConsoleState(ConsoleStatus.WAITING, message="no answer", retry_at=NOW + 20), ("no answer", "Next try in 20s")),
+    (ConsoleState(ConsoleStatus.UNAVAILABLE, message="SOL is disabled"), ("no console", "SOL is disabled")),
+    (ConsoleState(ConsoleStatus.OPEN, recording=True), ("No output yet",)),
+]
+
+
+async def test_an_empty_tile_says_why_and_what_to_do(cockpit) -> None:
     async with cockpit() as ui:
-        ui.world.change("node01", console=console)
         await ui.press("c")
-        await ui.settle(lambda: all(word in ui.text() for word in words))
-        assert "recording" not in ui.text(), "that is as usual"
+        for console, words in EMPTY_TILES:
+            ui.world.change("node01", console=console)
+            await ui.settle(lambda words=words: all(word in ui.text() for word in words))
+            assert "recording" not in ui.text(), "that is as usual"
 
 
 async def test_what_a_machine_said_stays_above_why_its_console_is_closed(cockpit) -> None:

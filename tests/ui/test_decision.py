@@ -10,11 +10,10 @@ from msgspec.structs import replace
 
 from plasmatui.cli.orders.plans import plan_lines
 from plasmatui.model import wire
+from plasmatui.model.command import Completed
 from plasmatui.model.consequences import (
     Change,
     Consequences,
-    GuardName,
-    GuardRefusal,
     GuardVerdict,
     Loss,
     LossKind,
@@ -22,12 +21,22 @@ from plasmatui.model.consequences import (
     WayBack,
     Work,
 )
-from plasmatui.model.operation import NodePlan, NodeRecord, Pace, Plan, PowerOrder, Step, Summary, UpdateOrder
-from plasmatui.model.starting import start_request
+from plasmatui.model.operation import (
+    InstallOrder,
+    NodePlan,
+    NodeRecord,
+    Pace,
+    Plan,
+    PowerOrder,
+    Step,
+    Summary,
+    UpdateOrder,
+)
 from plasmatui.model.system import Disk
 from plasmatui.model.words import OperationState, PowerAction
 from plasmatui.report.decision import decision_lines
 from plasmatui.report.glyphs import PLAIN
+from plasmatui.workloads.programs import Programs
 from tests.ui.test_cockpit import fleet
 from tests.ui.test_operations import install
 
@@ -38,16 +47,12 @@ def squeezed(lines) -> list[str]:
 
 async def dialog_of(ui, command: str) -> list[str]:
     ui.main.do(command)
-    await ui.settle(lambda: getattr(ui.dialog, "plan", None) is not None, 200)
+    await ui.plan()
     return squeezed(ui.dialog.body.text.splitlines())
 
 
 async def test_dialogs_of_the_real_planner(rack_cockpit) -> None:
-    async with rack_cockpit(
-        (80, 24),
-        nodes=7,
-        on=5,
-    ) as ui:
+    async with rack_cockpit((80, 24), nodes=7, on=5) as ui:
         await ui.settle(lambda: ui.context.store.state("node04").facts.workloads and ui.context.store.groups)
         rows = await dialog_of(ui, "reboot node04")
         assert [row.split()[0] for row in rows[:3]] == ["Reboots", "Moves", "Takes"]
@@ -139,34 +144,33 @@ def wipe(number: int) -> NodePlan:
     return NodePlan(name, (step,), "", notes, (disk,), summary=summary, details=(f"VM vm-{number} stops",))
 
 
-async def test_forty_nodes_fit_into_80x24_and_tab_shows_each(cockpit) -> None:
-    world, nodes = fleet(60), [wipe(number) for number in range(1, 41)]
+def test_a_summary_of_many_nodes_folds_what_is_alike_and_keeps_what_is_rare() -> None:
+    nodes = [wipe(number) for number in range(1, 41)]
     nodes += [NodePlan(f"node{n:03d}", skipped=f"no answer from 10.0.0.{n}") for n in range(41, 61)]
-    world.answers[wire.PlanOrder] = lambda _, body: wire.PlanReply(
-        Plan(body.order, tuple(nodes), Pace(), "", 3, phrase="wipe 40")
-    )
-    async with cockpit(world, (80, 24)) as ui:
-        await ui.press("a", "I", "i")
-        await ui.settle(lambda: ui.dialog.plan is not None)
-        assert squeezed(ui.dialog.body.text.splitlines())[1:] == [
-            "Left out node[041-060] no answer from 10.0.0.41 and 19 more like it",
-            "Erases 40 disks, not empty on node[001-040]",
-            "Loses 60 VMs, stopped without a drain",
-            "Takes up to 16 nodes at a time",
-            "Quorum ✓ safe",
-            "Mind disk sd1 may change its name and 39 more like it",
-            "node033 its RAID is degraded",
-            "Running 60 VMs; prismnet",
-            "node[001-003] voter of chainfire",
-            "Machine BMC and system agree",
-        ]
-        assert "its RAID is degraded" in ui.text()
+    rows = squeezed(decision_lines(PLAIN, Plan(InstallOrder(), tuple(nodes), Pace(), "", 3)))
+    assert {
+        "Left out node[041-060] no answer from 10.0.0.41 and 19 more like it",
+        "Erases 40 disks, not empty on node[001-040]",
+        "Loses 60 VMs, stopped without a drain",
+        "Mind disk sd1 may change its name and 39 more like it",
+        "node033 its RAID is degraded",
+        "node[001-003] voter of chainfire",
+    } <= set(rows)
+    assert len(rows) <= 11
+
+
+async def test_many_nodes_fit_into_80x24_and_tab_shows_each(rack_cockpit) -> None:
+    async with rack_cockpit((80, 24), nodes=16, on=0) as ui:
+        await ui.plan("a", "I", "p")
+        disk = ui.dialog.plan.nodes[13].disks[0].name.rpartition("/")[2]
+        assert all(words in ui.text() for words in ("node[01-16]", "16 disks", 'type "wipe 16"'))
+        assert disk not in ui.dialog.body.text
         await ui.press("tab")
-        assert "Wipe the disks" in ui.dialog.body.text
+        assert "On each of node" in ui.dialog.body.text
         await ui.press("tab")
-        assert all(text in ui.dialog.body.text for text in ("DISK37", "serial S37", "vm-37", "10.0.0.57"))
+        assert disk in ui.dialog.body.text
         await ui.press("tab")
-        assert "40 disks" in ui.text()
+        assert "16 disks" in ui.text()
 
 
 async def test_replacing_a_healthy_member_needs_its_name(cockpit) -> None:
@@ -178,24 +182,24 @@ async def test_replacing_a_healthy_member_needs_its_name(cockpit) -> None:
         assert 'type "node001"' in ui.text()
 
 
-@pytest.mark.parametrize(("second", "phrase"), [(("k8s",), "k8s"), ((), "lab")])
-async def test_a_refusal_of_workloads_alone_is_overridden_by_their_names(cockpit, second, phrase: str) -> None:
-    world = fleet(2)
-    refused = {
-        "node001": GuardRefusal(GuardName.WORKLOADS, "a budget allows no eviction", ("k8s",)),
-        "node002": GuardRefusal(GuardName.WORKLOADS if second else GuardName.QUORUM, "no", second),
-    }
-    world.answers[wire.PlanOrder] = lambda _, body: wire.PlanReply(
-        replace(world.plan(body), refused="no; --override k8s", verdict=GuardVerdict(refused))
-    )
-    async with cockpit(world) as ui:
-        await ui.press("a", "P", "f")
-        await ui.settle(lambda: "(v: override): a budget allows no eviction" in ui.text())
+async def test_a_refusal_of_workloads_alone_is_overridden_by_their_names(rack_cockpit, monkeypatch) -> None:
+    async def slurm(_, program, *words):
+        if program == "squeue":
+            return Completed(0, b"7|ada|RUNNING|N/A|node02\n")
+        return Completed(0, b"NodeName=node02 SlurmdStartTime=0\n   State=IDLE\n")
+
+    monkeypatch.setattr(Programs, "run", slurm)
+    async with rack_cockpit(nodes=2, on=2, voters=1) as ui:
+        path = ui.world.rack.inventory_path
+        text = re.sub(r"worker: \{services: .*", "worker: {services: [slurm]}", path.read_text())
+        path.write_text(text.replace("\nservices:\n", "\nservices:\n  slurm: {}\n"))
+        await ui.world.engines.engine.reload()
+        await dialog_of(ui, "power off node[01-02]")
         await ui.press("v")
-        await ui.type(phrase)
-        await ui.press("enter")
-        await ui.settle(lambda: world.of(wire.StartOrder))
-        guards, cluster = (second, "") if second else ((), "lab")
-        assert world.of(wire.StartOrder) == [
-            start_request(world.plan(world.of(wire.PlanOrder)[0]), cluster, guards=guards)
-        ]
+        assert ui.dialog.phrase == ui.context.store.welcome.cluster, "the quorum guard refuses, too"
+        await ui.press("escape")
+        await dialog_of(ui, "power off node02")
+        await ui.press("v")
+        await ui.type("slurm")
+        await ui.start("enter")
+        assert [(each.override, each.override_quorum) for each in ui.world.of(wire.StartOrder)] == [(("slurm",), "")]

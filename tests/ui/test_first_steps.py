@@ -5,31 +5,23 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-import pytest
-
-from plasmatui.model import wire
 from plasmatui.model.operation import PowerOrder
 from plasmatui.model.words import PowerAction
 from plasmatui.ui.commands.keymap import default_keymap
-from plasmatui.ui.dialogs import base
 
 PAGES = Path(__file__).parents[2] / "docs"
 PAGE = (PAGES / "first-steps.md").read_text()
 
 
-async def test_the_first_order(cockpit, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(base, "GUARD", 0.0)
+async def test_the_first_order(rack_cockpit) -> None:
     keys = re.search(r"press `(.)`, choose `(.)` \(on\), read, press `(.)`", " ".join(PAGE.split()))
     assert keys is not None
-    async with cockpit() as ui:
-        await ui.press(keys[1], keys[2])
-        await ui.settle(lambda: ui.dialog.plan is not None)
-        await ui.press(keys[3])
-        await ui.settle(lambda: ui.world.of(wire.StartOrder))
-        assert ui.world.of(wire.StartOrder)[0].order == PowerOrder(PowerAction.ON)
+    async with rack_cockpit(nodes=1, on=0) as ui:
+        await ui.plan(keys[1], keys[2])
+        assert (await ui.start(keys[3])).order == PowerOrder(PowerAction.ON)
 
 
-async def test_the_views(cockpit) -> None:
+async def test_the_views_and_leaving(cockpit) -> None:
     views = {"2": "consoles", "3": "logs", "4": "operations", "5": "health", "6": "boot", "1": "nodes"}
     assert all(f"`{key}`" in PAGE for key in views)
     async with cockpit() as ui:
@@ -40,15 +32,11 @@ async def test_the_views(cockpit) -> None:
         await ui.settle(lambda: ui.main.view_name == "node")
         await ui.press("q")
         await ui.settle(lambda: ui.main.view_name == "nodes")
-
-
-async def test_leaving(cockpit) -> None:
-    assert "`q`, then `y`" in PAGE
-    async with cockpit() as ui:
-        await ui.press("q")
-        assert ui.app.is_running
-        await ui.press("y")
-        await ui.settle(lambda: not ui.app.is_running or ui.app._exit)
+        assert "`q`, then `y`" in PAGE
+        await ui.press("q", "enter")
+        assert ui.dialog is ui.main
+        await ui.press("q", "y")
+        assert ui.app.return_value == 0
 
 
 def test_the_screens_page_names_keys_as_they_are() -> None:

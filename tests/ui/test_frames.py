@@ -5,7 +5,6 @@ from __future__ import annotations
 import ast
 import asyncio
 import random
-import time
 import tomllib
 from importlib.metadata import version
 from pathlib import Path
@@ -191,12 +190,10 @@ async def test_a_move_of_the_cursor_renders_only_the_grid(cockpit, monkeypatch) 
 
 async def test_updates_give_way_to_a_key_once(cockpit) -> None:
     async with cockpit() as ui:
-        called: list[float] = []
-        begin = time.monotonic()
-        for delay in (0.02, 0.5):
-            in_background(ui.main, delay, lambda: called.append(time.monotonic() - begin), "test")
-        for _ in range(20):  # held down
+        keys, called = 0, asyncio.get_running_loop().create_future()
+        in_background(ui.main, 0.02, lambda: called.set_result(keys), "test")
+        while keys < 20:  # held down
             ui.app.pacer.key()
             await asyncio.sleep(0.01)
-        await asyncio.sleep(0.5)
-        assert called == pytest.approx([0.07, 0.5], abs=0.015)
+            keys += 1
+        assert 4 < await called < 10, "it was due after the second key"

@@ -1,4 +1,4 @@
-"""Every documented key is pressed where it is documented, and does its action."""
+"""Every action is run by its key, where that is documented."""
 
 from __future__ import annotations
 
@@ -15,6 +15,7 @@ from plasmatui.ui.screens.main import MainScreen
 from plasmatui.ui.terminal import outside, shell
 from tests.ui.conftest import Cockpit
 from tests.ui.fake import FakeWorld
+from tests.ui.test_documented_keys import WIDGETS
 
 VIEWS = ("nodes", "node", "consoles", "logs", "operations", "health", "boot", "checks")
 LAST = ("global.quit", "global.interrupt")
@@ -69,8 +70,9 @@ async def test_every_key_does_its_action(cockpit, scope: str, monkeypatch: pytes
         for action in ACTIONS:
             if action.scope != scope or not action.call or action.id in LAST:
                 continue
-            for key in action.keys:
-                assert key_named(key) == key
+            assert all(key_named(key) == key for key in action.keys)
+            # That its other keys lead to the same action, test_documented_keys.py shows.
+            for key in (key for key in action.keys if key == action.keys[0] or key in WIDGETS or scope == "checks"):
                 await begin(ui, scope)
                 done.clear()
                 await ui.pilot.press(pressed(key))

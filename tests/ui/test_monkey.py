@@ -21,7 +21,7 @@ from plasmatui.ui.commands.keymap import long_name
 from plasmatui.ui.dialogs import base
 from plasmatui.ui.terminal import outside, shell
 from tests.ui.clusters import cluster
-from tests.ui.fake import rack
+from tests.ui.fake import rack, real_plans
 from tests.ui.test_cockpit import BOOTING, MISSING, STOPPED
 from tests.ui.test_operations import install
 from tests.ui.test_travel import past
@@ -48,7 +48,7 @@ CHANGES = [
 ]
 
 
-async def test_monkey(cockpit, monkeypatch) -> None:
+async def test_monkey(cockpit, private_directories, monkeypatch) -> None:
     async def nothing(*_: object) -> int:
         return 0
 
@@ -71,7 +71,10 @@ async def test_monkey(cockpit, monkeypatch) -> None:
     world.answers[wire.ActivateImage] = world.answers[wire.RollBackImage] = lambda *_: wire.ImageSwitched(
         "worker", "a", "b"
     )
-    async with cockpit(world, grid=True, frames=True) as ui:
+    async with (
+        cockpit(world, grid=True, frames=True) as ui,
+        real_plans(world, private_directories / "rack", monkeypatch),
+    ):
         monkeypatch.setattr(ui.app, "exit", lambda *_: None)
 
         def send(key: str) -> None:

@@ -29,7 +29,6 @@ async def test_views_keys_and_tabs(cockpit) -> None:
         await click(ui, ui.main.query_one("#keys"), "power")
         dialog = ui.dialog
         await click(ui, dialog.query_one("#kinds"), "off")
-        await ui.settle(lambda: dialog.plan is not None)
         assert ui.world.of(wire.PlanOrder)[-1].order.action == "off"
 
 

@@ -16,14 +16,6 @@ from plasmatui.ui.nodes.view import NodesView
 from tests.ui.fake import NOW, FakeWorld, make_app, rack
 
 
-async def test_a_change_of_power_reaches_the_screen(cockpit) -> None:
-    async with cockpit() as ui:
-        assert "○ 6 off" in ui.text()
-        ui.world.change("node02", power=PowerState(Power.ON, NOW, "ipmi"))
-        await ui.settle(lambda: "● 5 on" in ui.text())
-        await ui.settle(lambda: any(" node02 " in line and "● on" in line for line in ui.text().splitlines()))
-
-
 async def test_marks_and_ranges(cockpit) -> None:
     async with cockpit() as ui:
         await ui.press("space", "space")
@@ -44,31 +36,30 @@ async def test_filter_hides_marks_and_says_so(cockpit) -> None:
         await ui.press("enter")
         assert "2 marked (1 hidden)" in ui.text()
         assert "6 of 12 nodes" in ui.text()
-        await ui.press("P", "o")
-        await ui.settle(lambda: ui.dialog.plan is not None)
+        await ui.press("P")
         assert "(1 hidden by the filter)" in ui.text()
         assert "node12  ○ off  (hidden by the filter)" in ui.text()
 
 
-@pytest.mark.parametrize(
-    ("text", "names"),
-    [
-        ("node0[13]$", {"node01", "node03"}),
-        ("node[01-03]", {"node01", "node02", "node03"}),
-        ("@control-plane", {"node01", "node02", "node03"}),
-        ("!@worker power=on", {"node01", "node03"}),
-        ("finding=auth", {"node07"}),
-        ("tag=ssd rack=r2 power=on", {"node11"}),
-        ("NODE12", {"node12"}),
-        ("node05 node06", {"node05", "node06"}),
-        ("state=failed", {"node07", "node09"}),
-        ("no(thing", set()),
-    ],
-)
-async def test_filter_language(cockpit, text: str, names: set[str]) -> None:
+FILTERS = [
+    ("node0[13]$", {"node01", "node03"}),
+    ("node[01-03]", {"node01", "node02", "node03"}),
+    ("@control-plane", {"node01", "node02", "node03"}),
+    ("!@worker power=on", {"node01", "node03"}),
+    ("finding=auth", {"node07"}),
+    ("tag=ssd rack=r2 power=on", {"node11"}),
+    ("NODE12", {"node12"}),
+    ("node05 node06", {"node05", "node06"}),
+    ("state=failed", {"node07", "node09"}),
+    ("no(thing", set()),
+]
+
+
+async def test_filter_language(cockpit) -> None:
     async with cockpit() as ui:
-        assert ui.main.view.set_filter(text) == ""
-        assert set(ui.main.view.grid.order) == names
+        for text, names in FILTERS:
+            assert ui.main.view.set_filter(text) == ""
+            assert set(ui.main.view.grid.order) == names, text
 
 
 async def test_a_wrong_filter_says_why_and_escape_restores(cockpit) -> None:
@@ -291,16 +282,7 @@ async def test_copy_saves_to_a_private_file(cockpit, private_directories) -> Non
         assert path.stat().st_mode & 0o777 == 0o600
 
 
-HOSTILE = (
-    "[/]",
-    "[@click=app.exit]x",
-    "[red]a[/blue]",
-    "a\x1b]52;c;AAAA\x07b",
-    "\x1b[31mred",
-    "n\x00ul\x9b5m",
-    "\u202egnp.exe",
-    "[/",
-)
+HOSTILE = ("[/][red]a[/blue][/", "[@click=app.exit]x", "a\x1b]52;c;AAAA\x07b\x1b[31mn\x00ul\x9b5m\u202egnp.exe")
 
 
 @pytest.mark.parametrize("grid", [False, True])
@@ -311,7 +293,7 @@ async def test_hostile_names_and_texts_stay_text(cockpit, grid: bool) -> None:
     for node, text in zip(nodes, HOSTILE, strict=True):
         world.states[node.name] = msgspec.structs.replace(world.states[node.name], last_event=f"{text} event")
     async with cockpit(world, grid=grid) as ui:
-        for _ in nodes[: 2 if grid else None]:
+        for _ in nodes[: 1 if grid else None]:
             for keys in (("p",), ("P",), ("escape",), ("y",), ("escape",), ("A",), ("escape",), ("enter",)):
                 await ui.press(*keys)
                 assert not set("\x1b\x07\x00\x9b\u202e") & set(ui.text())

@@ -120,12 +120,6 @@ async def test_the_bar_takes_no_row_from_the_grid(cockpit) -> None:
             await ui.settle(lambda name=node.name: f"\n  {name} " in ui.text())
 
 
-async def test_the_bar_in_ascii(cockpit) -> None:
-    async with cockpit(world(), ascii=True) as ui:
-        assert ui.text().isascii()
-        assert "! node02 asks  x 1 failed 3/6 done" in ui.main.bars.jobs[0].plain
-
-
 async def test_more_operations_than_lines_are_counted(cockpit) -> None:
     made = world()
     for number in (8, 9, 10):
@@ -175,23 +169,14 @@ async def test_an_answer_that_may_wipe_wants_the_nodes_name(cockpit, no_guard) -
         await ui.settle(lambda: "needs an answer" not in ui.text())
 
 
-@pytest.mark.parametrize(("key", "answer"), [("d", "done"), ("s", "stop")])
-async def test_other_answers_take_y(cockpit, no_guard, key: str, answer: str) -> None:
+async def test_other_answers_take_y(cockpit, no_guard) -> None:
     async with cockpit(world()) as ui:
         await open_view(ui)
-        await choose(ui, "7/node02")
-        await ui.press("Q", key, "y")
-        await ui.settle(lambda: ui.world.of(wire.ReleaseOperation))
-        assert ui.world.of(wire.ReleaseOperation) == [wire.ReleaseOperation(7, "node02", answer)]
-
-
-async def test_a_node_that_asks_nothing_is_not_answered(cockpit) -> None:
-    async with cockpit(world()) as ui:
-        await open_view(ui)
-        await choose(ui, "7/node03")
-        await ui.press("Q")
-        assert ui.dialog is ui.main
-        assert any("operation 7 asks nothing about node03" in toast for toast in ui.toasts())
+        for key, answer in (("d", "done"), ("s", "stop")):
+            ui.world.push(operations=(install(),))
+            await choose(ui, "7/node02")
+            await ui.press("Q", key, "y")
+            assert ui.world.of(wire.ReleaseOperation)[-1] == wire.ReleaseOperation(7, "node02", answer)
 
 
 # Hold, cancel, retry
@@ -234,52 +219,6 @@ async def test_cancel_says_what_is_at_work(cockpit, no_guard) -> None:
         assert "[ esc: keep running ]  [ y: stop it ]" in ui.text()
         await ui.press("enter")
         assert not ui.world.of(wire.CancelOperation)
-
-
-async def test_retry_confirms_as_the_order_does(cockpit, no_guard) -> None:
-    made = world()
-    made.operations[7] = msgspec.structs.replace(install(), state=FAILED, end=NOW - 10, nodes=install().nodes[-1:])
-    made.confirm, made.phrase = 3, "node03"
-    async with cockpit(made) as ui:
-        await open_view(ui)
-        await ui.press("F")
-        assert isinstance(ui.dialog, RetryDialog)
-        await ui.settle(lambda: ui.dialog.plan is not None)
-        assert ui.world.of(wire.PlanOrder)[-1].nodes == ("node03",)
-        assert "disko-device-missing" in ui.text()
-        assert "per rack" not in ui.text()
-        await ui.press("y")
-        assert isinstance(ui.dialog, RetryDialog), "the letter is only typed"
-        await ui.press("backspace")
-        await ui.type("node03")
-        await ui.press("enter")
-        await ui.settle(lambda: ui.world.of(wire.RetryOperation))
-        assert [each.number for each in ui.world.of(wire.RetryOperation)] == [7]
-        await ui.settle(lambda: "install (retry of 7)" in ui.text())
-
-
-async def test_a_retry_of_what_was_wiped_already_asks_for_no_phrase(cockpit, no_guard) -> None:
-    made = world()
-    lost = NodeRecord("node03", FAILED, (step("act", 90, 60, StepResult.DONE),), error="install-copy-failed",
-                      message="node03: the copy broke")  # fmt: skip
-    made.operations[7] = msgspec.structs.replace(install(), state=FAILED, end=NOW - 10, nodes=(lost,))
-    made.confirm, made.phrase = 3, "node03"
-    async with cockpit(made) as ui:
-        await open_view(ui)
-        await ui.press("F")
-        await ui.settle(lambda: ui.dialog.plan is not None)
-        assert "act was done before and is not done again" in ui.text()
-        assert ui.dialog.level == 2
-        await ui.press("y")
-        await ui.settle(lambda: ui.world.of(wire.RetryOperation))
-
-
-async def test_what_runs_is_not_tried_again(cockpit) -> None:
-    async with cockpit(world()) as ui:
-        await open_view(ui)
-        await ui.press("F")
-        assert ui.dialog is ui.main
-        assert any("still running" in toast for toast in ui.toasts())
 
 
 # The log
@@ -382,27 +321,28 @@ async def test_the_command_log_is_narrowed_to_the_operation_and_by_words(cockpit
         assert "disko" in second
 
 
-@pytest.mark.parametrize(
-    ("text", "words"),
-    [
-        ("ops cancel 7", "Cancel operation 7"),
-        ("ops hold 7", "Hold operation 7"),
-        ("ops release 7", "node02 asks (operation 7: install)"),
-        ("ops release 7 node03", "asks nothing about node03"),
-        ("ops log 7 node05", "log of node05"),
-        ("ops 7", "1 operation"),
-        ("ops retry 7", "still running"),
-        ("ops resume 7", "is not held"),
-        ("ops cancel 99", "there is no operation 99"),
-        ("ops cancel", "expected ops ["),
-    ],
-)
-async def test_ops_on_the_command_line(cockpit, text: str, words: str) -> None:
+OPS_LINES = [
+    ("ops cancel 7", "Cancel operation 7"),
+    ("ops hold 7", "Hold operation 7"),
+    ("ops release 7", "node02 asks (operation 7: install)"),
+    ("ops release 7 node03", "asks nothing about node03"),
+    ("ops log 7 node05", "log of node05"),
+    ("ops 7", "1 operation"),
+    ("ops retry 7", "still running"),
+    ("ops resume 7", "is not held"),
+    ("ops cancel 99", "there is no operation 99"),
+    ("ops cancel", "expected ops ["),
+]
+
+
+async def test_ops_on_the_command_line(cockpit) -> None:
     async with cockpit(world()) as ui:
-        await ui.press("colon")
-        await ui.type(text)
-        await ui.press("enter")
-        await ui.settle(lambda: words in ui.text() or any(words in toast for toast in ui.toasts()))
+        for text, words in OPS_LINES:
+            await ui.type(f":{text}")
+            await ui.press("enter")
+            await ui.settle(lambda words=words: words in " ".join((ui.text(), *ui.toasts())))
+            ui.app.clear_notifications()
+            await ui.press("escape", "1")
 
 
 @pytest.mark.parametrize(

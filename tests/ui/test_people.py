@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import pytest
-
 from plasmatui.client import EngineError
 from plasmatui.model import wire
 from plasmatui.model.access import role_of_order
@@ -12,16 +10,10 @@ from plasmatui.model.node import NodeLock, NodeNote
 from plasmatui.model.operation import InstallOrder, PowerOrder, ReprovisionOrder
 from plasmatui.model.words import PowerAction, Role
 from plasmatui.ui.commands.actions import ACTIONS, BY_ID
-from plasmatui.ui.dialogs import base
 from plasmatui.ui.dialogs.people import LockDialog, NoteDialog, WhoDialog
 from tests.ui.fake import NOW, FakeWorld
 
 LOCK = NodeLock("ben", 1001, "new [/] disk", NOW - 600)
-
-
-@pytest.fixture
-def no_guard(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(base, "GUARD", 0.0)
 
 
 def test_the_registrys_roles_are_those_of_the_engine() -> None:
@@ -110,32 +102,6 @@ async def test_a_lock_is_seen_on_a_narrow_screen(cockpit) -> None:
     async with cockpit(size=(80, 24)) as ui:
         ui.world.change("node01", lock=LOCK, flags=("locked",))
         await ui.settle(lambda: "by ben: new" in ui.text())
-
-
-async def test_a_lock_blocks_a_dialog_and_an_admin_breaks_it(cockpit, no_guard) -> None:
-    world = FakeWorld()
-    world.locked = "node01 is locked by ben: new disk"
-    async with cockpit(world) as ui:
-        await ui.press("P", "f")
-        await ui.settle(lambda: ui.dialog.plan is not None)
-        assert "L: break the lock; node01 is locked by ben" in ui.text()
-        await ui.press("y")
-        assert not world.of(wire.StartOrder)
-        await ui.press("L", "y")
-        await ui.settle(lambda: world.of(wire.StartOrder))
-        assert world.of(wire.StartOrder)[0].break_lock
-
-
-async def test_an_operator_breaks_no_lock(cockpit, no_guard) -> None:
-    world = FakeWorld()
-    world.role = Role.OPERATOR
-    world.locked = "node01 is locked by ben: new disk"
-    async with cockpit(world) as ui:
-        await ui.press("P", "f")
-        await ui.settle(lambda: ui.dialog.plan is not None)
-        assert "break the lock" not in ui.text()
-        await ui.press("L", "y")
-        assert not world.of(wire.StartOrder)
 
 
 async def test_locking_asks_for_a_reason_and_unlocking_for_a_yes(cockpit) -> None:

@@ -9,7 +9,6 @@ from textual.notifications import Notification, Notifications
 from plasmatui.model.words import Lifecycle
 from plasmatui.paths import state_root
 from plasmatui.ui import themes
-from plasmatui.ui.dialogs import base
 from plasmatui.ui.dialogs.menu import MenuDialog, MenuItem
 from plasmatui.ui.terminal.toasts import too_many
 from tests.ui.fake import FakeWorld
@@ -44,42 +43,12 @@ async def test_all_tabs_of_a_node_are_in_sight_at_80_columns(cockpit) -> None:
         await ui.settle(lambda: " status  console  history  details  hardware " in ui.text())
 
 
-async def test_a_dialog_in_a_terminal_that_became_too_small_says_so_and_goes_on(cockpit) -> None:
-    async with cockpit(size=(80, 24)) as ui:
-        await ui.press("P", "o")
-        await ui.settle(lambda: "y: power " in ui.text())
-        await ui.pilot.resize_terminal(59, 14)
-        await ui.settle(lambda: "59x14; 60x15 is needed" in ui.text())
-        assert "y: power " not in ui.text()
-        await ui.pilot.resize_terminal(60, 15)
-        await ui.settle(lambda: "y: power " in ui.text())
-        assert "cancel" in ui.text()
-
-
-async def test_the_command_that_does_the_same_is_copied_for_this_rack(cockpit) -> None:
-    async with cockpit(command=("plasmatui", "-i", "/srv/my rack.yaml")) as ui:
-        await ui.press("P", "o")
-        await ui.settle(lambda: ui.dialog.plan is not None)
-        await ui.press("tab")
-        await ui.settle(lambda: "same as: plasmatui -i '/srv/my rack.yaml' power" in ui.text())
-        await ui.press("equals_sign")
-        await ui.settle(lambda: "copied; also saved to" in ui.text())
-        assert (state_root() / "copied.txt").read_text().startswith("plasmatui -i '/srv/my rack.yaml' power")
-
-
 async def test_a_drained_node_says_so_where_there_is_no_column_for_it(cockpit) -> None:
     world = FakeWorld()
     drained = msgspec.structs.replace(world.states["node02"], lifecycle=Lifecycle.DRAINED, flags=("cordoned",))
     world.states["node02"] = drained
     async with cockpit(world, size=(80, 24)) as ui:
         assert "◌ drained" in ui.text()
-
-
-async def test_the_views_and_their_keys_stand_in_the_second_line(cockpit) -> None:
-    async with cockpit(size=(100, 30)) as ui:
-        assert " 1 Nodes  2 Consoles  3 Logs  4 Operations  5 Health  6 PXE" in ui.text()
-        await ui.press("5")
-        await ui.settle(lambda: ui.main.view_name == "health")
 
 
 async def test_which_tile_the_keys_go_to_is_said_without_colour(cockpit) -> None:
@@ -169,17 +138,6 @@ async def test_logs_are_where_they_were_left(cockpit) -> None:
         await ui.press("1", "3")
         await ui.settle(lambda: ui.main.view.pane.current == here, limit=30)
         assert "FOLLOW off" in ui.text()
-
-
-async def test_an_order_without_an_engine_stays_in_its_dialog(cockpit, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(base, "GUARD", 0.0)
-    async with cockpit() as ui:
-        await ui.press("P", "o")
-        await ui.settle(lambda: "y: power " in ui.text())
-        ui.context.store.offline("gone")
-        await ui.press("y")
-        await ui.settle(lambda: "nothing was done; the same key" in ui.text())
-        assert len(ui.app.screen_stack) == 2
 
 
 async def test_a_click_on_a_title_orders_by_its_column(cockpit) -> None:

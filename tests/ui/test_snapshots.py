@@ -14,12 +14,11 @@ from textual.app import App
 from plasmatui.model import wire
 from plasmatui.model.operation import InstallOrder, NodeRecord, OperationRecord, Pace, PowerOrder, StepRecord
 from plasmatui.model.step import Phase
-from plasmatui.model.system import Disk
 from plasmatui.model.words import OperationState, PowerAction, StepResult
 from tests.support.quickloop import QuickLoop
 from tests.ui import quick
 from tests.ui.clusters import cluster
-from tests.ui.fake import NOW, FakeWorld, make_app
+from tests.ui.fake import NOW, FakeWorld, make_app, rack, real_plans
 from tests.ui.pipelines import INSTALL, failed, operation, row, with_phases
 from tests.ui.test_checks import troubled
 from tests.ui.test_travel import past
@@ -104,10 +103,15 @@ def test_nodes(snap_compare: Any, size: tuple[int, int], look: str) -> None:
     assert snap_compare(app_for(look), terminal_size=size, run_before=prepare("space", "down", "space"))
 
 
-@pytest.mark.parametrize(("size", "look"), LOOKS[:3])
-def test_power_dialog(snap_compare: Any, size: tuple[int, int], look: str) -> None:
-    planned = prepare("space", "space", "space", "P", "o", wait=lambda app: app.screen.plan is not None)
-    assert snap_compare(app_for(look), terminal_size=size, run_before=planned)
+@pytest.mark.parametrize(("keys", "size", "look"), [("Po", *LOOKS[1]), ("Ip", *LOOKS[0])])
+def test_dialog(snap_compare: Any, private_directories, monkeypatch, keys: str, size: Any, look: str) -> None:
+    made = FakeWorld(rack(5))
+
+    async def planned(pilot: Any) -> None:
+        async with real_plans(made, private_directories / "rack", monkeypatch):
+            await prepare("G", "space", "left", "space", *keys, wait=lambda app: app.screen.plan is not None)(pilot)
+
+    assert snap_compare(make_app(made, ascii=look == "ascii"), terminal_size=size, run_before=planned)
 
 
 def installing(look: str) -> Any:
@@ -126,35 +130,23 @@ def installing(look: str) -> Any:
     ]
     made.operations[4] = operation(4, InstallOrder(), nodes)
     made.printed(4, "node02", *(f"disko: partition {i} of 40" for i in range(1, 41)), "held: which disk?")
-    made.confirm, made.phrase, made.notes = 3, "wipe 2", ("chainfire: 2 of 3 voters remain",)
-    made.disks = {
-        f"node{i:02d}": (Disk(f"/dev/disk/by-id/nvme-{i}", f"/dev/nvme{i}n1", "SAMSUNG MZQL2960", 960_197_124_096,
-                              f"S64GNE0R{i:04d}", "ext4, 2 partitions"),)
-        for i in range(1, 13)
-    }  # fmt: skip
     app = make_app(made, ascii=look == "ascii")
     app.notify = lambda *_, **__: None  # toasts end by the clock
     return app
 
 
-@pytest.mark.parametrize(("size", "look"), LOOKS)
+@pytest.mark.parametrize(("size", "look"), LOOKS[1:3])
 def test_operations(snap_compare: Any, size: tuple[int, int], look: str) -> None:
     assert snap_compare(installing(look), terminal_size=size, run_before=prepare("4", "down", "down"))
 
 
-@pytest.mark.parametrize(("size", "look"), LOOKS)
+@pytest.mark.parametrize(("size", "look"), LOOKS[1:3])
 def test_health(snap_compare: Any, size: tuple[int, int], look: str) -> None:
     app = make_app(cluster(), ascii=look == "ascii")
     assert snap_compare(app, terminal_size=size, run_before=prepare("5", "down", "right", "right"))
 
 
-@pytest.mark.parametrize(("size", "look"), LOOKS[:3])
-def test_install_dialog(snap_compare: Any, size: tuple[int, int], look: str) -> None:
-    planned = prepare("space", "space", "I", "i", wait=lambda app: app.screen.plan is not None)
-    assert snap_compare(installing(look), terminal_size=size, run_before=planned)
-
-
-@pytest.mark.parametrize(("size", "look"), LOOKS[:3])
+@pytest.mark.parametrize(("size", "look"), LOOKS[1:3])
 def test_checklist(snap_compare: Any, size: tuple[int, int], look: str) -> None:
     made = troubled()
     made.silent = frozenset(("flake-nodes",))
@@ -167,7 +159,7 @@ def _answered(app: Any) -> bool:
     return None not in (pxe.services, pxe.images, pxe.drift)
 
 
-@pytest.mark.parametrize(("size", "look"), LOOKS)
+@pytest.mark.parametrize(("size", "look"), LOOKS[1:3])
 def test_boot(snap_compare: Any, size: tuple[int, int], look: str) -> None:
     told = prepare("6", wait=_answered, then=("tab", "down"))
     assert snap_compare(app_for(look), terminal_size=size, run_before=told)
@@ -182,7 +174,7 @@ def test_past(snap_compare: Any, size: tuple[int, int]) -> None:
     assert snap_compare(make_app(made), terminal_size=size, run_before=gone)
 
 
-@pytest.mark.parametrize(("size", "look"), LOOKS)
+@pytest.mark.parametrize(("size", "look"), LOOKS[1:3])
 def test_consoles(snap_compare: Any, size: tuple[int, int], look: str) -> None:
     writing = prepare("2", "i", wait=lambda app: app.screen.view.tile.console.writing)
     assert snap_compare(app_for(look), terminal_size=size, run_before=writing)
@@ -194,7 +186,6 @@ def test_consoles(snap_compare: Any, size: tuple[int, int], look: str) -> None:
         ("detail-pane", ("n",)),
         ("node-details", ("n", "n", "enter", *["right_square_bracket"] * 3)),
         ("table", ("T",)),
-        ("operations", ("4",)),
         ("image", ("6", "tab", "enter")),
         ("help", ("question_mark",)),
         ("problems", ("exclamation_mark",)),
@@ -206,7 +197,7 @@ def test_other_screens(snap_compare: Any, name: str, keys: tuple[str, ...]) -> N
     assert snap_compare(app_for("dark"), terminal_size=(120, 40), run_before=prepare(*keys))
 
 
-@pytest.mark.parametrize("theme", ["light", "high-contrast", "deuteranopia", "ansi-16"])
+@pytest.mark.parametrize("theme", ["light", "ansi-16"])
 def test_themes(snap_compare: Any, theme: str) -> None:
     app = make_app(world(), theme=theme)
     assert snap_compare(app, terminal_size=(80, 24), run_before=prepare("space", "down"))

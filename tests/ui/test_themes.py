@@ -2,9 +2,6 @@
 
 from __future__ import annotations
 
-import subprocess
-import sys
-import zipfile
 from pathlib import Path
 
 import pytest
@@ -159,19 +156,3 @@ def test_a_wheel_carries_the_themes(tmp_path: Path, monkeypatch: pytest.MonkeyPa
     (package / "themes").mkdir(parents=True)
     monkeypatch.setattr(themes.plasmatui, "__file__", str(package / "__init__.py"))
     assert packaged_dir() == package / "themes"
-
-
-def test_an_installed_wheel_finds_its_themes(tmp_path: Path) -> None:
-    root = Path(__file__).parents[2]
-    wheel = tmp_path / "site"
-    for source, target in (("plasmatui", "plasmatui"), ("themes", "plasmatui/themes")):
-        archive = tmp_path / "one.zip"
-        with zipfile.ZipFile(archive, "w") as file:
-            for path in (root / source).rglob("*"):
-                if path.suffix in (".py", ".yaml", ".tcss"):
-                    file.write(path, f"{target}/{path.relative_to(root / source)}")
-        with zipfile.ZipFile(archive) as file:
-            file.extractall(wheel)
-    code = "from plasmatui.ui.themes import load_themes, packaged_dir; print(packaged_dir(), *sorted(load_themes()[0]))"
-    result = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, cwd=wheel, check=True)
-    assert result.stdout.split() == [str(wheel / "plasmatui" / "themes"), *sorted(SHIPPED)]

@@ -14,8 +14,7 @@ async def test_a_toast_waits_until_the_dialog_is_closed(cockpit) -> None:
     async with cockpit() as ui:
         ui.main.tell("before the dialog")
         await ui.settle(lambda: said(ui, "before the dialog"))
-        await ui.press("P", "o")
-        await ui.settle(lambda: "y: power " in ui.text())
+        await ui.press("P")
         for number in range(3):
             ui.main.tell(f"node0{number}: stopped", "error")
         await ui.settle()

@@ -13,8 +13,8 @@ from plasmatui.model.operation import BootOrder, NodeRecord
 from plasmatui.model.words import OperationState, Severity, Stage
 from plasmatui.report.operation import order_words
 from tests.support.rackengine import printing
+from tests.support.rackworld import rack_world
 from tests.ui.fake import NOW, FakeWorld
-from tests.ui.rack import rack_world
 
 NODES = ("node02", "node04", "node08")
 

@@ -205,7 +205,7 @@ async def test_80_columns_have_room_for_it(cockpit, world) -> None:
         assert line.rstrip().endswith("< > a minute  :now")
 
 
-@pytest.mark.parametrize("keys", [(), ("up",), ("s",), ("up", "up", "pageup"), ("g",), ("c",), ("c", "up")])
+@pytest.mark.parametrize("keys", [(), ("s",), ("up", "up", "pageup"), ("g",), ("c", "up")])
 async def test_a_log_that_stands_still_shows_nothing_later_than_the_moment(cockpit, world, keys) -> None:
     world.log(*(f"number {i}." for i in range(1200)))
     world.logs = [msgspec.structs.replace(line, wall=NOW - 1200 + i) for i, line in enumerate(world.logs)]

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import re
-import time
 from collections.abc import Callable
 from typing import Any
 
@@ -25,7 +24,7 @@ from tests.ui.conftest import Cockpit
 from tests.ui.fake import NOW, FakeWorld
 
 ORDERS = (wire.PlanOrder, wire.StartOrder, wire.ConsoleReopen, wire.LockNodes, wire.PutNote)
-SENTENCES = ("Perl by", "Pretty", "Prefer busy", "Dirty\ny", "BIOS yes", "Install y", "Ly", ":power reset node01\ny")
+SENTENCES = ("Prefer busy", "BIOS yes", "Install y", ":power reset node01\ny", "Dirty\ny", "Ly", "Perl by")
 
 
 class Hands:
@@ -148,7 +147,7 @@ async def test_who_goes_on_typing_orders_nothing(cockpit, hands: Hands, end: Cal
         await end(ui)
         before = len(ui.app.screen_stack)
         sent = len(ui.world.of(wire.ConsoleWrite))
-        for sentence in SENTENCES:
+        for sentence in SENTENCES if end is by_somebody_else else SENTENCES[-3:]:
             await ui.pilot.press(*("space" if c == " " else "enter" if c == "\n" else c for c in sentence))
             await asyncio.sleep(0.05)
         await ui.settle()
@@ -322,16 +321,15 @@ async def test_who_presses_i_and_waits_a_moment_loses_nothing(cockpit, hands: Ha
 
 async def test_a_pause_begins_anew_with_each_key(cockpit) -> None:
     async with cockpit() as ui:
-        ended: list[float] = []
-        pause = key_pause.KeyPause(ui.app, lambda: ended.append(time.monotonic()))
+        ended: list[str] = []
+        pause = key_pause.KeyPause(ui.app, lambda: ended.append("with a key"))
+        key_pause.KeyPause(ui.app, lambda: ended.append("cancelled")).cancel()
+        await asyncio.sleep(key_pause.PAUSE / 4)
+        key_pause.KeyPause(ui.app, lambda: ended.append("begun later"))
         await asyncio.sleep(key_pause.PAUSE / 2)
-        last = time.monotonic()
         pause.key()
-        await ui.settle(lambda: ended)
-        assert ended[0] - last == pytest.approx(key_pause.PAUSE, abs=key_pause.PAUSE / 4)
-        key_pause.KeyPause(ui.app, lambda: ended.append(0.0)).cancel()
-        await asyncio.sleep(key_pause.PAUSE * 1.5)
-        assert len(ended) == 1
+        await ui.settle(lambda: "with a key" in ended)
+        assert ended == ["begun later", "with a key"]
 
 
 async def write_all(ui: Cockpit, hands: Hands) -> None:

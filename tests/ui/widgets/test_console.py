@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import time
+import itertools
 import unicodedata
 from types import SimpleNamespace
 
@@ -298,13 +298,13 @@ async def test_what_came_before_the_first_screen_is_shown() -> None:
 
 
 async def test_bytes_that_are_expensive_to_emulate_do_not_block_keys(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(backlog, "time", SimpleNamespace(monotonic=time.thread_time))  # work takes no simulated time
+    ticks = itertools.count(0, backlog._MOMENT / 2)  # work takes no simulated time
+    monkeypatch.setattr(backlog, "time", SimpleNamespace(monotonic=lambda: next(ticks)))
     view = Watched("n1")
     async with ConsoleApp(view).run_test(size=(80, 25)) as pilot:
-        view.feed(b"\x1b[2Jx\x1b[9999T\x1b[9999S" * 8_000 + b"\r\nend")
-        begin = time.thread_time()
+        view.feed(b"\x1b[2Jx\x1b[9999T\x1b[9999S" * 1_000 + b"\r\nend")
         view.catch_up()
-        assert time.thread_time() - begin < 0.5
+        assert "end" not in view.vt.text(), "the rest waits until keys have had their turn"
         await settle(pilot)
         assert "end" in view.vt.text()
 

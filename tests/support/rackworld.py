@@ -1,4 +1,4 @@
-"""The real engine on a simulated rack, for tests under Pilot: plans, guards and operations are the product's own."""
+"""The real engine on a simulated rack, for tests of its clients: plans, guards and operations are the product's own."""
 
 from __future__ import annotations
 
@@ -15,10 +15,11 @@ from plasmatui.model.operation import OperationRecord
 from plasmatui.sim.rack import Rack, RackOptions
 from tests.support.rackengine import Engines, Programs
 from tests.support.site import write_hardware
+from tests.support.tap import Tap
 
 
-class RackWorld:
-    """What a test does to the rack and its engine beside the screen.
+class RackWorld(Tap):
+    """What a test does to the rack and its engine beside the client.
 
     Attributes:
         rack: the machines, their faults and the flake.
@@ -27,9 +28,11 @@ class RackWorld:
 
     down = False
 
-    def __init__(self, rack: Rack, engines: Engines) -> None:
+    def __init__(self, rack: Rack, engines: Engines, patch: pytest.MonkeyPatch) -> None:
+        super().__init__(patch)
         self.rack = rack
         self.engines = engines
+        self.cluster = engines.engine._inventory.current.cluster
 
     async def connect(self, start: bool) -> EngineClient:
         return await EngineClient.connect(self.engines.paths.socket, kind="tui")
@@ -50,6 +53,6 @@ async def rack_world(directory: Path, patch: pytest.MonkeyPatch, **options: Any)
         engines = Engines(rack, loop, patch)
         await engines.start()
         try:
-            yield RackWorld(rack, engines)
+            yield RackWorld(rack, engines, patch)
         finally:
             await engines.close()
