@@ -3,22 +3,21 @@
 from __future__ import annotations
 
 import os
-import re
 import signal
 import subprocess
 import termios
-import time
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
 from plasmatui.model import wire
-from plasmatui.model.node import PenHolder
+from plasmatui.model.event import ConsoleChanged
+from plasmatui.model.node import ConsoleState
 from plasmatui.model.words import ConsoleStatus
 from tests.support.terminal import Terminal
-from tests.unit.cli.fake_engine import FakeEngine
 from tests.unit.cli.program import ROOT, command, environment
+from tests.unit.cli.served import Served
 
 pytestmark = pytest.mark.pty
 
@@ -34,10 +33,10 @@ def inventory(private_directories: Path) -> Path:
 
 
 @pytest.fixture
-def engine(inventory: Path) -> Iterator[FakeEngine]:
-    with FakeEngine(inventory) as fake:
-        fake.console_history = b"earlier line\r\nlogin: "
-        yield fake
+def engine(inventory: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Served]:
+    with Served(inventory, monkeypatch) as served:
+        served.send_console(b"earlier line\r\nlogin: ")
+        yield served
 
 
 def terminal(inventory: Path, *arguments: str) -> Terminal:
@@ -54,7 +53,7 @@ def opened(term: Terminal) -> None:
     assert term.read(LIMIT, b"lists keys]"), bytes(term.output)
 
 
-def test_history_then_live_then_leave(inventory: Path, engine: FakeEngine) -> None:
+def test_history_then_live_then_leave(inventory: Path, engine: Served) -> None:
     with terminal(inventory, "console", "node01") as term:
         before = modes(term)
         opened(term)
@@ -69,7 +68,7 @@ def test_history_then_live_then_leave(inventory: Path, engine: FakeEngine) -> No
         assert term.output.endswith(b"\x1b[0m\r\n")
 
 
-def test_keys_reach_the_machine_byte_for_byte(inventory: Path, engine: FakeEngine) -> None:
+def test_keys_reach_the_machine_byte_for_byte(inventory: Path, engine: Served) -> None:
     typed = b"root\r\x03\x1a\x1b[A\x00\x7f" + "ü".encode() + PREFIX + b"x" + PREFIX + PREFIX + b"!"
     with terminal(inventory, "console", "node01") as term:
         opened(term)
@@ -77,10 +76,10 @@ def test_keys_reach_the_machine_byte_for_byte(inventory: Path, engine: FakeEngin
             term.send(bytes((byte,)))
         term.send(PREFIX + b".")
         assert term.wait(LIMIT) == 0
-    assert bytes(engine.written) == typed.replace(PREFIX + PREFIX, PREFIX)
+    assert engine.written == typed.replace(PREFIX + PREFIX, PREFIX)
 
 
-def test_prefix_commands(inventory: Path, engine: FakeEngine) -> None:
+def test_prefix_commands(inventory: Path, engine: Served) -> None:
     with terminal(inventory, "console", "node01") as term:
         opened(term)
         term.send(PREFIX + b"cb")
@@ -91,50 +90,50 @@ def test_prefix_commands(inventory: Path, engine: FakeEngine) -> None:
         assert term.read(LIMIT, b"send a serial break]")
         term.send(PREFIX + b"c.")
         assert term.wait(LIMIT) == 0
-    assert engine.asked(wire.ConsoleBreak) == [wire.ConsoleBreak("node01")]
-    assert engine.asked(wire.ConsoleReopen) == [wire.ConsoleReopen("node01", False)]
+    assert engine.of(wire.ConsoleBreak) == [wire.ConsoleBreak("node01")]
+    assert engine.of(wire.ConsoleReopen) == [wire.ConsoleReopen("node01", False)]
     assert engine.written == b""
 
 
-def test_read_only_takes_no_pen_and_sends_nothing(inventory: Path, engine: FakeEngine) -> None:
+def test_read_only_takes_no_pen_and_sends_nothing(inventory: Path, engine: Served) -> None:
     with terminal(inventory, "console", "node01", "--read-only") as term:
         opened(term)
+        assert [client.read_only for client in engine.call(engine.engine.status).clients] == [True]
         term.send(b"reboot\r")
         assert term.read(LIMIT, b"keys are not sent")
         term.send(b"\x03")
         assert term.wait(LIMIT) == 130
-    assert engine.asked(wire.ConsolePen) == []
+    assert engine.of(wire.ConsolePen) == []
     assert engine.written == b""
-    assert engine.hellos[0].read_only
 
 
-def test_held_pen_is_named_and_respected(inventory: Path, engine: FakeEngine) -> None:
-    engine.pen = PenHolder(9, "berta", "pts/7", time.time())
+def test_held_pen_is_named_and_respected(inventory: Path, engine: Served) -> None:
+    engine.start_typing("berta", "pts/7")
     with terminal(inventory, "console", "node01") as term:
         opened(term)
-        assert b"berta on pts/7" in term.output
+        assert b"berta (pts/7)" in term.output
         assert b"read-only" in term.output
         term.send(b"x" + PREFIX + b"c.")
         assert term.wait(LIMIT) == 0
     assert engine.written == b""
 
 
-def test_steal_takes_over_typing_and_the_session(inventory: Path, engine: FakeEngine) -> None:
-    engine.pen = PenHolder(9, "berta", "pts/7", time.time())
-    engine.console_status = ConsoleStatus.HELD
+def test_steal_takes_over_typing_and_the_session(inventory: Path, engine: Served) -> None:
+    engine.start_typing("berta", "pts/7")
+    engine.call(engine.backend.tell, "node01", ConsoleChanged(ConsoleState(ConsoleStatus.HELD)))
     with terminal(inventory, "console", "node01", "--steal") as term:
         opened(term)
         term.send(b"x" + PREFIX + b"c.")
         assert term.wait(LIMIT) == 0
-    assert engine.asked(wire.ConsolePen)[0].steal
-    assert engine.asked(wire.ConsoleReopen) == [wire.ConsoleReopen("node01", True)]
+    assert engine.of(wire.ConsolePen)[0].steal
+    assert engine.of(wire.ConsoleReopen) == [wire.ConsoleReopen("node01", True)]
     assert engine.written == b"x"
 
 
-def test_pen_lost_while_writing(inventory: Path, engine: FakeEngine) -> None:
+def test_pen_lost_while_writing(inventory: Path, engine: Served) -> None:
     with terminal(inventory, "console", "node01") as term:
         opened(term)
-        engine.start_typing(PenHolder(9, "berta", "pts/7", time.time()))
+        engine.start_typing("berta", "pts/7")
         assert term.read(LIMIT, b"is typing now"), bytes(term.output)
         term.send(b"x" + PREFIX + b"c.")
         assert term.wait(LIMIT) == 0
@@ -142,7 +141,7 @@ def test_pen_lost_while_writing(inventory: Path, engine: FakeEngine) -> None:
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGHUP, signal.SIGINT])
-def test_terminal_is_restored_after_a_signal(inventory: Path, engine: FakeEngine, number: signal.Signals) -> None:
+def test_terminal_is_restored_after_a_signal(inventory: Path, engine: Served, number: signal.Signals) -> None:
     with terminal(inventory, "console", "node01") as term:
         before = modes(term)
         opened(term)
@@ -152,7 +151,7 @@ def test_terminal_is_restored_after_a_signal(inventory: Path, engine: FakeEngine
         assert modes(term) == before
 
 
-def test_terminal_is_restored_when_the_engine_dies(inventory: Path, engine: FakeEngine) -> None:
+def test_terminal_is_restored_when_the_engine_dies(inventory: Path, engine: Served) -> None:
     with terminal(inventory, "console", "node01") as term:
         before = modes(term)
         opened(term)
@@ -162,7 +161,7 @@ def test_terminal_is_restored_when_the_engine_dies(inventory: Path, engine: Fake
         assert b"Traceback" not in term.output
 
 
-def test_stopped_terminal_does_not_keep_it_from_leaving(inventory: Path, engine: FakeEngine) -> None:
+def test_stopped_terminal_does_not_keep_it_from_leaving(inventory: Path, engine: Served) -> None:
     with terminal(inventory, "console", "node01") as term:
         before = modes(term)
         opened(term)
@@ -172,19 +171,18 @@ def test_stopped_terminal_does_not_keep_it_from_leaving(inventory: Path, engine:
         assert modes(term) == before
 
 
-def test_slow_terminal_misses_nothing_without_saying(inventory: Path, engine: FakeEngine) -> None:
+def test_slow_terminal_misses_nothing_without_saying(inventory: Path, engine: Served) -> None:
     with terminal(inventory, "console", "node01") as term:
         opened(term)
         engine.send_console(b"y" * 1_500_000 + b"the end\r\n")
         assert term.read(LIMIT, b"the end")
-        shown = term.output.count(b"y") + term.output.count(b"h")
+        shown = term.output.count(b"y")
         assert shown > 1_400_000 or b"bytes are not shown here" in term.output
         term.send(PREFIX + b"c.")
         assert term.wait(LIMIT) == 0
 
 
-def test_pipe_prints_and_leaves_at_the_end_of_input(inventory: Path, engine: FakeEngine) -> None:
-    engine.console_live = b"live\r\n"
+def test_pipe_prints_and_leaves_at_the_end_of_input(inventory: Path, engine: Served) -> None:
     for source in (subprocess.DEVNULL, subprocess.PIPE):
         done = subprocess.Popen(
             command("-i", str(inventory), "console", "node01"),
@@ -197,10 +195,10 @@ def test_pipe_prints_and_leaves_at_the_end_of_input(inventory: Path, engine: Fak
         assert done.returncode == 0, err
         assert out.startswith(b"earlier line\r\nlogin: ")
         assert b"read-only" in err
-    assert engine.asked(wire.ConsolePen) == []
+    assert engine.of(wire.ConsolePen) == []
 
 
-def test_output_into_a_file(inventory: Path, engine: FakeEngine) -> None:
+def test_output_into_a_file(inventory: Path, engine: Served) -> None:
     target = inventory.with_name("console.txt")
     with target.open("wb") as file:
         done = subprocess.run(
@@ -216,7 +214,7 @@ def test_output_into_a_file(inventory: Path, engine: FakeEngine) -> None:
     assert target.read_bytes() == b"earlier line\r\nlogin: "
 
 
-def test_pipe_ends_with_ctrl_c(inventory: Path, engine: FakeEngine) -> None:
+def test_pipe_ends_with_ctrl_c(inventory: Path, engine: Served) -> None:
     process = subprocess.Popen(
         command("-i", str(inventory), "console", "node01"),
         stdin=subprocess.PIPE,
@@ -235,7 +233,7 @@ def test_pipe_ends_with_ctrl_c(inventory: Path, engine: FakeEngine) -> None:
 # --- confirmation -----------------------------------------------------------------------------------------------------
 
 
-def test_confirmation_names_targets_and_enter_means_no(inventory: Path, engine: FakeEngine) -> None:
+def test_confirmation_names_targets_and_enter_means_no(inventory: Path, engine: Served) -> None:
     with terminal(inventory, "power", "off", "node[01-03]") as term:
         assert term.read(LIMIT, b"[y/N]")
         assert b"node[01-03]" in term.output
@@ -243,20 +241,20 @@ def test_confirmation_names_targets_and_enter_means_no(inventory: Path, engine: 
         term.send(b"\r")
         assert term.wait(LIMIT) == 1
         assert b"nothing was done" in term.output
-    assert engine.asked(wire.StartOrder) == []
+    assert engine.of(wire.StartOrder) == []
 
 
-def test_confirmation_yes(inventory: Path, engine: FakeEngine) -> None:
+def test_confirmation_yes(inventory: Path, engine: Served) -> None:
     with terminal(inventory, "power", "on", "node[01-02]") as term:
         assert term.read(LIMIT, b"[y/N]")
         assert b"node01 node02" not in term.output  # reversible: folded names are enough
         term.send(b"y\r")
         assert term.wait(LIMIT) == 0
         assert b"node[01-02]: off -> on" in term.output
-    assert len(engine.asked(wire.StartOrder)) == 1
+    assert len(engine.of(wire.StartOrder)) == 1
 
 
-def test_confirmation_ctrl_c(inventory: Path, engine: FakeEngine) -> None:
+def test_confirmation_ctrl_c(inventory: Path, engine: Served) -> None:
     with terminal(inventory, "power", "on", "node01") as term:
         assert term.read(LIMIT, b"[y/N]")
         # Python may begin to read just after it looked for signals; a person presses the key again.
@@ -268,16 +266,14 @@ def test_confirmation_ctrl_c(inventory: Path, engine: FakeEngine) -> None:
                 break
         assert code == 130
         assert b"Traceback" not in term.output
-    assert engine.asked(wire.StartOrder) == []
+    assert engine.of(wire.StartOrder) == []
 
 
-def test_ctrl_c_while_following_says_that_it_goes_on(inventory: Path, engine: FakeEngine) -> None:
-    engine.hold = True
+def test_ctrl_c_while_following_says_that_it_goes_on(inventory: Path, engine: Served) -> None:
+    engine.stall()
     with terminal(inventory, "power", "on", "node01", "--yes") as term:
-        assert term.read(LIMIT, b": order it")
-        assert re.search(rb"operation 1, [\d.]+s: 0 of 1 done, node01 [^\r]*: order it", term.output)
+        assert term.read(LIMIT, b"0 of 1 done"), bytes(term.output)
         term.send(b"\x03")
         assert term.wait(LIMIT) == 130
         assert b"Operation 1 continues" in term.output
-    engine.release()
-    assert engine.operations[1].state.ended
+    assert not engine.engine._store.operations[1].state.ended

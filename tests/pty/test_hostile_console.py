@@ -11,8 +11,8 @@ import pytest
 
 from tests.pty.test_console_command import LIMIT, PREFIX, engine, inventory, modes, terminal
 from tests.unit.cli.corpus import HOSTILE, forbidden
-from tests.unit.cli.fake_engine import FakeEngine
 from tests.unit.cli.program import command, environment
+from tests.unit.cli.served import Served
 
 pytestmark = pytest.mark.pty
 
@@ -26,9 +26,9 @@ def machine_bytes(output: bytes) -> bytes:
     return re.sub(rb"\x1b\[0m\r\n\[plasmatui: [ -~]*\]\r\n", b"", output)
 
 
-def test_hostile_history_and_stream(inventory: Path, engine: FakeEngine) -> None:
+def test_hostile_history_and_stream(inventory: Path, engine: Served) -> None:
     corpus = b"".join(data + b"\r\n" for data in HOSTILE)
-    engine.console_history = corpus[-8000:]
+    engine.send_console(corpus[-8000:])
     with terminal(inventory, "console", "node01") as term:
         before = modes(term)
         assert term.read(LIMIT, b"lists keys]")
@@ -46,8 +46,7 @@ def test_hostile_history_and_stream(inventory: Path, engine: FakeEngine) -> None
     assert engine.written == b"", "a query was answered into the console"
 
 
-def test_plain_text_of_the_attack_is_still_seen(inventory: Path, engine: FakeEngine) -> None:
-    engine.console_history = b""
+def test_plain_text_of_the_attack_is_still_seen(inventory: Path, engine: Served) -> None:
     with terminal(inventory, "console", "node01") as term:
         assert term.read(LIMIT, b"lists keys]")
         engine.send_console(b"a\x1b]0;title\x07b\x1b[?1049hc\x00d\r\n[@click=app.quit]e[/]\r\n")
@@ -57,10 +56,8 @@ def test_plain_text_of_the_attack_is_still_seen(inventory: Path, engine: FakeEng
     assert b"abcd\r\n[@click=app.quit]e[/]\r\n" in term.output
 
 
-def test_our_own_lines_cannot_be_broken_by_the_engine(inventory: Path, engine: FakeEngine) -> None:
-    from plasmatui.model.node import PenHolder
-
-    engine.pen = PenHolder(9, "evil\x1b]52;c;AAAA\x07\r\nforged", "pts/7\x1b[?1049h", 0.0)
+def test_our_own_lines_cannot_be_broken_by_the_engine(inventory: Path, engine: Served) -> None:
+    engine.start_typing("evil\x1b]52;c;AAAA\x07\r\nforged", "pts/7\x1b[?1049h")
     with terminal(inventory, "console", "node01") as term:
         assert term.read(LIMIT, b"lists keys]")
         term.send(PREFIX + b"c.")

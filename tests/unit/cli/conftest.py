@@ -1,8 +1,9 @@
-"""A fake engine beside an inventory file, and a way to run a command line as the program does."""
+"""An engine beside an inventory file, and a way to run a command line as the program does."""
 
 from __future__ import annotations
 
 import json
+import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -11,7 +12,7 @@ from typing import Any
 import pytest
 
 from plasmatui.cli.main import run
-from tests.unit.cli.fake_engine import FakeEngine
+from tests.unit.cli.served import Served
 
 
 @dataclass(frozen=True)
@@ -38,9 +39,9 @@ def inventory(private_directories: Path, monkeypatch: pytest.MonkeyPatch) -> Pat
 
 
 @pytest.fixture
-def engine(inventory: Path) -> Iterator[FakeEngine]:
-    with FakeEngine(inventory) as fake:
-        yield fake
+def engine(inventory: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Served]:
+    with Served(inventory, monkeypatch) as served:
+        yield served
 
 
 @pytest.fixture
@@ -53,3 +54,11 @@ def cli(inventory: Path, capfd: pytest.CaptureFixture[str]) -> Cli:
         return Outcome(code, captured.out, captured.err)
 
     return call
+
+
+@pytest.fixture
+def now(monkeypatch: pytest.MonkeyPatch) -> float:
+    """Stops the time of day."""
+    stopped = float(int(time.time()))
+    monkeypatch.setattr(time, "time", lambda: stopped)
+    return stopped

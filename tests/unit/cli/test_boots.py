@@ -17,8 +17,8 @@ from plasmatui.model.boot import BootTimeline, Evidence, LogFilter, LogLine, Sta
 from plasmatui.model.node import Finding, NodeState, PowerState, StageState
 from plasmatui.model.words import Power, Severity, Stage
 from tests.unit.cli.conftest import Cli
-from tests.unit.cli.fake_engine import FakeEngine
 from tests.unit.cli.program import command, environment
+from tests.unit.cli.served import Served
 
 LOG = "/var/log/kea.log"
 HOSTILE = "\x1b]0;title\x07"
@@ -40,7 +40,7 @@ def line(seq: int, text: str = "text", wall: float = 0.0) -> LogLine:
     return LogLine(seq, wall or float(seq), LOG, "dhcp", "node01", text)
 
 
-def test_timeline_is_for_people(cli: Cli, engine: FakeEngine) -> None:
+def test_timeline_is_for_people(cli: Cli, engine: Served) -> None:
     engine.answers[wire.AskTimeline] = wire.Timelines((boot(),))
     outcome = cli("timeline", "node01")
     assert outcome.code == 0
@@ -57,10 +57,10 @@ def test_timeline_is_for_people(cli: Cli, engine: FakeEngine) -> None:
     assert initrd.split()[:3] == ["x", "failed", "http-initrd"]
     assert initrd.endswith("400 kB of 2 MB 20%")
     assert "\x1b" not in outcome.out
-    assert engine.asked(wire.AskTimeline) == [wire.AskTimeline("node01", 1)]
+    assert engine.of(wire.AskTimeline) == [wire.AskTimeline("node01", 1)]
 
 
-def test_timeline_json_has_every_boot(cli: Cli, engine: FakeEngine) -> None:
+def test_timeline_json_has_every_boot(cli: Cli, engine: Served) -> None:
     engine.answers[wire.AskTimeline] = wire.Timelines((boot(), replace(boot(), number=3, findings=())))
     answer = cli("timeline", "node01", "--limit", "2", "--json").json
     assert answer["schema"] == 1
@@ -72,13 +72,13 @@ def test_timeline_json_has_every_boot(cli: Cli, engine: FakeEngine) -> None:
     assert [each["id"] for each in node["boots"][0]["findings"]] == ["initrd-missing"]
 
 
-def test_timeline_without_a_boot_says_so(cli: Cli, engine: FakeEngine) -> None:
+def test_timeline_without_a_boot_says_so(cli: Cli, engine: Served) -> None:
     engine.answers[wire.AskTimeline] = wire.Timelines(())
     assert cli("timeline", "node01").out == "node01: no boot seen yet\n"
     assert cli("timeline", "node[01-02]").code == 2
 
 
-def test_logs_ask_for_pages_until_there_are_enough_and_print_them_by_time(cli: Cli, engine: FakeEngine) -> None:
+def test_logs_ask_for_pages_until_there_are_enough_and_print_them_by_time(cli: Cli, engine: Served) -> None:
     engine.answers[wire.ListLogs] = wire.LogPage((line(8, "late", 99.0), line(9, f"{HOSTILE}soon", 50.0)), True)
     outcome = cli("logs", "dhcp", "node01", "-n", "4")
     assert outcome.code == 0
@@ -86,10 +86,10 @@ def test_logs_ask_for_pages_until_there_are_enough_and_print_them_by_time(cli: C
     assert [text[-4:] for text in texts] == ["soon", "soon", "late", "late"]
     assert "\x1b" not in outcome.out
     wanted = LogFilter(kinds=("dhcp",), nodes=("node01",))
-    assert engine.asked(wire.ListLogs) == [wire.ListLogs(wanted, 0, limit=4), wire.ListLogs(wanted, 8, limit=2)]
+    assert engine.of(wire.ListLogs) == [wire.ListLogs(wanted, 0, limit=4), wire.ListLogs(wanted, 8, limit=2)]
 
 
-def test_logs_print_a_log_of_two_kinds_once(cli: Cli, engine: FakeEngine) -> None:
+def test_logs_print_a_log_of_two_kinds_once(cli: Cli, engine: Served) -> None:
     texts = ("dnsmasq-dhcp[7]: DHCPDISCOVER", "dnsmasq-dhcp[7]: DHCPDISCOVER", "dnsmasq-tftp[7]: sent ipxe.efi")
     sources = (("syslog", "dhcp"), ("syslog (dnsmasq)", "tftp"))
     lines = [LogLine(0, 5.0, source, kind, "", text) for source, kind in sources for text in texts]
@@ -98,33 +98,29 @@ def test_logs_print_a_log_of_two_kinds_once(cli: Cli, engine: FakeEngine) -> Non
     assert printed == [("dhcp", texts[0]), ("dhcp", texts[0]), ("tftp", texts[2]), ("tftp", texts[2])]
 
 
-def test_logs_since_a_time_that_match(cli: Cli, engine: FakeEngine) -> None:
+def test_logs_since_a_time_that_match(cli: Cli, engine: Served, now: float) -> None:
     engine.answers[wire.ListLogs] = wire.LogPage((line(1),), False)
     engine.answers[wire.ListOldLogs] = wire.OldLogs((), ("pxe01:kea is kept from 12:00:00 on; before: ssh pxe01",))
     answer = cli("logs", "--since", "10m", "--grep", "NAK|offer", "--json").json
     assert [each["seq"] for each in answer["lines"]] == [1]
-    (asked,) = engine.asked(wire.ListLogs)
+    (asked,) = engine.of(wire.ListLogs)
     assert (asked.filter.kinds, asked.filter.nodes, asked.filter.include) == ((), (), "NAK|offer")
-    assert asked.filter.since == pytest.approx(time.time() - 600, abs=120)
+    assert asked.filter.since == now - 600
 
 
-@pytest.mark.parametrize("words", [("dhcp", "node01", "tftp"), ("nothing",), ("--since", "soon"), ("--json", "-f")])
-def test_logs_refuse_what_they_do_not_understand(cli: Cli, engine: FakeEngine, words: tuple[str, ...]) -> None:
-    engine.answers[wire.ListLogs] = wire.LogPage((), False)
-    assert cli("logs", *words).code == 2
+def test_logs_refuse_what_they_do_not_understand(cli: Cli, engine: Served) -> None:
+    for words in (("dhcp", "node01", "tftp"), ("nothing",), ("--since", "soon"), ("--json", "-f")):
+        assert cli("logs", *words).code == 2, words
 
 
-def test_a_wrong_pattern_is_told_as_the_engine_says_it(cli: Cli, engine: FakeEngine) -> None:
-    engine.answers[wire.ListLogs] = wire.Problem("refused", "the pattern cannot be used: (: missing )")
+def test_a_wrong_pattern_is_told_as_the_engine_says_it(cli: Cli, engine: Served) -> None:
     outcome = cli("logs", "--grep", "(")
     assert outcome.code == 4
     assert "missing )" in outcome.err
 
 
-def test_logs_follow_prints_each_line_once_and_says_what_was_left_out(inventory: Path, engine: FakeEngine) -> None:
+def test_logs_follow_prints_each_line_once_and_says_what_was_left_out(inventory: Path, engine: Served) -> None:
     engine.answers |= {wire.ListLogs: wire.LogPage((line(1, "one"), line(2, "two")), False)}
-    engine.answers[wire.FollowLogs] = wire.Done()
-    engine.pushed = (wire.LogLines((line(2, "two"), line(3, "three")), 7),)
     process = subprocess.Popen(
         command("-i", str(inventory), "logs", "-f"),
         stdout=subprocess.PIPE,
@@ -132,6 +128,9 @@ def test_logs_follow_prints_each_line_once_and_says_what_was_left_out(inventory:
         env=environment(PYTHONUNBUFFERED="1"),
     )
     assert process.stdout is not None
+    engine.wait_for(wire.ListLogs)
+    (session,) = engine.engine._server._sessions.values()
+    engine.call(session.outbound.message, wire.encode(wire.LogLines((line(2, "two"), line(3, "three")), 7)))
     lines = [process.stdout.readline() for _ in range(3)]
     process.send_signal(signal.SIGINT)
     _, err = process.communicate(timeout=30)
@@ -142,7 +141,7 @@ def test_logs_follow_prints_each_line_once_and_says_what_was_left_out(inventory:
 
 
 def test_moments() -> None:
-    now = time.time()
+    now = 1_700_000_000.0
     for text, seconds in (("90s", 90), ("-10m", 600), ("1.5h", 5400), ("3d", 259200)):
         assert moment(text, now) == now - seconds
     assert time.localtime(moment("2026-11-20T14:30:05", now))[:6] == (2026, 11, 20, 14, 30, 5)
@@ -153,7 +152,7 @@ def test_moments() -> None:
             moment(text, now)
 
 
-def test_nodes_and_boots_of_a_moment(cli: Cli, engine: FakeEngine) -> None:
+def test_nodes_and_boots_of_a_moment(cli: Cli, engine: Served, now: float) -> None:
     state = NodeState("node01", PowerState(Power.ON, 5.0), stage=StageState(Stage.HTTP_KERNEL, 900.0, usual=10.0))
     engine.answers[wire.AskPast] = wire.Past(950.0, 1.0, 940.0, 7, (state, NodeState("node02")))
     outcome = cli("nodes", "node01", "--at", "10m")
@@ -161,8 +160,8 @@ def test_nodes_and_boots_of_a_moment(cli: Cli, engine: FakeEngine) -> None:
     assert "loading kernel 5.0x usual" in " ".join(outcome.out.split())
     assert "node02" not in outcome.out
     assert "no engine ran then: this was known at" in outcome.err
-    (asked,) = engine.asked(wire.AskPast)
-    assert asked.at == pytest.approx(time.time() - 600, abs=120)
+    (asked,) = engine.of(wire.AskPast)
+    assert asked.at == now - 600
     data = cli("nodes", "--at", "10m", "--json").json
     assert (data["at"], data["known"], data["nodes"]["node01"]["power"]) == (950.0, 940.0, "on")
     engine.answers[wire.AskTimelineAt] = wire.Timelines(())
@@ -174,33 +173,32 @@ def test_nodes_and_boots_of_a_moment(cli: Cli, engine: FakeEngine) -> None:
     assert cli("nodes", "--at", "10m", "--watch").code == 2
 
 
-def test_bundle_goes_into_a_directory_from_the_root_on(cli: Cli, engine: FakeEngine, tmp_path: Path) -> None:
+def test_bundle_goes_into_a_directory_from_the_root_on(cli: Cli, engine: Served, now: float, tmp_path: Path) -> None:
     engine.answers[wire.MakeBundle] = wire.BundleReply(str(tmp_path / "b"), ("bundle.yaml",))
     outcome = cli("bundle", "node01", "node03", "-o", str(tmp_path / "b"), "--since", "2h")
     assert (outcome.code, outcome.out) == (0, f"{tmp_path / 'b'}\n")
-    (asked,) = engine.asked(wire.MakeBundle)
+    (asked,) = engine.of(wire.MakeBundle)
     assert (asked.nodes, asked.directory) == (("node01", "node03"), str(tmp_path / "b"))
-    assert asked.since == pytest.approx(time.time() - 7200, abs=120)
+    assert asked.since == now - 7200
     assert cli("bundle", "node01", "-o", str(tmp_path / "b"), "--json").json["files"] == ["bundle.yaml"]
     assert cli("bundle", "node01").code == 2
 
 
-def test_bundle_of_an_operation(cli: Cli, engine: FakeEngine, tmp_path: Path) -> None:
+def test_bundle_of_an_operation(cli: Cli, engine: Served, tmp_path: Path) -> None:
     engine.answers[wire.MakeBundle] = wire.BundleReply(str(tmp_path / "b"), ("bundle.yaml",), ("node02",))
     outcome = cli("bundle", "7", "-o", str(tmp_path / "b"), "--json")
     assert outcome.json["nodes"] == ["node02"]
-    assert engine.asked(wire.MakeBundle) == [wire.MakeBundle((), str(tmp_path / "b"), 0.0, 7, can_unpack=True)]
+    assert engine.of(wire.MakeBundle) == [wire.MakeBundle((), str(tmp_path / "b"), 0.0, 7, can_unpack=True)]
 
 
-def test_nodes_tell_stage_percent_and_ratio(cli: Cli, engine: FakeEngine) -> None:
-    now = time.time()
+def test_nodes_tell_stage_percent_and_ratio(cli: Cli, engine: Served, now: float) -> None:
     stages = {
         "node01": StageState(Stage.HTTP_INITRD, now - 100, 43.2, 20.0),
         "node02": StageState(Stage.DHCP_LOADER, now, None, None, "failed", "stopped"),
         "node03": StageState(Stage.INSTALLER_UP, now, None, 5.0, "done", "installer-up"),
     }
     for name, stage in stages.items():
-        engine.states[name] = replace(engine.states[name], stage=stage)
+        engine.set_state(name, stage=stage)
     rows = cli("nodes").out.splitlines()
     assert re.search(r"loading initrd .* 5.0x usual  43% transferred", rows[1])
     told = cli("nodes", "node02", "--json").json["nodes"]["node02"]

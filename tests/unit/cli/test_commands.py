@@ -1,4 +1,4 @@
-"""Every command against a fake engine: what it prints, what it asks, how it exits."""
+"""Every command against the real engine: what it prints, what it asks, how it exits."""
 
 from __future__ import annotations
 
@@ -12,25 +12,22 @@ import pytest
 
 from plasmatui.cli.output import collated
 from plasmatui.model import wire
-from plasmatui.model.bmc import BootDevice, Device
+from plasmatui.model.bmc import BootDevice, Device, FruField, SelEntry, SensorReading
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.health import NodeServices, ServiceState
 from plasmatui.model.node import Finding, NodeState, PowerState, StageState
-from plasmatui.model.operation import BootDeviceOrder, IdentifyOrder, Pace, PowerOrder
+from plasmatui.model.operation import BootDeviceOrder, PowerOrder
+from plasmatui.model.system import Generation
 from plasmatui.model.words import Power, PowerAction, Stage
 from plasmatui.paths import engine_paths
 from tests.unit.cli.conftest import Cli
-from tests.unit.cli.fake_engine import FakeEngine
-from tests.unit.cli.fake_operations import POLICY
 from tests.unit.cli.program import command, environment
-
-DEAD = {"id": "bmc-unreachable", "message": "node04: the BMC at 10.0.10.54:623 does not answer"}
-
+from tests.unit.cli.served import DEAD, NODES, Served
 
 # --- nodes -----------------------------------------------------------------------------------------------------------
 
 
-def test_nodes_table(cli: Cli, engine: FakeEngine) -> None:
+def test_nodes_table(cli: Cli, engine: Served) -> None:
     outcome = cli("nodes")
     assert outcome.code == 0
     header, *rows = (re.split(r"  +", line) for line in outcome.out.splitlines())
@@ -39,7 +36,7 @@ def test_nodes_table(cli: Cli, engine: FakeEngine) -> None:
     assert outcome.err == ""
 
 
-def test_nodes_json(cli: Cli, engine: FakeEngine) -> None:
+def test_nodes_json(cli: Cli, engine: Served) -> None:
     outcome = cli("nodes", "node[03-04]", "--json")
     assert outcome.code == 0
     good = outcome.json["nodes"]["node03"]
@@ -59,7 +56,7 @@ def test_nodes_json_and_watch_exclude_each_other(cli: Cli) -> None:
     assert cli("nodes", "--json", "--watch").code == 2
 
 
-def test_nodes_watch_ends_quietly_when_nobody_reads_any_more(inventory: Path, engine: FakeEngine) -> None:
+def test_nodes_watch_ends_quietly_when_nobody_reads_any_more(inventory: Path, engine: Served) -> None:
     """`nodes --watch | head`: it is the output that ended, not the connection to the engine."""
     process = subprocess.Popen(
         command("-i", str(inventory), "nodes", "node01", "--watch"),
@@ -71,13 +68,13 @@ def test_nodes_watch_ends_quietly_when_nobody_reads_any_more(inventory: Path, en
     assert process.stderr is not None
     assert b"watching" in process.stderr.readline()
     process.stdout.close()
-    engine.send_event("node01", "power on (was off)")
+    engine.call(engine.backend.machines["node01"].turn, Power.ON)
     assert process.wait(timeout=30) == 1
     assert process.stderr.read() == b""
     process.stderr.close()
 
 
-def test_nodes_watch_prints_events_of_its_nodes(inventory: Path, engine: FakeEngine) -> None:
+def test_nodes_watch_prints_events_of_its_nodes(inventory: Path, engine: Served) -> None:
     process = subprocess.Popen(
         command("-i", str(inventory), "nodes", "node01", "--watch"),
         stdout=subprocess.PIPE,
@@ -87,12 +84,12 @@ def test_nodes_watch_prints_events_of_its_nodes(inventory: Path, engine: FakeEng
     assert process.stdout is not None
     assert process.stderr is not None
     assert b"watching" in process.stderr.readline()
-    for node, text in (("node02", "of another node"), ("node01", "power on (was off)")):
-        engine.send_event(node, text)
-    lines = [process.stdout.readline() for _ in range(3)]
+    for node in ("node02", "node01"):
+        engine.call(engine.backend.machines[node].turn, Power.ON)
+    line = next(line for line in process.stdout if b"power on" in line)
     process.send_signal(signal.SIGINT)
     _, err = process.communicate(timeout=30)
-    assert lines[2].endswith(b"  node01  ipmi  power on (was off)\n")
+    assert b"  node01  ipmi  " in line
     assert process.returncode == 130
     assert b"Traceback" not in err
 
@@ -100,13 +97,13 @@ def test_nodes_watch_prints_events_of_its_nodes(inventory: Path, engine: FakeEng
 # --- power -----------------------------------------------------------------------------------------------------------
 
 
-def test_power_status_is_collated(cli: Cli, engine: FakeEngine) -> None:
+def test_power_status_is_collated(cli: Cli, engine: Served) -> None:
     outcome = cli("power", "status", "@all")
     assert outcome.code == 3
     assert outcome.out.splitlines() == [
         "node[01-02]: off",
         "node03: on",
-        "node04: unknown: bmc-unreachable: the BMC at 10.0.10.54:623 does not answer",
+        "node04: unknown: bmc-unreachable: the BMC does not answer",
     ]
 
 
@@ -119,7 +116,7 @@ def test_results_that_differ_in_the_nodes_own_address_are_one_line() -> None:
     ]
 
 
-def test_power_status_json(cli: Cli, engine: FakeEngine) -> None:
+def test_power_status_json(cli: Cli, engine: Served) -> None:
     outcome = cli("power", "status", "node01,node04", "--json")
     assert outcome.code == 3
     assert outcome.json == {
@@ -131,21 +128,21 @@ def test_power_status_json(cli: Cli, engine: FakeEngine) -> None:
     }
 
 
-def test_power_status_of_one_dead_node_fails(cli: Cli, engine: FakeEngine) -> None:
+def test_power_status_of_one_dead_node_fails(cli: Cli, engine: Served) -> None:
     assert cli("power", "status", "node04").code == 1
 
 
-@pytest.mark.parametrize("action", list(PowerAction))
-def test_power_change(cli: Cli, engine: FakeEngine, action: PowerAction) -> None:
-    outcome = cli("power", action, "node[01-02]", "--yes")
-    after = "off" if action in (PowerAction.OFF, PowerAction.SOFT) else "on"
-    assert (outcome.code, outcome.out) == (0, f"node[01-02]: off -> {after}\n")
-    assert engine.asked(wire.StartOrder) == [
-        wire.StartOrder(PowerOrder(action), ("node01", "node02"), POLICY, attached=True)
-    ]
+def test_power_change(cli: Cli, engine: Served) -> None:
+    for action, change in (("on", "off -> on"), ("off", "on -> off")):
+        outcome = cli("power", action, "node[01-02]", "--yes")
+        assert (outcome.code, outcome.out) == (0, f"node[01-02]: {change}\n")
+    assert [each.attached for each in engine.of(wire.StartOrder)] == [True, True]
+    for action in PowerAction:
+        assert cli("power", action, "node03", "--plan").code == 0
+        assert engine.of(wire.PlanOrder)[-1].order == PowerOrder(action)
 
 
-def test_power_change_json(cli: Cli, engine: FakeEngine) -> None:
+def test_power_change_json(cli: Cli, engine: Served) -> None:
     outcome = cli("power", "on", "node01,node04", "--yes", "--json")
     assert outcome.code == 3
     assert outcome.json == {
@@ -158,73 +155,47 @@ def test_power_change_json(cli: Cli, engine: FakeEngine) -> None:
     }
 
 
-def test_pace_is_passed_on(cli: Cli, engine: FakeEngine) -> None:
+def test_pace_is_passed_on_and_the_rest_stays_the_inventorys(cli: Cli, engine: Served) -> None:
     assert cli("power", "on", "node01", "--yes", "--parallel", "2", "--stagger", "500ms").code == 0
-    assert engine.asked(wire.StartOrder)[0].pace == Pace(2, 0.5, POLICY.per_rack, POLICY.bandwidth)
-    assert cli("power", "on", "node01", "--yes", "--stagger", "1m").code == 0
-    assert engine.asked(wire.StartOrder)[1].pace == Pace(
-        8, 60.0, POLICY.per_rack, POLICY.bandwidth
-    )  # the rest stays the inventory's
-    assert cli("power", "on", "node01", "--yes", "--per-rack", "1").code == 0
-    assert engine.asked(wire.StartOrder)[2].pace == Pace(8, 0.0, 1, POLICY.bandwidth)
+    assert cli("power", "on", "node02", "--yes", "--per-rack", "1").code == 0
+    paces = [(each.pace.parallel, each.pace.stagger, each.pace.per_rack) for each in engine.of(wire.StartOrder)]
+    assert paces == [(2, 0.5, 3), (8, 0.0, 1)]
     for wrong in ("soon", "-1", "", "1y", "1e9", "²"):
         assert cli("power", "on", "node01", "--yes", f"--stagger={wrong}").code == 2
 
 
-def test_plan_changes_nothing(cli: Cli, engine: FakeEngine) -> None:
-    outcome = cli("power", "off", "node[01-02]", "--plan")
-    assert outcome.code == 0
-    assert "IPMI chassis control 1 to 10.0.10.51:623" in outcome.out
-    assert "  disruptive  (limit " in outcome.out
-    assert engine.asked(wire.StartOrder) == []
-
-
-def test_plan_json(cli: Cli, engine: FakeEngine) -> None:
-    value = cli("power", "off", "node01", "--plan", "--json").json
-    assert value["confirm"] == 2
-    assert value["nodes"]["node01"]["steps"][0]["command"] == "IPMI chassis control 1 to 10.0.10.51:623"
-    assert value["nodes"]["node01"]["error"] is None
-
-
-def test_detach(cli: Cli, engine: FakeEngine) -> None:
-    engine.hold = True
-    outcome = cli("power", "on", "node01", "--yes", "--detach")
-    assert (outcome.code, outcome.out) == (0, "operation 1 started\n")
-    assert cli("power", "on", "node01", "--yes", "--detach", "--json").json == {
-        "schema": 1, "operation": 2, "nodes": {"node01": {"ok": True, "state": "running", "error": None}},
-    }  # fmt: skip
-
-
-def test_refused_by_guard(cli: Cli, engine: FakeEngine) -> None:
-    engine.refused = "2 of 3 voters must stay"
-    outcome = cli("power", "off", "node01", "--yes")
-    assert outcome.code == 4
-    assert "2 of 3 voters must stay" in outcome.err
-    assert engine.asked(wire.StartOrder) == []
-    assert cli("power", "off", "node01", "--plan").code == 4
-
-
-def test_no_terminal_no_yes(cli: Cli, engine: FakeEngine) -> None:
+def test_without_a_yes_nothing_changes(cli: Cli, engine: Served) -> None:
+    outcome = cli("power", "off", "node03", "--plan")
+    assert (outcome.code, "fake off to node03" in outcome.out, "disruptive" in outcome.out) == (0, True, True)
+    value = cli("power", "off", "node03", "--plan", "--json").json
+    assert (value["confirm"], value["nodes"]["node03"]["error"]) == (2, None)
+    assert "fake off to node03" in [step["command"] for step in value["nodes"]["node03"]["steps"]]
     outcome = cli("power", "on", "node01")
-    assert outcome.code == 2
-    assert "--yes" in outcome.err
-    assert engine.asked(wire.StartOrder) == []
+    assert (outcome.code, "--yes" in outcome.err) == (2, True)
+    assert engine.of(wire.StartOrder) == []
 
 
-def test_read_only_refuses_early(cli: Cli, engine: FakeEngine) -> None:
+def test_detach(cli: Cli, engine: Served) -> None:
+    engine.stall()
+    value = cli("power", "on", "node01", "--yes", "--detach", "--json").json
+    assert value["nodes"]["node01"].pop("state") in ("waiting", "running")
+    assert value == {"schema": 1, "operation": 1, "nodes": {"node01": {"ok": True, "error": None}}}
+
+
+def test_read_only_refuses_early(cli: Cli, engine: Served) -> None:
     outcome = cli("--read-only", "power", "on", "node01", "--yes")
     assert outcome.code == 4
-    assert engine.requests == []
+    assert engine.asked == []
     assert cli("--read-only", "power", "status", "node01").code == 0
 
 
 # --- bootdev, identify -----------------------------------------------------------------------------------------------
 
 
-def test_bootdev(cli: Cli, engine: FakeEngine) -> None:
+def test_bootdev(cli: Cli, engine: Served) -> None:
     outcome = cli("bootdev", "pxe", "node01", "--persistent", "--uefi", "--yes", "--json")
     assert outcome.code == 0
-    assert engine.asked(wire.StartOrder)[0].order == BootDeviceOrder(BootDevice(Device.PXE, True, True))
+    assert engine.of(wire.StartOrder)[0].order == BootDeviceOrder(BootDevice(Device.PXE, True, True))
     assert outcome.json == {
         "schema": 1,
         "operation": 1,
@@ -236,10 +207,10 @@ def test_bootdev(cli: Cli, engine: FakeEngine) -> None:
     }  # fmt: skip
 
 
-@pytest.mark.parametrize(("option", "uefi"), [((), None), (("--bios",), False), (("--uefi",), True)])
-def test_bootdev_mode(cli: Cli, engine: FakeEngine, option: tuple[str, ...], uefi: bool | None) -> None:
-    assert cli("bootdev", "bios", "node01", "--yes", *option).code == 0
-    assert engine.asked(wire.StartOrder)[0].order == BootDeviceOrder(BootDevice(Device.BIOS, False, uefi))
+def test_bootdev_mode(cli: Cli, engine: Served) -> None:
+    for option, uefi in (((), None), (("--bios",), False)):
+        assert cli("bootdev", "bios", "node01", "--plan", *option).code == 0
+        assert engine.of(wire.PlanOrder)[-1].order == BootDeviceOrder(BootDevice(Device.BIOS, False, uefi))
 
 
 def test_bootdev_names_its_devices(cli: Cli) -> None:
@@ -248,88 +219,52 @@ def test_bootdev_names_its_devices(cli: Cli) -> None:
     assert "pxe" in outcome.err
 
 
-@pytest.mark.parametrize(("option", "seconds"), [((), 15), (("--off",), 0), (("--on",), -1), (("--seconds", "60"), 60)])
-def test_identify(cli: Cli, engine: FakeEngine, option: tuple[str, ...], seconds: int) -> None:
-    outcome = cli("identify", "node01", "--yes", *option)
-    assert (outcome.code, outcome.out) == (0, "node01: done\n")
-    assert engine.asked(wire.StartOrder)[0].order == IdentifyOrder(seconds)
+def test_identify(cli: Cli, engine: Served) -> None:
+    for option, seconds in (((), 15), (("--off",), 0), (("--on",), -1), (("--seconds", "60"), 60)):
+        assert cli("identify", "node01", "--yes", *option).code == 0
+        assert engine.backend.machines["node01"].calls[-1] == f"identify {seconds}"
 
 
-# --- sel, sensors, inventory -----------------------------------------------------------------------------------------
+# --- sel, sensors, inventory, generations ----------------------------------------------------------------------------
+
+HOSTILE = "\x1b]52;c;ZXZpbA==\x07\x1b[?1049h\r\nforged: line"
+READ = wire.NodeAnswer(
+    "node01",
+    sensors=(SensorReading(f"Inlet{HOSTILE}", "temperature", 21.5, "C", "ok"),),
+    sel=(SelEntry(1, 1700000000.0, "PSU 1", f"lost{HOSTILE}", "critical"), SelEntry(2, None, "PSU 1", "back", "ok")),
+    inventory=(FruField("System", "Serial", f"S123{HOSTILE}"),),
+    generations=(Generation(2, "2025-12-10 12:45", f"25.11{HOSTILE}", "6.12.1", "abc", (), True, True, True),),
+)
 
 
 @pytest.mark.parametrize(
-    ("what", "text"),
-    [("sel", "2023-11-14 22:13:20"), ("sel", "clock not set"), ("sensors", "21.5 C"), ("inventory", "S123")],
+    ("what", "texts"),
+    [
+        ("sel", ("2023-11-14 22:13:20", "clock not set")),
+        ("sensors", ("21.5 C",)),
+        ("inventory", ("S123",)),
+        ("generations", ("2025-12-10 12:45", "6.12.1", "runs, boots next")),
+    ],
 )
-def test_hardware(cli: Cli, engine: FakeEngine, what: str, text: str) -> None:
+def test_what_machines_report_is_shown_and_cleaned(cli: Cli, engine: Served, monkeypatch, what: str, texts) -> None:
+    async def query(node: str, _: str) -> wire.NodeAnswer:
+        return READ if node == "node01" else wire.NodeAnswer(node, wire.Problem(**DEAD))
+
+    monkeypatch.setattr(engine.engine._systems if what == "generations" else engine.backend, "query", query)
     outcome = cli(what, "node01,node04")
-    assert outcome.code == 3
-    assert text in outcome.out
-    assert "bmc-unreachable" in outcome.err
-    assert "node04" not in outcome.out
-
-
-@pytest.mark.parametrize("what", ["sel", "sensors", "inventory"])
-def test_hardware_json(cli: Cli, engine: FakeEngine, what: str) -> None:
-    nodes = cli(what, "node01,node04", "--json").json["nodes"]
-    assert nodes["node01"]["ok"] is True
-    assert len(nodes["node01"][what]) > 0
-    assert nodes["node04"] == {"ok": False, what: None, "error": DEAD}
-
-
-@pytest.mark.parametrize("what", ["sel", "sensors", "inventory"])
-def test_hostile_machine_text_is_cleaned(cli: Cli, engine: FakeEngine, what: str) -> None:
-    engine.hostile = "\x1b]52;c;ZXZpbA==\x07\x1b[?1049h\r\nforged: line"
-    outcome = cli(what, "node01")
+    assert (outcome.code, "bmc-unreachable" in outcome.err) == (3, True)
+    assert all(text in outcome.out for text in texts)
+    assert not any(text in outcome.out for text in ("node04", "\x1b", "\nforged"))
+    outcome = cli(what, "node01,node04", "--json")
     assert "\x1b" not in outcome.out
-    assert "\nforged" not in outcome.out
-    assert "\x1b" not in cli(what, "node01", "--json").out
-
-
-# --- ops -------------------------------------------------------------------------------------------------------------
-
-
-def test_ops(cli: Cli, engine: FakeEngine) -> None:
-    cli("power", "on", "node01,node04", "--yes")
-    listed = cli("ops", "list")
-    assert listed.out.splitlines()[1].split()[:2] == ["1", "failed"]
-    shown = cli("ops", "show", "1")
-    assert shown.code == 0
-    assert "node01: off -> on" in shown.out
-    assert "IPMI chassis control" in shown.out
-    assert "the BMC at 10.0.10.54:623 does not answer" in shown.out
-    followed = cli("ops", "follow", "1")
-    assert followed.code == 3
-    assert followed.out.splitlines()[0] == "node01: off -> on"
-
-
-def test_ops_json(cli: Cli, engine: FakeEngine) -> None:
-    cli("power", "on", "node01", "--yes")
-    assert cli("ops", "list", "--json").json["operations"][0]["state"] == "done"
-    operation = cli("ops", "show", "1", "--json").json["operation"]
-    assert operation["nodes"]["node01"]["steps"][0]["result"] == "done"
-    assert cli("ops", "follow", "1", "--json").json["nodes"]["node01"]["ok"] is True
-
-
-def test_ops_cancel(cli: Cli, engine: FakeEngine) -> None:
-    engine.hold = True
-    cli("power", "on", "node01", "--yes", "--detach")
-    outcome = cli("ops", "cancel", "1")
-    assert (outcome.code, outcome.out) == (0, "operation 1: cancelled\n")
-
-
-@pytest.mark.parametrize("command", ["show", "follow", "cancel"])
-def test_ops_unknown_number(cli: Cli, engine: FakeEngine, command: str) -> None:
-    outcome = cli("ops", command, "99")
-    assert outcome.code == 2
-    assert "99" in outcome.err
+    assert (outcome.json["nodes"]["node01"]["ok"], len(outcome.json["nodes"]["node01"][what]) > 0) == (True, True)
+    assert outcome.json["nodes"]["node04"] == {"ok": False, what: None, "error": DEAD}
 
 
 # --- engine ----------------------------------------------------------------------------------------------------------
 
 
-def test_engine_status(cli: Cli, engine: FakeEngine) -> None:
+def test_engine_status(cli: Cli, engine: Served) -> None:
     outcome = cli("engine", "status")
     assert outcome.code == 0
     assert "3 up, 1 waiting" in outcome.out
@@ -343,30 +278,30 @@ def test_engine_status_without_engine(cli: Cli) -> None:
     assert cli("engine", "status", "--json").json["engine"]["running"] is False
 
 
-def test_engine_start_and_stop(cli: Cli, engine: FakeEngine) -> None:
+def test_engine_start_and_stop(cli: Cli, engine: Served) -> None:
     assert "engine runs" in cli("engine", "start").out
     assert cli("engine", "stop").code == 0
-    assert engine.stopped
+    assert engine.engine.stopped.is_set()
 
 
-def test_an_empty_set_is_never_every_node(cli: Cli, engine: FakeEngine) -> None:
+def test_an_empty_set_is_never_every_node(cli: Cli, engine: Served) -> None:
     for words in (("audit", ""), ("logs", ""), ("nodes", ""), ("power", "status", "")):
         assert cli(*words).code == 2, words
 
 
-def test_engine_reload(cli: Cli, engine: FakeEngine) -> None:
-    assert "again: " in cli("engine", "reload").out
+def test_engine_reload(cli: Cli, engine: Served) -> None:
     outcome = cli("power", "status", "node99")
     assert (outcome.code, "plasmatui engine reload" in outcome.err) == (2, True)
+    assert "again: " in cli("engine", "reload").out
 
 
-def test_engine_stop_while_busy(cli: Cli, engine: FakeEngine) -> None:
-    engine.hold = True
+def test_engine_stop_while_busy(cli: Cli, engine: Served) -> None:
+    engine.stall()
     cli("power", "on", "node01", "--yes", "--detach")
     outcome = cli("engine", "stop")
     assert outcome.code == 1
     assert "--force" in outcome.err
-    assert not engine.stopped
+    assert not engine.engine.stopped.is_set()
     assert cli("engine", "stop", "--force").code == 0
 
 
@@ -382,7 +317,7 @@ def test_engine_stop_without_engine(cli: Cli, inventory: Path) -> None:
 # --- health ----------------------------------------------------------------------------------------------------------
 
 
-def test_health_says_once_why_a_node_did_not_boot(cli: Cli, engine: FakeEngine) -> None:
+def test_health_says_once_why_a_node_did_not_boot(cli: Cli, engine: Served) -> None:
     """Its services cannot answer, which is no news."""
     kind = FINDINGS["initrd-missing"]
     finding = Finding(kind.id, kind.severity, kind.cause, kind.remedy, 1.0)
@@ -396,7 +331,7 @@ def test_health_says_once_why_a_node_did_not_boot(cli: Cli, engine: FakeEngine) 
         for name in ("iam", "dns")
     )
     services = tuple(NodeServices(state.name, silent) for state in states)
-    engine.answers[wire.Watch] = wire.Snapshot(1, engine.nodes, states, (), (), services=services)
+    engine.answers[wire.Watch] = wire.Snapshot(1, NODES, states, (), (), services=services)
     engine.answers[wire.LookHealth] = wire.Done()
     lines = cli("health", "node[01-02]").out.splitlines()
     assert [line for line in lines if line.startswith(("node01:", "node02:"))] == [

@@ -8,6 +8,7 @@ import signal
 import stat
 import subprocess
 import sys
+import threading
 from pathlib import Path
 
 import click
@@ -20,40 +21,37 @@ from plasmatui.cli.orders import order
 from plasmatui.model import wire
 from plasmatui.paths import crash_dir, make_private
 from tests.unit.cli.conftest import Cli
-from tests.unit.cli.fake_engine import FakeEngine
 from tests.unit.cli.program import command, environment
+from tests.unit.cli.served import Served
+
+BAD_INPUT = [
+    (("nodes", "node99"), 2, "node99"),
+    (("nodes", ""), 2, "@all"),
+    (("nodes", "node[01"), 2, "node[01"),
+    (("nodes", "node01!node01"), 2, "no node"),
+    (("nodes", "@nowhere"), 2, "nowhere"),
+    (("power", "on"), 2, "SET"),
+    (("power", "on", "", "--yes"), 2, "node set"),
+    (("power", "explode", "node01"), 2, "explode"),
+    (("power", "on", "node01", "--parallel", "0"), 2, "parallel"),
+    (("bootdev", "pxe"), 2, "SET"),
+    (("identify", "node01", "--on", "--off", "--yes"), 2, "exclude"),
+    (("console", "node[01-02]"), 2, "takes one"),
+    (("console", "node01", "--read-only", "--steal"), 2, "--steal"),
+    (("powr",), 2, "power"),
+    (("ops", "show", "x"), 2, "x"),
+]
 
 
-@pytest.mark.parametrize(
-    ("arguments", "code", "says"),
-    [
-        (("nodes", "node99"), 2, "node99"),
-        (("nodes", ""), 2, "@all"),
-        (("nodes", "node[01"), 2, "node[01"),
-        (("nodes", "node01!node01"), 2, "no node"),
-        (("nodes", "@nowhere"), 2, "nowhere"),
-        (("power", "on"), 2, "SET"),
-        (("power", "on", "", "--yes"), 2, "node set"),
-        (("power", "explode", "node01"), 2, "explode"),
-        (("power", "on", "node01", "--parallel", "0"), 2, "parallel"),
-        (("bootdev", "pxe"), 2, "SET"),
-        (("identify", "node01", "--on", "--off", "--yes"), 2, "exclude"),
-        (("console", "node[01-02]"), 2, "takes one"),
-        (("console", "node01", "--read-only", "--steal"), 2, "--steal"),
-        (("powr",), 2, "power"),
-        (("ops", "show", "x"), 2, "x"),
-    ],
-)
-def test_bad_input(cli: Cli, engine: FakeEngine, arguments: tuple[str, ...], code: int, says: str) -> None:
-    outcome = cli(*arguments)
-    assert outcome.code == code
-    assert says in outcome.err
-    assert outcome.out == ""
-    assert "Traceback" not in outcome.err
-    assert engine.asked(wire.StartOrder) == []
+def test_bad_input(cli: Cli, engine: Served) -> None:
+    for arguments, code, says in BAD_INPUT:
+        outcome = cli(*arguments)
+        assert (outcome.code, outcome.out, says in outcome.err) == (code, "", True), arguments
+        assert "Traceback" not in outcome.err
+    assert engine.of(wire.StartOrder) == []
 
 
-def test_node_set_syntax(cli: Cli, engine: FakeEngine) -> None:
+def test_node_set_syntax(cli: Cli, engine: Served) -> None:
     for expression, expected in [
         ("node[01-02]", ["node01", "node02"]),
         ("@worker!node04", ["node02", "node03"]),
@@ -63,31 +61,26 @@ def test_node_set_syntax(cli: Cli, engine: FakeEngine) -> None:
         assert list(cli("nodes", expression, "--json").json["nodes"]) == expected
 
 
-@pytest.mark.parametrize(("problem", "code"), [("refused", 4), ("read-only", 4), ("busy", 1), ("unknown-node", 2)])
-def test_problems_of_the_engine_become_exit_codes(
-    cli: Cli, engine: FakeEngine, monkeypatch: pytest.MonkeyPatch, problem: str, code: int
-) -> None:
-    monkeypatch.setattr(engine, "_reply", lambda *_: wire.Problem(problem, "because of the test"))
-    outcome = cli("ops", "list")
-    assert outcome.code == code
-    assert outcome.err == "plasmatui: because of the test\n"
+def test_problems_of_the_engine_become_exit_codes(cli: Cli, engine: Served) -> None:
+    for problem, code in {"refused": 4, "read-only": 4, "role": 4, "locked": 4, "busy": 1, "unknown-node": 2}.items():
+        engine.answers[wire.StartOrder] = wire.Problem(problem, "because of the test")
+        outcome = cli("power", "on", "node01", "--yes")
+        assert (outcome.code, outcome.err) == (code, "plasmatui: because of the test\n")
 
 
-def test_text_of_the_engine_is_cleaned(cli: Cli, engine: FakeEngine, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(engine, "_reply", lambda *_: wire.Problem("busy", "evil\x1b]52;c;AAAA\x07\x1b[?1049h text"))
+def test_text_of_the_engine_is_cleaned(cli: Cli, engine: Served) -> None:
+    engine.answers[wire.ListOperations] = wire.Problem("busy", "evil\x1b]52;c;AAAA\x07\x1b[?1049h text")
     assert cli("ops", "list").err == "plasmatui: evil text\n"
     assert "\x1b" not in cli("nodes", "\x1b[?1049h").err
 
 
-def test_notices_of_the_engine_are_said_once(cli: Cli, engine: FakeEngine) -> None:
-    engine.notices = ("inventory.yaml:7:3: warning: node01: this is odd",)
+def test_notices_of_the_engine_are_said_once(cli: Cli, engine: Served) -> None:
+    engine.call(engine.engine._store.notice, "inventory", "inventory.yaml:7:3: warning: node01: this is odd")
     assert cli("power", "on", "node01", "--yes").err.count("this is odd") == 1
 
 
-def test_engine_that_dies_while_a_command_waits(cli: Cli, engine: FakeEngine) -> None:
-    import threading
-
-    engine.silent = True
+def test_engine_that_dies_while_a_command_waits(cli: Cli, engine: Served) -> None:
+    engine.backend.machines["node01"].delay = 3600
     killer = threading.Thread(target=lambda: (engine.wait_for(wire.Query), engine.drop_clients()))
     killer.start()
     outcome = cli("power", "status", "node01")
@@ -99,19 +92,17 @@ def test_engine_that_dies_while_a_command_waits(cli: Cli, engine: FakeEngine) ->
 
 @pytest.mark.parametrize(("most", "goodbye"), [(0, ""), (1, ""), (1, "the engine was stopped: signal SIGTERM")])
 def test_an_operation_is_followed_in_the_next_engine(
-    cli: Cli, engine: FakeEngine, monkeypatch: pytest.MonkeyPatch, most: int, goodbye: str
+    cli: Cli, engine: Served, monkeypatch: pytest.MonkeyPatch, most: int, goodbye: str
 ) -> None:
-    import threading
-
     monkeypatch.setattr(order, "MOST_ENDS", most)
-    engine.hold = True
+    engine.stall()
 
     def crash() -> None:
-        engine.wait_for(wire.StartOrder)
+        engine.wait_for_order()
         engine.drop_clients(goodbye)
         if most:
             engine.wait_for(wire.ListOperations)
-            engine.release()
+            engine.power_on()
 
     killer = threading.Thread(target=crash)
     killer.start()
@@ -192,7 +183,7 @@ def test_screen_needs_a_terminal(cli: Cli) -> None:
 
 
 def test_unexpected_error_leaves_a_private_redacted_file(
-    cli: Cli, engine: FakeEngine, monkeypatch: pytest.MonkeyPatch
+    cli: Cli, engine: Served, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def explode(*_: object) -> None:
         password = "hunter2"
@@ -231,7 +222,7 @@ def test_help_lists_every_command(cli: Cli) -> None:
         assert cli(name, "--help").code == 0
 
 
-def test_broken_pipe_is_quiet(engine: FakeEngine, inventory: Path) -> None:
+def test_broken_pipe_is_quiet(engine: Served, inventory: Path) -> None:
     reader, writer = os.pipe()
     os.close(reader)
     done = subprocess.run(
@@ -242,7 +233,7 @@ def test_broken_pipe_is_quiet(engine: FakeEngine, inventory: Path) -> None:
     assert done.returncode == 1
 
 
-def test_full_disk_is_said(engine: FakeEngine, inventory: Path) -> None:
+def test_full_disk_is_said(engine: Served, inventory: Path) -> None:
     with open("/dev/full", "wb") as full:
         done = subprocess.run(
             command("-i", str(inventory), "nodes"), stdout=full, stderr=subprocess.PIPE, env=environment(), timeout=30,
@@ -252,15 +243,15 @@ def test_full_disk_is_said(engine: FakeEngine, inventory: Path) -> None:
     assert done.stderr == b"plasmatui: the output cannot be written: No space left on device\n"
 
 
-def test_interrupt_while_following(engine: FakeEngine, inventory: Path) -> None:
-    engine.hold = True
+def test_interrupt_while_following(engine: Served, inventory: Path) -> None:
+    engine.stall()
     process = subprocess.Popen(
         command("-i", str(inventory), "power", "on", "node01", "--yes"),
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,
         env=environment(),
     )
-    engine.wait_for(wire.StartOrder)
+    engine.wait_for_order()
     # The reply is on its way; the interrupt may come before or after it is read, and both must be said truly.
     process.send_signal(signal.SIGINT)
     out, err = process.communicate(timeout=30)
@@ -268,7 +259,7 @@ def test_interrupt_while_following(engine: FakeEngine, inventory: Path) -> None:
     assert b"Traceback" not in err
     assert b"Operation 1 continues" in err or b"plasmatui ops list" in err
     assert out == b""
-    assert not engine.operations[1].state.ended
+    assert not engine.engine._store.operations[1].state.ended
 
 
 HEAVY = (
@@ -277,7 +268,7 @@ HEAVY = (
 """`--help` loads the modules of all commands."""
 
 
-@pytest.mark.parametrize("arguments", [["--version"], ["--help"], ["explain", "sol-in-use"]])
+@pytest.mark.parametrize("arguments", [["--help"], ["explain", "sol-in-use"]])
 def test_light_commands_import_nothing_heavy(arguments: list[str], private_directories: Path) -> None:
     program = (
         "import sys, json\n"
@@ -298,7 +289,8 @@ def test_version_imports_nothing_of_ours_but_the_command_line(private_directorie
         "import sys\n"
         "from plasmatui.cli.main import run\n"
         "run(['--version'])\n"
-        "print(' '.join(m for m in sys.modules if m in ('asyncio', 'msgspec', 'plasmatui.client')), file=sys.stderr)\n"
+        f"LOADED = {(*HEAVY, 'msgspec', 'plasmatui.client')!r}\n"
+        "print(' '.join(m for m in sys.modules if m in LOADED), file=sys.stderr)\n"
     )
     done = subprocess.run(
         [sys.executable, "-c", program], capture_output=True, env=environment(), timeout=30, check=True

@@ -9,14 +9,13 @@ import pytest
 from plasmatui.cli import hints
 from plasmatui.cli.settings import Settings
 from tests.unit.cli.conftest import Cli
-from tests.unit.cli.fake_engine import FakeEngine
+from tests.unit.cli.served import Served
 
 
 def test_commands_name_the_inventory_in_use(
-    cli: Cli, engine: FakeEngine, inventory: Path, monkeypatch: pytest.MonkeyPatch
+    cli: Cli, engine: Served, inventory: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    engine.failing = {"node02": "install"}
-    assert "details: plasmatui ops show 1\n" in cli("provision", "node02", "--confirm", "node02").err
+    assert "details: plasmatui ops show 1\n" in cli("power", "on", "node04", "--yes").err
     monkeypatch.delenv("PLASMATUI_INVENTORY")
     given = f"plasmatui -i {inventory}"
     assert f"next: {given} ops list\n" in cli("ops", "show", "7").err

@@ -10,7 +10,6 @@ from pathlib import Path
 
 import msgspec
 import pytest
-from msgspec.structs import replace
 
 from plasmatui.cli.show.people import _later
 from plasmatui.journal.memory import Memory
@@ -21,16 +20,17 @@ from plasmatui.model.node import NodeNote
 from plasmatui.model.operation import NodeRecord, OperationRecord, Pace, PowerOrder
 from plasmatui.model.words import OperationState, PowerAction, Role
 from plasmatui.paths import engine_paths
+from tests.support.tap import lock_as_ben
 from tests.unit.cli.conftest import Cli
-from tests.unit.cli.fake_engine import FakeEngine
+from tests.unit.cli.served import Served
 
 
-def test_who_lists_clients(cli: Cli, engine: FakeEngine) -> None:
+def test_who_lists_clients(cli: Cli, engine: Served) -> None:
     outcome = cli("who")
     assert outcome.code == 0
     header, line = outcome.out.splitlines()
     assert header.split() == ["USER", "ROLE", "CLIENT", "TERMINAL", "FROM", "SINCE", "LOOKS", "AT"]
-    assert line.split()[:4] == ["anna", "admin", "cli", "pts/3"]
+    assert line.split()[1:3] == ["admin", "cli"]
     assert cli("who", "--json").json["clients"][0]["role"] == "admin"
 
 
@@ -38,7 +38,7 @@ def test_who_without_an_engine_starts_none(cli: Cli) -> None:
     assert cli("who").code == 5
 
 
-def test_audit_asks_for_what_is_wanted_and_prints_the_oldest_first(cli: Cli, engine: FakeEngine) -> None:
+def test_audit_asks_for_what_is_wanted_and_prints_the_oldest_first(cli: Cli, engine: Served, now: float) -> None:
     lines = (
         AuditLine(
             2, 20.0, "anna", "node01", "power on\x1b[31m", "done", 1000, "cli pts/3 from 10.0.0.7", 7, "off", "on"
@@ -53,17 +53,16 @@ def test_audit_asks_for_what_is_wanted_and_prints_the_oldest_first(cli: Cli, eng
     assert "Z anna         node01         power on" in second
     assert second.endswith("  -> done  off -> on  cli pts/3 from 10.0.0.7  uid 1000")
     assert "\x1b" not in outcome.out
-    (asked,) = engine.asked(wire.ListAudit)
+    (asked,) = engine.of(wire.ListAudit)
     assert (asked.limit, asked.nodes, asked.user) == (5, ("node01", "node02"), "anna")
-    assert abs(asked.since - (time.time() - 7200)) < 60
-    assert abs(asked.until - (time.time() - 3600)) < 60
+    assert (asked.since, asked.until) == (now - 7200, now - 3600)
     assert [line["number"] for line in cli("audit", "--json").json["lines"]] == [1, 2]
 
 
-def test_audit_finds_a_node_that_was_taken_out_of_the_inventory(cli: Cli, engine: FakeEngine) -> None:
+def test_audit_finds_a_node_that_was_taken_out_of_the_inventory(cli: Cli, engine: Served) -> None:
     engine.answers[wire.ListAudit] = wire.Audit((AuditLine(1, 10.0, "anna", "old01", "decommission", "done"),))
     assert "old01          decommission" in cli("audit", "old[01-02],node01").out
-    assert engine.asked(wire.ListAudit)[-1].nodes == ("old01", "old02", "node01")
+    assert engine.of(wire.ListAudit)[-1].nodes == ("old01", "old02", "node01")
     engine.answers[wire.ListAudit] = wire.Audit(())
     outcome = cli("audit", "old01")
     assert (outcome.code, "the inventory has no node old01" in outcome.err) == (2, True)
@@ -100,71 +99,60 @@ def test_what_was_done_is_read_without_an_engine(cli: Cli, inventory: Path) -> N
     assert not paths.state_lock.exists()  # every engine leaves one
 
 
-def test_notes_are_written_printed_and_cleared(cli: Cli, engine: FakeEngine) -> None:
-    engine.states["node01"] = replace(engine.states["node01"], notes=(NodeNote("ben", time.time(), "loud\x1b[2J"),))
+def test_notes_are_written_printed_and_cleared(cli: Cli, engine: Served) -> None:
+    engine.set_state("node01", notes=(NodeNote("ben", 1.0, "loud\x1b[2J"),))
     outcome = cli("note", "node01")
     assert outcome.code == 0
     assert outcome.out.rstrip().endswith("ben: loud")
-    assert engine.asked(wire.PutNote) == []
+    assert engine.of(wire.PutNote) == []
     assert cli("note", "node01", "new fan").code == 0
     assert cli("note", "node01", "--clear", "--json").json["nodes"]["node01"]["ok"]
-    assert engine.asked(wire.PutNote) == [wire.PutNote("node01", "new fan"), wire.PutNote("node01", "", True)]
+    assert engine.of(wire.PutNote) == [wire.PutNote("node01", "new fan"), wire.PutNote("node01", "", True)]
     assert cli("note", "node01", "x", "--clear").code == 2
 
 
-def test_lock_and_unlock(cli: Cli, engine: FakeEngine) -> None:
+def test_lock_and_unlock(cli: Cli, engine: Served, now: float) -> None:
     assert cli("lock", "node[01-02]", "--reason", "mains", "--until", "2h").out.startswith("node[01-02]: locked until")
-    (asked,) = engine.asked(wire.LockNodes)
+    (asked,) = engine.of(wire.LockNodes)
     assert (asked.nodes, asked.reason) == (("node01", "node02"), "mains")
-    assert abs(asked.until - (time.time() + 7200)) < 60
+    assert asked.until == now + 7200
     assert cli("unlock", "node01", "--break-lock").code == 0
-    assert engine.asked(wire.UnlockNodes) == [wire.UnlockNodes(("node01",), True)]
+    assert engine.of(wire.UnlockNodes) == [wire.UnlockNodes(("node01",), True)]
     assert cli("lock", "node01").code == 2
     assert cli("lock", "node01", "--reason", "x", "--until", "tomorrow").code == 2
-    engine.answers[wire.LockNodes] = wire.Problem("locked", "node01 is locked by ben")
+    engine.call(lock_as_ben, engine.engine, "node01")
     outcome = cli("lock", "node01", "--reason", "mine")
     assert outcome.code == 4
     assert "locked by ben" in outcome.err
 
 
-def test_a_time_of_day_that_is_over_is_tomorrows() -> None:
-    now = time.time()
+def test_a_time_of_day_that_is_over_is_tomorrows(now: float) -> None:
     over = time.strftime("%H:%M:%S", time.localtime(now - 5))
     assert now + 80000 < _later(over) < now + 90001
 
 
-def test_a_role_that_is_too_small_is_said_before_anything_is_planned(cli: Cli, engine: FakeEngine) -> None:
+def test_a_role_that_is_too_small_is_said_before_anything_is_planned(cli: Cli, engine: Served) -> None:
     engine.role = Role.OPERATOR
-    engine.answers[wire.StartOrder] = wire.Problem("role", "refused")
     outcome = cli("reprovision", "node01", "--yes", "--confirm", "node01")
     assert outcome.code == 4
     assert "needs the role admin, and you are operator here" in outcome.err
     assert cli("power", "on", "node01", "--yes", "--break-lock").code == 4
-    assert engine.asked(wire.PlanOrder) == []
-    assert [order.nodes for order in engine.asked(wire.StartOrder)] == [("node01",)] * 2, "for the engine's audit"
-    del engine.answers[wire.StartOrder]
+    assert engine.of(wire.PlanOrder) == []
+    assert [order.nodes for order in engine.of(wire.StartOrder)] == [("node01",)] * 2, "for the engine's audit"
     assert cli("power", "on", "node01", "--yes").code == 0
 
 
-@pytest.mark.parametrize("problem", ["role", "locked"])
-def test_the_engines_refusal_ends_with_exit_code_4(cli: Cli, engine: FakeEngine, problem: str) -> None:
-    engine.answers[wire.StartOrder] = wire.Problem(problem, "not for you")
-    outcome = cli("power", "on", "node01", "--yes")
-    assert outcome.code == 4
-    assert "not for you" in outcome.err
-
-
-def test_a_lock_of_somebody_else_stops_an_order_unless_it_is_broken(cli: Cli, engine: FakeEngine) -> None:
-    engine.locked = "node01 is locked by ben since 10:00: new disk"
+def test_a_lock_of_somebody_else_stops_an_order_unless_it_is_broken(cli: Cli, engine: Served) -> None:
+    engine.call(lock_as_ben, engine.engine, "node01")
     outcome = cli("power", "on", "node01", "--yes")
     assert outcome.code == 4
     assert "locked by ben" in outcome.err
     plan = cli("power", "on", "node01", "--plan", "--json")
     assert plan.code == 4
-    assert plan.json["locked"] == engine.locked
-    assert engine.asked(wire.StartOrder) == []
+    assert "locked by ben" in plan.json["locked"]
+    assert engine.of(wire.StartOrder) == []
     assert cli("power", "on", "node01", "--yes", "--break-lock").code == 0
-    assert engine.asked(wire.StartOrder)[0].break_lock
+    assert engine.of(wire.StartOrder)[0].break_lock
 
 
 @pytest.mark.parametrize(
@@ -180,7 +168,7 @@ def test_a_lock_of_somebody_else_stops_an_order_unless_it_is_broken(cli: Cli, en
 )
 def test_files_that_only_the_engines_user_may_read(
     cli: Cli,
-    engine: FakeEngine,
+    engine: Served,
     inventory: Path,
     tmp_path: Path,
     monkeypatch: pytest.MonkeyPatch,

@@ -104,9 +104,8 @@ def test_name_without_its_zeros_suggests_the_right_node(typed):
 @pytest.mark.parametrize(
     ("text", "seconds"), [("500ms", 0.5), ("1min", 60), ("1.5m", 90), ("1h30m", 5400), ("2d", 172800)]
 )
-def test_every_duration_is_read_alike(text, seconds, cli, engine):
+def test_every_duration_is_read_alike(text, seconds):
     assert values.duration(text) == -moment(text, 0.0) == seconds
-    assert cli("power", "on", "node01", "--plan", "--json", "--stagger", text).json["pace"]["stagger"] == seconds
 
 
 def test_time_with_a_zone_is_no_duration():

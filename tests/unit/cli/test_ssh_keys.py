@@ -9,7 +9,7 @@ import pytest
 from plasmatui.inventory import loader
 from plasmatui.model import wire
 from tests.unit.cli.conftest import Cli
-from tests.unit.cli.fake_engine import FakeEngine
+from tests.unit.cli.served import Served
 
 
 @pytest.fixture
@@ -19,13 +19,17 @@ def inventory(private_directories: Path) -> Path:
     return path
 
 
-def test_status_tells_the_engines_reason(cli: Cli, engine: FakeEngine, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_status_tells_the_engines_reason(cli: Cli, engine: Served, monkeypatch: pytest.MonkeyPatch) -> None:
     problems = {
         "node02": wire.Problem("ssh-hostkey-changed", "another key"),
         "node03": wire.Problem("command-failed", "logged in, then it failed"),
         "node04": wire.Problem("ssh-refused", "no answer"),
     }
-    monkeypatch.setattr(engine, "_node_answer", lambda _, name: wire.NodeAnswer(name, problems.get(name)))
+
+    async def query(node: str, _: str) -> wire.NodeAnswer:
+        return wire.NodeAnswer(node, problems.get(node))
+
+    monkeypatch.setattr(engine.engine._systems, "query", query)
     outcome = cli("sshkeys", "status", "--json")
     assert outcome.code == 3
     assert outcome.json["nodes"] == {
