@@ -10,6 +10,7 @@ import pytest
 from plasmatui.client import EngineClient
 from plasmatui.model import wire
 from plasmatui.model.operation import (
+    BootOrder,
     DrainOrder,
     Pace,
     PowerOrder,
@@ -126,6 +127,17 @@ def test_node_that_waits_for_its_window_is_free_for_others(rack, operator, resta
     assert (first.state, second.state, boots(rack)) == (DONE, DONE, before + 1), (told(first), told(second))
     assert first.end <= step_of(second.nodes[0], "reboot").begin
     assert operator.states()[NODE].lifecycle is Lifecycle.DRAINED
+
+
+def test_after_a_restart_a_lent_node_stays_with_the_operation_that_is_at_work_on_it(rack, operator):
+    slow = operator.start(BootOrder(disk=True), NODE, "node05", pace=Pace(1, 200.0))
+    operator.wait(slow, "its first node", lambda record: record.nodes[0].state is DONE)
+    reboot = at(operator, operator.start(REBOOT, "node05"), "wait-system")
+    rack.stop_engine(signal.SIGKILL)
+    rack.engine()  # which knows nothing of the pause between the two nodes
+    first, second = operator.ended(reboot), operator.ended(slow)
+    assert (first.state, second.state) == (DONE, DONE), (told(first), told(second))
+    assert first.nodes[0].steps[-1].end <= second.nodes[1].steps[0].begin
 
 
 def test_node_that_was_switched_off_before_its_window_stays_off(rack, operator):

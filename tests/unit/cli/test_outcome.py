@@ -1,0 +1,32 @@
+"""What a command says in the end of a node that its plan left out."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from plasmatui.cli.orders.records import print_outcome
+from plasmatui.model.operation import NodePlan, NodeRecord, OperationRecord, Pace, Plan, PowerOrder
+from plasmatui.model.words import OperationState, PowerAction
+
+OFF, FAILED = PowerOrder(PowerAction.OFF), OperationState.FAILED
+
+
+@pytest.mark.parametrize(
+    ("planned", "recorded", "shown", "code"),
+    [
+        ("bmc-unreachable", "refused", "bmc-unreachable", 1),
+        ("bmc-unreachable", "bmc-auth", "bmc-auth", 1),
+        ("", "refused", "refused", 4),
+    ],
+    ids=["a dead BMC is no refusal", "a later cause counts", "a refusal stays one"],
+)
+def test_error_of_a_node_that_the_plan_left_out(capsys, planned, recorded, shown, code):
+    plan = Plan(
+        order=OFF, cli="", confirm=1, pace=Pace(), nodes=(NodePlan("n1", (), skipped="n1: left out", error=planned),)
+    )
+    row = NodeRecord("n1", FAILED, error=recorded, message="n1: left out")
+    record = OperationRecord(1, OFF, "anna", "", 0.0, FAILED, (row,), Pace())
+    assert print_outcome(record, plan, {}, lambda *_: {}, as_json=True) == code
+    assert json.loads(capsys.readouterr().out)["nodes"]["n1"]["error"]["id"] == shown
