@@ -105,7 +105,7 @@ async def test_ipmitool_reads_sensors_fru_and_events(rack: Rack) -> None:
     assert before > 0
     assert len((await run(*tool(node, "sel", "elist"))).splitlines()) == before
     await run(*tool(node, "sel", "time", "get"))
-    await run(*tool(node, "event", "1"))
+    await run(*tool(node, "-N", "25", "event", "1"))  # after a second it would send the event again
     assert len(node.machine.sel) == before + 1
     await run(*tool(node, "sel", "clear"))
     await until(lambda: len(node.machine.sel) == 0)

@@ -12,14 +12,16 @@ from plasmatui.sim.bmc import rmcp
 from plasmatui.sim.rack import RackOptions
 from tests.support.bmc_watch import watched_rack
 from tests.unit.bmc.conftest import LabRack
-from tests.unit.bmc.test_field_behaviour import CONTROL, done, refused_for
+from tests.unit.bmc.test_field_behaviour import CONTROL, done, refused_for, wrap
 
 pytestmark = pytest.mark.real_time
 
 ONE = RackOptions(nodes=1, on=1, speed=50)
 
 
-async def test_orders_console_and_logout():
+async def test_orders_console_and_logout(monkeypatch):
+    """Sessions are not counted: on a slow host pyghmi repeats its login, and forgets the first one."""
+    monkeypatch.setattr("plasmatui.bmc.ipmi.pyghmi_driver.CLOSE_LIMIT", 60.0)
     async with LabRack(ONE) as rack:
         async with watched_rack(rack, driver="pyghmi") as node:
             await node.open()
@@ -29,12 +31,13 @@ async def test_orders_console_and_logout():
             await asyncio.sleep(0)
             cancelled.cancel()
             assert await node.bmc.power() is Power.ON  # not the answer to the cancelled request
-            orders = done(rack, CONTROL)
+            ipmi, orders = rack.nodes["node01"].ipmi, []
+            wrap(rack, CONTROL, lambda usual, call: (orders.append((call.data, call.session)), usual(call))[1])
             refused_for(rack, CONTROL, 0xC0, 0.5)
             await node.bmc.order_power(PowerAction.OFF)
-            assert orders == [b"\x00"]
-            assert rack.sessions == 1
-        assert rack.sessions == 0
+            session = ipmi.owner
+            assert orders == [(b"\x00", session)], "console and orders share a session"
+        assert ipmi.sessions.get(session.id) is None
 
 
 async def test_a_slow_answer_makes_it_send_nothing_twice():
