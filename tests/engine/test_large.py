@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import time
 from pathlib import Path
 
 import pytest
@@ -47,9 +46,7 @@ async def test_an_order_to_all_nodes_holds_up_nobody(tmp_path: Path) -> None:
 
 async def test_a_loop_that_is_held_is_told() -> None:
     async def hold() -> None:
-        until = time.thread_time() + 0.03
-        while time.thread_time() < until:
-            pass
+        sorted(range(1000), key=lambda number: -number)
 
-    with pytest.raises(AssertionError, match="hold"), no_long_turns(0.02):
+    with pytest.raises(AssertionError, match="hold"), no_long_turns(500):
         await asyncio.create_task(hold())

@@ -14,7 +14,8 @@ from typing import Final
 from tests.fuzz.mutate import damaged
 
 SLOW: Final = 2.0
-"""CPU seconds for one input of at most 16 KiB that are a find of their own: such a reader hangs on a longer one."""
+"""CPU seconds for one input of at most 16 KiB that are a find of their own: such a reader hangs on a longer one.
+The test suite must pass on any host, and leaves it at `HANG`."""
 
 HANG: Final = 30.0
 """CPU seconds after which an input is given up."""
@@ -69,7 +70,7 @@ class Run:
     finds: list[Find] = field(default_factory=list)
 
 
-def run(target: Target, *, seed: int, seconds: float, executions: int | None = None) -> Run:
+def run(target: Target, *, seed: int, seconds: float, executions: int | None = None, slow: float = SLOW) -> Run:
     """Feed inputs until `seconds` of CPU time, or so many `executions`, are spent, or enough was found."""
     random = Random(f"{target.name} {seed}")
     result = Run(target.name)
@@ -82,14 +83,14 @@ def run(target: Target, *, seed: int, seconds: float, executions: int | None = N
             break
         data = next(inputs)
         result.executions += 1
-        what = fault(target, data)
+        what = fault(target, data, slow)
         if what is not None:
             result.finds.append(Find(target.name, data, what))
     result.cpu = time.process_time() - begin
     return result
 
 
-def fault(target: Target, data: bytes) -> str | None:
+def fault(target: Target, data: bytes, slow: float = SLOW) -> str | None:
     """What is wrong with what an input leads to, None where nothing is."""
     begin = time.thread_time()
     try:
@@ -98,7 +99,7 @@ def fault(target: Target, data: bytes) -> str | None:
     except Exception:
         return traceback.format_exc()
     taken = time.thread_time() - begin
-    return f"SlowError: {taken:.1f} s of CPU for {len(data)} bytes" if taken > SLOW else None
+    return f"SlowError: {taken:.1f} s of CPU for {len(data)} bytes" if taken > slow else None
 
 
 def shrunk(target: Target, find: Find) -> Find:

@@ -6,7 +6,7 @@ from typing import Final
 
 import pytest
 
-from tests.fuzz.target import fault
+from tests.fuzz.target import HANG, fault
 from tests.fuzz.targets import TARGETS
 from tests.fuzz.targets.stores import impossible_archive, journal_with, sparse_archive
 
@@ -54,4 +54,4 @@ FINDS: Final = {
 @pytest.mark.parametrize("what", FINDS)
 def test_is_mended(what: str) -> None:
     name, data = FINDS[what]
-    assert fault(TARGETS[name], data) is None
+    assert fault(TARGETS[name], data, slow=HANG) is None

@@ -2,9 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
-import random
-
 from textual.app import ComposeResult
 from textual.containers import Vertical
 
@@ -43,18 +40,6 @@ class Drawn(HookedApp[None]):
         self.grid.update_cells("n0006", {"os": Cell(HOSTILE)})
         self.console_view.node = HOSTILE
         self.console_view.feed(HOSTILE.encode() + b"\r\nHOSTILE-SHOWN")
-
-    def key_f(self) -> None:
-        """A thousand changes each second, spread over all rows."""
-        self.flood = asyncio.create_task(self.change_much(), name="flood")
-
-    async def change_much(self) -> None:
-        pick = random.Random(1)
-        while True:
-            await asyncio.sleep(0.01)
-            for _ in range(10):
-                column = pick.choice(COLUMNS).key
-                self.grid.update_cells(f"n{pick.randrange(1000):04}", {column: Cell(f"v{pick.randrange(1000)}")})
 
 
 if __name__ == "__main__":

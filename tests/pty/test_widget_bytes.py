@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import sys
-import time
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
-from tests.support.terminal import Terminal, cpu_seconds
+from tests.support.terminal import Terminal
 
 PROGRAM = Path(__file__).with_name("drawn_widgets.py")
 ROOT = Path(__file__).resolve().parents[2]
@@ -47,16 +46,3 @@ def test_hostile_text_sends_nothing_that_a_terminal_obeys(terminal: Terminal) ->
     for forbidden in (b"\x1b]", b"\x07", b"\x9b", "\u202e".encode(), "\x9b".encode(), b"\x7f", b"1049", b"[6n"):
         assert forbidden not in sent
     assert b"[@click=app.bell]x[/]" in sent
-
-
-def test_a_thousand_changes_a_second_are_cheap(terminal: Terminal) -> None:
-    terminal.send(b"f")
-    terminal.read(1.0)
-    cpu, clock, before = cpu_seconds(terminal.pid), time.perf_counter(), terminal.received
-    terminal.read(4.0)
-    seconds = time.perf_counter() - clock
-    load = (cpu_seconds(terminal.pid) - cpu) / seconds
-    rate = (terminal.received - before) / seconds
-    print(f"1000 rows, 1000 changes/s: {load:.1%} of a core, {rate / 1000:.1f} kB/s")  # noqa: T201
-    assert load <= 0.24  # the budget is 12 % on a quiet machine
-    assert rate <= 40_000

@@ -1,36 +1,39 @@
-"""How long callbacks hold an event loop: in CPU time, which other work on the machine does not change."""
+"""How long callbacks hold an event loop: in calls of functions, which the host's speed does not raise."""
 
 from __future__ import annotations
 
 import asyncio
-import gc
-import time
+import sys
 from asyncio.events import Handle
 from collections.abc import Iterator
 from contextlib import contextmanager
 from unittest.mock import patch
 
-LONGEST = 0.1
-"""Seconds after which a person notices, and nobody else is served meanwhile."""
+MOST = 100_000
+"""Calls that take about a tenth of a second, after which a person notices. Nobody else is served meanwhile."""
 
 
 @contextmanager
-def no_long_turns(longest: float = LONGEST) -> Iterator[None]:
-    """Fail when a callback or a task's step holds the loop for longer than that. The search for cycles in memory is
-    left out: here it goes through all that the tests made."""
-    run, held = Handle._run, list[tuple[float, str]]()  # type: ignore[attr-defined]
+def no_long_turns(most: int = MOST) -> Iterator[None]:
+    """Fail when a callback or a task's step calls more functions than that."""
+    run, held, calls = Handle._run, list[tuple[int, str]](), 0  # type: ignore[attr-defined]
+
+    def count(*_: object) -> None:
+        nonlocal calls
+        calls += 1
 
     def measured(handle: Handle) -> None:
-        begin = time.thread_time()
+        before = calls
         run(handle)
-        if (taken := time.thread_time() - begin) > longest:
+        if calls - before > most:
             owner = getattr(handle._callback, "__self__", None)  # type: ignore[attr-defined]
-            held.append((round(taken, 3), repr(owner if isinstance(owner, asyncio.Task) else handle)[:300]))
+            held.append((calls - before, repr(owner if isinstance(owner, asyncio.Task) else handle)[:300]))
 
-    gc.disable()
+    tracer = sys.gettrace()
+    sys.settrace(count)
     try:
         with patch.object(Handle, "_run", measured):
             yield
     finally:
-        gc.enable()
+        sys.settrace(tracer)
     assert not held, f"the loop was held: {sorted(held, reverse=True)[:5]}"

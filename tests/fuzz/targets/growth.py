@@ -20,6 +20,7 @@ from plasmatui.nix.failures import explain
 from plasmatui.nix.grub import parse_menu
 from plasmatui.nix.jsonlog import BuildLog
 from plasmatui.nix.progress import AnywhereProgress
+from plasmatui.report.log_fields import field_parts
 from plasmatui.text import clean_text, decode
 from plasmatui.ui.console.vt import Vt
 from plasmatui.watch.console.reader import ConsoleReader
@@ -146,6 +147,7 @@ TARGETS: Final = (
     _target("console", data.consoles, _console, 500),
     _target("screen", data.consoles, _screen),
     _target("text", data.consoles, lambda raw: clean_text(decode(raw), 200, 50)),
+    _target("log-fields", partial(logs.corpus, "nginx-access"), lambda raw: field_parts(decode(raw))),
     _target("nixos-anywhere", _tools, _anywhere),
     _target("nix-log", _tools, _build),
     _target("grub-menu", _menus, lambda raw: parse_menu(decode(raw), {})),

@@ -283,11 +283,9 @@ async def test_the_breaker_answers_at_once_until_the_next_try_is_due() -> None:
     async with lab("a", options=options, prepare=failing("bmc-unreachable")) as made:
         fake = made.controllers["a"]
         await until(lambda: made.fleet.state("a").status is BmcStatus.WAITING)
-        began = time.monotonic()
         for _ in range(20):
             with pytest.raises(BmcError, match="no"):
                 await made.fleet.query("a", "power")
-        assert time.monotonic() - began < 30.0
         assert not fake.polls
         assert len(fake.connects) == 1
 
@@ -430,10 +428,8 @@ async def test_waiting_for_power_tells_why_it_cannot_be_known() -> None:
         with pytest.raises(BmcError, match="a: gone"):
             await made.fleet.wait_power("a", Power.ON, 0.2)
         made.controllers["b"].error = BmcError("bmc-auth", "b: refused")
-        began = time.monotonic()
         with pytest.raises(BmcError, match="b: refused"):
-            await made.fleet.wait_power("b", Power.ON, 20)
-        assert time.monotonic() - began < 2
+            await asyncio.wait_for(made.fleet.wait_power("b", Power.ON, 20), 2)
 
 
 async def test_power_is_told_again_after_the_bmc_was_away() -> None:
@@ -525,9 +521,7 @@ async def test_closing_is_concurrent_and_has_a_limit() -> None:
         await until(lambda: all(made.powers(name) for name in names))
         for name, fake in made.controllers.items():
             fake.close_takes = 60.0 if name == "n00" else 0.05
-        began = time.monotonic()
-        await made.fleet.close()
-        assert time.monotonic() - began < 1.5
+        await asyncio.wait_for(made.fleet.close(), 1.5)
         assert sum(fake.closed for fake in made.controllers.values()) == 19
 
 

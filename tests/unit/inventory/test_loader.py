@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import re
-import time
 from ipaddress import IPv4Address
 from pathlib import Path
 
@@ -533,7 +532,7 @@ def test_any_damage_to_a_good_file_is_refused_or_harmless(tmp_path: Path, data: 
     assert all(d.place.line >= 1 and d.place.column >= 1 for d in found or ())
 
 
-def test_a_thousand_nodes_load_quickly(tmp_path: Path) -> None:
+def test_a_thousand_nodes_load(tmp_path: Path) -> None:
     lines = [
         f"""  n{i:04}:
     profile: worker
@@ -549,9 +548,7 @@ def test_a_thousand_nodes_load_quickly(tmp_path: Path) -> None:
         for i in range(1000)
     ]
     text = HEAD + "nodes:\n" + "".join(lines)
-    begin = time.perf_counter()
     inventory = load_text(tmp_path, text)
-    print(f"1000 nodes, {len(text) // 1000} kB: {(time.perf_counter() - begin) * 1e3:.0f} ms")  # noqa: T201 - a measurement
     assert len(inventory.nodes) == 1000
 
 

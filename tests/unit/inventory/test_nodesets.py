@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import subprocess
 import sys
-import time
 
 import pytest
 from ClusterShell.NodeSet import RESOLVER_NOGROUP, NodeSet
@@ -139,13 +138,10 @@ def test_expand_agrees_with_clustershell(head: str, body: str, tail: str) -> Non
     assert set(expand(pattern)) == {str(n) for n in NodeSet(pattern, resolver=RESOLVER_NOGROUP)}
 
 
-def test_a_thousand_nodes_are_quick() -> None:
+def test_a_thousand_nodes_resolve_and_fold() -> None:
     nodes = [Node(f"n{i:04}", profile="worker", rack=f"r{i // 40}") for i in range(1000)]
-    resolve("n[0000-0001]", nodes)
-    begin = time.perf_counter()
     assert len(resolve("n[0000-0999]!@rack:r3,n012*", nodes)) == 1000 - 40 + 10
     folded = fold(n.name for n in nodes)
-    print(f"1000 nodes: {(time.perf_counter() - begin) * 1e3:.1f} ms")  # noqa: T201 - a measurement
     assert folded == "n[0000-0999]"
 
 

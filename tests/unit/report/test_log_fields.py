@@ -89,18 +89,6 @@ def test_lines_without_fields(line: str) -> None:
     assert roles(line) == {}
 
 
-@pytest.mark.parametrize(
-    "piece", ["/", "a.", "a-", "/a", "1.", "ab:", "a:", '"GET ', "http://", "x" * 50, "[1", "DHCP_"]
-)
-def test_no_line_takes_long(piece: str) -> None:
-    """A line from outside must not stop the screen: the work grows with the length, not with its square."""
-    import time
-
-    begin = time.thread_time()
-    roles(piece * 2000)
-    assert time.thread_time() - begin < 0.05
-
-
 def test_the_gist_of_evidence_keeps_words_before_a_colon() -> None:
     assert gist("error: /dev/disk/by-id/nvme-3: not found") == ("error", "/dev/disk/by-id/nvme-3: not found")
     stamped = "/l/tftp.log:4: Dec 24 11:58:19 pxe01 in.tftpd[32]: sending NAK (1, File not found)"

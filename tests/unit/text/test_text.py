@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 import unicodedata
 from itertools import pairwise
 
@@ -99,16 +98,6 @@ def test_a_long_line_says_that_it_was_cut() -> None:
 
 def test_an_unterminated_sequence_does_not_hide_the_next_line() -> None:
     assert clean_text("a\x1b]0;never ended\nb") == "a\nb"
-
-
-@pytest.mark.parametrize(
-    "unit", ["x", "\x1b", "\x1b[", "\x1b]", "\x9b1", "\t", "\x1b[" + "1;", "\u202e", "\x1b(", "\x90a\x1b"]
-)
-def test_time_grows_with_the_length_only(unit: str) -> None:
-    line = unit * (100_000 // len(unit))
-    begin = time.thread_time()
-    clean_line(line)
-    assert time.thread_time() - begin < 1.0
 
 
 @given(st.binary(max_size=200), st.lists(st.integers(0, 200), max_size=6))

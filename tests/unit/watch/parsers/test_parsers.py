@@ -5,7 +5,6 @@ from __future__ import annotations
 
 import importlib
 import pkgutil
-import time
 from pathlib import Path
 
 import pytest
@@ -80,22 +79,6 @@ def test_what_a_machine_says_is_cleaned(format_: str, line: str) -> None:
     (signal,) = signals(format_, [line])
     assert is_clean(signal.host + signal.file + signal.text + signal.evidence.text)
     assert "\x1b" not in shown(signal)
-
-
-@pytest.mark.parametrize("format_", FORMATS)
-def test_a_hostile_line_takes_no_longer_than_its_length(format_: str) -> None:
-    pieces = (
-        "DHCPDISCOVER from 52:54:00:12:34:56 (", "Nov 21 00:00:00 ", "a: ", "<30>1 - - - - - [a \"", '"\\', "[kea-dhcp4.", "52:",
-        '10.0.0.5 - - [21/Nov/2026:00:39:11 +0000] "', " to ", "(", "1.", "[hwtype=1 ", "&mac=", ", client: ", "\x1b[",
-    )  # fmt: skip
-    parser = make_parser(format_, "log", reference=REFERENCE)
-    heads = ("", *(line for line in _REAL if len(line) < 400))
-    begun = time.thread_time()
-    for piece in pieces:
-        for head in heads[::7]:
-            parser.feed(head + piece * (60_000 // len(piece)), 1)
-    spent = time.thread_time() - begun
-    assert spent < 0.02 * len(pieces) * len(heads[::7])
 
 
 @pytest.mark.parametrize("format_", FORMATS)

@@ -6,7 +6,6 @@ import asyncio
 import gzip
 import os
 import shutil
-import time
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
@@ -275,14 +274,14 @@ async def test_a_backlog_shows_lag_and_leaves_the_loop_free(tmp_path: Path) -> N
     slices, lags = [], []
     reader.start()
     while len(collector.lines) < 400_000:
-        begin = time.thread_time()
+        before = len(collector.lines)
         await asyncio.sleep(0)
-        slices.append(time.thread_time() - begin)
+        slices.append(len(collector.lines) - before)
         lags.append(reader.state.lag_bytes)
     await until(lambda: reader.state.lag_bytes == 0)
     await reader.close()
     assert max(lags) > 1_000_000
-    assert sorted(slices)[int(len(slices) * 0.99)] < sum(slices) / 10, "it gives way many times"
+    assert max(slices) < sum(slices) / 10, "it gives way many times"
 
 
 async def test_an_unforeseen_error_is_shown(tmp_path: Path) -> None:
