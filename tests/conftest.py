@@ -49,7 +49,7 @@ def pytest_configure(config: pytest.Config) -> None:
     )
 
 
-SIMULATED = tuple(Path(__file__).parent / folder for folder in ("engine", "ui", "unit/bmc"))
+SIMULATED = tuple(Path(__file__).parent / folder for folder in ("engine", "ui", "unit/bmc", "unit/sim"))
 """Folders whose asynchronous tests run on simulated time, unless they are marked `real_time`."""
 
 

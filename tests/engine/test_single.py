@@ -9,8 +9,10 @@ import shutil
 import signal
 import subprocess
 import sys
+import time
 from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
+from types import SimpleNamespace
 
 import msgspec
 import pytest
@@ -162,30 +164,28 @@ async def test_an_engine_on_another_host_is_named(paths: EnginePaths) -> None:
 
 
 @pytest.mark.parametrize("alive", [True, False])
-async def test_a_file_system_that_keeps_locks_to_each_host(
+def test_a_file_system_that_keeps_locks_to_each_host(
     paths: EnginePaths, monkeypatch: pytest.MonkeyPatch, alive: bool
 ) -> None:
     """The other host's lock does not reach us, but it touches the file while it lives."""
-    monkeypatch.setattr(process_module, "TOUCH_PACE", 0.1)
     make_directories(paths)
     record = msgspec.json.encode(Holder("jump2", "another boot", 4711))
     paths.state_lock.write_bytes(record)
 
-    async def touch() -> None:
-        while alive:
-            await asyncio.sleep(0.05)
-            os.utime(paths.state_lock)
-
-    touching = asyncio.create_task(touch(), name="the other host")
-    try:
+    def sleep(seconds: float) -> None:
+        nonlocal now
+        now += seconds
         if alive:
-            with pytest.raises(EngineRunsError, match="on host jump2"):
-                await asyncio.to_thread(Claim, paths)
-            assert paths.state_lock.read_bytes() == record
-        else:
-            (await asyncio.to_thread(Claim, paths)).release()
-    finally:
-        touching.cancel()
+            os.utime(paths.state_lock, (time.time() + now,) * 2)
+
+    now = 0.0
+    monkeypatch.setattr(process_module, "time", SimpleNamespace(monotonic=lambda: now, sleep=sleep, time=time.time))
+    if alive:
+        with pytest.raises(EngineRunsError, match="on host jump2"):
+            Claim(paths)
+        assert paths.state_lock.read_bytes() == record
+    else:
+        Claim(paths).release()
 
 
 def test_the_lock_says_who_holds_it(paths: EnginePaths) -> None:

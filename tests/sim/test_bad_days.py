@@ -40,11 +40,15 @@ def calm_lab() -> Iterator[Site]:
 
 
 @pytest.fixture
-def slow() -> Iterator[Site]:
-    """Machines that take a second to switch on."""
-    with site(nodes=8, on=0, speed=0.4) as made:
-        made.engine()
-        yield made
+def held(lab: Site) -> Site:
+    """An order to switch all on, one at a time, stays at node03."""
+    lab.rack.hold("node03")
+    lab.engine()
+    return lab
+
+
+def wait_for_node03(lab: Site) -> None:
+    wait_for("the order to node03", lambda: lab.rack.rack.machines["node03"].counters.orders)
 
 
 def calm(done: Done) -> Done:
@@ -109,41 +113,41 @@ def test_node_sets_that_mean_nothing_change_nothing(calm_lab: Site, node_set: st
 # --- the engine dies, is foreign, or is there twice -------------------------------------------------------------------
 
 
-def test_killed_engine(slow: Site) -> None:
-    slow.consoles_open(8)
-    slow.rack.write("node08", b"before the engine died\r\n")
-    recordings = slow.state / "consoles" / "node08"
+def test_killed_engine(held: Site) -> None:
+    held.consoles_open(8)
+    held.rack.write("node08", b"before the engine died\r\n")
+    recordings = held.state / "consoles" / "node08"
     wait_for("the recording", lambda: b"engine died" in recorded(recordings))
-    started = slow.cli("power", "on", "@all", "--yes", "--parallel", "1", "--detach", "--json")
+    started = held.cli("power", "on", "@all", "--yes", "--parallel", "1", "--detach", "--json")
     assert started.json()["operation"] == 1
-    wait_for("two nodes that are on", lambda: len(slow.rack.powered()) >= 2)
-    first = slow.engine_pid()
+    wait_for_node03(held)
+    first = held.engine_pid()
     assert first is not None
     os.kill(first, signal.SIGKILL)
     assert wait_for_end(first)
     kept = recorded(recordings)
-    assert slow.socket.exists(), "the dead engine's socket should lie in the way"
+    assert held.socket.exists(), "the dead engine's socket should lie in the way"
 
-    done = calm(slow.cli("ops", "show", "1", "--json"))
+    done = calm(held.cli("ops", "show", "1", "--json"))
     assert done.code == 0, done.err
-    assert slow.engine_pid() not in (None, first)
+    assert held.engine_pid() not in (None, first)
     operation = done.json()["operation"]
     assert operation["state"] == "failed"
     nodes = operation["nodes"]
     assert nodes["node01"]["ok"]
     broken = [name for name, node in nodes.items() if node["error"] and node["error"]["id"] == "uncertain"]
-    assert len(broken) == 1, "the node that was under way, and no other"
+    assert broken == ["node03"], "the node that was under way, and no other"
     assert "check the power" in nodes[broken[0]]["error"]["message"]
     assert nodes["node08"]["state"] == "cancelled"
     assert nodes["node08"]["error"]["message"] == "the engine ended before node08 was begun"
-    assert "failed" in slow.cli("ops", "list").out
+    assert "failed" in held.cli("ops", "list").out
     done_nodes = [name for name, node in nodes.items() if node["ok"]]
-    assert set(slow.rack.powered()) <= {*done_nodes, *broken}, "a dead engine's order was repeated"
+    assert set(held.rack.powered()) <= {*done_nodes, *broken}, "a dead engine's order was repeated"
 
     # Recordings go on where they ended: each segment begins where the one before stops.
     # The BMC still holds the dead engine's session on the console: it is taken over by hand, as the finding says.
-    asyncio.run(take_over(slow, "node08"))
-    slow.rack.write("node08", b"after the engine died\r\n")
+    asyncio.run(take_over(held, "node08"))
+    held.rack.write("node08", b"after the engine died\r\n")
     wait_for("the new recording", lambda: b"after the engine died" in recorded(recordings))
     assert recorded(recordings).startswith(kept)
     place = 0
@@ -151,13 +155,13 @@ def test_killed_engine(slow: Site) -> None:
         assert int(segment.stem) == place
         place += segment.stat().st_size
 
-    again = calm(slow.cli("power", "on", "node08", "--yes"))
+    again = calm(held.cli("power", "on", "node08", "--yes"))
     assert again.code == 0, "the dead engine's locks are still held"
 
 
 async def take_over(lab: Site, node: str) -> None:
     async with await EngineClient.connect(lab.socket, kind="cli") as client:
-        async with asyncio.timeout(20):
+        async with asyncio.timeout(60):
             state = await client.ask(wire.ConsoleReopen(node, takeover=True))
             while not isinstance(state, ConsoleState) or state.status is not ConsoleStatus.OPEN:
                 await asyncio.sleep(0.05)
@@ -183,7 +187,7 @@ def test_engine_of_another_version(lab: Site) -> None:
     def other(*words: str) -> Done:
         ended = subprocess.run(
             [sys.executable, "-c", OTHER_VERSION, "-i", str(lab.inventory), *words],
-            env=lab.env, stdin=subprocess.DEVNULL, capture_output=True, timeout=30, check=False,
+            env=lab.env, stdin=subprocess.DEVNULL, capture_output=True, timeout=60, check=False,
         )  # fmt: skip
         return calm(Done(ended.returncode, ended.stdout.decode(), ended.stderr.decode()))
 
@@ -246,7 +250,7 @@ def test_terminated_engine_closes_every_session() -> None:
 def test_read_only_client_is_refused(lab: Site) -> None:
     for words in (("power", "on", "node01", "--yes"), ("bootdev", "pxe", "node01", "--yes"), ("ops", "cancel", "1")):
         done = subprocess.run(
-            lab.command("--read-only", *words), env=lab.env, capture_output=True, timeout=30, check=False
+            lab.command("--read-only", *words), env=lab.env, capture_output=True, timeout=60, check=False
         )
         assert done.returncode == 4, done
     lab.engine()
@@ -304,23 +308,24 @@ def test_override_that_the_bmc_ignores(lab: Site) -> None:
     assert lab.cli("nodes", "node03", "--json").json()["nodes"]["node03"]["findings"] == []
 
 
-def test_interrupted_follower(slow: Site) -> None:
-    follower = slow.spawn("power", "on", "@all", "--yes", "--parallel", "1")
-    wait_for("a node that is on", lambda: slow.rack.powered())
+def test_interrupted_follower(held: Site) -> None:
+    follower = held.spawn("power", "on", "@all", "--yes", "--parallel", "1")
+    wait_for_node03(held)
     follower.send_signal(signal.SIGINT)
-    out, err = follower.communicate(timeout=20)
+    out, err = follower.communicate(timeout=60)
     assert follower.returncode == 130, err
     assert out == b""
     assert b"Operation 1 continues" in err
     assert b"Traceback" not in err
-    assert slow.operation(1)["state"] == "running"
-    second = slow.spawn("ops", "follow", "1")
-    wait_for("another node that is on", lambda: len(slow.rack.powered()) > 3)
+    assert held.operation(1)["state"] == "running"
+    second = held.spawn("ops", "follow", "1")
+    wait_for("a client besides the one that asks", lambda: len(held.cli("who", "--json").json()["clients"]) == 2)
     second.send_signal(signal.SIGINT)
-    assert b"continues" in second.communicate(timeout=20)[1]
+    assert b"continues" in second.communicate(timeout=60)[1]
     assert second.returncode == 130
-    assert slow.operation_ended(1)["state"] == "done"
-    assert slow.rack.powered() == NODES
+    held.rack.release("node03")
+    assert held.operation_ended(1)["state"] == "done"
+    assert held.rack.powered() == NODES
 
 
 # --- a full disk ------------------------------------------------------------------------------------------------------
@@ -373,7 +378,7 @@ def test_full_disk(lab: Site, disk: Callable[[Site], LimitedDisk | TinyDisk]) ->
     full = disk(lab)
     lab.consoles_open(8)
     full.fill()
-    pid = lab.engine_pid()
+    pid, filled = lab.engine_pid(), time.time()
     lab.rack.write("node08", b"said while the disk was full\r\n")
     for number, words in enumerate((("power", "on", "@all"), ("bootdev", "disk", "@all"), ("power", "off", "node07"))):
         done = calm(lab.cli(*words, "--yes"))
@@ -397,4 +402,4 @@ def test_full_disk(lab: Site, disk: Callable[[Site], LimitedDisk | TinyDisk]) ->
         assert [(operation["number"], operation["state"]) for operation in again] == [
             (3, "done"), (2, "done"), (1, "done"),
         ]  # fmt: skip
-        assert time.time() - again[-1]["begin"] < 120
+        assert again[-1]["begin"] >= int(filled)

@@ -6,7 +6,6 @@ import asyncio
 import itertools
 import os
 import re
-from collections.abc import Iterator
 from dataclasses import dataclass
 
 import pytest
@@ -19,7 +18,9 @@ from plasmatui.sim.machine.faults import UEFI_ONLY, FaultError
 from plasmatui.sim.rack import Rack, RackOptions
 from plasmatui.sim.servers.services import ServiceOptions
 from tests.support.boots import Done, Recording, boot, ended, lines_about
-from tests.support.site import RackThread
+from tests.support.quickloop import QuickLoop
+
+pytestmark = pytest.mark.simulated_time
 
 SPEED = 100.0
 KERNEL, INITRD = 40_960, 204_800
@@ -138,23 +139,21 @@ EXPECTED = {
 class Boots:
     """A rack in which every fault is tried on a UEFI and on a BIOS machine, and two machines have none."""
 
-    def __init__(self, dhcp: str) -> None:
+    def __init__(self, dhcp: str, rack: Rack) -> None:
         self.dhcp = dhcp
-        options = ServiceOptions(dhcp, DAEMONS[dhcp], KERNEL, INITRD)
-        self.thread = RackThread(RackOptions(nodes=120, port=0, on=0, speed=SPEED, boot=options))
-        self.rack = self.thread.rack
+        self.rack = rack
         self.names: dict[tuple[str, bool], str] = {}
         for uefi in (True, False):
             free = iter([n for n, machine in self.rack.machines.items() if machine.identity.uefi is uefi])
             for fault in ("", *EXPECTED):
                 if uefi or fault not in UEFI_ONLY:
                     self.names[fault, uefi] = next(free)
+
+    async def run(self) -> None:
         for (fault, _), name in self.names.items():
             if fault:
-                self.thread.fault(name, fault)
-        self.recordings = self.thread.run(
-            boot(self.rack, {name: done(fault) for (fault, _), name in self.names.items()})
-        )
+                await self.rack.set_fault(name, fault)
+        self.recordings = await boot(self.rack, {name: done(fault) for (fault, _), name in self.names.items()})
 
     def recording(self, fault: str, *, uefi: bool) -> Recording:
         return self.recordings[self.names[fault, uefi]]
@@ -179,10 +178,22 @@ def done(fault: str) -> Done:
 
 
 @pytest.fixture(scope="module", params=list(DAEMONS))
-def boots(request: pytest.FixtureRequest) -> Iterator[Boots]:
-    made = Boots(request.param)
-    yield made
-    made.thread.close()
+def boots(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Boots:
+    """The logs as they were when all had shown their fault. Closing the rack adds the transfers that it cuts."""
+
+    async def run() -> Boots:
+        servers = ServiceOptions(request.param, DAEMONS[request.param], KERNEL, INITRD)
+        directory = tmp_path_factory.mktemp("rack")
+        async with Rack(RackOptions(nodes=120, port=0, on=0, speed=SPEED, boot=servers, directory=directory)) as rack:
+            made = Boots(request.param, rack)
+            await made.run()
+            logs = {path: path.read_bytes() for _, _, path in rack.services.logs}
+        for path, text in logs.items():
+            path.write_bytes(text)
+        return made
+
+    with asyncio.Runner(loop_factory=QuickLoop) as runner:
+        return runner.run(run())
 
 
 def test_lines_have_the_shapes_of_the_daemons(boots: Boots) -> None:
@@ -214,7 +225,7 @@ def test_a_good_boot_has_two_witnesses(boots: Boots, uefi: bool) -> None:
 def test_a_fault_shows_on_the_console_and_in_the_logs(boots: Boots, fault: str, uefi: bool) -> None:
     if (fault, uefi) not in boots.names:
         with pytest.raises(FaultError, match="BIOS machine"):
-            boots.thread.fault(boots.names["", uefi], fault)
+            asyncio.run(boots.rack.set_fault(boots.names["", uefi], fault))
         return
     expected, recording = EXPECTED[fault], boots.recording(fault, uefi=uefi)
     assert re.search(expected.console(uefi=uefi), recording.text), recording.text[-1500:]
@@ -249,7 +260,7 @@ def test_boots_at_once_interleave_in_one_log(boots: Boots) -> None:
     for kind in ("dhcp", "http"):
         lines = (boots.rack.services.directory / f"{kind}.log").read_text().splitlines()
         places = {line: number for number, line in enumerate(lines)}
-        own_lines = [boots.log(kind, each) for each in boots.recordings.values()]  # some machines still boot
+        own_lines = [boots.log(kind, each) for each in boots.recordings.values()]
         found = [[places[line] for line in own if line in places] for own in own_lines]
         begins_and_ends = sorted((min(own), max(own)) for own in found if own)
         assert any(second[0] < first[1] for first, second in itertools.pairwise(begins_and_ends))

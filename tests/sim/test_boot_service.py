@@ -36,6 +36,8 @@ from tests.support.operator import Operator, told
 from tests.support.site import site as whole_site
 from tests.support.site import wait_for
 
+pytestmark = pytest.mark.simulated_time
+
 KERNEL, INITRD = 100_000, 3 * 1024 * 1024
 STORE = "0123456789abcdfghijklmnpqrsvwxyz"  # 32 letters of a store path's hash
 INIT = f"/nix/store/{STORE}-nixos-system-installer-24.11/init"

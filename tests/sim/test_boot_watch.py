@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 import signal
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
 import pytest
 
+from plasmatui.model.boot import BootTimeline
 from plasmatui.watch.bundle.replay import replay
-from tests.support.site import Site, site, wait_for
+from tests.support.operator import Operator
+from tests.support.quicksite import quick_site
+from tests.support.site import Site, wait_for
 
 NODES = {"node01": "", "node02": "kernel-missing", "node03": "no-dhcp-answer", "node04": ""}
 ENDS = {
@@ -23,7 +26,7 @@ ENDS = {
 
 @pytest.fixture
 def rack() -> Iterator[Site]:
-    with site(nodes=6, port=0, on=0) as made:
+    with quick_site(nodes=6, on=0, protocols=True) as made:
         for node, fault in NODES.items():
             if fault:
                 made.rack.fault(node, fault)
@@ -53,13 +56,19 @@ def timeline(rack: Site, node: str) -> dict[str, Any]:
     return dict(boots[0])
 
 
+def wait_for_boot(rack: Site, node: str, met: Callable[[BootTimeline], object]) -> None:
+    wait_for(f"the boot of {node}", lambda: any(map(met, Operator(rack).boots(node))), 120)
+
+
 def done(boot: dict[str, Any]) -> list[str]:
     return [span["stage"] for span in boot["stages"] if span["state"] == "done"]
 
 
 def test_nodes_that_boot_at_once_are_told_apart_and_a_bundle_replays_to_the_same(rack: Site, tmp_path: Path) -> None:
     power_on(rack, *NODES)
-    wait_for("every boot's end", lambda: shown(rack, *NODES) == ENDS)
+    for node, (_, outcome, _) in ENDS.items():
+        wait_for_boot(rack, node, lambda boot, outcome=outcome: boot.outcome == outcome)
+    assert shown(rack, *NODES) == ENDS
     good = timeline(rack, "node01")
     assert done(good)[:2] == ["override-set", "powering-on"]
     assert {"tftp-loader", "ipxe-script", "http-kernel", "http-initrd", "kernel-start"} <= set(done(good))
@@ -92,17 +101,15 @@ def test_nodes_that_boot_at_once_are_told_apart_and_a_bundle_replays_to_the_same
 @pytest.mark.parametrize("end", [signal.SIGTERM, signal.SIGKILL])
 def test_a_boot_goes_on_while_the_engine_is_exchanged(end: signal.Signals) -> None:
     """Whether it left in order or died: what was heard before, and what was logged meanwhile, is one boot."""
-    with site(nodes=2, port=0, on=0, speed=3.0) as rack:
+    with quick_site(nodes=2, on=0, speed=3.0, protocols=True) as rack:
         rack.engine()
         rack.consoles_open(2)
         power_on(rack, "node01")
-        wait_for("the loader", lambda: "tftp-loader" in done(timeline(rack, "node01")))
+        wait_for_boot(rack, "node01", lambda boot: any(span.stage == "ipxe-script" for span in boot.stages))
         before = timeline(rack, "node01")
         rack.stop_engine(end)
         rack.engine()
-        wait_for("the installer", lambda: shown(rack, "node01")["node01"][0] == "installer-up")
-        if end is signal.SIGTERM:  # an engine that dies leaves its consoles locked in the BMC for a minute
-            wait_for("its end", lambda: timeline(rack, "node01")["outcome"] == "installer-up")
+        wait_for_boot(rack, "node01", lambda boot: boot.outcome == "installer-up")
         boot = timeline(rack, "node01")
         assert (boot["number"], boot["findings"]) == (1, [])
         assert boot["begin"] == before["begin"]

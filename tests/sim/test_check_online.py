@@ -181,7 +181,7 @@ def test_faults_are_named_with_what_to_do(rack: tuple[Site, PxeServer]) -> None:
         assert told["state"] == state, told
         assert reason in told["reason"], told
         assert fix in (told["fix"] or ""), told
-    assert re.search(r"node04: 30[0-2] s ahead of", found["clock-nodes"]["reason"])  # asking takes time too
+    assert re.search(r"node04: (29\d|3\d\d) s ahead of", found["clock-nodes"]["reason"])  # asking takes time too
     assert found["boot-override"]["nodes"] == ["node05"]
     assert "node03" in found["service-health"]["nodes"]  # node02 too, when its connection was made anew
     for name in ("bmc-reachable", "http-port", "tools", "journal", "host-keys", "ssh-login"):

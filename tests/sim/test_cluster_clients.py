@@ -7,6 +7,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from dataclasses import replace
 from pathlib import Path
 
+import pytest
 import pytest_asyncio
 
 from plasmatui.cluster import balancer, vms
@@ -23,6 +24,8 @@ from plasmatui.model.words import Health
 from plasmatui.sim.cluster.ports import DNS_PORT
 from plasmatui.sim.host.site_config import DOMAIN
 from tests.unit.sim.cluster_site import CONTROL_PLANE, VOTERS, WORKER, Site, site
+
+pytestmark = pytest.mark.simulated_time
 
 NAMES = (*VOTERS, "node04")
 AWAY: frozenset[str] = frozenset()

@@ -11,6 +11,8 @@ from plasmatui.sim.drill import BOOT_FAULTS, RUNNING_FAULTS, Drill, Score, begin
 from plasmatui.sim.machine.faults import CATALOGUE
 from plasmatui.sim.rack import Rack, RackOptions
 
+pytestmark = pytest.mark.simulated_time
+
 
 def test_faults_and_findings_of_drills_exist() -> None:
     assert set(BOOT_FAULTS) | set(RUNNING_FAULTS) <= set(CATALOGUE)

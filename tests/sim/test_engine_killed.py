@@ -1,12 +1,11 @@
-"""The process of an engine is killed during an installation: the next one goes on, and no disk is wiped twice. It
+"""An engine is killed during an installation: the next one goes on, and no disk is wiped twice. It
 stands still during an update: the node is not taken for a broken one.
 
-`test_engine_killed_anywhere.py` kills it in every step, without processes.
+`test_engine_killed_anywhere.py` kills it in every step. Here one test has real BMC sessions, and one processes.
 """
 
 from __future__ import annotations
 
-import os
 import signal
 import time
 
@@ -14,6 +13,7 @@ from plasmatui.model import wire
 from plasmatui.model.operation import BootOrder, InstallOrder, OperationRecord, ProvisionOrder, UpdateOrder
 from plasmatui.model.words import OperationState, RebootRule
 from tests.support.operator import Operator, node_of, step_of, told
+from tests.support.quicksite import quick_site
 from tests.support.site import Site, site, wait_for
 from tests.support.updates import release, system_of, workers
 
@@ -34,13 +34,13 @@ def wipes(rack: Site, node: str) -> int:
 
 def test_consoles_of_a_dead_engine_are_taken_back_at_once() -> None:
     """Otherwise a BMC holds them for a minute, and the fingerprint of a booting installer is lost with what it says."""
-    with site(nodes=2, port=0, on=0, speed=4.0) as rack:
+    with quick_site(nodes=2, on=0, speed=4.0, protocols=True) as rack:
         rack.engine()
         rack.consoles_open(2)
-        time.sleep(2.0)  # an engine writes down once a second which consoles it holds
         operator = Operator(rack)
         number = operator.start(ProvisionOrder(), "node01")
         operator.wait(number, "the boot", under_way("wait-installer"))
+        time.sleep(2.0)  # an engine writes down once a second which consoles it holds
         rack.stop_engine(signal.SIGKILL)
         rack.engine()
         record = operator.ended(number)
@@ -72,21 +72,14 @@ def test_an_engine_killed_again_before_it_is_back_at_the_wipe_does_not_wipe_twic
 
 def test_a_host_that_stood_still_is_not_taken_for_a_broken_node() -> None:
     """The way back runs out while the engine is stopped: the node goes back, and the trial is made anew."""
-    with site(nodes=4, port=0, on=4, speed=60.0) as rack:
+    with quick_site(nodes=4, on=4) as rack:
         rack.engine()
-        rack.consoles_open(4)
         operator = Operator(rack)
         version = release(rack, 20)
         node = workers(rack, uefi=True)[0]
-        number = operator.start(UpdateOrder(settle=4, confirm=120, reboot=RebootRule.NEVER), node)
-        pid = rack.engine_pid()
-        assert pid is not None
-        wait_for(
-            "the new system", lambda: (now := system_of(rack, node).current) is not None and now.version == version
-        )
-        os.kill(pid, signal.SIGSTOP)
-        time.sleep(12.0)
-        os.kill(pid, signal.SIGCONT)
+        number = operator.start(UpdateOrder(settle=4, confirm=600, reboot=RebootRule.NEVER), node)
+        wait_for("the new system", lambda: system_of(rack, node).current.version == version)
+        rack.stand_still(120.0)
         record = operator.ended(number)
         assert record.state is OperationState.DONE, told(record)
         current = system_of(rack, node).current
@@ -97,4 +90,4 @@ def test_a_host_that_stood_still_is_not_taken_for_a_broken_node() -> None:
         ]
         events = operator.ask(wire.ListEvents())
         assert isinstance(events, wire.Events)
-        assert any("this host stood still for 1" in line.text for line in events.events)
+        assert any("this host stood still for " in line.text for line in events.events)

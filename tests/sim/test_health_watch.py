@@ -24,6 +24,8 @@ from plasmatui.workloads.registry import Workloads
 from tests.sim.test_cluster_clients import NAMES, inventory
 from tests.unit.sim.cluster_site import VOTERS, Site, site, until
 
+pytestmark = pytest.mark.simulated_time
+
 
 class Watched:
     """A simulated cluster, and what the engine's store says of it."""

@@ -238,10 +238,10 @@ def test_switching_off_a_dead_machine_does_not_wait_for_ssh(rack, monkeypatch, u
     monkeypatch.setattr("plasmatui.engine.identity.survey.read_facts", hang)
     rack.rack.fault("node04", "service-silent")
     operator = started(rack)
-    begin = time.monotonic()
+    begin = rack.passed
     record = carry_out(rack, operator.plan(OFF, "node04"))
     assert record.state is DONE
-    assert time.monotonic() - begin < 2.5
+    assert rack.passed - begin < 2.5
 
 
 def test_provision_of_a_member_is_refused_and_names_reprovision(rack):
@@ -370,11 +370,11 @@ def test_own_command_that_stops_nothing_delays_the_next_voter_for_the_stated_tim
     )
     operator = started(rack)
     assert carry_out(rack, operator.plan(OwnOrder("kick"), "node01")).state is DONE
-    begin = time.monotonic()
+    begin = rack.passed
     plan = operator.plan(OFF, "node02")
     assert (plan.refused, any("node01 counts as out" in note for note in plan.notes)) == ("", True)
     assert carry_out(rack, plan).state is DONE
-    assert time.monotonic() - begin == pytest.approx(effects.TIMEOUT, abs=10)
+    assert rack.passed - begin == pytest.approx(effects.TIMEOUT, abs=10)
 
 
 def test_refused_power_cycle_begins_no_boot(rack):

@@ -5,13 +5,18 @@ from __future__ import annotations
 import re
 import stat
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 import pytest
 
 from plasmatui.inventory.loader import load
+from plasmatui.model.operation import PowerOrder
+from plasmatui.model.words import OperationState, PowerAction
 from plasmatui.sim.bmc import ipmi_app
 from plasmatui.sim.bmc.ipmi_server import CommandError
+from tests.support.operator import Operator
+from tests.support.quicksite import quick_site
 from tests.support.site import site, wait_for
 from tests.unit.bmc.test_quirks import answers
 
@@ -19,9 +24,10 @@ SET_PASSWORD = (6, 0x47)
 
 
 @pytest.fixture
-def rack():
+def rack(request):
     """node01 speaks IPMI, the others Redfish. The inventory is one as a user writes it first."""
-    with site(nodes=4, redfish=3, on=4, hardware=False, password="as-delivered") as made:
+    make = getattr(request, "param", site)
+    with make(nodes=4, redfish=3, on=4, hardware=False, password="as-delivered") as made:
         own = made.rack.rack
         nodes = "".join(
             f"  {name}:\n    profile: small\n    bmc: {'ipmi' if name == 'node01' else 'https'}://{node.entry.address}:{node.entry.port}\n"
@@ -58,8 +64,10 @@ def test_pin_shows_first_and_never_replaces_unasked(rack):
     assert load(rack.inventory).bmcs["node02"].verify_tls == right
 
 
+@pytest.mark.parametrize("rack", [partial(quick_site, protocols=True)], indirect=True, ids=["simulated"])
 def test_bios_settings_are_pending_until_a_boot(rack):
     rack.cli("pin", "--write")
+    rack.engine()
     assert check(rack, "bios-profile") == (
         "failed",
         "node[02-04]: SriovGlobalEnable is Disabled, not Enabled, BootRetryCount is 3, not 5",
@@ -77,7 +85,7 @@ def test_bios_settings_are_pending_until_a_boot(rack):
 
     machines = rack.rack.rack.machines
     boots = {name: machine.counters.boots for name, machine in machines.items()}
-    assert rack.cli("power", "cycle", "node[02-04]", "-y").code == 0
+    assert Operator(rack).run(PowerOrder(PowerAction.CYCLE), "node02", "node03", "node04").state is OperationState.DONE
     wait_for(
         "boots", lambda: all(machines[name].counters.boots > boots[name] for name in ("node02", "node03", "node04"))
     )
@@ -86,7 +94,7 @@ def test_bios_settings_are_pending_until_a_boot(rack):
     everything = rack.cli("bios", "--json").json()["nodes"]
     assert everything["node01"]["error"]["id"] == "unsupported"
     assert everything["node03"]["bios"]["versions"]["NIC1"] == "22.31.6"
-    wait_for("progress", lambda: "the BMC reports: OS" in rack.cli("timeline", "node02", "--json").out)
+    wait_for("progress", lambda: "the BMC reports: OS" in repr(Operator(rack).boots("node02")), 120)
 
 
 def test_password_is_changed_over_both_drivers(rack):

@@ -3,14 +3,19 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import time
 from typing import Any
 
+from plasmatui.cli.main import run
 from plasmatui.client import EngineClient
 from plasmatui.engine.state.reducer import lasting
 from plasmatui.model import wire
 from plasmatui.model.node import NodeState
-from tests.support.site import Site, site, wait_for
+from plasmatui.model.operation import BootOrder
+from tests.support.operator import Operator
+from tests.support.quicksite import quick_site
+from tests.support.site import Site, wait_for
 
 LIMIT = 60.0
 
@@ -48,25 +53,28 @@ def _kept(states: tuple[NodeState, ...]) -> dict[str, Any]:
     return {state.name: lasting(state) for state in states}
 
 
-def test_a_boot_is_told_as_it_was_seen_also_by_the_next_engine() -> None:
-    with site(nodes=2, on=0, speed=30.0) as lab:
+def test_a_boot_is_told_as_it_was_seen_also_by_the_next_engine(capsys) -> None:
+    with quick_site(nodes=2, on=0, speed=30.0) as lab:
         lab.engine()
-        started = lab.cli("boot", "node01", "--yes", "--detach")
-        assert started.code == 0, started.err
-        moments = asyncio.run(_lived(lab))
+        Operator(lab).start(BootOrder(), "node01")
+        moments = lab.do(_lived(lab))
         assert len({repr(_kept(states)) for _, states in moments}) > 3, "there is something to tell apart"
         for at, states in moments:
-            assert _kept(asyncio.run(_told(lab, at)).states) == _kept(states)
+            assert _kept(lab.do(_told(lab, at)).states) == _kept(states)
         second = int(moments[-1][0]) + 1
         wait_for("that second to be over", lambda: time.time() > second)
         stamp = time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(second))
-        shown = lab.cli("nodes", "node01", "--at", stamp, "--json")
-        assert shown.code == 0, shown.err
-        assert shown.json()["nodes"]["node01"]["power"] == "on"
-        boots = lab.cli("timeline", "node01", "--at", stamp, "--json").json()["nodes"]["node01"]["boots"]
+
+        def shown(command: str) -> dict[str, Any]:
+            """The command runs in this process, since it needs the simulated clock."""
+            assert lab.call(lambda: run(["-i", str(lab.inventory), command, "node01", "--at", stamp, "--json"])) == 0
+            return json.loads(capsys.readouterr().out)["nodes"]["node01"]
+
+        assert shown("nodes")["power"] == "on"
+        boots = shown("timeline")["boots"]
         assert [boot["number"] for boot in boots] == [1]
         assert "powering-on" in [stage["stage"] for stage in boots[0]["stages"]]  # the rack's clock runs ahead of ours
         lab.stop_engine()
         lab.engine()
         at, states = moments[len(moments) // 2]
-        assert _kept(asyncio.run(_told(lab, at)).states) == _kept(states)
+        assert _kept(lab.do(_told(lab, at)).states) == _kept(states)

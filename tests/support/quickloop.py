@@ -95,7 +95,7 @@ class QuickLoop(asyncio.SelectorEventLoop):
     @property
     def waits_for_others(self) -> bool:
         """Whether a thread or a program works for somebody: they need real time."""
-        return any(life is None or not life.ended for life in self._real.values())
+        return any(life is None or not (life.ended or life.stopped) for life in self._real.values())
 
     def do_outside(self, do: Callable[..., T], *args: Any) -> T:
         """Do something that no life's end concerns."""
@@ -222,7 +222,7 @@ class Life:
     """All tasks, timers and sockets that come from `run` and `call`."""
 
     def __init__(self, loop: QuickLoop) -> None:
-        self.ended = False
+        self.ended = self.stopped = False
         self.context = loop.outside.copy()
         self.context.run(_LIFE.set, self)
         self._loop = loop
@@ -248,6 +248,21 @@ class Life:
             handles = [handle for handle in key.data if handle is not None]
             if any(self._owns(handle) for handle in handles):
                 self._close(key.fd, handles)
+
+    async def stop_for(self, seconds: float) -> None:
+        """Nothing of it runs for so long, and all else goes on, as between SIGSTOP and SIGCONT."""
+        loop: Any = self._loop
+        run, due = asyncio.Handle._run, []
+        keys = [key for key in loop._selector.get_map().values() if any(map(self._owns, filter(None, key.data)))]
+        for key in keys:
+            loop._selector.unregister(key.fd)
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr(self, "stopped", True)
+            patch.setattr(asyncio.Handle, "_run", lambda each: due.append(each) if self._owns(each) else run(each))
+            await asyncio.sleep(seconds)
+        for key in keys:
+            loop._selector.register(key.fd, key.events, key.data)
+        loop._ready.extend(due)
 
     def _owns(self, handle: Any) -> bool:
         return handle._context is not None and handle._context.get(_LIFE) is self

@@ -1,8 +1,8 @@
 """A site whose rack and engine run in the test's own process, on a clock that jumps over every wait (`quickloop.py`).
 
 A test of what an operation does takes a tenth of the processor time of one with an engine in a process of its own, and
-is the same on a busy machine. BMCs answer at once here, and the programs of nix are tasks (`rackengine.py`): what
-concerns them, signals or the start of programs needs `site`.
+is the same on a busy machine. BMCs answer at once here, unless `protocols` asks for IPMI and Redfish, and the programs
+of nix are tasks (`rackengine.py`): what concerns signals or the start of programs needs `site`.
 """
 
 from __future__ import annotations
@@ -44,7 +44,8 @@ class QuickSite(Site):
 
     place = "/dev/shm" if os.path.isdir("/dev/shm") else None
 
-    def __init__(self, **options: Any) -> None:
+    def __init__(self, *, protocols: bool = False, **options: Any) -> None:
+        self._protocols = protocols
         self._patch = pytest.MonkeyPatch()
         self._loop = QuickLoop(self._inside)
         self._engines: Engines | None = None
@@ -60,6 +61,11 @@ class QuickSite(Site):
         finally:
             self._loop.close()
             self._patch.undo()
+
+    @property
+    def passed(self) -> float:
+        """Seconds on the simulated clock."""
+        return self._loop.passed
 
     def do(self, work: Coroutine[Any, Any, T]) -> T:
         """Let rack and engine run until `work` is done."""
@@ -94,8 +100,12 @@ class QuickSite(Site):
 
     async def _start(self) -> None:
         if self._engines is None:
-            self._engines = Engines(self.rack.rack, self._loop, self._patch)
+            self._engines = Engines(self.rack.rack, self._loop, self._patch, protocols=self._protocols)
         await self._engines.start()
+
+    def stand_still(self, seconds: float) -> None:
+        """The rack goes on for so long without the engine, as if its host were suspended."""
+        self.do(self._engines.stand_still(seconds))
 
     def stop_engine(self, number: signal.Signals = signal.SIGTERM, limit: float = LIMIT) -> None:
         if self._engines is None or self._engines.engine is None:

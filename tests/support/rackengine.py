@@ -24,6 +24,7 @@ from msgspec.structs import replace
 
 from plasmatui.base.files import write_atomic
 from plasmatui.bmc.controller import BmcError, BmcTarget, Controller, target_of
+from plasmatui.engine.devices import Devices
 from plasmatui.engine.engine import Engine
 from plasmatui.engine.process.process import make_directories
 from plasmatui.inventory.inventory import Inventory
@@ -51,6 +52,9 @@ from tests.support.quickloop import Life, QuickLoop, simulate_time
 
 LOOK = 0.5
 """Seconds between two looks at the power of all machines."""
+
+WRITTEN = 0.5
+"""Seconds after which a row is in the journal's file at the latest."""
 
 
 class Bmc:
@@ -396,9 +400,11 @@ class Programs:
 
 
 class Engines:
-    """One engine after the other on the same rack and journal."""
+    """One engine after the other on the same rack and journal. With `protocols` they speak IPMI and Redfish."""
 
-    def __init__(self, rack: Rack, loop: QuickLoop, patch: pytest.MonkeyPatch) -> None:
+    def __init__(self, rack: Rack, loop: QuickLoop, patch: pytest.MonkeyPatch, *, protocols: bool = False) -> None:
+        self._protocols = protocols
+        self._bmcs: Bmcs | None = None
         self.paths = engine_paths(rack.inventory_path)
         make_directories(self.paths)
         self._rack = rack
@@ -413,7 +419,9 @@ class Engines:
         self.number += 1
         life = self.life = Life(self._loop)
 
-        def backend(*arguments: Any) -> Bmcs:
+        def backend(*arguments: Any) -> Bmcs | Devices:
+            if self._protocols:
+                return Devices(*arguments)
             self._bmcs = Bmcs(self._rack, life, self._loop, *arguments)
             return self._bmcs
 
@@ -423,6 +431,7 @@ class Engines:
             for row in () if record.state.ended else record.nodes:
                 self._keep_row(record, row)
         self.engine._store.on_row.append(self._keep_row)
+        life.run(_keep_journal_up(self.engine._journal))
         return self.engine
 
     @property
@@ -460,6 +469,13 @@ class Engines:
             await asyncio.sleep(0.1)
         return self.record(number)
 
+    async def stand_still(self, seconds: float) -> None:
+        """Stop the engine for so long, and let it know as its real clocks would."""
+        engine, life = self._now
+        await life.stop_for(seconds)
+        engine._standstills._found.append((time.time(), seconds))
+        life.call(engine._stood_still, seconds)
+
     async def close(self) -> None:
         engine, life = self._now
         await life.run(engine.close())
@@ -469,10 +485,20 @@ class Engines:
         assert self.life is not None
         assert self.engine is not None
         journal: Any = self.engine._journal
+        writer = journal._thread
         with journal._wake:
             journal._pending.clear()
             journal._operations.clear()
             journal._closing = True
             journal._wake.notify()
+        writer.join()  # or the write that it is in would end when the next engine has read the file
         self.life.end()
-        self._bmcs.hang_up()
+        if self._bmcs is not None:
+            self._bmcs.hang_up()
+
+
+async def _keep_journal_up(journal: Any) -> None:
+    """Its thread writes in real time, so on a busy host a kill would lose minutes of the rack's time."""
+    while not journal._closing:
+        await journal.flush()
+        await asyncio.sleep(WRITTEN)

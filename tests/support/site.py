@@ -30,6 +30,7 @@ from plasmatui.client import EngineClient, EngineUnreachableError
 from plasmatui.model import wire
 from plasmatui.model.operation import OperationRecord
 from plasmatui.paths import EnginePaths, engine_paths
+from plasmatui.sim.machine.clock import Clock
 from plasmatui.sim.rack import Rack, RackOptions
 from tests.support import starter
 from tests.support.output import Picture
@@ -77,6 +78,18 @@ def wait_for_end(pid: int, limit: float = LIMIT) -> bool:
         os.close(descriptor)
 
 
+class HeldClock(Clock):
+    """The time of a machine that stands still until it is released."""
+
+    def __init__(self, speed: float) -> None:
+        super().__init__(speed)
+        self.released = asyncio.Event()
+
+    async def sleep(self, seconds: float) -> None:
+        await self.released.wait()
+        await super().sleep(seconds)
+
+
 class RackThread:
     """A rack in a thread. Its machines may be looked at from outside; whatever changes it goes through `run`."""
 
@@ -98,6 +111,17 @@ class RackThread:
 
     def clear(self, node: str) -> None:
         self.run(self.rack.clear_faults(node))
+
+    def hold(self, node: str) -> None:
+        """The machine carries out no order until `release`: so long its operation runs, however slow the host is."""
+        machine = self.rack.machines[node]
+        machine.clock = HeldClock(machine.clock.speed)
+
+    def release(self, node: str) -> None:
+        async def release() -> None:
+            self.rack.machines[node].clock.released.set()
+
+        self.run(release())
 
     def write(self, node: str, data: bytes) -> None:
         """Say something on a machine's serial line, no faster than its BMC takes it."""

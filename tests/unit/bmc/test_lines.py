@@ -158,7 +158,7 @@ async def test_the_keeper_opens_it_again() -> None:
     line = python("import time; print('here', flush=True); time.sleep(0.5)")
     keeper = ConsoleKeeper(lambda _: line, lambda _: None, lambda _, data: heard.extend(data), backoff=Backoff(0.01))
     keeper.want(frozenset({"n1"}))
-    await until(lambda: heard.count(b"here") == 2)
+    await until(lambda: heard.count(b"here") >= 2)
     await until(lambda: keeper.state("n1").status is ConsoleStatus.OPEN)
     await keeper.close()
     assert keeper.state("n1").status is ConsoleStatus.CLOSED

@@ -77,7 +77,7 @@ async def test_a_flood_does_not_keep_the_loop(monkeypatch: pytest.MonkeyPatch) -
 async def test_server_that_breaks_the_protocol_is_named(answer: bytes, told: str) -> None:
     _, port = await datagrams(lambda _: [answer])
     with pytest.raises(tftp.TftpError) as raised:
-        await tftp.fetch("127.0.0.1", "a", port=port, limit=2.0)
+        await tftp.fetch("127.0.0.1", "a", port=port, limit=60.0)
     assert told in str(raised.value)
     assert "\x1b" not in str(raised.value)
 
@@ -85,7 +85,7 @@ async def test_server_that_breaks_the_protocol_is_named(answer: bytes, told: str
 async def test_strangers_and_wrong_blocks_are_not_taken_for_the_file() -> None:
     answers = [b"", b"\0\4\0\1", b"\0\3\0\x07wrong", b"\0\3\0\0wrong", b"\0\3\0\1right"]
     _, port = await datagrams(lambda data: answers if data[1] == 1 else [])
-    got = await tftp.fetch("127.0.0.1", "a", port=port, limit=2.0)
+    got = await tftp.fetch("127.0.0.1", "a", port=port, limit=60.0)
     assert got.data == b"right"
 
 

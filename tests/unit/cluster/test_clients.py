@@ -23,6 +23,8 @@ from plasmatui.inventory.secrets import Secret
 from plasmatui.text import is_clean
 from tests.unit.cluster.stub import DOMAIN, Asked, Issuer, Reply, Server, inventory, rig, serving
 
+pytestmark = pytest.mark.simulated_time
+
 HEALTHY = Reply(200, {"status": "healthy"})
 
 

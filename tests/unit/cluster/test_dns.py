@@ -11,6 +11,8 @@ from hypothesis import strategies as st
 from plasmatui.cluster import dns
 from tests.unit.checks.servers import datagrams
 
+pytestmark = pytest.mark.simulated_time
+
 NAME = "node01.example.com"
 A, PTR = 1, 12
 

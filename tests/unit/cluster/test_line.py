@@ -121,7 +121,9 @@ async def test_a_service_that_keeps_talking_fills_no_memory(monkeypatch: pytest.
     server = await asyncio.start_server(Service(b"x" * 30_000_000), "127.0.0.1", 0)
     await asyncio.get_running_loop().create_connection(lambda: stream, *server.sockets[0].getsockname())
     stream.write(b"\r\n\r\n")
-    await asyncio.sleep(0.05)
+    async with asyncio.timeout(60):
+        while stream._transport is None or stream._transport.is_reading():  # noqa: ASYNC110
+            await asyncio.sleep(0.01)
     assert 0 < len(stream._data) < 1_000_000
     stream.close()
     server.close()

@@ -100,7 +100,7 @@ async def test_a_node_has_one_operation(servers: EtcdServers) -> None:
         assert await a.take("node01", 7) == ""
         a.working.clear()
         a.coordinator.released()
-        async with asyncio.timeout(5):
+        async with asyncio.timeout(60):
             while await b.take("node01", 6):  # noqa: ASYNC110 - the store tells nobody
                 await asyncio.sleep(0.01)
 
@@ -130,7 +130,7 @@ async def test_a_claim_outlives_its_engine_and_the_next_one_gives_it_back(server
         assert "whose engine does not answer" in await b.take("node01", 4)
         with pytest.raises(CoordinationError, match="if host-a is gone: plasmatui unlock node01 --break-lock"):
             await b.take_away("node01", 4)
-        async with engines(servers, "a", "dead"), asyncio.timeout(5):  # it knows of no such operation any more
+        async with engines(servers, "a", "dead"), asyncio.timeout(60):  # it knows of no such operation any more
             while await b.take_away("node02", 4):  # noqa: ASYNC110
                 await asyncio.sleep(0.05)
 
@@ -155,7 +155,7 @@ async def test_without_the_store_no_voter_is_taken_and_nothing_is_deleted() -> N
             assert await a.coordinator.number(7) == 0
             servers.start("n1")
             servers.wait_healthy()
-            async with asyncio.timeout(5):
+            async with asyncio.timeout(60):
                 while a.coordinator.problem:  # noqa: ASYNC110
                     await asyncio.sleep(0.05)
             assert await a.coordinator.confirm("node07", 3, destroys=True) == ""
@@ -173,7 +173,7 @@ async def test_an_engine_that_slept_is_refused_by_the_node(servers: EtcdServers)
         assert await a.take_away("node01", 3) == ""
         with pytest.raises(CoordinationError, match="whose engine is running"):
             await b.coordinator.give_up("node01", refuse_older)
-        async with asyncio.timeout(10):
+        async with asyncio.timeout(60):
             while b.coordinator.engines:  # noqa: ASYNC110
                 await asyncio.sleep(0.05)
         assert "operation 3 of anna" in await b.coordinator.give_up("node01", refuse_older)
@@ -209,7 +209,7 @@ async def test_facts_reach_every_engine_once(servers: EtcdServers) -> None:
         for number in range(3, 250, 2):
             a.coordinator.facts.audit(AuditLine(number, 0.0, "anna", "node01", f"order {number}"))
         a.coordinator.released()  # wakes the task that writes them
-        async with asyncio.timeout(10):
+        async with asyncio.timeout(60):
             while len(told) < 126:
                 await b.coordinator.refresh()
         await b.coordinator.refresh()

@@ -114,12 +114,15 @@ async def test_one_connection_for_more_programs_than_sshd_allows_at_once(rig: Ri
     assert rig.server.connections == 1
 
 
+@pytest.mark.simulated_time
 async def test_the_wait_for_a_channel_does_not_count_for_the_program(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("plasmatui.remote.host.CHANNELS", 1)
     host = rig.hosts.system("node01")
     long, pid = await started(host, WAITS)
-    short = asyncio.create_task(host.run(["echo", "on"], limit=0.5), name="short")
-    await asyncio.sleep(0.6)
+    short = asyncio.create_task(host.run(["echo", "on"], limit=20), name="short")
+    await asyncio.sleep(0.01)
+    asyncio.get_running_loop().passed += 21
+    await asyncio.sleep(0.01)
     os.kill(pid, 15)
     assert (await short).out == b"on\n"
     await long
@@ -150,10 +153,12 @@ async def test_cancel_ends_the_program_there_and_says_so(rig: Rig) -> None:
     assert (await host.run(["echo", "on"], limit=10)).out == b"on\n"
 
 
+@pytest.mark.simulated_time
 async def test_a_limit_ends_the_program_there(rig: Rig) -> None:
     host = rig.hosts.system("node01")
-    task, pid = await started(host, WAITS, limit=1)
-    with pytest.raises(CommandError, match="did not end within 1 s; it was ended there") as caught:
+    task, pid = await started(host, WAITS, limit=20)
+    asyncio.get_running_loop().passed += 20
+    with pytest.raises(CommandError, match="did not end within 20 s; it was ended there") as caught:
         await task
     assert caught.value.id == "ssh-timeout"
     await gone(pid)

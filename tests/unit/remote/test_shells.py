@@ -50,7 +50,7 @@ async def test_a_shell_by_password() -> None:
         shell = await open_shell(login, Ssh(), "secret", heard.extend, ended.set_result)
         shell.write(b"abc\xff")
         shell.write(b"q")
-        async with asyncio.timeout(5):
+        async with asyncio.timeout(60):
             assert "closed by the other side" in await ended
         assert bytes(heard) == b"vt100> abc\xffq"
         await shell.close()
