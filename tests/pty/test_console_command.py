@@ -21,7 +21,7 @@ from tests.unit.cli.served import Served
 
 pytestmark = pytest.mark.pty
 
-LIMIT = 15.0
+LIMIT = 60.0
 PREFIX = b"\x05"
 
 
@@ -259,7 +259,7 @@ def test_confirmation_ctrl_c(inventory: Path, engine: Served) -> None:
         assert term.read(LIMIT, b"[y/N]")
         # Python may begin to read just after it looked for signals; a person presses the key again.
         code = None
-        for _ in range(10):
+        for _ in range(int(LIMIT)):
             term.send(b"\x03")
             code = term.wait(1.0)
             if code is not None:

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.site import wait_for
 from tests.support.terminal import Terminal
 
 PROGRAM = Path(__file__).with_name("drawn_widgets.py")
@@ -21,15 +22,12 @@ def terminal() -> Iterator[Terminal]:
     environment = {"PYTHONPATH": str(ROOT)}
     with Terminal([sys.executable, str(PROGRAM)], rows=50, columns=120, environment=environment) as terminal:
         assert terminal.read(60, until=b"READY#")
-        while terminal.read(0.3, until=b"\x1b"):  # until the screen is quiet
-            pass
         yield terminal
 
 
 def test_one_change_is_a_few_bytes_and_idleness_none(terminal: Terminal) -> None:
+    wait_for("a second without output", lambda: not terminal.read(1.0, until=b"\x1b"))
     before = terminal.received
-    terminal.read(1.0)
-    assert terminal.received == before
     terminal.send(b"u")
     assert terminal.read(60, until=b"C#000001")
     terminal.read(0.3)

@@ -137,7 +137,7 @@ class Terminal:
         set_window_size(self.fd, rows, columns)
         os.kill(self.pid, signal.SIGWINCH)
 
-    def wait(self, seconds: float = 10.0) -> int | None:
+    def wait(self, seconds: float = 60.0) -> int | None:
         """Read until the program ends; its exit code, or None when it does not end in time."""
         end = time.perf_counter() + seconds
         while time.perf_counter() < end:

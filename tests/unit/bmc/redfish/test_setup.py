@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
-
 import pytest
 
 from plasmatui.bmc.controller import BmcError
@@ -21,6 +19,7 @@ from plasmatui.model.words import Power
 from plasmatui.offline.discovery import Found, log_on
 from plasmatui.remote.tunnels import Tunnels
 from plasmatui.report.bios import bios_lines
+from tests.unit.bmc.conftest import until
 from tests.unit.bmc.redfish.stub import PASSWORD, SYSTEM, USER, error
 from tests.unit.watch.sources import sshd as servers
 
@@ -170,7 +169,8 @@ async def test_redfish_goes_through_the_jump_host(stub, certificate, tmp_path, m
     try:
         assert await bmc.power() is Power.OFF
         jump.drop()
-        await asyncio.sleep(0.2)
+        (master,) = tunnels._opener._jumps._sockets.values()
+        await until(lambda: not master.exists() and all(each.poll() is not None for each in tunnels._programs))
         assert await bmc.power() is Power.OFF
         assert (set(asked), jump.connections) == ({"bmc.invalid"}, 2)
     finally:

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import itertools
 import re
-import time
 import tracemalloc
-from collections.abc import Callable
+from types import SimpleNamespace
 
 import pytest
 from hypothesis import given, settings
@@ -211,36 +211,21 @@ async def test_bad_patterns_are_refused(text: str) -> None:
         await store.tail(1, LineFilter(include=TextMatch(text, regex=True)))
 
 
-async def stalls(work: Callable[[], object]) -> tuple[object, float]:
-    """What a coroutine gives, and the longest CPU time that it held up the loop, in seconds, but for the worst few."""
-    gaps: list[float] = []
-    stop = asyncio.Event()
-
-    async def watch() -> None:
-        last = time.thread_time()
-        while not stop.is_set():
-            await asyncio.sleep(0)
-            now = time.thread_time()
-            gaps.append(now - last)
-            last = now
-
-    watcher = asyncio.create_task(watch(), name="watch")
-    result = await work()  # type: ignore[misc]
-    stop.set()
-    await watcher
-    return result, sorted(gaps)[-3] if len(gaps) > 10 else 0.0
-
-
-async def test_a_filter_over_much_leaves_the_loop_free() -> None:
+async def test_a_filter_over_much_leaves_the_loop_free(monkeypatch: pytest.MonkeyPatch) -> None:
+    slices = itertools.count(0, 0.001)  # each takes a millisecond, on any host
+    monkeypatch.setattr("plasmatui.watch.lines.store.time", SimpleNamespace(perf_counter=lambda: next(slices)))
     store = LineStore(cap=1 << 30)
     store.add_source("kea", "dhcp")
     for turn in range(100):
         store.append("kea", many(turn * 2000 + 1, 2000), 1e9)
     for text, expected in (("error", 200), (r"34:(0a|0b) .*ok", 1560)):
         wanted = LineFilter(include=TextMatch(text, regex=True, ignore_case=False))
-        hits, stall = await stalls(lambda: store.count(wanted, ticks=50))  # noqa: B023 - awaited at once
-        assert abs(hits.total - expected) <= 10  # type: ignore[attr-defined]
-        assert stall < 0.02
+        counting, turns = asyncio.create_task(store.count(wanted, ticks=50), name="count"), 0
+        while not counting.done():
+            await asyncio.sleep(0)
+            turns += 1
+        assert abs(counting.result().total - expected) <= 10
+        assert turns > 10
     task = asyncio.create_task(store.count(LineFilter(include=TextMatch("nothing like it"))), name="count")
     await asyncio.sleep(0)
     task.cancel()
