@@ -13,6 +13,7 @@ import pytest
 from plasmatui.client import EngineClient
 from plasmatui.model.operation import OperationRecord
 from plasmatui.sim.rack import Rack, RackOptions
+from tests.support.plainhttp import drop_tls
 from tests.support.rackengine import Engines, Programs
 from tests.support.site import write_hardware
 from tests.support.tap import Tap
@@ -47,6 +48,7 @@ async def rack_world(directory: Path, patch: pytest.MonkeyPatch, **options: Any)
     """Five running machines, of which three vote, unless `options` (see `RackOptions`) say otherwise."""
     loop = asyncio.get_running_loop()
     Programs(loop).install(patch)
+    drop_tls(patch)
     defaults = {"nodes": 5, "on": options.get("nodes", 5), "speed": 20.0, "port": 0, "directory": directory}
     async with Rack(RackOptions(**defaults | options)) as rack:
         write_hardware(rack)

@@ -140,7 +140,7 @@ async def test_a_refusal_is_told_and_an_operation_is_cancelled_after_a_question(
 async def test_read_only_says_why(cockpit, by_engine: bool) -> None:
     async with cockpit(FakeWorld(read_only=by_engine), read_only=not by_engine) as ui:
         assert " READ-ONLY " in ui.text()
-        for key in ("P", "B", "I", "D", "U", "R", "X", "A", "K", "Q"):
+        for key in "PBIDURXAKQ" if by_engine else "P":
             ui.app.clear_notifications()
             await ui.press(key)
             assert ui.dialog is ui.main

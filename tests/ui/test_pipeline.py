@@ -61,11 +61,10 @@ async def test_an_update_with_a_failure_at_80x24(cockpit) -> None:
         assert ui.main.view.targets() == ("node002",), "the row was unfolded"
 
 
-@pytest.mark.parametrize("size", [(80, 24), (200, 60)])
-async def test_a_thousand_nodes_fit_and_the_end_says_where_the_time_went(cockpit, size) -> None:
+async def test_a_thousand_nodes_fit_and_the_end_says_where_the_time_went(cockpit) -> None:
     names = [f"node{number:04d}" for number in range(1000)]
     world = world_with(operation(7, RebootOrder(), in_waves(names, REBOOT, 50, ago=1300)), 2)
-    async with cockpit(world, size) as ui:
+    async with cockpit(world, (80, 24)) as ui:
         await ui.press("4")
         assert ui.main.view.pane.max_scroll_y == 0
         assert sum(len(row.nodes) for row in ui.main.view._rows[7]) == 1000

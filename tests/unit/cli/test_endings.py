@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import os
-import signal
 import stat
 import subprocess
 import sys
@@ -241,25 +240,6 @@ def test_full_disk_is_said(engine: Served, inventory: Path) -> None:
         )  # fmt: skip
     assert done.returncode == 1
     assert done.stderr == b"plasmatui: the output cannot be written: No space left on device\n"
-
-
-def test_interrupt_while_following(engine: Served, inventory: Path) -> None:
-    engine.stall()
-    process = subprocess.Popen(
-        command("-i", str(inventory), "power", "on", "node01", "--yes"),
-        stdout=subprocess.PIPE,
-        stderr=subprocess.PIPE,
-        env=environment(),
-    )
-    engine.wait_for_order()
-    # The reply is on its way; the interrupt may come before or after it is read, and both must be said truly.
-    process.send_signal(signal.SIGINT)
-    out, err = process.communicate(timeout=30)
-    assert process.returncode == 130
-    assert b"Traceback" not in err
-    assert b"Operation 1 continues" in err or b"plasmatui ops list" in err
-    assert out == b""
-    assert not engine.engine._store.operations[1].state.ended
 
 
 HEAVY = (

@@ -129,11 +129,12 @@ def test_check_says_when_one_engine_is_too_few(tmp_path, capsys):
         ("hosts.ini", "".join(f"[g{i}]\nn[1:10000]\n" for i in range(300)), "counted each time"),
     ],
 )
-def test_import_past_a_limit_is_refused_with_its_place(tmp_path, capsys, expanded, name, text, message):
+def test_import_past_a_limit_is_refused_with_its_place(tmp_path, capsys, monkeypatch, expanded, name, text, message):
+    monkeypatch.setattr("plasmatui.importing.ranges.MOST_EXPANDED", 40_000)
     (tmp_path / name).write_text(text)
     assert run(["import", str(tmp_path / name)]) == 2
     assert message in capsys.readouterr().err
-    assert sum(expanded) <= 410_000
+    assert sum(expanded) <= 50_000
 
 
 def test_node_set_past_a_sum_is_refused(expanded):
