@@ -8,6 +8,7 @@ import pytest
 from plasmatui.model import wire
 from plasmatui.model.operation import ProvisionOrder, ReprovisionOrder
 from plasmatui.model.words import Lifecycle, OperationState
+from plasmatui.sim.host.shell import Call
 from tests.support.operator import Operator, node_of, told
 from tests.support.quicksite import quick_site
 from tests.support.site import Site, wait_for
@@ -111,3 +112,20 @@ def test_each_failure_has_its_finding_and_a_further_try_works() -> None:
         again = operator.ended(reply.operation.number)
         assert again.state is DONE, told(again)
         assert {node: wipes(rack, node) for node in FAULTS} == dict.fromkeys(FAULTS, 1), "nothing is wiped twice"
+
+
+def test_an_installer_that_reports_success_without_a_boot_loader_has_failed(monkeypatch) -> None:
+    say = Call.say
+
+    def with_warning(call: Call, *lines: str) -> None:
+        say(call, *lines)
+        if lines == ("installing the boot loader...",):
+            say(call, "Warning: do not know how to make this configuration bootable; please enable a boot loader.")
+
+    monkeypatch.setattr(Call, "say", with_warning)
+    with quick_site(nodes=4, on=3) as rack:
+        rack.engine()
+        rack.consoles_open(4)
+        (part,) = Operator(rack).run(ProvisionOrder(), "node04").nodes
+        assert (part.state, part.error, part.steps[-1].id) == (FAILED, "bootloader-failed", "install")
+        assert "enables no boot loader" in part.message
