@@ -79,7 +79,7 @@ def _order_named(name: str) -> click.Command | None:
 @click.option(
     "-i", "--inventory", type=click.Path(path_type=Path), metavar="FILE", help=help_.OPTIONS["-i, --inventory FILE"]
 )
-@click.option("--sim", type=click.IntRange(1, 4000), metavar="[N]", help=help_.OPTIONS["--sim [N]"])
+@click.option("--sim", type=click.IntRange(1, 5000), metavar="[N]", help=help_.OPTIONS["--sim [N]"])
 @click.option("--read-only", is_flag=True, help=help_.OPTIONS["--read-only"])
 @click.option("--theme", metavar="NAME", help=help_.OPTIONS["--theme NAME"])
 @click.option("--ascii", "ascii_only", is_flag=True, help=help_.OPTIONS["--ascii"])

@@ -36,7 +36,7 @@ from plasmatui.sim.servers.tls import Authority
 
 HOUSEKEEPING = 1.0
 SOCKET_PATH_LIMIT = 107  # bytes, unix(7)
-MAX_NODES = 4000
+MAX_NODES = 5000
 
 
 @dataclass(frozen=True)
@@ -44,7 +44,7 @@ class RackOptions:
     """Options of a rack.
 
     Attributes:
-        nodes: number of machines, 1 to 4000.
+        nodes: number of machines, 1 to 5000.
         seed: the same seed gives the same machines, serial numbers and timing.
         speed: machine seconds per second. BMC protocol timers are not scaled.
         redfish: number of machines, counted from the last, with a Redfish BMC (and IPMI for the console).

@@ -32,7 +32,7 @@ def _list_faults(context: click.Context, _option: click.Parameter, wanted: bool)
 
 @click.command()
 @click.option(
-    "--nodes", type=click.IntRange(1, 4000), metavar="N", default=12, show_default=True, help="Machines in the rack."
+    "--nodes", type=click.IntRange(1, 5000), metavar="N", default=12, show_default=True, help="Machines in the rack."
 )
 @click.option("--seed", type=int, default=1, show_default=True, help="The same seed gives the same machines.")
 @click.option(
