@@ -18,6 +18,9 @@ from plasmatui.model.words import OperationState
 from plasmatui.report.operation import doing, foremost
 from plasmatui.report.pipeline import time_left
 
+REDRAW_INTERVAL = 0.02
+"""Seconds between two live lines for each 100 nodes, because the time left is calculated from all nodes."""
+
 
 async def follow(watcher: Watcher, record: OperationRecord, *, unattended: bool = False) -> OperationRecord:
     """Wait until the operation has ended, with a live line on a terminal. Return its last record. Held nodes, and
@@ -31,6 +34,7 @@ async def follow(watcher: Watcher, record: OperationRecord, *, unattended: bool 
     """
     live = LiveLine()
     printed: set[str] = set()
+    redraw_at = 0.0
     # A push may have overtaken the reply's reader: what is kept already is as new or newer.
     current: OperationRecord = watcher.operations.setdefault(record.number, record)
     for text in waits(record):
@@ -42,7 +46,9 @@ async def follow(watcher: Watcher, record: OperationRecord, *, unattended: bool 
                 note(text)
             if unattended:
                 await _decline(watcher, current)
-            live.show(progress(current))
+            if time.monotonic() >= redraw_at:
+                live.show(progress(current))
+                redraw_at = time.monotonic() + len(current.nodes) // 100 * REDRAW_INTERVAL
             await watcher.wait(1.0)
             current = watcher.operations[record.number]
     except EngineUnreachableError as error:
