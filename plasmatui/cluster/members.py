@@ -8,7 +8,7 @@ from dataclasses import replace
 from typing import Final
 from urllib.parse import quote
 
-from plasmatui.cluster.clients import Answer, ClusterClients, refusal
+from plasmatui.cluster.clients import LIST_LIMIT, Answer, ClusterClients, refusal
 from plasmatui.cluster.errors import REJECTED, SILENT, ServiceError, sorted_out
 from plasmatui.cluster.raft import Member, RaftGroup, View, agreed, node_of
 from plasmatui.cluster.shapes import Json, flag, mapping, records, text, usable_id
@@ -51,7 +51,7 @@ async def read_view(clients: ClusterClients, node: str, name: str) -> View:
     Raises:
         ServiceError: it does not answer, or its answer lists no members.
     """
-    answer = await clients.get(node, name, "/admin/cluster/members")
+    answer = await clients.get(node, name, "/admin/cluster/members", body_limit=LIST_LIMIT)
     found = parse_members(answer.body, clients.inventory)
     if found is None:
         raise ServiceError(REJECTED, node, name, "its answer to /admin/cluster/members lists no members")

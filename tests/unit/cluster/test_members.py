@@ -199,6 +199,17 @@ async def test_groups_are_read_from_all_at_once_and_a_dead_member_does_not_hide_
     assert "lists no members" in flaredb.unknown["node01"]
 
 
+async def test_a_group_with_a_thousand_learners_is_read(issuer: Issuer) -> None:
+    learners = [
+        {"id": f"worker{n}", "raft_addr": f"worker{n}.example.com:2380", "status": "healthy", "role": "learner"}
+        for n in range(1000)
+    ]
+    async with rig(issuer, ("chainfire",)) as it:
+        it.answer("chainfire", "GET /admin/cluster/members", {"members": [*RUNBOOK["members"], *learners]})
+        (found,) = await read_groups(it.clients)
+    assert (found.leader, len(found.voters), len(found.members)) == ("node01", 3, 1003)
+
+
 def group(leader: str = "node02") -> RaftGroup:
     return agreed("chainfire", [view(node, leader) for node in ADDRESSES], {})
 
