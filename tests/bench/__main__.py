@@ -17,6 +17,7 @@ from tests.bench import (
     consolepeers,
     consoles,
     emulator,
+    fleet,
     health,
     history,
     large,
@@ -29,6 +30,7 @@ from tests.bench import (
     remote,
     replay,
     screen,
+    service,
     watch,
     workloads,
 )
@@ -39,6 +41,7 @@ BENCHES: dict[str, Callable[[Report], Awaitable[None]]] = {
     "initrds": bootservice.initrds,
     "command": commands.power_status,
     "run": commands.run_action,
+    "systemd": service.run_action,
     "help": commands.start,
     "power": power.driver_alone,
     "dead": power.with_dead_ones,
@@ -68,6 +71,7 @@ BENCHES: dict[str, Callable[[Report], Awaitable[None]]] = {
     "cockpit": cockpit.cockpit,
     "cockpit-keys": cockpit.keys_while_booting,
     "large": large.five_thousand,
+    "fleet": fleet.fleet,
 }
 
 

@@ -11,7 +11,6 @@ import os
 import random
 import socket
 import sys
-import tempfile
 import time
 from collections.abc import AsyncIterator, Callable
 from dataclasses import dataclass
@@ -26,6 +25,7 @@ from plasmatui.paths import EnginePaths, engine_paths
 from tests.bench.rack import BenchRack, rack_process
 from tests.bench.report import Figure, Report, percentile
 from tests.bench.screen import SIDEWAYS
+from tests.bench.used import fill_journal, own_directories
 from tests.support.terminal import Terminal, cpu_seconds, resident_mb
 
 PLAIN = """
@@ -132,7 +132,7 @@ class Watcher:
 
     async def begin(self) -> None:
         self.client.on_changes = self._take
-        snapshot = await self.client.ask(wire.Watch())
+        snapshot = await self.client.ask(wire.Watch(summaries=True))
         assert isinstance(snapshot, wire.Snapshot)
         self.states.update((each.name, each) for each in snapshot.states)
 
@@ -173,9 +173,9 @@ async def keys_while_booting(report: Report) -> None:
 @contextlib.asynccontextmanager
 async def _running(report: Report) -> AsyncIterator[tuple[Cockpit, Watcher]]:
     """Rack, engine and screen, from nothing to everything known."""
-    with tempfile.TemporaryDirectory(prefix="pt-") as state:
-        os.environ.update(XDG_STATE_HOME=f"{state}/state", XDG_RUNTIME_DIR=state, XDG_CONFIG_HOME=f"{state}/config")
+    with own_directories():
         async with rack_process(nodes=NODES, on=NODES - BOOTING, speed=4.0) as rack:
+            await fill_journal(rack.inventory)
             command = [sys.executable, "-m", "plasmatui", "-i", str(rack.inventory)]
             with (
                 Terminal([sys.executable, "-c", PLAIN], rows=ROWS, columns=COLUMNS) as plain,

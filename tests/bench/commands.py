@@ -16,6 +16,7 @@ from plasmatui.paths import engine_paths
 from plasmatui.paths.lock import holder
 from tests.bench.rack import rack_process
 from tests.bench.report import Figure, Report, median, own_cpu
+from tests.bench.used import fill_journal, own_directories
 from tests.support.terminal import cpu_seconds
 
 PROGRAM = str(Path(sys.executable).with_name("plasmatui"))
@@ -59,8 +60,10 @@ async def power_status(report: Report) -> None:
     if shutil.which("ipmipower") is None:
         return
     for size in POWER_GOALS:
-        async with rack_process(nodes=size, on=0) as rack:
-            await asyncio.to_thread(_power_status, report, rack, size)
+        with own_directories():
+            async with rack_process(nodes=size, on=0) as rack:
+                await fill_journal(rack.inventory)
+                await asyncio.to_thread(_power_status, report, rack, size)
 
 
 def _power_status(report, rack, size):
@@ -85,28 +88,34 @@ def _power_status(report, rack, size):
     report.add(Figure(f"{name}, no engine yet", cold, "ms", beside, "ipmipower", COLD_GOALS[size], True, "CPU"))
 
 
-async def run_action(report: Report) -> None:
-    """The CPU time that each further node adds to `run` of `echo`, in all processes, beside pdsh."""
-    await asyncio.to_thread(_run_action, report)
+async def run_action(report: Report, helper: int = 0) -> None:
+    """The CPU time that each further node adds to `run` of `echo`, in all processes, beside pdsh.
+
+    `helper`: the id of another process whose time counts, such as systemd.
+    """
+    await asyncio.to_thread(_run_action, report, helper)
 
 
-def _run_action(report):
-    with tempfile.TemporaryDirectory(prefix="pt-") as directory:
+def _run_action(report, helper):
+    with own_directories() as directory:
         inventory = Path(directory, "inventory.yaml")
         inventory.write_text(
             "version: 1\ncluster: {name: lab}\nactions: {hello: {command: [echo, 'hello {node}'], disruptive: false}}\n"
             f"nodes: {{'node[000-{RUN_NODES}]': {{}}}}\n"
         )
+        asyncio.run(fill_journal(inventory))
         ours = f'{PROGRAM} -i {inventory} run hello "$0" -y; code=$?; {PROGRAM} -i {inventory} engine stop; exit $code'
         # pdsh closes every possible descriptor for each node.
         peer = 'ulimit -n 1024; pdsh -R exec -f 16 -w "$0" echo hello %h'
 
+        def used():
+            return own_cpu(RUSAGE_CHILDREN) + (cpu_seconds(helper) if helper else 0)
+
         def cpu(script, nodes):
-            before = own_cpu(RUSAGE_CHILDREN)
-            more = {"XDG_STATE_HOME": directory, "XDG_RUNTIME_DIR": directory}
+            before = used()
             command = [sys.executable, "-c", _WITH_ORPHANS, "sh", "-c", script, nodes]
-            subprocess.run(command, capture_output=True, check=True, timeout=300, env=os.environ | more)
-            return own_cpu(RUSAGE_CHILDREN) - before
+            subprocess.run(command, capture_output=True, check=True, timeout=300)
+            return used() - before
 
         mine, theirs = (
             median([cpu(script, f"node[000-{RUN_NODES}]") - cpu(script, "node000") for _ in range(3)]) / RUN_NODES

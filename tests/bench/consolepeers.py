@@ -5,30 +5,22 @@ import contextlib
 import os
 import socket
 import subprocess
-import tempfile
 import time
 from pathlib import Path
 
-from plasmatui.client import connect_or_start
 from plasmatui.paths import engine_paths
 from plasmatui.sim.machine.identity import node_name
 from tests.bench.consolelogs import BOOT_LINES, write_consoles
 from tests.bench.consoles import LINE_RATE, check_lines, set_faults, stop_engine
 from tests.bench.rack import rack_process
 from tests.bench.report import Figure, Report
+from tests.bench.used import own_directories, used_engine
 from tests.support.terminal import Terminal, cpu_seconds
 
 TCP_CONSOLES, SOL_CONSOLES = 16, 6
 PACKET = LINE_RATE // 100
 WARM, MEASURED = 3, 8
 """Seconds."""
-
-
-@contextlib.contextmanager
-def own_directories():
-    with tempfile.TemporaryDirectory(prefix="pt-") as name:
-        os.environ.update(XDG_STATE_HOME=f"{name}/state", XDG_RUNTIME_DIR=name)
-        yield Path(name)
 
 
 def recorded(inventory):
@@ -60,7 +52,7 @@ async def tcp(report: Report) -> None:
             "/usr/sbin/conserver", *options, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL
         )
         try:
-            client = await connect_or_start(inventory, kind="cli")
+            client = await used_engine(inventory)
             try:
                 paths = write_consoles(root / "texts", TCP_CONSOLES, TCP_CONSOLES * BOOT_LINES * 2)
                 costs = await asyncio.to_thread(_send, stack, servers, paths, client.welcome.pid, peer.pid)
@@ -103,7 +95,7 @@ async def sol(report: Report) -> None:
         async with rack_process(**options) as ours, rack_process(**options) as theirs:
             login = ("/usr/sbin/ipmiconsole", "-u", "admin", "-p", "password", "-h")
             peers = [stack.enter_context(Terminal([*login, host])) for host in theirs.hosts.split(",")]
-            client = await connect_or_start(ours.inventory, kind="cli")
+            client = await used_engine(ours.inventory)
 
             async def used_after(seconds):
                 await asyncio.gather(*(asyncio.to_thread(peer.read, seconds) for peer in peers))

@@ -3,43 +3,42 @@
 from __future__ import annotations
 
 import asyncio
-import os
 import re
-import tempfile
 import time
 from pathlib import Path
 
 from plasmatui.bmc.ipmi.controller import IpmiController
-from plasmatui.client import EngineClient, connect_or_start
+from plasmatui.client import EngineClient
 from plasmatui.model import wire
 from plasmatui.model.words import ConsoleStatus
 from plasmatui.paths import engine_paths
 from plasmatui.sim.machine.identity import node_name
 from tests.bench.rack import BenchRack, rack_process
 from tests.bench.report import Figure, Report, median, percentile
+from tests.bench.used import own_directories, used_engine
 from tests.support.terminal import cpu_seconds
 
 LINE_RATE = 11520
 """Bytes per second of a serial line at 115200 baud."""
 
+CASES = ((1, ""), (16, ""), (64, ""), (64, "bmc-loss=0.03"))
 SECONDS = 10.0
 _LINE = re.compile(rb"(\d{12}) the quick brown fox jumps over the lazy dog 0123456789\r\n")
 
 
-async def line_rate(report: Report) -> None:
+async def line_rate(report: Report, cases=CASES) -> None:
     """1, 16 and 64 consoles at line rate, then 64 with 3 % of all packets lost."""
-    for count, faults in ((1, ""), (16, ""), (64, ""), (64, "bmc-loss=0.03")):
+    for count, faults in cases:
         await _line_rate(report, count, faults)
 
 
 async def _line_rate(report: Report, count: int, fault: str) -> None:
     names = [node_name(index, count) for index in range(count)]
-    with tempfile.TemporaryDirectory(prefix="pt-") as state:
-        os.environ.update(XDG_STATE_HOME=f"{state}/state", XDG_RUNTIME_DIR=state)
+    with own_directories():
         async with rack_process(nodes=count, on=count, speed=1000, console_rate=LINE_RATE) as rack:
             if fault:
                 await set_faults(rack, names, fault)
-            client = await connect_or_start(rack.inventory, kind="cli")
+            client = await used_engine(rack.inventory)
             try:
                 cpu, seconds, taken = await _watch(client, count)
             finally:
@@ -66,7 +65,7 @@ async def _watch(client: EngineClient, count: int) -> tuple[float, float, int]:
     """The engine's CPU seconds while every console is open, over how many seconds, and the bytes that came."""
     async with asyncio.timeout(60):
         while True:
-            snapshot = await client.ask(wire.Watch())
+            snapshot = await client.ask(wire.Watch(summaries=True))
             assert isinstance(snapshot, wire.Snapshot)
             if sum(state.console.status is ConsoleStatus.OPEN for state in snapshot.states) == count:
                 break
@@ -78,7 +77,7 @@ async def _watch(client: EngineClient, count: int) -> tuple[float, float, int]:
 
 
 async def _received(client: EngineClient) -> int:
-    snapshot = await client.ask(wire.Watch())
+    snapshot = await client.ask(wire.Watch(summaries=True))
     assert isinstance(snapshot, wire.Snapshot)
     return sum(state.console.end for state in snapshot.states)
 

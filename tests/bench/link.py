@@ -4,12 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import os
 import sys
-import tempfile
 import time
 
-from plasmatui.client import EngineUnreachableError, connect_or_start
+from plasmatui.client import EngineUnreachableError
 from plasmatui.model import wire
 from plasmatui.model.operation import BootOrder, Pace
 from plasmatui.model.words import ConsoleStatus, Health
@@ -17,6 +15,7 @@ from tests.bench.cockpit import Watcher
 from tests.bench.rack import rack_process
 from tests.bench.report import Figure, Report, percentile
 from tests.bench.screen import keys
+from tests.bench.used import own_directories, used_engine
 from tests.support.terminal import Terminal, cpu_seconds
 
 NODES, ON, BOOTING = 200, 40, 16
@@ -27,11 +26,10 @@ LIMIT = 180.0
 
 async def bad_link(report: Report) -> None:
     """A real engine and a simulated rack of 200 nodes; a terminal of 120x40 at 256 kbit/s and 150 ms."""
-    with tempfile.TemporaryDirectory(prefix="pt-") as state:
-        os.environ.update(XDG_STATE_HOME=f"{state}/state", XDG_RUNTIME_DIR=state, XDG_CONFIG_HOME=f"{state}/config")
+    with own_directories():
         async with (
             rack_process(nodes=NODES, on=ON, speed=1.0) as rack,
-            await connect_or_start(rack.inventory, kind="cli") as client,
+            await used_engine(rack.inventory) as client,
         ):
             try:
                 watcher = Watcher(client)

@@ -2,7 +2,8 @@
 
     python -m tests.bench.load_engine INVENTORY NODES UPDATES_PER_SECOND [CONSOLE_BYTES_PER_SECOND [LOG_LINES]]
 
-It listens where the engine of INVENTORY would, prints "ready", and goes on until its standard input ends.
+It listens where the engine of INVENTORY would, prints "ready", and goes on until its standard input ends. A real engine
+cannot do this job: the screen needs a steady, chosen rate of changes, whose cost is not in the figure.
 """
 
 from __future__ import annotations

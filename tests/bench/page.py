@@ -1,6 +1,7 @@
-"""Run the benches of docs/performance.md, and write its table anew: `python -m tests.bench.page`.
+"""Run the benches of docs/performance.md, and write their rows anew: `python -m tests.bench.page [BENCH ...]`.
 
-All figures of the page then come from one run, on the machine and under the load that it names.
+The page is written after each bench. The rows of benches that were not chosen, or that failed, stay as they are. Each
+bench has its peers or yardsticks from its own run, and names the load under which it began.
 """
 
 from __future__ import annotations
@@ -11,74 +12,78 @@ import platform
 import re
 import subprocess
 import sys
+import time
 import traceback
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
-from tests.bench import cockpit, replay
+from tests.bench import cockpit, consoles, replay
 from tests.bench.__main__ import BENCHES, cancel_on_signals
 from tests.bench.report import Figure, Report, child_cpu, median
 
 PAGE = Path(__file__).parents[2] / "docs/performance.md"
+HEAD = "| Bench (load) | Measured | plasmatui | Beside it | Ratio |\n|---|---|---|---|---|\n"
 COCKPIT = "cockpit of 1000 nodes"
 
 ROWS = {
     "command": {
         "power status, 64 BMCs, engine running": "`power status`, 64 BMCs, engine running",
-        "power status, 64 BMCs, no engine yet": "the same, engine not running: CPU time",
+        "power status, 64 BMCs, no engine yet": "no engine: CPU",
         "power status, 1000 BMCs, engine running": "`power status`, 1000 BMCs, engine running",
-        "power status, 1000 BMCs, no engine yet": "the same, engine not running: CPU time",
+        "power status, 1000 BMCs, no engine yet": "no engine: CPU",
     },
-    "run": {"run of echo: CPU per node": "`run` of `echo`: CPU time for each node"},
+    "run": {"run of echo: CPU per node": "`run` of `echo`: CPU per node"},
+    "systemd": {"under systemd, run of echo: CPU per node": "the same as a service"},
     "help": {
-        "--help, CPU": "`--help`: CPU time",
-        "completion among 1000 nodes, CPU": "complete a name among 1000 nodes: CPU time",
+        "--help, CPU": "`--help`: CPU",
+        "completion among 1000 nodes, CPU": "complete one of 1000 names: CPU",
     },
-    "start": {"start to first frame, CPU": "open the screen, engine running: CPU time"},
+    "start": {"start to first frame, CPU": "open the screen, engine running: CPU"},
     "cockpit": {
-        f"{COCKPIT}: to the power of all nodes": "1000 nodes: from the engine's start until all power states are known",
+        f"{COCKPIT}: to the power of all nodes": "1000 nodes: start until all power states are known",
         f"{COCKPIT}, at rest: engine": "at rest: engine's CPU",
         f"{COCKPIT}, at rest: engine's memory": "at rest: engine's memory",
         f"{COCKPIT}, at rest: key to paint p99": "at rest: key to paint",
-        f"{COCKPIT}, 200 boot at once: engine": "200 of them boot: engine's CPU",
-        f"{COCKPIT}, 200 boot at once: engine's memory": "200 of them boot: engine's memory",
-        f"{COCKPIT}, 200 boot at once: key to paint p99": "200 of them boot: key to paint",
+        f"{COCKPIT}, 200 boot at once: engine": "200 boot: engine's CPU",
+        f"{COCKPIT}, 200 boot at once: engine's memory": "200 boot: engine's memory",
+        f"{COCKPIT}, 200 boot at once: key to paint p99": "200 boot: key to paint",
     },
     "bad-link": {
         "the 13 keys of :mark node005": "200 nodes at 120x40: output for typing `:mark node005`",
-        "a change of view at 120x40, the dearest": "output for a change of view, at most",
+        "a change of view at 120x40, the dearest": "a change of view, at most",
         "key at 256 kbit/s and 150 ms while 16 nodes boot: p99": "key to paint at 256 kbit/s while 16 nodes boot",
     },
-    "tcp": {"16 TCP consoles: CPU per MB": "16 TCP consoles at full rate: CPU time per MB"},
-    "sol": {"6 SOL consoles, 3 % loss: CPU per MB": "6 SOL consoles, 3 % packet loss: CPU time per MB"},
+    "tcp": {"16 TCP consoles: CPU per MB": "16 TCP consoles at full rate: CPU per MB"},
+    "sol": {"6 SOL consoles, 3 % loss: CPU per MB": "6 SOL consoles, 3 % packet loss: CPU per MB"},
     "consoles": {
         "64 consoles at 11.5 kB/s, 3 % loss: engine's CPU": "64 of them, with no line lost: engine's CPU",
     },
     "replay": {
-        "replay of 1 M lines, 100 machines": "`replay` of a million log lines of 100 machines",
-        "replay of 1 M lines, 100 machines: memory": "the same: memory",
-        "replay of 1 M lines, 100 machines: CPU of a second run": "the same files again: CPU time",
+        "replay of 1 M lines, 100 machines": "a million log lines of 100 machines",
+        "replay of 1 M lines, 100 machines: memory": "memory",
+        "replay of 1 M lines, 100 machines: CPU of a second run": "the same files again: CPU",
     },
-    "replay-console": {"replay of 1 M console lines: CPU": "`replay` of a million console lines: CPU time"},
-    "kubernetes": {"CPU of one poll, 1000 nodes and 1900 pods": "poll Kubernetes, 1000 nodes and 1900 pods: CPU time"},
+    "replay-console": {"replay of 1 M console lines: CPU": "a million console lines: CPU"},
+    "kubernetes": {"CPU of one poll, 1000 nodes and 1900 pods": "poll 1000 nodes and 1900 pods: CPU"},
     "updates": {
-        "update of 1000 nodes: CPU for each": "update of 1000 nodes on a used journal, for each node: CPU time",
-        "update of 1000 nodes: written for each": "the same: written",
-        "update of 1000 nodes: sent for each": "the same: sent to a client",
+        "update of 1000 nodes: CPU for each": "update of 1000 nodes, per node: CPU",
+        "update of 1000 nodes: written for each": "written",
+        "update of 1000 nodes: sent for each": "sent to a client",
     },
     "year": {
-        "after 365 days: memory": "after a year of daily updates of 100 nodes: memory",
-        "after 365 days: disk": "the same: disk, with reduced limits",
-        "after 365 days: CPU of start": "the same: the engine's start, CPU time",
-        "after 365 days: CPU of nodes": "the same: `nodes`, CPU time",
+        "after 365 days: memory": "a year of daily updates of 100 nodes: memory",
+        "after 365 days: disk": "disk",
+        "after 365 days: CPU of start": "the engine's start: CPU",
+        "after 365 days: CPU of nodes": "`nodes`: CPU",
     },
-    "initrds": {"300 MB to 64 clients: CPU time": "`serve` sends 300 MB to each of 64 clients: CPU time"},
+    "initrds": {"300 MB to 64 clients: CPU time": "`serve` sends 300 MB to each of 64 clients: CPU"},
 }
 """By bench: the name of a figure, and its words on the page."""
 
 SHORTER = {
     "cockpit": partial(cockpit.cockpit, storms=False),
+    "consoles": partial(consoles.line_rate, cases=consoles.CASES[-1:]),
     "replay": partial(replay.large_logs, racks=replay.RACKS[:1]),
 }
 """Long benches without the parts that have no row."""
@@ -102,9 +107,9 @@ def yardsticks() -> dict[str, tuple[str, float]]:
     return {
         "s": ("yardstick", seconds),
         "ms": ("yardstick", seconds * 1000),
-        "%": ("yardstick every 10 s", seconds * 10),
+        "%": ("yardstick per 10 s", seconds * 10),
         "MB": ("bare Python", kilobytes / 1024),
-        "B": ("a byte for each cell", CELLS),
+        "B": ("a byte per cell", CELLS),
     }
 
 
@@ -118,40 +123,51 @@ def amount(value: float, unit: str) -> str:
     return f"{float(f'{value:.3g}'):,g} {unit}"
 
 
-def table(figures: dict[str, Figure]) -> str:
-    lines = ["| Bench | Measured | plasmatui | Beside it | Ratio |", "|---|---|---|---|---|"]
-    for bench, rows in ROWS.items():
-        for index, (name, words) in enumerate(rows.items()):
-            if (figure := figures.get(name)) is None:
-                print(f"not measured, so left out: {name}")  # noqa: T201
-                continue
-            peer = f"{figure.beside}: {amount(figure.reference, figure.unit)}" if figure.ratio else ""
-            ratio = f"{float(f'{figure.ratio:.2g}'):g}" if figure.ratio else ""
-            cells = ("" if index else f"`{bench}`", words, amount(figure.value, figure.unit), peer, ratio)
-            lines.append(f"| {' | '.join(cells)} |".replace("|  ", "| "))
-    return "\n".join(lines) + "\n"
+def rows_of(bench: str, figures: dict[str, Figure], load: float) -> str:
+    """Return the lines of a bench. Raises ValueError if a figure is missing, or has nothing beside it."""
+    lines = []
+    for name, words in ROWS[bench].items():
+        if (figure := figures.get(name)) is None or not figure.ratio:
+            raise ValueError(f"{bench}: not measured, or with nothing beside it: {name}")
+        first = "" if lines else f" `{bench}` ({load:.1f})"
+        peer, ratio = f"{figure.beside}: {amount(figure.reference, figure.unit)}", float(f"{figure.ratio:.2g}")
+        lines.append(f"|{first} | {words} | {amount(figure.value, figure.unit)} | {peer} | {ratio:g} |\n")
+    return "".join(lines)
 
 
-async def measure() -> str:
-    """Return the section of the page: the machine, and the table."""
+def with_rows(page: str, bench: str, rows: str) -> str:
+    """Return the page with these rows for a bench. The other benches keep theirs."""
+    before, head, rest = page.partition(HEAD)
+    table = re.match(r"(?:\|.*\n)*", rest)[0]
+    kept = {found[1]: found[0] for found in re.finditer(r"(?m)^\| `([\w-]+)`.*\n(?:\| \|.*\n)*", table)}
+    kept[bench] = rows
+    machine = f"On {os.cpu_count()} cores with Python {platform.python_version()}."
+    before = re.sub(r"On \d+ cores with Python [\d.]+\.", machine, before)
+    return before + head + "".join(kept.get(each, "") for each in ROWS) + rest.removeprefix(table)
+
+
+async def measure(benches: list[str]) -> int:
+    """Run the benches, and return the exit code."""
     cancel_on_signals()
-    figures, loads = {}, []
-    for bench in ROWS:
-        loads.append(os.getloadavg()[0])
-        report = Report()
+    failed = []
+    for bench in benches:
+        load, begin, report = os.getloadavg()[0], time.monotonic(), Report()
         try:
             await (BENCHES | SHORTER)[bench](report)
-        except Exception:  # its rows are left out, and named; the others are kept
+            sticks = await asyncio.to_thread(yardsticks)
+            rows = rows_of(bench, {figure.name: beside_yardstick(figure, sticks) for figure in report.figures}, load)
+        except Exception:  # the other benches still run
             traceback.print_exc()
-        sticks = await asyncio.to_thread(yardsticks)
-        figures |= {figure.name: beside_yardstick(figure, sticks) for figure in report.figures}
-    machine = (
-        f"One run on {os.cpu_count()} cores with Python {platform.python_version()}. "
-        f"The median load between the benches was {median(loads):.1f}."
-    )
-    return f"## Figures\n\n{machine}\n\n{table(figures)}\n"
+            failed.append(bench)
+        else:
+            PAGE.write_text(with_rows(PAGE.read_text(), bench, rows))
+        print(f"-- {bench}: {time.monotonic() - begin:.0f} s", flush=True)  # noqa: T201
+    if failed:
+        print(f"failed, so their rows are the old ones: {' '.join(failed)}")  # noqa: T201
+    return 1 if failed else 0
 
 
 if __name__ == "__main__":
-    section = asyncio.run(measure())
-    PAGE.write_text(re.sub(r"(?ms)^## Figures\n.*?(?=^## )", lambda _: section, PAGE.read_text()))
+    if unknown := [name for name in sys.argv[1:] if name not in ROWS]:
+        sys.exit(f"the page has no bench {', '.join(unknown)}; it has {', '.join(ROWS)}")
+    sys.exit(asyncio.run(measure(sys.argv[1:] or list(ROWS))))

@@ -15,7 +15,9 @@ from pathlib import Path
 
 from plasmatui.paths import engine_paths
 from plasmatui.ui.state.keeping import Kept, write
+from tests.bench.consoles import stop_engine
 from tests.bench.report import Figure, Report, median, percentile
+from tests.bench.used import own_directories, used_engine
 from tests.support.terminal import Terminal, cpu_seconds, resident_mb
 
 HELLO = """
@@ -71,12 +73,19 @@ def cockpit(inventory: Path, *, table: bool = True) -> list[str]:
 
 async def first_frame(report: Report) -> None:
     """From exec to the first frame with nodes, an engine running, beside a hello-world Textual app."""
-    await asyncio.to_thread(_first_frame, report)
+    with own_directories() as directory:
+        inventory = directory / "inventory.yaml"
+        inventory.write_text("version: 1\ncluster: {name: bench}\nnodes: {'node[0001-0064]': {}}\n")
+        client = await used_engine(inventory)
+        try:
+            await asyncio.to_thread(_first_frame, report, inventory)
+        finally:
+            await stop_engine(client)
 
 
-def _first_frame(report: Report) -> None:
+def _first_frame(report: Report, inventory: Path) -> None:
     ours, hello = [], []
-    with fake_engine(64, 0) as inventory, tempfile.TemporaryDirectory(prefix="pt-") as compiled:
+    with tempfile.TemporaryDirectory(prefix="pt-") as compiled:
         # An installed program has compiled modules. The first start makes them and does not count.
         environment = {"PYTHONDONTWRITEBYTECODE": "", "PYTHONPYCACHEPREFIX": compiled}
         for _ in range(STARTS + 1):
