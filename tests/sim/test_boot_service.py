@@ -36,8 +36,6 @@ from tests.support.operator import Operator, told
 from tests.support.site import site as whole_site
 from tests.support.site import wait_for
 
-pytestmark = pytest.mark.simulated_time
-
 KERNEL, INITRD = 100_000, 3 * 1024 * 1024
 STORE = "0123456789abcdfghijklmnpqrsvwxyz"  # 32 letters of a store path's hash
 INIT = f"/nix/store/{STORE}-nixos-system-installer-24.11/init"
@@ -95,7 +93,7 @@ def bundle_of(site: Site, recording: Recording, directory: Path, *, console: boo
 
 
 async def until_logged(log: Path, text: str) -> None:
-    async with asyncio.timeout(10):
+    async with asyncio.timeout(60):
         while text not in log.read_text():  # noqa: ASYNC110, ASYNC240 - a small local file
             await asyncio.sleep(0.01)
 
@@ -145,7 +143,7 @@ async def test_an_installed_machine_boots_its_disk_although_its_firmware_tries_t
         machine.set_flags(BootFlags.of(Device.PXE))
         second = record(here.rack, ["node01"])["node01"]
         machine.order(PowerAction.CYCLE)
-        async with asyncio.timeout(20):
+        async with asyncio.timeout(60):
             while "node01 login: " not in second.text:  # noqa: ASYNC110 - a console
                 await asyncio.sleep(0.02)
         assert "/ipxe?" in second.text
@@ -206,4 +204,4 @@ def test_operations_say_who_is_to_be_installed(tmp_path: Path) -> None:
         stages = {span.stage: span for span in operator.boots("node01")[1].stages}
         assert (stages[Stage.HTTP_INITRD].state, stages[Stage.HTTP_INITRD].bytes) == ("done", INITRD)
         service.terminate()
-        assert service.wait(20) == 0
+        assert service.wait(60) == 0

@@ -49,6 +49,7 @@ class Watched:
         """Look until the cluster has come to it in its own time, as with an election."""
         async with asyncio.timeout(30):
             while not condition():
+                await asyncio.sleep(0.05)
                 await self.look()
 
 

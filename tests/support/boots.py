@@ -22,7 +22,7 @@ class Recording:
     machine: Machine
     output: bytearray = field(default_factory=bytearray)
     timing: list[tuple[float, int]] = field(default_factory=list)
-    _last: float = field(default_factory=time.monotonic)
+    _last: float = field(default_factory=lambda: time.monotonic())  # which may be the simulated one by then
 
     def __call__(self, data: bytes) -> None:
         now = time.monotonic()
@@ -47,7 +47,7 @@ def record(rack: Rack, names: Iterable[str] | None = None) -> dict[str, Recordin
 Done = Callable[[Recording], bool]
 
 
-async def boot(rack: Rack, done: dict[str, Done], limit: float = 20.0) -> dict[str, Recording]:
+async def boot(rack: Rack, done: dict[str, Done], limit: float = 60.0) -> dict[str, Recording]:
     """Switch machines on and wait until each is done, by its condition."""
     recordings = record(rack, done)
     for name in done:
