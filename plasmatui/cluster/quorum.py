@@ -196,13 +196,13 @@ def _untold(
     group: RaftGroup, concerned: frozenset[str], *, bootstrapping: bool = False, restores: bool = False
 ) -> Verdict:
     """Return the verdict for a group that cannot be read."""
+    if bootstrapping:  # silence is expected then, so its causes would only hide what matters
+        return Verdict(True, warnings=(f"{group.name}: there is no cluster yet",))
     if group.readable:
         told = f"{group.name}: {', '.join(group.asked)} lists no voter"
     else:
         causes = "; ".join(f"{node}: {cause}" for node, cause in list(group.unknown.items())[:3])
         told = f"{group.name}: its members cannot be read ({causes or 'there is nobody to ask'})"
-    if bootstrapping:
-        return Verdict(True, warnings=(f"{told}; there is no cluster yet",))
     if not concerned or restores:
         return Verdict(True, warnings=(told,))
     many = "are voters" if len(concerned) > 1 else "is a voter"

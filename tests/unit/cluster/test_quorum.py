@@ -135,7 +135,8 @@ def test_what_cannot_be_read_refuses_voters_of_the_inventory_only() -> None:
 
 def test_a_cluster_that_does_not_exist_yet_does_not_block_its_first_nodes() -> None:
     dark = RaftGroup("chainfire", unknown={"node01": "no connection"})
-    assert verdict([dark], VOTERS, NONE, voters=VOTERS, bootstrapping=True).allowed
+    forming = verdict([dark], VOTERS, NONE, voters=VOTERS, bootstrapping=True)
+    assert (forming.allowed, forming.warnings) == (True, ("chainfire: there is no cluster yet",))
     assert not verdict([dark], VOTERS, NONE, voters=VOTERS).allowed
 
 
