@@ -24,11 +24,11 @@ findings:
   - id: refused
     severity: error
     step_error: true
-    cause: A guard refused the order before anything was changed, usually because a raft group would lose its majority.
+    cause: A guard refused the step, or the node is no longer as the plan saw it. The message says which.
     remedy: >-
-      Wait until the other voters are healthy, or select fewer nodes. `--override-quorum CLUSTER` ignores the guard and
-      may stop the cluster.
-    seen: A guard refuses the step, in the plan or right before the step.
+      Do what the message says. If it names the quorum guard, wait until the other voters are healthy, or select fewer
+      nodes; `--override-quorum CLUSTER` ignores that guard and may stop the cluster.
+    seen: The step is refused, in the plan or right before it begins.
     example:
       - 'chainfire: 2 of 3 voters healthy (node01 in transition); without node02 1 would be left, 2 are needed'
 
