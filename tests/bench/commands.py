@@ -38,10 +38,12 @@ sys.exit(code)
 """Runs a command and waits for the processes that it leaves behind, so that their CPU time counts."""
 
 
-def run(argv, more=None):
+def run(argv, more=None, timeout=120):
     """Seconds, CPU seconds and output of a command."""
     before, cpu = time.perf_counter(), own_cpu(RUSAGE_CHILDREN)
-    done = subprocess.run(argv, capture_output=True, text=True, check=False, timeout=120, env=os.environ | (more or {}))
+    done = subprocess.run(
+        argv, capture_output=True, text=True, check=False, timeout=timeout, env=os.environ | (more or {})
+    )
     return time.perf_counter() - before, own_cpu(RUSAGE_CHILDREN) - cpu, done.stdout
 
 

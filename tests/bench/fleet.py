@@ -12,7 +12,7 @@ import resource
 import time
 from collections.abc import Iterator
 
-from plasmatui.client import connect_or_start
+from plasmatui.client import EngineUnreachableError, connect_or_start
 from plasmatui.model.words import BmcStatus, ConsoleStatus, Health, Power
 from tests.bench.cockpit import Watcher
 from tests.bench.commands import PROGRAM, run
@@ -44,7 +44,11 @@ async def fleet(report: Report) -> None:
 async def _measure(report, rack):
     what, begin = f"fleet of {NODES}", time.perf_counter()
     with _file_limit_of_a_login():
-        client = await connect_or_start(rack.inventory, kind="cli")
+        try:
+            client = await connect_or_start(rack.inventory, kind="cli")
+        except EngineUnreachableError as error:
+            report.add(Figure(f"{what}: first commands that gave up", 1, "", goal=0, note=str(error)))
+            client = await connect_or_start(rack.inventory, kind="cli")
     async with client:
         engine, watcher = client.welcome.pid, Watcher(client)
         await watcher.begin()
@@ -64,8 +68,10 @@ async def _measure(report, rack):
         report.add(Figure(f"{what}: engine's open files", len(os.listdir(f"/proc/{engine}/fd")), ""))
         for command in COMMANDS:
             cpu = cpu_seconds(engine)
-            seconds, own, output = await asyncio.to_thread(run, [PROGRAM, "-i", str(rack.inventory), *command])
-            note = f"CPU: command {own:.1f} s, engine {cpu_seconds(engine) - cpu:.1f} s; {output.splitlines()[-1:]}"
+            seconds, own, output = await asyncio.to_thread(
+                run, [PROGRAM, "-i", str(rack.inventory), *command], timeout=900
+            )
+            note = f"CPU: command {own:.1f} s, engine {cpu_seconds(engine) - cpu:.1f} s; ends with {output[-40:]!r}"
             report.add(Figure(f"{what}: {' '.join(command)}", seconds, "s", note=note))
         for name, count, holds in STAGES:
             report.add(Figure(f"{what}: {name} not known at the end", count - watcher.count(holds), "nodes", goal=0))
