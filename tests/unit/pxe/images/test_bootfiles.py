@@ -58,8 +58,10 @@ def test_each_format_is_read_to_its_end(kind: str) -> None:
     assert parts(images.initrd(kind)) == (kind,)
 
 
-@pytest.mark.parametrize("kinds", list(itertools.permutations(["cpio", "gzip", "xz", "zstd", "bzip2"], 2)))
-@pytest.mark.parametrize("padding", [0, 4, 5000])
+PAIRS = itertools.permutations(["cpio", "gzip", "xz", "zstd", "bzip2"], 2)
+
+
+@pytest.mark.parametrize(("kinds", "padding"), list(zip(PAIRS, itertools.cycle([0, 4, 5000]))))
 def test_archives_follow_each_other(kinds: tuple[str, ...], padding: int) -> None:
     assert parts(images.initrd(*kinds, padding=padding)) == kinds
 

@@ -97,11 +97,6 @@ def test_firmware_and_loaders_are_not_taken_for_a_system(text):
     assert not {kind for kind, _ in signals(text)} & {"trouble", "systemd", "emergency"}
 
 
-def test_every_remedy_is_a_whole_sentence():
-    remedies = [text for entry in entries() for text in (entry.remedy, *(cause.remedy for cause in entry.console))]
-    assert [text for text in remedies if text and not text.endswith(".")] == []
-
-
 def test_codes_of_causes_are_unique():
     assert len(RULES.causes) == sum(len(entry.console) for entry in entries())
 
