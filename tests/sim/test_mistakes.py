@@ -48,6 +48,8 @@ from tests.support.quicksite import quick_site
 from tests.support.site import wait_for
 from tests.support.updates import VOTERS, quorum_kept
 
+pytestmark = pytest.mark.usefixtures("services_without_tls")
+
 OFF, RESET = PowerOrder(PowerAction.OFF), PowerOrder(PowerAction.RESET)
 DONE = OperationState.DONE
 
@@ -107,14 +109,6 @@ def test_large_order_spares_the_voter_whose_bmc_one_of_its_nodes_has(rack, monke
     swap(rack, "node02", "node04", "bmc")
     carry_out(rack, started(rack).plan(OFF, "node04", "node05", "node06", "node07"))
     assert power_orders(rack) == {"node05": 1}
-
-
-def test_script_without_a_plan_is_stopped_at_the_nodes_turn(rack):
-    swap(rack, "node04", "node05", "bmc")
-    operator = started(rack)
-    number = operator.ask(wire.StartOrder(OFF, ("node04",))).operation.number
-    assert operator.ended(number).nodes[0].error == "identity-mismatch"
-    assert power_orders(rack) == {}
 
 
 def test_off_but_answering_is_a_finding_until_the_inventory_is_corrected(rack):

@@ -24,6 +24,8 @@ from tests.support.operator import Operator, step_of, told
 from tests.support.quicksite import quick_site
 from tests.support.updates import release, system_of
 
+pytestmark = pytest.mark.usefixtures("services_without_tls")
+
 ON, OFF, CYCLE = (PowerOrder(each) for each in (PowerAction.ON, PowerAction.OFF, PowerAction.CYCLE))
 REBOOT = RebootOrder(drain=False, soak=1)
 UPDATE = UpdateOrder(drain=False, soak=1, confirm=3600)
