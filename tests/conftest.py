@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import functools
-import gc
 import os
 import shutil
 import signal
@@ -22,8 +21,10 @@ from plasmatui.base import masking
 from plasmatui.client import attach, connection
 from plasmatui.paths import EnginePaths
 
-# Every run tries the same examples, and a busy machine fails none of them.
-settings.register_profile("plasmatui", deadline=None, derandomize=True, suppress_health_check=[HealthCheck.too_slow])
+# Every run tries the same examples, and a busy machine fails none of them. Tests of guards ask for more examples.
+settings.register_profile(
+    "plasmatui", max_examples=50, deadline=None, derandomize=True, suppress_health_check=[HealthCheck.too_slow]
+)
 settings.load_profile("plasmatui")
 # Hypothesis also tries constants of all modules that happen to be imported. Reading them takes each worker seconds, and
 # the examples would depend on the tests beside.
@@ -31,7 +32,7 @@ providers._get_local_constants = providers.Constants
 
 REQUIRE_LAB = os.environ.get("PLASMATUI_REQUIRE_LAB") == "1"
 
-pytest_plugins = ("tests.support.hangs", "tests.support.tiers")
+pytest_plugins = ("tests.support.collecting", "tests.support.hangs", "tests.support.tiers")
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -84,14 +85,6 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
         missing = [name for marker in item.iter_markers("needs") for name in marker.args if not _is_there(name)]
         if missing and not REQUIRE_LAB:
             item.add_marker(pytest.mark.skip(reason=f"not installed: {', '.join(missing)}"))
-
-
-def pytest_collection_finish() -> None:
-    """Imported modules and collected tests stay until the end: to look for garbage among them again and again took a
-    fifth of the processor time of the screen's tests."""
-    gc.collect()
-    gc.freeze()
-    gc.set_threshold(20_000, 20, 20)
 
 
 PRIVATE = {"XDG_CONFIG_HOME": "config", "XDG_STATE_HOME": "state", "XDG_CACHE_HOME": "cache", "XDG_RUNTIME_DIR": "run"}

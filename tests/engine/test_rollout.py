@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 
 import pytest
-from hypothesis import given
+from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from plasmatui.model.operation import NodeRecord
@@ -20,6 +20,7 @@ DONE, FAILED, CANCELLED = OperationState.DONE, OperationState.FAILED, OperationS
 NAMES = st.lists(st.sampled_from([f"n{number}" for number in range(20)]), unique=True, max_size=20)
 
 
+@settings(max_examples=100)
 @given(NAMES, st.sets(st.sampled_from([f"n{number}" for number in range(20)])), NAMES, st.integers(1, 7))
 def test_every_node_has_one_turn_the_canary_and_voters_alone(
     nodes: list[str], voters: set[str], leaders: list[str], batch: int

@@ -11,7 +11,7 @@ from types import SimpleNamespace
 from typing import Any, cast
 
 import pytest
-from hypothesis import given
+from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from plasmatui.engine.process.previous_engine import ALIVE, PreviousEngine
@@ -593,6 +593,7 @@ def test_boots_share_the_link() -> None:
     assert budget.wait() == 0.0
 
 
+@settings(max_examples=100)
 @given(st.lists(st.tuples(st.booleans(), st.integers(0, 7)), max_size=60), st.integers(1, 4), st.integers(0, 3))
 def test_starts_never_pass_their_limits(moves: list[tuple[bool, int]], parallel: int, per_rack: int) -> None:
     racks = {f"n{number}": f"r{number % 3}" for number in range(8)}

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from hypothesis import given
+from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from plasmatui.cluster.quorum import merged, rest, verdict
@@ -206,6 +206,7 @@ def majority_stays(group: RaftGroup, down: frozenset[str]) -> bool:
     return 2 * len([m for m in left if m.node not in down]) > len([m for m in group.members if m.voter])
 
 
+@settings(max_examples=100)
 @given(groups, nodesets, nodesets, nodesets)
 def test_it_never_allows_what_breaks_a_majority(
     groups: list[RaftGroup], targets: frozenset[str], away: frozenset[str], voters: frozenset[str]
@@ -218,6 +219,7 @@ def test_it_never_allows_what_breaks_a_majority(
             assert not found.allowed
 
 
+@settings(max_examples=100)
 @given(groups, nodesets, nodesets, nodesets, nodesets, nodesets)
 def test_more_targets_and_more_away_never_allow_more(
     groups: list[RaftGroup],
@@ -231,6 +233,7 @@ def test_more_targets_and_more_away_never_allow_more(
         assert verdict(groups, targets, away, voters=voters).allowed
 
 
+@settings(max_examples=100)
 @given(groups, nodesets, nodesets, nodesets, st.booleans(), st.data())
 def test_knowing_less_never_allows_more(
     groups: list[RaftGroup],
@@ -254,6 +257,7 @@ def test_knowing_less_never_allows_more(
         assert verdict(groups, targets, away, voters=voters).allowed
 
 
+@settings(max_examples=100)
 @given(groups, nodesets, nodesets, nodesets)
 def test_what_is_left_after_a_departure_may_lose_one_more(
     groups: list[RaftGroup], leavers: frozenset[str], away: frozenset[str], voters: frozenset[str]

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from hypothesis import given
+from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from plasmatui.cluster.errors import ServiceError
@@ -119,6 +119,7 @@ rooms = st.lists(
 )
 
 
+@settings(max_examples=100)
 @given(vms_, rooms, st.frozensets(st.sampled_from(["node01", "node02", "node03"])))
 def test_every_vm_is_placed_where_it_fits_or_named(
     vms: list[Vm], capacities: list[Capacity], unavailable: frozenset[str]

@@ -1,0 +1,44 @@
+"""Makes collecting cheaper. Each worker imports all tests, and in a fresh clone it compiles them too."""
+
+from __future__ import annotations
+
+import gc
+import random
+from collections.abc import Generator
+
+import pytest
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_collection() -> Generator[None, object, object]:
+    """Imported modules and collected tests stay until the end, so the garbage collector need not search them."""
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.freeze()
+        gc.set_threshold(20_000, 20, 20)
+        gc.enable()
+
+
+def _worker(config: pytest.Config) -> str | None:
+    return getattr(config, "workerinput", {}).get("workerid")
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_make_collect_report(
+    collector: pytest.Collector,
+) -> Generator[None, pytest.CollectReport, pytest.CollectReport]:
+    """Each worker reads the files in an order of its own, and so finds most of them compiled by the others."""
+    report = yield
+    if isinstance(collector, pytest.Directory) and (worker := _worker(collector.config)):
+        random.Random(worker).shuffle(report.result)
+    return report
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> Generator[None, None, None]:
+    """All workers must list the tests in the same order, before other plugins sort them."""
+    if _worker(config):
+        items.sort(key=lambda item: item.nodeid.partition("::")[0])
+    return (yield)
