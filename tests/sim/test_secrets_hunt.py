@@ -1,5 +1,5 @@
 """Secrets are planted in every place that has one, and looked for byte by byte wherever anything is written, printed or
-told: after operations that went well and that failed, a killed engine, bundles, and in the tables of all processes."""
+told: after operations that went well and that failed, a killed engine, bundles, and in the tables of its processes."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ import base64
 import contextlib
 import json
 import os
+import resource
 import signal
 import threading
 from collections import Counter
@@ -19,6 +20,7 @@ import pytest
 from plasmatui.model.operation import BackupOrder, InstallOrder, ProvisionOrder
 from plasmatui.model.words import OperationState
 from plasmatui.sim import toyflake
+from tests.support import starter
 from tests.support.operator import Operator, told
 from tests.support.site import Site, site
 
@@ -52,14 +54,25 @@ def found_in(data: bytes, secrets: dict[str, list[bytes]]) -> list[str]:
     return [name for name, forms in secrets.items() if any(form in data for form in forms)]
 
 
+@pytest.fixture
+def mark(monkeypatch) -> Iterator[tuple[int, int]]:
+    """A limit without effect that every process of this test inherits, also one that leaves its parent. So no other
+    process is looked into."""
+    before = resource.getrlimit(resource.RLIMIT_RTTIME)
+    resource.setrlimit(resource.RLIMIT_RTTIME, (10**12 + os.getpid(), before[1]))
+    monkeypatch.setattr(starter, "python", starter.python.__wrapped__)  # one that was started earlier lacks it
+    yield resource.getrlimit(resource.RLIMIT_RTTIME)
+    resource.setrlimit(resource.RLIMIT_RTTIME, before)
+
+
 @contextlib.contextmanager
-def watched_processes(rack: Site, secrets: dict[str, list[bytes]]) -> Iterator[list[str]]:
-    """Look at the arguments and the environment of every process of the site, again and again at first."""
+def watched_processes(mark: tuple[int, int], secrets: dict[str, list[bytes]]) -> Iterator[list[str]]:
+    """Look at the arguments and the environment of every process with the mark, again and again at first."""
     found: list[str] = []
+    lines: set[bytes] = set()
     over = threading.Event()
 
     def watch() -> None:
-        mark = str(rack.directory).encode()
         looks = Counter[str]()
         while not over.wait(0.02):
             for process in filter(str.isdigit, os.listdir("/proc")):
@@ -67,9 +80,9 @@ def watched_processes(rack: Site, secrets: dict[str, list[bytes]]) -> Iterator[l
                 if looks[process] > LOOKS:
                     continue
                 with contextlib.suppress(OSError):
-                    environment = Path(f"/proc/{process}/environ").read_bytes()
-                    if mark in environment:
-                        line = Path(f"/proc/{process}/cmdline").read_bytes()
+                    if resource.prlimit(int(process), resource.RLIMIT_RTTIME) == mark:
+                        environment = Path(f"/proc/{process}/environ").read_bytes()
+                        lines.add(line := Path(f"/proc/{process}/cmdline").read_bytes())
                         found.extend(f"{name}: environment of {line!r}" for name in found_in(environment, secrets))
                         found.extend(f"{name}: arguments of {line!r}" for name in found_in(line, secrets))
 
@@ -80,6 +93,7 @@ def watched_processes(rack: Site, secrets: dict[str, list[bytes]]) -> Iterator[l
     finally:
         over.set()
         thread.join()
+    assert any(b"nixos-anywhere" in line for line in lines), "the programs of the engine's jobs were not seen"
 
 
 def written(rack: Site) -> Iterator[Path]:
@@ -90,7 +104,7 @@ def written(rack: Site) -> Iterator[Path]:
 
 
 @pytest.mark.timeout(300)
-def test_no_secret_is_written_printed_or_told() -> None:
+def test_no_secret_is_written_printed_or_told(mark) -> None:
     with site(nodes=3, port=0, on=0, password=PASSWORD) as rack:
         extra = rack.rack.rack.provisioning.secrets / "node01" / "luks.key"
         extra.write_text(LUKS + "\n")
@@ -109,7 +123,7 @@ def test_no_secret_is_written_printed_or_told() -> None:
             assert done.out, words
             told_by.append((" ".join(words), done.out + done.err))
 
-        with watched_processes(rack, secrets) as processes:
+        with watched_processes(mark, secrets) as processes:
             rack.engine()
             rack.consoles_open(3)
             operator = Operator(rack)
