@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from hypothesis import given
+from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from plasmatui.cluster.errors import ServiceError
@@ -148,6 +148,7 @@ views = st.lists(
 )
 
 
+@settings(max_examples=100)
 @given(views, st.dictionaries(st.sampled_from("de"), st.just("gone"), max_size=2))
 def test_a_group_never_tells_more_than_its_views(told: list[View], unknown: dict[str, str]) -> None:
     group = agreed("chainfire", told, unknown)
