@@ -55,11 +55,16 @@ def values(type_: Any) -> Iterator[object]:
         yield type_(**{each.name: value for each, value in zip(needed, chosen, strict=True)})
 
 
-def orders() -> Iterator[Order]:
+LIKE_OTHERS = ("add", "install", "provision", "recover", "replace", "reprovision", "rollback", "undrain")
+"""Orders that the default run gives in other tests. Most of their steps are killed here as those of another order."""
+
+
+def orders() -> Iterator[object]:
     """One order of each kind; with `PLASMATUI_KILLS` each that differs in what must be given."""
     for kind in ORDERS:
         found = [kind(("SriovGlobalEnable=Enabled",))] if kind is SetBiosOrder else list(values(kind))
-        yield from found if MORE else found[len(found) // 2 :][:1]  # type: ignore[misc]
+        for order in found if MORE else found[len(found) // 2 :][:1]:
+            yield pytest.param(order, marks=[pytest.mark.slow] if word_of(order) in LIKE_OTHERS else [])
 
 
 @pytest.mark.timeout(300)

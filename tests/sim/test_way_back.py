@@ -174,6 +174,7 @@ def test_activation_that_is_not_begun_rejects_nothing_and_leaves_no_cordon(rack,
     assert not Operator(rack).states()[node].flags
 
 
+@pytest.mark.slow
 def test_update_evaluates_once_and_needs_at_most_30_commands(rack, node, monkeypatch):
     evaluations, commands = [], []
     evaluated, run_command = nix.evaluated, ssh_session._Session._command

@@ -1,7 +1,7 @@
 """Which tests `tests/run` takes. A test is in the default run unless a mark or a path below leaves it out.
 
 The default run has five minutes on two processors for what protects machines: every order on the simulated rack, the
-guards, survival of a killed engine, the dialogs, and the cheap tests of all packages.
+guards, survival of a killed engine, the dialogs, and the code that sends something to a machine.
 """
 
 from __future__ import annotations
@@ -27,7 +27,11 @@ def _files(folder: str, names: str) -> tuple[Path, ...]:
     return tuple(TESTS / folder / f"test_{name}.py" for name in names.split())
 
 
-THIRD_PARTY = Group("real third-party programs and QEMU", ("lab", "vm", "needs"), (TESTS / "lab",))
+THIRD_PARTY = Group(
+    "real third-party programs, pyghmi and QEMU",
+    ("lab", "vm", "needs"),
+    (TESTS / "lab", *_files("unit/bmc", "pyghmi_driver")),
+)
 
 LEFT_OUT = (
     THIRD_PARTY,
@@ -41,6 +45,28 @@ LEFT_OUT = (
         ),
     ),
     Group(
+        "the engine's own process, and what it records",
+        paths=_files("engine", "large metrics own_output past process recording service single starter"),
+    ),
+    Group(
+        "reading logs, consoles and sensors; checks that only look",
+        paths=(
+            TESTS / "unit/watch",
+            TESTS / "unit/checks",
+            *_files("unit/bmc", "consoles discovery outages"),
+            *_files("unit/bmc/redfish", "logs readings session tls vendors"),
+        ),
+    ),
+    Group(
+        "rendered files and the HTTP server; help, completion and limits of the command line",
+        paths=(
+            *_files("unit/pxe", "quoting render_command traps"),
+            *_files("unit/pxe/images", "bootfiles"),
+            *_files("unit/pxe/service", "any_request bootcfg forms gotemplate matchbox server"),
+            *_files("unit/cli", "boots completion docs limits"),
+        ),
+    ),
+    Group(
         "more cases of updates, installers, boot logs, backups and rotated keys",
         paths=_files(
             "sim", "update update_boots update_engine provision_answers boot_evidence backup cert_rotation key_rotation"
@@ -50,11 +76,12 @@ LEFT_OUT = (
         "views of the screen that change no machine",
         paths=(
             TESTS / "ui/widgets",
+            TESTS / "unit/ui",
             *_files(
                 "ui",
-                """boot cockpit commandline consoles documented_keys first_steps frames health keeping keys large link
-                logs monkey mouse narrowing nodes pxe small snapshots themes timeline toasts tour travel typing
-                view_errors""",
+                """boot checks cockpit commandline consoles documented_keys first_steps frames health keeping keys large
+                link logs monkey mouse narrowing nodes pipeline pxe small snapshots themes timeline toasts tour travel
+                typing view_errors""",
             ),
         ),
     ),
