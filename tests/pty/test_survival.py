@@ -8,10 +8,12 @@ import re
 import signal
 import struct
 import termios
+import time
 from collections.abc import Iterator
 
 import pytest
 
+from plasmatui.ui.dialogs.base import GUARD
 from tests.support.output import modes_left, violations
 from tests.support.site import Screen, Site, site, wait_for, wait_for_end
 from tests.support.terminal import resident_mb
@@ -60,8 +62,8 @@ def begin(lab: Site, *, real: bool = False) -> Screen:
     screen.send(b"oa")
     screen.see(r"batch size: 1 ")
     screen.see("y: power ")
-    screen.press_until(b"y", "operation 1 power on")
-    screen.escape("Copy from")  # where a y too many, on a slow host, opened the copy menu
+    time.sleep(GUARD)  # until then the dialog ignores a y, and one too many would open the copy menu
+    screen.send(b"y")
     screen.see(rf"operation 1 power on 3/8 done .*{HELD}: ")
     return screen
 
@@ -136,6 +138,8 @@ def test_hung_up_terminal(lab: Site) -> None:
 @pytest.mark.parametrize("lab", [FLOOD], indirect=True, ids=["flood"])
 def test_stalled_terminal(lab: Site) -> None:
     screen = begin(lab)
+    screen.see("8 marked")
+    screen.escape("8 marked")
     screen.send(b"gc")
     screen.see("the quick brown fox")
     memory = resident_mb(screen.pid)
