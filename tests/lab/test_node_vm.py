@@ -11,23 +11,15 @@ from tests.lab.node.node import FIRST, Node
 
 pytestmark = REAL_NODE
 
+ON_REQUEST = pytest.mark.skipif(
+    "PLASMATUI_MORE_BOOTS" not in os.environ, reason="on request: PLASMATUI_MORE_BOOTS is not set"
+)
+
 SETTLE = 60
 """An emulated processor needs some of this time to start etcd."""
 
 
-@pytest.mark.vm(loader="grub")
-def test_new_initrd_is_activated_live_then_booted_once_by_grub_and_no_next_entry_is_left(vm: Node) -> None:
-    """A generation with a specialisation is a submenu within the submenu of all generations."""
-    new = vm.lab.next_system(initrdTag="1", specialisation="debug")
-    assert vm.update("--soak", "1", settle=SETTLE) == 0
-    assert vm.booted() == new
-    vm.assert_runs(new)
-    assert vm.lab.bmc.power_cuts() == 0
-    assert "no one-time boot" not in vm.output
-    assert vm.ssh("grub-editenv /boot/grub/grubenv list") in ("", "next_entry=")
-
-
-# The longest comes second, since two workers get the tests in turns.
+# A worker takes its next test before it runs this longest one, so a test that is skipped follows it.
 @pytest.mark.vm(entry_limit=2)
 def test_systemd_boot_starts_a_new_system_once_and_keeps_only_a_good_one(vm: Node) -> None:
     """Both on one machine, since a boot takes a minute. The rejected generation would push the first one out of the
@@ -48,7 +40,7 @@ def test_systemd_boot_starts_a_new_system_once_and_keeps_only_a_good_one(vm: Nod
     assert vm.ssh("ls /sys/firmware/efi/efivars | grep -cE '^LoaderEntry(OneShot|Default)' || true") == "0"
 
 
-@pytest.mark.skipif("PLASMATUI_MORE_BOOTS" not in os.environ, reason="on request: PLASMATUI_MORE_BOOTS is not set")
+@ON_REQUEST
 @pytest.mark.parametrize(
     "_", [pytest.param(each, marks=pytest.mark.vm(loader=each, entry_limit=2)) for each in ("grub", "systemd-boot")]
 )
@@ -66,12 +58,26 @@ def test_kernel_that_panics_ends_on_the_old_system_under_nested_menus_and_an_ent
     vm.assert_runs(FIRST)
 
 
+@ON_REQUEST
 @pytest.mark.vm(blank=True, installer=True)
 def test_blank_machine_boots_the_installer_by_pxe(vm: Node) -> None:
-    """The image was built and deployed before the first engine started, as on a new host."""
+    """The image was built and deployed before the first engine started, as on a new host. `test_image_build.py`,
+    `test_pxe_boots.py` and `test_first_hour.py` have the parts of this."""
     kv = ("curl", "--fail", "--max-time", "5", "http://192.0.2.12:2379/health")
     vm.lab.wait_for(lambda: vm.lab.run(*kv).returncode == 0, "the other members' election")  # the guard asks them
     assert vm.order("boot") == 0
     assert "VARIANT_ID=installer" in vm.ssh("cat /etc/os-release").split()
     assert "boot pxe" in vm.lab.bmc.orders()
     assert vm.ssh("lsblk --noheadings --output NAME /dev/disk/by-id/virtio-LAB1") == "vda"
+
+
+@pytest.mark.vm(loader="grub")
+def test_new_initrd_is_activated_live_then_booted_once_by_grub_and_no_next_entry_is_left(vm: Node) -> None:
+    """A generation with a specialisation is a submenu within the submenu of all generations."""
+    new = vm.lab.next_system(initrdTag="1", specialisation="debug")
+    assert vm.update("--soak", "1", settle=SETTLE) == 0
+    assert vm.booted() == new
+    vm.assert_runs(new)
+    assert vm.lab.bmc.power_cuts() == 0
+    assert "no one-time boot" not in vm.output
+    assert vm.ssh("grub-editenv /boot/grub/grubenv list") in ("", "next_entry=")
