@@ -531,3 +531,12 @@ async def test_a_bmc_that_hangs_leaves_the_power_unknown(unseen: Unseen, monkeyp
 
     monkeypatch.setattr("plasmatui.engine.health.undeclared.POWER_LIMIT", 0.01)
     assert await UndeclaredMembers(NodeState, hang).others(("n1",)) == ("n1 may be on: its power is not known",)
+
+
+async def test_workloads_are_still_asked_about_a_machine_whose_firmware_found_nothing_to_boot() -> None:
+    async def on(_: str) -> Power:
+        return Power.ON
+
+    stage = StageState(Stage.FIRMWARE, 1.0, state="failed", outcome="stopped", nothing_boots=True)
+    members = UndeclaredMembers(lambda node: NodeState(node, stage=stage), on)
+    assert (await members.others(("n1",)), await members.idle(frozenset({"n1"}))) == ((), frozenset())

@@ -30,7 +30,8 @@ class UndeclaredMembers:
 
     async def others(self, nodes: Iterable[str]) -> tuple[str, ...]:
         """Return those of `nodes` that may run a member, with the reason in words."""
-        asked = [node for node in sorted(nodes) if not _has_no_system(self._state(node))]
+        states = {node: self._state(node) for node in sorted(nodes)}
+        asked = [node for node, state in states.items() if not (_installing(state) or _nothing_boots(state))]
         powers = await asyncio.gather(*(self._ask(node) for node in asked))
         words = {Power.ON: "is on", Power.UNKNOWN: "may be on: its power is not known"}
         return tuple(f"{node} {words[power]}" for node, power in zip(asked, powers, strict=True) if power in words)
@@ -40,7 +41,7 @@ class UndeclaredMembers:
         off = [node for node in nodes if self._state(node).power.value is Power.OFF]
         powers = await asyncio.gather(*map(self._ask, off))
         confirmed = (node for node, power in zip(off, powers, strict=True) if power is Power.OFF)
-        return frozenset((*confirmed, *(node for node in nodes if _has_no_system(self._state(node)))))
+        return frozenset((*confirmed, *(node for node in nodes if _installing(self._state(node)))))
 
     async def _ask(self, node: str) -> Power:
         try:
@@ -50,8 +51,12 @@ class UndeclaredMembers:
             return Power.UNKNOWN
 
 
-def _has_no_system(state: NodeState) -> bool:
-    """Return whether the machine runs an installer or is being installed, or its firmware found nothing to boot. A
-    network boot that merely failed is not enough: the machine may have gone on to its disk, with a silent console."""
-    stage = state.stage
-    return state.lifecycle in _WIPED or (stage is not None and (stage.outcome == "installer-up" or stage.nothing_boots))
+def _installing(state: NodeState) -> bool:
+    """Return whether the machine runs an installer or is being installed."""
+    return state.lifecycle in _WIPED or (state.stage is not None and state.stage.outcome == "installer-up")
+
+
+def _nothing_boots(state: NodeState) -> bool:
+    """Return whether the firmware found nothing to boot. A failed network boot is not enough: the machine may have gone
+    on to its disk, with a silent console. `idle` does not use this, because a running workload can be asked."""
+    return state.stage is not None and state.stage.nothing_boots
