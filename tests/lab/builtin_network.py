@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import os
+import re
 import signal
 import socket
 import subprocess
@@ -23,6 +24,7 @@ from plasmatui.pxe.builtin.status import Mode, Status, read_status
 from plasmatui.pxe.installers.arrivals import Arrivals
 from plasmatui.pxe.installers.offers import Offer, Offers
 from plasmatui.pxe.preflight.tftp import fetch
+from plasmatui.setup.services import Services
 from tests.support import dhcp_lab
 from tests.support.dhcp_lab import CLIENT_NIC, SERVER, ip
 from tests.support.pxe_clients import GOLDEN
@@ -71,16 +73,32 @@ def order(*, waits: bool) -> None:
 
 
 @contextlib.contextmanager
-def running(*words: str) -> Iterator[subprocess.Popen[bytes]]:
-    with subprocess.Popen(words) as process:
+def running(*words: str, stderr=None) -> Iterator[subprocess.Popen[bytes]]:
+    with subprocess.Popen(words, stderr=stderr) as process:
         try:
             yield process
         finally:
             process.terminate()
 
 
-def serve(*before: str):
-    return running(*before, sys.executable, "-c", SERVE, "-i", str(inventory), "serve")
+def unit_capabilities() -> set[str]:
+    unit = Services(inventory.absolute(), Path("environment")).texts["plasmatui-serve.service"]
+    return {name.lower() for name in re.findall(r"CAP_(\w+)", re.search(r"AmbientCapabilities=.*", unit)[0])}
+
+
+@contextlib.contextmanager
+def serve(*, without: str = "", dnsmasq_ends: int = 0) -> Iterator[subprocess.Popen[bytes]]:
+    """Run `serve` with the rights of its unit. It starts a dnsmasq again that has ended, so its output is checked."""
+    kept = ",".join(["-all", *(f"+{name}" for name in unit_capabilities() - {without})])
+    rights = ("setpriv", "--no-new-privs", f"--inh-caps={kept}", f"--ambient-caps={kept}")
+    output = Path("serve.log")
+    with output.open("w") as file:
+        try:
+            with running(*rights, sys.executable, "-c", SERVE, "-i", str(inventory), "serve", stderr=file) as process:
+                yield process
+        finally:
+            sys.stderr.write(output.read_text())
+    assert output.read_text().count("dnsmasq ended") == dnsmasq_ends
 
 
 @contextlib.contextmanager
@@ -90,7 +108,7 @@ def router() -> Iterator[None]:
     Path("/proc/sys/net/ipv4/conf/all/accept_local").write_text("1")
     log = Path("router.log")
     log.write_text("")
-    words = f"dnsmasq -k -C /dev/null -u root -p 0 -z -i {CLIENT_NIC} --pid-file= -l router.leases --no-ping"
+    words = f"dnsmasq -k -C /dev/null -p 0 -z -i {CLIENT_NIC} --pid-file= -l router.leases --no-ping"
     with running(*words.split(), f"--log-facility={log.absolute()}", "--dhcp-range=10.0.100.200,10.0.100.240"):
         wait_for("the router", log.read_text)
         yield
@@ -102,7 +120,7 @@ def child_of(process: subprocess.Popen[bytes]) -> int:
 
 def alone() -> None:
     write()
-    with serve() as process:
+    with serve(dnsmasq_ends=1) as process:
         status = until("the start", lambda status: status.ready)
         assert (status.mode, status.pool, status.faults) == (Mode.DHCP, ("10.0.100.192", "10.0.100.254"), ())
         answer = ask(NODE, UEFI)
@@ -154,11 +172,15 @@ def beside_a_router() -> None:
         assert is_ignored(NODE, WAKING)
         arrivals = wait_for("the request", Arrivals(boot_states(inventory)).all)
         assert [(each.mac, each.address) for each in arrivals] == [(NODE, "10.0.100.205")]
+        order(waits=False)
+        write(node02=f"mac: '{NEW}'")
+        wait_for("the end of the order", lambda: is_ignored("52:54:00:aa:00:03", UEFI))
+        assert ask(NEW, UEFI)["address"] == "0.0.0.0"
 
 
 def faults() -> None:
     write()
-    with serve("setpriv", "--bounding-set=-net_bind_service"):
+    with serve(without="net_bind_service"):
         fault("boot-servers-privilege")
     write(", tftp: {root: /nonexistent}")
     with serve(), socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as other:

@@ -12,13 +12,14 @@ import pytest
 pytestmark = [
     pytest.mark.lab,
     pytest.mark.needs("dnsmasq", "unshare", "ip", "setpriv"),
-    pytest.mark.skipif(os.geteuid() != 0, reason="dnsmasq changes its group, which only root may"),
 ]
 
 
 @pytest.mark.parametrize("scenario", ["alone", "beside_a_router", "faults"])
 def test_in_a_network_of_their_own(tmp_path: Path, scenario: str) -> None:
-    namespaces = ("unshare", "--net", "--pid", "--mount-proc", "--kill-child")
+    # The scenario runs as an ordinary user who keeps all capabilities, and gives `serve` those of its unit.
+    user = ("--user", "--map-user=1000", "--map-group=1000", "--keep-caps")
+    namespaces = ("unshare", *user, "--net", "--pid", "--mount-proc", "--kill-child")
     done = subprocess.run(
         [*namespaces, sys.executable, "-m", "tests.lab.builtin_network", scenario, tmp_path],
         env={**os.environ, "XDG_STATE_HOME": str(tmp_path / "state")},

@@ -25,8 +25,8 @@ _PR_SET_PDEATHSIG: Final = 1  # prctl(2)
 
 NO_PRIVILEGE: Final = Fault(
     "boot-servers-privilege",
-    "This process may not open the ports of DHCP and TFTP.",
-    "Run plasmatui serve in a systemd unit with AmbientCapabilities=CAP_NET_BIND_SERVICE, as plasmatui setup does.",
+    "This process lacks the rights that dnsmasq needs for DHCP and TFTP.",
+    "Run plasmatui setup again, or give the unit AmbientCapabilities=CAP_NET_BIND_SERVICE CAP_NET_ADMIN.",
 )
 
 
@@ -111,6 +111,11 @@ class Dnsmasq:
     def exit_code(self) -> int | None:
         """None until it has ended and all its output is read."""
         return self._process.returncode if self._reader.done() else None
+
+    @property
+    def lacks_capability(self) -> bool:
+        """Whether it refused to start without a capability. Before 2.91, a DHCP server always needs CAP_NET_ADMIN."""
+        return "missing required capability" in self.last_line
 
     def reload_hosts(self) -> None:
         with contextlib.suppress(ProcessLookupError):

@@ -10,7 +10,6 @@ from collections.abc import Iterator
 from dataclasses import replace
 from ipaddress import IPv4Address
 from pathlib import Path
-from typing import Final
 
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.pxe.builtin.status import Mode
@@ -20,8 +19,6 @@ from plasmatui.pxe.render.lint import fixed_addresses
 from plasmatui.pxe.render.site import Site
 
 CONFIGURATION, HOSTS, LEASES = "dnsmasq.conf", "dnsmasq.hosts", "dnsmasq.leases"
-
-_STRANGER: Final = "stranger"
 
 
 def with_pool(site: Site) -> Site:
@@ -38,12 +35,12 @@ def configuration(site: Site, mode: Mode, directory: Path) -> str:
     else:
         lines = dnsmasq.full(with_pool(site), hosts)
     if not site.authoritative:
-        lines += [("dhcp-ignore", "tag:!known"), ("dhcp-ignore", f"tag:{_STRANGER},tag:!{dnsmasq.BOOTS}")]
+        lines.append(("dhcp-ignore", "tag:!known"))
     lines += [
         ("dhcp-leasefile", dnsmasq.value(str(directory / LEASES))),
         ("dhcp-lease-max", "100000"),
         ("tftp-max", "500"),
-        ("dhcp-broadcast", ""),  # otherwise dnsmasq needs CAP_NET_ADMIN
+        ("dhcp-broadcast", ""),  # with this, dnsmasq 2.91 and later needs no CAP_NET_ADMIN
         ("no-ping", ""),  # otherwise it needs CAP_NET_RAW
         ("no-hosts", ""),
     ]
@@ -72,4 +69,5 @@ def _hosts(inventory: Inventory, site: Site, mode: Mode, strangers: bool) -> Ite
         # Without ping, only a reservation keeps an address of the pool from being given out.
         yield from (f"id:taken-{address},{address}" for address in sorted(taken))
     if strangers:
-        yield f"*:*:*:*:*:*,set:{_STRANGER}"
+        # No line here may `set:` a tag: dnsmasq 2.90 aborts at the next SIGHUP once a client has matched such a line.
+        yield f"*:*:*:*:*:*,tag:{dnsmasq.BOOTS}"

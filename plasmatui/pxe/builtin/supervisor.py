@@ -147,6 +147,8 @@ class Supervisor:
                         return
                     if settings.configuration(self._site(), status.mode, self._directory) != configuration:
                         return
+            if child.lacks_capability:
+                raise FaultError(NO_PRIVILEGE)
             cause = f"dnsmasq ended with exit code {child.exit_code}: {child.last_line}"
         except (OSError, RefusedError) as error:
             cause = f"dnsmasq cannot run: {error}"
