@@ -143,7 +143,8 @@ in
         RestartSec = 5;
         ReadWritePaths = [ "${home}/.local/state" ];
         LogsDirectory = "plasmatui-serve";
-        AmbientCapabilities = [ "CAP_NET_BIND_SERVICE" ];
+        AmbientCapabilities = [ "CAP_NET_BIND_SERVICE" ]
+          ++ lib.optional (builtin && lib.versionOlder pkgs.dnsmasq.version "2.91") "CAP_NET_ADMIN";
         LimitNOFILE = 65536;
         NoNewPrivileges = true;
         ProtectSystem = "strict";

@@ -20,6 +20,7 @@ from plasmatui.inventory.text.edit import Edit, EditError
 from plasmatui.inventory.text.plain import read_plain
 from plasmatui.inventory.text.splice import Value, flow
 from plasmatui.paths import config_dir, engine_paths, is_there, make_directory, make_private
+from plasmatui.setup.firewall import Opening
 
 
 class Record(msgspec.Struct):
@@ -28,12 +29,14 @@ class Record(msgspec.Struct):
     Attributes:
         created: files and directories. added: lines of the inventory.
         servers: it brought the built-in boot servers. linger: it enabled lingering for the user.
+        opened: its rules in the host's firewall.
     """
 
     created: list[str] = []
     added: list[str] = []
     servers: bool = False
     linger: bool = False
+    opened: list[Opening] = []
 
 
 class Files:

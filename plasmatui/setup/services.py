@@ -6,12 +6,14 @@ import os
 import pwd
 import re
 import shutil
-import subprocess
 import sys
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
 from plasmatui import __version__
+from plasmatui.setup.firewall import Opening
+from plasmatui.setup.host import unit_is
 
 ENGINE, SERVE = "plasmatui-engine.service", "plasmatui-serve.service"
 UNITS: Final = Path("/etc/systemd/system")
@@ -21,7 +23,6 @@ SYSTEMD: Final = Path("/run/systemd/system")
 _LOGIND, _LINGERING = Path("/run/systemd/seats"), Path("/var/lib/systemd/linger")
 _NIX_STORE: Final = Path("/nix/store")
 _KEPT_VARIABLES: Final = ("XDG_CONFIG_HOME", "XDG_STATE_HOME", "XDG_CACHE_HOME", "PLASMATUI_IPXE")
-_QUERY_TIMEOUT: Final = 30.0
 
 _COMMON: Final = """\
 # Written by plasmatui {version}. To remove it: plasmatui setup undo
@@ -47,7 +48,7 @@ KillMode=process
 Restart=on-failure
 RestartPreventExitStatus=75"""
 _SERVE: Final = """\
-AmbientCapabilities=CAP_NET_BIND_SERVICE CAP_NET_ADMIN
+AmbientCapabilities={capabilities}
 NoNewPrivileges=yes
 LimitNOFILE=65536
 KillMode=mixed
@@ -76,8 +77,16 @@ def _program() -> tuple[str, ...]:
 class Services:
     """The units for one inventory and this user."""
 
-    def __init__(self, inventory: Path, environment: Path) -> None:
+    def __init__(
+        self,
+        inventory: Path,
+        environment: Path,
+        *,
+        capabilities: Sequence[str] = ("CAP_NET_BIND_SERVICE",),
+        opening: Opening | None = None,
+    ) -> None:
         """Raises ServiceError if a path cannot be written in a unit."""
+        self._opening = opening
         self._owner = f"X-Inventory={_quoted(str(inventory))}"
         self._user = f"User={_user()}"
         variables = {"HOME": str(Path.home()), "PATH": service_path()}
@@ -98,9 +107,12 @@ class Services:
             )
 
         engine = _ENGINE.format(environment=str(environment).replace("%", "%%"))
+        serve = _SERVE.format(capabilities=" ".join(capabilities))
+        if opening is not None:  # only root can read a firewall's rules, so the unit says what was opened for it
+            serve += f"\nX-Firewall={opening}"
         self.texts = {
             ENGINE: unit("plasmatui engine: BMCs, consoles and operations", "", ("engine", "run"), engine),
-            SERVE: unit("plasmatui boot servers: DHCP, TFTP and HTTP", f" {ENGINE}", ("serve",), _SERVE),
+            SERVE: unit("plasmatui boot servers: DHCP, TFTP and HTTP", f" {ENGINE}", ("serve",), serve),
         }
 
     def installed(self) -> list[str]:
@@ -114,19 +126,25 @@ class Services:
     def are_current(self) -> bool:
         """Whether both units are as they would be written, start with the host, and run."""
         same = all(_text(name) == text for name, text in self.texts.items())
-        return same and all(_ask(question, name) for question in ("is-enabled", "is-active") for name in self.texts)
+        return same and all(unit_is(state, name) for state in ("is-enabled", "is-active") for name in self.texts)
 
-    def install_script(self, *, linger: bool) -> str:
+    def install_script(self, *, linger: bool, opened: Sequence[Opening] = ()) -> str:
+        """`opened`: what earlier set-ups have opened. What is not needed any more is closed."""
         names = " ".join(self.texts)
+        firewall = "".join(each.close_script() for each in opened if each != self._opening)
+        firewall += self._opening.open_script() if self._opening else ""
         files = "".join(f"cat >{UNITS / name} <<'END'\n{text}END\n" for name, text in self.texts.items())
         start = f"systemctl daemon-reload\nsystemctl -q enable {names}\nsystemctl restart {names}\n"
-        return f"umask 022\n{files}" + (f"loginctl enable-linger {_user()}\n" if linger else "") + start
+        return f"umask 022\n{firewall}{files}" + (f"loginctl enable-linger {_user()}\n" if linger else "") + start
 
-    def removal_script(self, *, linger: bool) -> str:
-        names = self.installed()
-        files = " ".join(str(UNITS / name) for name in names)
-        stop = f"systemctl -q disable --now {' '.join(names)}\nrm {files}\nsystemctl daemon-reload\n"
-        return stop + (f"loginctl disable-linger {_user()}\n" if linger else "")
+    def removal_script(self, *, linger: bool, opened: Sequence[Opening] = ()) -> str:
+        """Return root's part of an undo, which is empty if nothing is left for root to do."""
+        script = ""
+        if names := self.installed():
+            files = " ".join(str(UNITS / name) for name in names)
+            script = f"systemctl -q disable --now {' '.join(names)}\nrm {files}\nsystemctl daemon-reload\n"
+        script += "".join(each.close_script() for each in opened)
+        return script + (f"loginctl disable-linger {_user()}\n" if linger else "")
 
 
 def needs_linger() -> bool:
@@ -165,11 +183,3 @@ def _text(name: str) -> str:
         return (UNITS / name).read_text("utf-8", "replace")
     except OSError:
         return ""
-
-
-def _ask(question: str, name: str) -> bool:
-    try:
-        argv = ("systemctl", "--quiet", question, name)
-        return subprocess.run(argv, capture_output=True, timeout=_QUERY_TIMEOUT, check=False).returncode == 0
-    except (OSError, subprocess.TimeoutExpired):
-        return False

@@ -8,7 +8,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import os
-import re
 import signal
 import socket
 import subprocess
@@ -24,7 +23,7 @@ from plasmatui.pxe.builtin.status import Mode, Status, read_status
 from plasmatui.pxe.installers.arrivals import Arrivals
 from plasmatui.pxe.installers.offers import Offer, Offers
 from plasmatui.pxe.preflight.tftp import fetch
-from plasmatui.setup.services import Services
+from plasmatui.setup.host import serve_capabilities
 from tests.support import dhcp_lab
 from tests.support.dhcp_lab import CLIENT_NIC, SERVER, ip
 from tests.support.pxe_clients import GOLDEN
@@ -82,8 +81,7 @@ def running(*words: str, stderr=None) -> Iterator[subprocess.Popen[bytes]]:
 
 
 def unit_capabilities() -> set[str]:
-    unit = Services(inventory.absolute(), Path("environment")).texts["plasmatui-serve.service"]
-    return {name.lower() for name in re.findall(r"CAP_(\w+)", re.search(r"AmbientCapabilities=.*", unit)[0])}
+    return {name.removeprefix("CAP_").lower() for name in serve_capabilities(load(inventory))}
 
 
 @contextlib.contextmanager

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import subprocess
 import time
+from collections.abc import Sequence
 from typing import Final
 
 import click
@@ -18,13 +19,12 @@ from plasmatui.client.errors import NOBODY
 from plasmatui.inventory.inventory import Inventory, Pxe
 from plasmatui.model import wire
 from plasmatui.pxe.builtin.status import NOT_RUNNING, Status, read_status
-from plasmatui.setup import services
+from plasmatui.setup import host, services
 from plasmatui.setup.files import Files
+from plasmatui.setup.firewall import Opening, find_opening
 
 START_TIMEOUT: Final = 60.0
 """Seconds for the boot servers to start. Their probe for other DHCP servers takes six."""
-
-_BY_HAND: Final = "Machines can boot while `plasmatui serve` runs as this user, with CAP_NET_BIND_SERVICE."
 
 
 def start_services(
@@ -32,25 +32,36 @@ def start_services(
 ) -> bool:
     """Install and start the units unless they run, and report what the boot servers found. Return False if they were
     wanted and do not work. Raises Failure."""
+    capabilities, opening = host.serve_capabilities(inventory), find_opening(inventory.pxe)
     if not wanted or not services.SYSTEMD.is_dir():
-        note(f"{'This host does not run systemd. ' if wanted else ''}{_BY_HAND}")
+        if wanted:
+            note("This host does not run systemd.")
+        _explain_by_hand(capabilities, opening)
         return not wanted
-    units = services.Services(files.inventory, files.environment)
+    units = services.Services(files.inventory, files.environment, capabilities=capabilities, opening=opening)
     if foreign := units.foreign():
         hint = "run plasmatui setup undo for that inventory, or use --no-services and a unit of your own"
         raise Failure(REFUSED, f"{foreign[0]} belongs to another inventory or user; it is not replaced", hint)
+    _refuse_taken_port(inventory.pxe, files)
     if not units.are_current():
         linger = services.needs_linger()
-        script = units.install_script(linger=linger)
-        note("\nEngine and boot servers run as you, and start with this host. That needs root once:\n")
+        script = units.install_script(linger=linger, opened=files.record.opened)
+        note("\nEngine and boot servers run as you, and start with this host.")
+        if opening is not None:
+            note(f"The firewall {opening.firewall} is active, and must let the machines in on {opening.card}.")
+        note("That needs root once:\n")
         show_script(script)
         if not questions.confirm("Run this as root?", default=True):
-            note(_BY_HAND)
+            _explain_by_hand(capabilities, opening)
             return False
         stop_idle_engine(settings)
         files.record.linger |= linger
+        needed = [opening] if opening else []
+        files.record.opened = list(dict.fromkeys((*files.record.opened, *needed)))  # the script may fail halfway
         files.save()
         run_as_root(script)
+        files.record.opened = needed
+        files.save()
     status = _wait(inventory.pxe)
     if status.ready:
         note(clean(f"{inventory.pxe.interface}: {status.summary}"))
@@ -59,6 +70,20 @@ def start_services(
     if not status.ready:
         note(f"The boot servers are not ready. Their messages: sudo journalctl -u {services.SERVE}")
     return status.ready
+
+
+def _explain_by_hand(capabilities: Sequence[str], opening: Opening | None) -> None:
+    note(f"Machines can boot while `plasmatui serve` runs as this user, with {' and '.join(capabilities)}.")
+    if opening is not None:
+        note(f"The firewall {opening.firewall} is active. To let the machines in, run as root:\n")
+        show_script(opening.open_script())
+
+
+def _refuse_taken_port(pxe: Pxe, files: Files) -> None:
+    if read_status(pxe).error == NOT_RUNNING and host.port_is_taken(pxe.http_port, pxe.interface):
+        free = host.free_port(pxe.http_port, pxe.interface)
+        hint = f"stop that program, or add `http_port: {free}` to `pxe` in {files.inventory}; then run plasmatui setup"
+        raise Failure(FAILED, f"the boot servers cannot start: another program uses TCP port {pxe.http_port}", hint)
 
 
 def show_script(script: str) -> None:

@@ -20,12 +20,13 @@ from plasmatui.cli.setup.machines import Rack, ask_machines
 from plasmatui.cli.setup.questions import NONE, Answers, Questions
 from plasmatui.cli.setup.services import start_services
 from plasmatui.importing import write
-from plasmatui.inventory.inventory import BUILTIN, Inventory
+from plasmatui.inventory.inventory import BUILTIN, Inventory, Pxe
 from plasmatui.inventory.secrets import secrets_in
 from plasmatui.inventory.text.edit import EditError, Value
 from plasmatui.paths import UnsafeDirectoryError, is_there
 from plasmatui.pxe.images.store import Store
 from plasmatui.setup.files import Files, check, setting_lines
+from plasmatui.setup.host import free_port
 from plasmatui.setup.missing import find_missing, usable_images
 from plasmatui.setup.services import ServiceError
 
@@ -145,7 +146,13 @@ def _ask_network(bmcs: Sequence[str], answers: Answers, questions: Questions) ->
     likely = [card.name for card in known.values() if card.carrier and not _has_bmcs(card, bmcs)]
     usual = next(iter(known)) if len(known) == 1 else likely[0] if len(likely) == 1 and questions.interactive else None
     name = questions.ask("Card that the machines boot from", "--interface", answers.interface, parse, usual)
-    return {"dhcp": BUILTIN, "interface": name, **({} if answers.proxy is None else {"proxy": answers.proxy})}
+    pxe: dict[str, Value] = {"dhcp": BUILTIN, "interface": name}
+    if (port := free_port(Pxe.http_port, name)) != Pxe.http_port:
+        note(f"Another program uses TCP port {Pxe.http_port}, so the boot servers take {port}.")
+        pxe["http_port"] = port
+    if answers.proxy is not None:
+        pxe["proxy"] = answers.proxy
+    return pxe
 
 
 def _has_bmcs(card: Card, bmcs: Sequence[str]) -> bool:

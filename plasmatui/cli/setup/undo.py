@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import shutil
 from dataclasses import replace
 from pathlib import Path
@@ -24,14 +23,15 @@ def undo_setup(settings: Settings, questions: Questions) -> int:
     with reported():
         units = Services(files.inventory, files.environment)
         record = files.record
-        if not (units.installed() or record.created or record.added):
+        script = units.removal_script(linger=record.linger, opened=record.opened)
+        if not (script or record.created or record.added):
             result(clean(f"nothing was set up for {files.inventory}"))
             return DONE
         # Servers that were in the inventory before the set-up keep their images.
         servers = Path(builtin.defaults(files.inventory, "").directory) if record.servers else None
-        if units.installed():
+        if script:
             note("As root:\n")
-            show_script(units.removal_script(linger=record.linger))
+            show_script(script)
         for path in record.created:
             note(clean(f"move away {path}"))
         for line in () if files.owns(files.inventory) else record.added:
@@ -42,15 +42,22 @@ def undo_setup(settings: Settings, questions: Questions) -> int:
             return FAILED
         if is_there(files.inventory):
             stop_idle_engine(replace(settings, inventory=files.inventory))
-        if units.installed():
-            run_as_root(units.removal_script(linger=record.linger))
+        if script:
+            run_as_root(script)
+            record.linger, record.opened = False, []
+            files.save()
         if servers is not None:
-            with contextlib.suppress(FileNotFoundError):
-                shutil.rmtree(servers)
             states = boot_states(files.inventory)
-            for each in states.parent.glob(f"{states.stem}.*"):  # nothing stays pending
-                each.unlink()
+            for each in (servers, *states.parent.glob(f"{states.stem}.*")):  # nothing stays pending
+                _delete(each)
         kept = files.take_back()
     result(clean(f"undone{f'; the files are now in {kept}' if kept else ''}"))
     note(clean(f"the engine's history stays in {engine_paths(files.inventory).state}"))
     return DONE
+
+
+def _delete(path: Path) -> None:
+    if path.is_dir() and not path.is_symlink():
+        shutil.rmtree(path)
+    else:
+        path.unlink(missing_ok=True)

@@ -16,7 +16,7 @@ from plasmatui.cli.main import run
 from plasmatui.offline.discovery import Found
 from plasmatui.paths import config_dir
 from plasmatui.pxe.builtin.status import Mode, Status
-from plasmatui.setup import services
+from plasmatui.setup import firewall, services
 from tests.support.images import write_release
 
 CARDS = (Card("lan0", IPv4Interface("192.0.2.2/24")), Card("bmc0", IPv4Interface("198.51.100.2/24")))
@@ -31,6 +31,7 @@ class Host:
         self.status = Status(Mode.PROXY, routers=("192.0.2.1",), ready=True)
         self.logins: list[str] = []
         self.output = ""
+        self.taken_ports: set[int] = set()
         self._patch, self._capfd = patch, capfd
 
     def setup(self, *words: str) -> int:
@@ -47,6 +48,15 @@ class Host:
             self._patch.setattr(click.termui, name, lambda _: left.pop(0))
         return left
 
+    def program(self, name: str, script: str = "") -> None:
+        """Install a program. Without a script, it only notes its calls."""
+        path = self.root / "bin" / name
+        path.write_text(f"#!/bin/sh\n{script or self.noting(name)}\n")
+        path.chmod(0o755)
+
+    def noting(self, name: str) -> str:
+        return f'echo "{name} $*" >>{self.root / "calls"}'
+
     def ran(self) -> list[str]:
         """The calls of sudo and systemctl that change something."""
         lines = (self.root / "calls").read_text().splitlines()
@@ -59,9 +69,9 @@ def host(tmp_path, monkeypatch, capfd):
     for name in ("units", "bin", "home"):
         (tmp_path / name).mkdir()
     (tmp_path / "calls").touch()
-    for name, text in {"sudo": 'echo sudo >>{0}; exec "$@"', "systemctl": 'echo "systemctl $*" >>{0}'}.items():
-        (tmp_path / "bin" / name).write_text(f"#!/bin/sh\n{text.format(tmp_path / 'calls')}\n")
-        (tmp_path / "bin" / name).chmod(0o755)
+    host.program("sudo", f'echo sudo >>{tmp_path / "calls"}; exec "$@"')
+    host.program("systemctl", f'{host.noting("systemctl")}; test "$3" != firewalld')
+    host.program("dnsmasq", "echo Dnsmasq version 2.91  Copyright 2000-2025 Simon Kelley")
 
     async def search(hosts, *_):
         return tuple(each for each in BMCS if each.address in hosts)
@@ -80,6 +90,8 @@ def host(tmp_path, monkeypatch, capfd):
     monkeypatch.setattr(services, "UNITS", host.units)
     monkeypatch.setattr(services, "SYSTEMD", host.units)
     monkeypatch.setattr(services, "needs_linger", lambda: False)
+    monkeypatch.setattr(firewall, "UFW_SETTINGS", tmp_path / "ufw.conf")
+    monkeypatch.setattr("plasmatui.setup.host.port_is_taken", lambda port, _: port in host.taken_ports)
     monkeypatch.setattr(os, "geteuid", lambda: 4242)
     monkeypatch.setattr("plasmatui.cli.setup.steps.cards", lambda: CARDS)
     monkeypatch.setattr("plasmatui.inventory.builtin.read_card", {card.name: card for card in CARDS}.get)

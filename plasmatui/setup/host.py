@@ -1,0 +1,63 @@
+"""Ask this host what a set-up must know before it runs anything as root."""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import re
+import socket
+import subprocess
+from typing import Final
+
+from plasmatui.inventory.inventory import Inventory
+from plasmatui.pxe.builtin.child import find_dnsmasq
+
+_QUERY_TIMEOUT: Final = 30.0
+_DNSMASQ_WITHOUT_NET_ADMIN: Final = (2, 91)
+"""Earlier versions refuse to serve DHCP without CAP_NET_ADMIN, even with `dhcp-broadcast` (its commit 9adbf00)."""
+
+
+def output_of(*argv: str) -> str | None:
+    """Return what a program prints, or None if it is missing or fails."""
+    try:
+        done = subprocess.run(argv, stdin=subprocess.DEVNULL, capture_output=True, timeout=_QUERY_TIMEOUT, check=False)
+    except (OSError, subprocess.TimeoutExpired):
+        return None
+    return None if done.returncode else done.stdout.decode(errors="replace")
+
+
+def version_in(text: str | None) -> tuple[int, ...]:
+    """Return the first version in a program's output as major and minor number, or () if there is none."""
+    found = re.search(r"(\d{1,4})\.(\d{1,4})", text or "")
+    return tuple(map(int, found.groups())) if found else ()
+
+
+def unit_is(question: str, name: str) -> bool:
+    """Ask systemd `is-active` or `is-enabled` about a unit."""
+    return output_of("systemctl", "--quiet", question, name) is not None
+
+
+def serve_capabilities(inventory: Inventory) -> tuple[str, ...]:
+    """Return the rights that `plasmatui serve` needs. A dnsmasq that is not installed yet may be an old one."""
+    program = find_dnsmasq(inventory)
+    if program and version_in(output_of(program, "--version")) >= _DNSMASQ_WITHOUT_NET_ADMIN:
+        return ("CAP_NET_BIND_SERVICE",)
+    return ("CAP_NET_BIND_SERVICE", "CAP_NET_ADMIN")
+
+
+def port_is_taken(port: int, card: str) -> bool:
+    """Whether another program keeps the boot service from listening at this TCP port of a card."""
+    with socket.socket() as probe:
+        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        with contextlib.suppress(OSError):  # the card may come up later
+            probe.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, card.encode())
+        try:
+            probe.bind(("", port))
+        except OSError as error:
+            return error.errno == errno.EADDRINUSE
+    return False
+
+
+def free_port(first: int, card: str) -> int:
+    """Return the first TCP port from `first` on at which the boot service can listen."""
+    return next((port for port in range(first, 65536) if not port_is_taken(port, card)), first)
