@@ -101,6 +101,7 @@ class Consequences(msgspec.Struct, frozen=True, omit_defaults=True):
         no_way_back: why `way_back` is `NONE`.
         wave: its turn, from 1, of `waves`; 0: the nodes do not take turns. canary: it goes first, and alone.
         phases: usual seconds of each phase at this site; 0 where none is known yet.
+        unchanged: it runs the new system already, so it has no turn and nothing is done to it.
     """
 
     reboots: Reboot = Reboot.NO
@@ -116,6 +117,7 @@ class Consequences(msgspec.Struct, frozen=True, omit_defaults=True):
     waves: int = 0
     canary: bool = False
     phases: dict[str, float] = {}
+    unchanged: bool = False
 
 
 class GuardName(StrEnum):

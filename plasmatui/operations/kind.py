@@ -50,6 +50,7 @@ class Kind:
         prepares: later orders may count on it, so it lends no node that waits for its turn.
         on_system: the plan names the system that the node runs, and holds only for that.
         leaves: returns how the order leaves a node.
+        canary: the first node of each profile that it changes goes alone; see `rollout.Turns`.
         by_hand: returns whether a person switches a node on, so that it needs no BMC.
     """
 
@@ -73,6 +74,7 @@ class Kind:
     on_system: bool = False
     leaves: Callable[[Any], Leaves] = lambda _: Leaves.IN_SERVICE
     by_hand: Callable[[str, Site], bool] | None = None
+    canary: bool = False
 
 
 KINDS: dict[type, Kind] = {}

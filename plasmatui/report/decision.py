@@ -349,7 +349,7 @@ def _turns(plan: Plan, taking: list[NodePlan]) -> str:
     waves = max(node.consequences.waves for node in taking)
     canary = next((node.node for node in taking if node.consequences.canary), "")
     if waves > 1:
-        most = max(Counter(node.consequences.wave for node in taking).values())
+        most = max(Counter(node.consequences.wave for node in taking if node.consequences.wave).values())
         size = f"{waves} waves of up to {most} nodes" if most > 1 else "one node at a time"
         return f"{size}; {canary} goes first, as the canary" if canary else size
     pace = plan.pace

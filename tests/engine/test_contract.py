@@ -13,8 +13,9 @@ from plasmatui.model import wire
 from plasmatui.model.operation import NodeRecord, Pace, PaceChoice, PowerOrder
 from plasmatui.model.starting import start_request
 from plasmatui.model.words import OperationState, Power, PowerAction
-from plasmatui.operations.runner.rollout import Turns
+from plasmatui.operations.runner.rollout import Turns, waves
 from tests.engine.conftest import until
+from tests.engine.test_rollout import changed
 
 OFF = PowerOrder(PowerAction.OFF)
 TEXT = """version: 1
@@ -198,7 +199,7 @@ async def test_cancel_of_one_node_lets_the_others_go_on(lab):
 
 
 async def test_cancelled_canary_is_replaced_by_one_node_of_the_next_batch():
-    turns = Turns((("a",), ("b", "c", "d")))
+    turns = Turns((("a",), ("b", "c", "d")), lambda without: waves([n for n in "abcd" if n not in without], (), (), 3))
     waits = {node: asyncio.create_task(turns.turn(node, lambda _: None)) for node in "bcd"}
     for node in "bcd":
         turns.ready(node)
@@ -206,5 +207,5 @@ async def test_cancelled_canary_is_replaced_by_one_node_of_the_next_batch():
     turns.ended(NodeRecord("a", OperationState.CANCELLED))
     assert await waits["b"] == ""
     assert (turns.together("b"), waits["c"].done()) == ({"b"}, False)
-    turns.ended(NodeRecord("b", OperationState.DONE))
+    turns.ended(changed("b"))
     assert await asyncio.gather(waits["c"], waits["d"]) == ["", ""]

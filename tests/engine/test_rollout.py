@@ -9,6 +9,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from plasmatui.model.operation import NodeRecord
+from plasmatui.model.step import Effect, StepRecord
 from plasmatui.model.words import OperationState
 from plasmatui.operations.members import gate
 from plasmatui.operations.members.gate import NodeHealth
@@ -18,6 +19,65 @@ from plasmatui.operations.runner.rollout import Turns, waves
 
 DONE, FAILED, CANCELLED = OperationState.DONE, OperationState.FAILED, OperationState.CANCELLED
 NAMES = st.lists(st.sampled_from([f"n{number}" for number in range(20)]), unique=True, max_size=20)
+
+
+def changed(node):
+    return NodeRecord(node, DONE, (StepRecord("test", "Activate", "-", 0.0, effect=Effect.INTERRUPTS),))
+
+
+FATES = st.sampled_from(["changes", "changes", "unchanged", "unchanged at its turn", "cancelled", "does not build"])
+
+
+@settings(max_examples=150)
+@given(st.lists(st.tuples(st.sampled_from("abc"), st.booleans(), FATES), max_size=12), st.integers(1, 5), st.randoms())
+def test_no_second_node_of_a_profile_is_switched_before_a_changed_one_has_passed_its_soak(rack, batch, random):
+    nodes = {f"n{number}": each for number, each in enumerate(rack)}
+    profiles = {node: profile for node, (profile, _, _) in nodes.items()}
+    voters = {node for node, (_, voter, _) in nodes.items() if voter}
+    soaked, switching, switched = set(), set(), []
+
+    def group(without):
+        return waves([node for node in nodes if node not in without], voters, (), batch, profiles=profiles)
+
+    async def pause():
+        for _ in range(random.randrange(6)):
+            await asyncio.sleep(0)
+
+    async def part(turns, node):
+        profile, _, fate = nodes[node]
+        await pause()
+        if fate == "does not build":
+            turns.spare(node)
+            return turns.ended(NodeRecord(node, FAILED))
+        if fate == "unchanged":
+            return turns.ended(NodeRecord(node, DONE))
+        turns.ready(node)
+        if fate == "cancelled":
+            await pause()
+            turns.withdraw(node)
+            return turns.ended(NodeRecord(node, CANCELLED))
+        assert await turns.turn(node, lambda _: None) == ""
+        await pause()
+        if fate == "unchanged at its turn":
+            return turns.ended(NodeRecord(node, DONE))
+        soaks = all(profiles[each] != profile for each in turns.before(node))
+        assert soaks == (profile not in soaked)
+        assert not (switching and (soaks or node in voters)), "canaries and voters go alone"
+        switching.add(node)
+        assert len(switching) <= batch
+        await pause()
+        switching.remove(node)
+        soaked.add(profile)
+        switched.append(node)
+        return turns.ended(changed(node))
+
+    async def operation():
+        turns = Turns(group(()), group)
+        await asyncio.wait_for(asyncio.gather(*(part(turns, node) for node in nodes)), 30)
+
+    with asyncio.Runner(loop_factory=asyncio.new_event_loop) as runner:
+        runner.run(operation())
+    assert set(switched) == {node for node, (_, _, fate) in nodes.items() if fate == "changes"}
 
 
 @settings(max_examples=100)

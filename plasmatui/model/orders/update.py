@@ -8,7 +8,7 @@ from plasmatui.model.order import BaseOrder, Option, order
 from plasmatui.model.system import Flake
 from plasmatui.model.words import RebootRule
 
-_BATCH = "Non-voting nodes at once. The first node always goes alone, and voters go one by one."
+_BATCH = "Non-voting nodes at once. The first node of a profile goes alone, and voters go one by one."
 Batch = Annotated[
     int, Option("--batch", _BATCH, "N", least=1, title="workers at once", keys="b", choices=(1, 2, 4, 8, 16))
 ]

@@ -67,11 +67,14 @@ def waves_of(order: UpdateOrder | RebootOrder | RollbackOrder, nodes: tuple[str,
     first = tuple(node for node in ill if node not in later)
     others = sorted((node for node in nodes if node not in ill), key=frozenset(order.busy).__contains__)
     canary = not isinstance(order, RollbackOrder) or order.canary
-    return (*filter(None, (first, later)), *waves(others, voters, order.leaders, order.batch, canary=canary))
+    profiles = {node: known[node].profile for node in others if node in known}
+    rest = waves(others, voters, order.leaders, order.batch, canary=canary, profiles=profiles)
+    return (*filter(None, (first, later)), *rest)
 
 
 def is_canary(work: NodeWork) -> bool:
-    """Whether the node is the first of its profile in this operation: other profiles run other units."""
+    """Whether the node is the first of its profile that this operation changes: other profiles run other units.
+    Ask at its turn."""
     known = work.site.inventory().nodes
     return all(
         node not in known or known[node].profile != known[work.node].profile for node in work.turns.before(work.node)
@@ -102,7 +105,7 @@ async def with_turns(order: R, plans: tuple[NodePlan, ...], site: Site) -> tuple
     groups = await read_groups(site.cluster())
     leading = {group.leader_node for group in groups} - {""}
     leads = {each: [group.name for group in groups if group.leader_node == each] for each in leading}
-    taking = tuple(plan.node for plan in plans if not plan.skipped)
+    taking = tuple(plan.node for plan in plans if not plan.skipped and not plan.consequences.unchanged)
     draining = taking if order.drain else ()
     facts = await site.workloads.facts_of(draining)
     busy = tuple(node for node, found in facts.items() if any(each.count for each in found))

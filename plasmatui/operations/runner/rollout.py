@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Callable, Collection, Sequence
-from itertools import islice
+from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Final
 
 from plasmatui.model.operation import NodeRecord
@@ -18,16 +17,30 @@ RENEWED: Final = 1.0
 
 
 def waves(
-    nodes: Sequence[str], voters: Collection[str], leaders: Collection[str], batch: int, *, canary: bool = True
+    nodes: Sequence[str],
+    voters: Collection[str],
+    leaders: Collection[str],
+    batch: int,
+    *,
+    canary: bool = True,
+    profiles: Mapping[str, str] | None = None,
 ) -> Waves:
-    """Group nodes into waves: first one non-voter alone if there is a `canary`, then the other non-voters in
-    groups of `batch`, then the voters one by one, raft leaders last. Within that, keep the order of `nodes`."""
-    workers = [node for node in nodes if node not in voters]
+    """Group nodes into waves: the non-voters in groups of `batch`, then the voters one by one, raft leaders last.
+    With `canary`, the first node of each profile has a wave of its own. Within that, keep the order of `nodes`."""
+    found: list[list[str]] = []
+    tried: set[str] = set()
+    room = 0
+    for node in (each for each in nodes if each not in voters):
+        profile = (profiles or {}).get(node, "")
+        alone = canary and profile not in tried
+        tried.add(profile)
+        if alone or room <= 0:
+            found.append([])
+            room = 1 if alone else batch
+        found[-1].append(node)
+        room -= 1
     voting = sorted((node for node in nodes if node in voters), key=lambda node: node in leaders)
-    first, rest = (workers[:1], workers[1:]) if canary else ([], workers)
-    size = max(1, batch)
-    batches = [tuple(rest[begin : begin + size]) for begin in range(0, len(rest), size)]
-    return (*(tuple(first),) * bool(first), *batches, *((node,) for node in voting))
+    return (*map(tuple, found), *((node,) for node in voting))
 
 
 class Turns:
@@ -36,19 +49,30 @@ class Turns:
 
     Args:
         waves: all nodes of the operation; empty if nodes do not take turns.
+        regroup: for orders with a canary. It returns the waves without the given nodes, which have ended without
+            trying anything, so that other nodes become the canaries.
     """
 
-    def __init__(self, waves: Waves) -> None:
-        self._waves = waves
-        self._place = {node: place for place, wave in enumerate(waves) for node in wave}
-        self._unready = set(self._place)
-        self._left = [set(wave) for wave in waves]
-        self._gates = [asyncio.Event() for _ in waves]
-        self._near = [asyncio.Event() for _ in waves]  # set when the wave before has its turn
+    def __init__(self, waves: Waves, regroup: Callable[[Collection[str]], Waves] | None = None) -> None:
+        self._regroup = regroup
+        self._unready = {node for wave in waves for node in wave}
+        self._gates = {node: asyncio.Event() for node in self._unready}
+        self._near = {node: asyncio.Event() for node in self._unready}  # set when the wave before has its turn
+        self._started = asyncio.Event()
         self._withdrawn: set[str] = set()
         self._spared: set[str] = set()
+        self._ended: set[str] = set()
+        self._untried: set[str] = set()
+        self._open: set[str] = set()  # the nodes that have their turn now
         self._stopped = ""
-        self._current = 0
+        self._group(waves)
+
+    def _group(self, waves: Waves) -> None:
+        self._waves = waves
+        self._place = {node: place for place, wave in enumerate(waves) for node in wave}
+        self._left = [set(wave) - self._ended for wave in waves]
+        self._next = 0
+        self._outdated = False
 
     @property
     def stopped(self) -> str:
@@ -60,9 +84,9 @@ class Turns:
         return frozenset(self._waves[self._place[node]] if node in self._place else (node,))
 
     def before(self, node: str) -> tuple[str, ...]:
-        """Return the nodes that take part in the waves before this node's."""
+        """Return the nodes of the waves before this node's, except those that have tried nothing."""
         earlier = (each for wave in self._waves[: self._place.get(node, 0)] for each in wave)
-        return tuple(each for each in earlier if each not in self._spared and each not in self._withdrawn)
+        return tuple(each for each in earlier if each not in self._untried)
 
     def is_last(self, node: str) -> bool:
         """Whether no wave comes after this node's."""
@@ -86,54 +110,56 @@ class Turns:
         self._withdrawn.add(node)
 
     def spare(self, node: str) -> None:
-        """Let the others go on although this node fails: nothing was tried on it."""
+        """Let the others go on however this node ends, and never take it for a canary: nothing was tried on it."""
         self._spared.add(node)
 
     def ended(self, node: NodeRecord) -> None:
         """Mark a node's part as ended."""
-        if node.node not in self._place:
+        name = node.node
+        if name not in self._place:
             return
-        self._unready.discard(node.node)
-        self._left[self._place[node.node]].discard(node.node)
-        if (node.state is OperationState.CANCELLED and node.node in self._withdrawn) or node.node in self._spared:
-            self._replace_canary(node.node)
+        self._ended.add(name)
+        for nodes in (self._unready, self._open, self._left[self._place[name]]):
+            nodes.discard(name)
+        taken_out = node.state is OperationState.CANCELLED and name in self._withdrawn
+        if taken_out or name in self._spared or (node.state is OperationState.DONE and not node.disturbed):
+            self._untried.add(name)
+            self._outdated = True
         elif node.state is not OperationState.DONE and not self._stopped:
             word = "failed" if node.state is OperationState.FAILED else "was cancelled"
-            self._stopped = f"not begun, since {node.node} {word}"
-            for gate in (*self._gates, *self._near):
+            self._stopped = f"not begun, since {name} {word}"
+            for gate in (self._started, *self._gates.values(), *self._near.values()):
                 gate.set()
         self._advance()
 
     async def turn(self, node: str, say: Callable[[str], None]) -> str:
         """Wait for a node's turn. Return "", or why its turn will never come. `say` is called repeatedly with what
         it waits for, once its wave is the next: a thousand nodes must not each report every node that ends."""
-        if (index := self._place[node]) > 1 and not self._near[index].is_set():
-            say(f"wave {index + 1} of {len(self._waves)}")
-            await self._near[index].wait()
-        while not (gate := self._gates[self._place[node]]).is_set():
+        said = ""
+        for event in (self._started, self._near[node]):
+            if self._place[node] > 1 and not self._near[node].is_set():
+                if said != (said := f"wave {self._place[node] + 1} of {len(self._waves)}"):
+                    say(said)
+                await event.wait()
+        while not (gate := self._gates[node]).is_set():
             say(self.ahead(node))
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(RENEWED):
                     await gate.wait()
         return self._stopped
 
-    def _replace_canary(self, node: str) -> None:
-        """If the node was the first wave, move the next node there, so that no whole batch goes first."""
-        waiting = (each for wave, left in zip(self._waves, self._left, strict=True) for each in wave if each in left)
-        if self._waves[0] == (node,) and (canary := next(waiting, None)) is not None:
-            self._left[self._place[canary]].discard(canary)
-            self._left[0].add(canary)
-            self._near[self._place[canary]].set()
-            self._place[canary] = self._current = 0
-            self._waves = ((canary,), *(tuple(each for each in wave if each != canary) for wave in self._waves[1:]))
-
     def _advance(self) -> None:
-        if self._unready:
+        """Start the next wave, if all nodes are ready and none has its turn."""
+        if self._unready or self._open or self._stopped:
             return
-        for index, left in enumerate(islice(self._left, self._current, None), self._current):
-            self._current = index
-            self._gates[index].set()
-            for near in self._near[index : index + 2]:
-                near.set()
-            if left:
-                return
+        if self._outdated and self._regroup is not None:
+            self._group(self._regroup(self._untried))
+        self._started.set()
+        while not self._open and self._next < len(self._waves):
+            self._open = set(self._left[self._next])
+            for node in self._waves[self._next]:
+                self._gates[node].set()
+            for wave in self._waves[self._next : self._next + 2]:
+                for node in wave:
+                    self._near[node].set()
+            self._next += 1

@@ -26,7 +26,7 @@ from plasmatui.operations.runner.contract import WIPED, Contract, running_of
 from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.locking import building_from
 from plasmatui.operations.runner.pacing import Budget, Starts
-from plasmatui.operations.runner.rollout import Turns
+from plasmatui.operations.runner.rollout import Turns, Waves
 from plasmatui.operations.runner.sharing import Claimant, Sharing
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.work import NodeWork
@@ -79,9 +79,10 @@ class Run:
         self._lent: set[str] = set()  # since they were last reserved
         self._states = Counter(node.state for node in record.nodes)
         racks = {node.name: node.rack for node in site.inventory().nodes.values()}
-        waves = self._kind.waves(self._order, tuple(self._index), site) if self._kind.waves is not None else ()
-        self._turns = Turns(waves)
-        turn = {node: number for number, wave in enumerate(waves, 1) for node in wave}
+        waves = self._waves(())
+        self._turns = Turns(waves, self._regroup if self._kind.canary else None)
+        untried = {node.node for node in record.nodes if node.state.ended and not node.disturbed}
+        turn = {node: number for number, wave in enumerate(waves, 1) for node in wave if node not in untried}
         self._nodes = [msgspec.structs.replace(node, wave=node.wave or turn.get(node.node, 0)) for node in record.nodes]
         self._unstarted = deque(self._index)
         pace = Pace(len(record.nodes)) if waves else record.pace  # nodes that take turns are all started at once
@@ -101,6 +102,22 @@ class Run:
     def record(self) -> OperationRecord:
         """The operation with all of its nodes. This takes time in proportion to their number, unlike `header`."""
         return msgspec.structs.replace(self.header, nodes=tuple(self._nodes))
+
+    def _waves(self, without: Collection[str]) -> Waves:
+        nodes = tuple(node for node in self._index if node not in without)
+        return self._kind.waves(self._order, nodes, self._site) if self._kind.waves is not None else ()
+
+    def _regroup(self, without: Collection[str]) -> Waves:
+        """Return the waves without some nodes. Once a node was disturbed, the records keep their numbers."""
+        waves = self._waves(without)
+        if not any(node.disturbed for node in self._nodes):
+            turn = {node: number for number, wave in enumerate(waves, 1) for node in wave}
+            for node in [each for each in self._nodes if each.wave != turn.get(each.node, 0)]:
+                if (work := self._works.get(node.node)) is not None:
+                    work.update(wave=turn.get(node.node, 0))
+                else:
+                    self._keep(msgspec.structs.replace(node, wave=turn.get(node.node, 0)))
+        return waves
 
     def publish(self) -> None:
         """Publish the results that are known at the start, and take the nodes that it may have."""

@@ -70,6 +70,10 @@ class Method:
             return Reboot.YES
         return Reboot.UNKNOWN if changes is None else Reboot.NO
 
+    def leaves_alone(self, facts: SystemFacts, changes: Sequence[consequences.Change], new: str) -> bool:
+        """Whether a node runs the system `new`, boots it next, and needs no reboot. Plan and operation ask this."""
+        return facts.base == facts.next == new and self.reboots(changes) is Reboot.NO
+
     @property
     def may_go_without_way_back(self) -> bool:
         """An unhealthy node loses little if it cannot return to the system that it runs."""

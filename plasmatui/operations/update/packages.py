@@ -135,7 +135,7 @@ class _Preview:
         host = site.hosts().system(node)
         try:
             plan = await self._with_boot(plan, built.toplevel, options)
-            if not plan.skipped:
+            if not plan.skipped and not plan.consequences.unchanged:
                 plan = await with_restarts(plan, self._method, built.toplevel, site)
                 plan = await self._with_packages(plan, built.toplevel)
         except (CommandError, NodeFailedError, OutputError, TimeoutError) as error:
@@ -148,7 +148,11 @@ class _Preview:
         listing, parameters = [await self._here(argv) for argv in bootparts.store_argvs(self._nix(), new)]
         parts = bootparts.parse_store(listing, parameters)
         state = await read_boot_state(plan.node, self._site, new, parts)
-        return with_consequences(plan, self._method, state, options)
+        plan = with_consequences(plan, self._method, state, options)
+        if self._method.leaves_alone(state.facts, state.changes, new):
+            self.details.setdefault(("nothing to change: the flake's system runs already",), set()).add(plan.node)
+            return replace(plan, consequences=replace(plan.consequences, restarts=(), packages=0, unchanged=True))
+        return plan
 
     async def _with_packages(self, plan: NodePlan, new: str) -> NodePlan:
         host = self._site.hosts().system(plan.node)

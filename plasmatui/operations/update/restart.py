@@ -76,7 +76,7 @@ async def _look(plan: NodePlan, site: Site) -> NodePlan:
     return msgspec.structs.replace(plan, notes=notes, consequences=consequences)
 
 
-@does(RebootOrder, steps, bmc=False, look=look, waves=waves_of, on_system=True)
+@does(RebootOrder, steps, bmc=False, look=look, waves=waves_of, on_system=True, canary=True)
 async def restart(work: NodeWork, order: RebootOrder) -> None:
     """Reboot the node when its turn comes."""
     await work.remember("read-system", lambda: _read(work), str)

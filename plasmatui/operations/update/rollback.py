@@ -186,13 +186,13 @@ async def _chosen_by_version_020(work: NodeWork) -> int:
     return (await observe_nixos(work.node, work.site)).generation
 
 
-@does(RollbackOrder, steps, bmc=False, look=look, waves=_waves, on_system=True)
+@does(RollbackOrder, steps, bmc=False, look=look, waves=_waves, on_system=True, canary=True)
 async def rollback(work: NodeWork, order: RollbackOrder) -> None:
     """Roll the node back to the generation, or leave it as it was."""
     target, good = await remember_target(work, order.to, _targets(order).get(work.node))
-    soaks = bool(order.soak) or not (good and work.turns.is_last(work.node))
-    method = _method(order, work.node, soaks=soaks and is_canary(work))
+    method = _method(order, work.node)
     async with pinned(work, target):
         if not method.next_boot:
             await wait_turn(work, method, "nothing was changed on it", had_turn=has_begun(work))
-        await change_system(work, method, target)
+        soaks = bool(order.soak) or not (good and work.turns.is_last(work.node))
+        await change_system(work, _method(order, work.node, soaks=soaks and is_canary(work)), target)

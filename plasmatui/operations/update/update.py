@@ -7,8 +7,8 @@ import asyncio
 import msgspec
 
 from plasmatui.model.command import CommandError
-from plasmatui.model.consequences import Reboot
 from plasmatui.model.operation import NodePlan, Order, Step, UpdateOrder
+from plasmatui.model.words import RebootRule
 from plasmatui.operations.install.closures import build_closure, builds_itself, closure_steps, copy_closure
 from plasmatui.operations.kind import does
 from plasmatui.operations.members.gate import soak_of
@@ -24,6 +24,7 @@ from plasmatui.operations.update.consequences import OPTIONS, entry_limit
 from plasmatui.operations.update.generations import LIMIT, observe_nixos
 from plasmatui.operations.update.method import Method, OldSystem, Target
 from plasmatui.operations.update.packages import changes_step, see_changes, with_changes
+from plasmatui.operations.update.trial import not_live
 
 
 def _method(order: UpdateOrder, *, canary: bool = True) -> Method:
@@ -75,13 +76,13 @@ async def _look(plan: NodePlan, site: Site) -> NodePlan:
     return msgspec.structs.replace(plan, details=(*plan.details, note), consequences=consequences)
 
 
-@does(UpdateOrder, steps, bmc=False, look=look, waves=_waves, on_system=True)
+@does(UpdateOrder, steps, bmc=False, look=look, waves=_waves, on_system=True, canary=True)
 async def update(work: NodeWork, order: UpdateOrder) -> None:
     """Update the node to its new system, or leave it as it was."""
     if order.ssh_port:
         system(work).other_port = order.ssh_port
-    number = (await work.remember("read-system", lambda: _read(work), OldSystem)).number
-    work.update(before=f"generation {number}")
+    old = await work.remember("read-system", lambda: _read(work), OldSystem)
+    work.update(before=f"generation {old.number}")
     _leave_if_stopped(work)
     try:
         toplevel, options = await build_closure(work, OPTIONS)
@@ -97,15 +98,18 @@ async def update(work: NodeWork, order: UpdateOrder) -> None:
         if work.is_planned("copy"):
             await copy_closure(work, target.system, substitute=order.substitute)
         await see_changes(work, order, _method(order), target.system, options)
+        # A node with nothing to change ends before the turns begin, so that it is not chosen as the canary.
+        if old.default == target.system and _ends_unchanged(work, order, await _state(work, target), target):
+            return
         left = "its new system is built and copied, nothing else was changed on it"
         if not order.next_boot:
             await wait_turn(work, order, left, had_turn=has_begun(work))
-        method = _method(order, canary=is_canary(work))
-        state = None if has_begun(work) else await _state(work, target.system)
-        if state is not None and _runs_already(state, method, target.system):
-            work.update(after=f"generation {number}", message="it runs this system already")
+        state = await _state(work, target)
+        if _ends_unchanged(work, order, state, target):  # somebody has switched it while it waited
             return
-        await change_system(work, method, target, state, entry_limit(options or {}))
+        await change_system(work, _method(order, canary=is_canary(work)), target, state, entry_limit(options or {}))
+        if order.reboot is RebootRule.NEVER and not_live(work):
+            work.turns.spare(work.node)  # the new system has not run, so the next node is the canary
     if order.ssh_port and system(work).target.port == order.ssh_port:
         work.update(
             message=f"its sshd listens on port {order.ssh_port}: set that in the inventory or in ssh's settings"
@@ -121,12 +125,16 @@ def _leave_if_stopped(work: NodeWork) -> None:
         raise NodeLeftError(f"{work.turns.stopped}; nothing was changed on it")
 
 
-async def _state(work: NodeWork, new: str) -> BootState | None:
+async def _state(work: NodeWork, target: Target) -> BootState | None:
     try:
-        return await read_boot_state(work.node, work.site, new)
+        return None if has_begun(work) else await read_boot_state(work.node, work.site, target.system)
     except CommandError:
         return None  # the next step says why
 
 
-def _runs_already(state: BootState, method: Method, new: str) -> bool:
-    return state.facts.base == state.facts.next == new and method.reboots(state.changes) is Reboot.NO
+def _ends_unchanged(work: NodeWork, order: UpdateOrder, state: BootState | None, target: Target) -> bool:
+    """Whether the node has nothing to change. If so, say that in its record."""
+    if state is None or not _method(order).leaves_alone(state.facts, state.changes, target.system):
+        return False
+    work.update(after=f"generation {state.facts.generation}", message="it runs this system already", wave=0)
+    return True
