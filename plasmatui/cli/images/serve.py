@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -12,6 +13,7 @@ import click
 from plasmatui import units
 from plasmatui.cli.completion import complete_set
 from plasmatui.cli.failure import DONE, FAILED, USAGE, Failure
+from plasmatui.cli.images.serve_rpc import RpcOptions, RpcService, why_unavailable
 from plasmatui.cli.output import clean, note, print_json, result, table, verbatim
 from plasmatui.cli.settings import Settings
 
@@ -65,6 +67,13 @@ def _store_options(function: F) -> F:
     return _data_option(images(function))
 
 
+def _file_option(flag: str, default: str, text: str) -> Callable[[F], F]:
+    """Return an option for a certificate or key, with matchbox's default and variable."""
+    variable = "MATCHBOX_" + flag.removeprefix("--").replace("-", "_").upper()
+    kind = click.Path(path_type=Path, readable=False)  # the file is read only if its server is switched on
+    return click.option(flag, type=kind, metavar="FILE", default=default, envvar=variable, help=f"{text} ({default}).")
+
+
 @click.group(invoke_without_command=True, subcommand_metavar="[COMMAND] [ARGS]...")
 @click.option(
     "--address",
@@ -75,6 +84,15 @@ def _store_options(function: F) -> F:
 @_store_options
 @click.option("--log-file", type=click.Path(path_type=Path, dir_okay=False), metavar="FILE", help="Access log.")
 @click.option("--once", is_flag=True, help="With a data path: leave machines to their disks once they are installed.")
+@click.option(
+    "--rpc-address",
+    metavar="HOST:PORT",
+    envvar="MATCHBOX_RPC_ADDRESS",
+    help="With a data path: also offer matchbox's gRPC API here, for Terraform.",
+)
+@_file_option("--cert-file", "/etc/matchbox/server.crt", "The certificate of the gRPC API")
+@_file_option("--key-file", "/etc/matchbox/server.key", "Its key")
+@_file_option("--ca-file", "/etc/matchbox/ca.crt", "The CA that signs its clients' certificates")
 @click.pass_context
 def serve(
     context: click.Context,
@@ -83,6 +101,10 @@ def serve(
     images: Path | None,
     log_file: Path | None,
     once: bool,
+    rpc_address: str | None,
+    cert_file: Path,
+    key_file: Path,
+    ca_file: Path,
 ) -> int:
     """Run the boot servers until ctrl-c.
 
@@ -94,10 +116,18 @@ def serve(
     context.obj = Store(settings, data, images, once)
     if context.invoked_subcommand is not None:
         return DONE
-    return _serve(context.obj, address, log_file)
+    rpc = None
+    if rpc_address and (failure := why_unavailable(data)) is not None:
+        # A unit that was taken over from matchbox sets the variable. It must go on serving machines.
+        if context.get_parameter_source("rpc_address") is not click.core.ParameterSource.ENVIRONMENT:
+            raise failure
+        note(f"plasmatui serve: warning: MATCHBOX_RPC_ADDRESS is ignored: {failure.message}; {failure.hint}")
+    elif rpc_address and data is not None:
+        rpc = RpcService(RpcOptions(*_address(rpc_address, "--rpc-address"), cert_file, key_file, ca_file), data)
+    return _serve(context.obj, address, log_file, rpc)
 
 
-def _serve(store: Store, address: str | None, log_file: Path | None) -> int:
+def _serve(store: Store, address: str | None, log_file: Path | None, rpc: RpcService | None) -> int:
     import asyncio
 
     from plasmatui.inventory import builtin
@@ -136,8 +166,13 @@ def _serve(store: Store, address: str | None, log_file: Path | None) -> int:
     ready = f"HTTP on {interface}, port {port}" if interface else f"http://{shown}/boot.ipxe"
     service = BootService(source, files, states, listener, log, log_file, beside=supervisor)
     prepare_process()
+
+    async def run() -> None:
+        async with rpc.running(source, log) if rpc is not None else contextlib.nullcontext():
+            await service.run(lambda: log(ready))
+
     try:
-        asyncio.run(service.run(lambda: log(ready)))
+        asyncio.run(run())
     except OSError as error:
         raise Failure(FAILED, f"{log_file or 'standard output'}: {error.strerror or error}") from error
     return DONE
@@ -209,11 +244,11 @@ def _make_directories(private: Path, assets: Path) -> None:
         raise Failure(FAILED, f"the built-in servers have no directory: {error}") from error
 
 
-def _address(text: str) -> tuple[str, int]:
+def _address(text: str, flag: str = "--address") -> tuple[str, int]:
     host, colon, port = text.rpartition(":")
     host = host.removeprefix("[").removesuffix("]")
     if not colon or not port.isascii() or not port.isdigit() or int(port) > 65_535:
-        raise Failure(USAGE, f"--address {text!r}: expected HOST:PORT", f"for example --address {ADDRESS}")
+        raise Failure(USAGE, f"{flag} {text!r}: expected HOST:PORT", f"for example {flag} {ADDRESS}")
     return host or "0.0.0.0", int(port)  # noqa: S104 - an empty host means every address, as in Go's servers
 
 

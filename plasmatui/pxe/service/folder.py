@@ -7,7 +7,7 @@ import asyncio
 import os
 import stat
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Container, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final, Generic, TypeVar
@@ -60,12 +60,19 @@ class StoreFolder(Generic[T]):
         self._notices = DirectoryNotices()
         self._lock = asyncio.Lock()
         self._due = False
+        self._replaced: set[str] = set()
         self.files: dict[str, StoredFile[T]] = {}
         self.problems: tuple[Problem, ...] = ()
         self._scan()
 
     def close(self) -> None:
         self._notices.close()
+
+    def replaced(self, path: str) -> None:
+        """Note that a file was written or deleted on purpose. It is read again before the next answer, and its last
+        valid version is not kept."""
+        self._replaced.add(path)
+        self._due = True
 
     async def refresh(self) -> bool:
         """Read edits that were made before this call. Costs one system call if there were none."""
@@ -85,9 +92,10 @@ class StoreFolder(Generic[T]):
             if not self._due:
                 return False
             self._due = False
-            return await asyncio.to_thread(self._scan)
+            replaced, self._replaced = self._replaced, set()
+            return await asyncio.to_thread(self._scan, replaced)
 
-    def _scan(self) -> bool:
+    def _scan(self, replaced: Container[str] = ()) -> bool:
         self._notices.watch([self.root, *(self.root / name for name in self._directories)])
         found: dict[str, StoredFile[T]] = {}
         unreadable: list[Problem] = []
@@ -100,7 +108,7 @@ class StoreFolder(Generic[T]):
                 continue
             for entry in entries:
                 path = f"{name}/{entry.name}"
-                file = self._read(path, entry)
+                file = self._read(path, entry, None if path in replaced else self.files.get(path))
                 if file is not None:
                     found[path] = file
         damaged = (file.problem for _, file in sorted(found.items()) if file.problem is not None)
@@ -111,9 +119,8 @@ class StoreFolder(Generic[T]):
             self.files, self.problems = found, problems
         return changed
 
-    def _read(self, path: str, entry: os.DirEntry[str]) -> StoredFile[T] | None:
+    def _read(self, path: str, entry: os.DirEntry[str], known: StoredFile[T] | None) -> StoredFile[T] | None:
         """Read a file. Return None if it is missing or not a regular file."""
-        known = self.files.get(path)
         try:
             info = entry.stat()
         except OSError:

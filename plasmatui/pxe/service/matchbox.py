@@ -112,6 +112,14 @@ class MatchboxSource:
     def close(self) -> None:
         self._folder.close()
 
+    def replaced(self, path: str) -> None:
+        """Note that the gRPC API has written or deleted a file."""
+        self._folder.replaced(path)
+
+    def group_for(self, labels: Mapping[str, str]) -> Group | None:
+        """Return the group that a machine with these labels belongs to."""
+        return self._index.select(labels)
+
     def boot(self, query: Query) -> Boot | None:
         """See `Source`. A group without its profile boots nothing; the next group is not tried."""
         _, profile = self._select(query)
@@ -231,7 +239,8 @@ def _parse(path: str, data: bytes) -> Parsed:
     return _group(stem, path, document) if folder == "groups" else _profile(stem, document)
 
 
-def _group(name: str, path: str, document: Document) -> Group:
+def read_selector(document: Document) -> dict[str, str]:
+    """Return the selectors of a group's file, with a MAC address in its usual form. Raises WrongDocumentError."""
     selector = {}
     for key, value in document.object("selector").items():
         if not isinstance(value, str):
@@ -240,7 +249,11 @@ def _group(name: str, path: str, document: Document) -> Group:
         if mac is None:
             raise WrongDocumentError(document.line_of(key), f"selector.{key}: {value!r} is no MAC")
         selector[key] = mac
-    return Group(name, path, document.text("profile"), selector, document.object("metadata"))
+    return selector
+
+
+def _group(name: str, path: str, document: Document) -> Group:
+    return Group(name, path, document.text("profile"), read_selector(document), document.object("metadata"))
 
 
 def _profile(name: str, document: Document) -> Profile:

@@ -1,0 +1,112 @@
+"""The options of `plasmatui serve` for matchbox's gRPC API, and their checks."""
+
+from __future__ import annotations
+
+import contextlib
+import importlib.util
+import os
+from collections.abc import AsyncIterator, Callable
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from plasmatui.cli.failure import FAILED, USAGE, Failure
+
+if TYPE_CHECKING:
+    from plasmatui.pxe.rpc.server import Credentials
+    from plasmatui.pxe.service.answers import Source
+
+
+@dataclass(frozen=True)
+class RpcOptions:
+    """Where the API listens, and its files for TLS."""
+
+    host: str
+    port: int
+    certificate: Path
+    key: Path
+    ca: Path
+
+
+def why_unavailable(data: Path | None) -> Failure | None:
+    """Return why this installation cannot offer the API, or None if it can."""
+    if not all(importlib.util.find_spec(name) for name in ("grpc", "google", "google.protobuf")):
+        hint = "in plasmatui's source directory, run: pipx install --force '.[matchbox]' (or pip install '.[matchbox]')"
+        return Failure(USAGE, "--rpc-address needs the extra plasmatui[matchbox], which is not installed", hint)
+    if data is None:
+        hint = "name one, such as --data-path /var/lib/matchbox; the API does not change the inventory"
+        return Failure(USAGE, "--rpc-address needs a data directory for the groups and profiles", hint)
+    return None
+
+
+class RpcService:
+    """The API on a data directory. Create it before the directory is opened, since it makes an empty one matchbox's.
+
+    Raises:
+        Failure: a file, the directory or the address cannot be used.
+    """
+
+    def __init__(self, options: RpcOptions, data: Path) -> None:
+        # gRPC reads this when it is loaded. Otherwise it prints a warning whenever butane is started.
+        os.environ.setdefault("GRPC_ENABLE_FORK_SUPPORT", "0")
+        self._options = options
+        self._data = data
+        self._credentials = _read_credentials(options)
+        _check_address(options)
+        _prepare_directory(data)
+
+    @contextlib.asynccontextmanager
+    async def running(self, source: Source, log: Callable[[str], None]) -> AsyncIterator[None]:
+        """Serve the API within the block."""
+        from plasmatui.pxe.rpc.server import Api, ListenError, serving
+        from plasmatui.pxe.rpc.store import Store
+        from plasmatui.pxe.service.matchbox import MatchboxSource
+
+        assert isinstance(source, MatchboxSource)
+        options, api = self._options, Api(Store(self._data), source, log)
+        host = f"[{options.host}]" if ":" in options.host else options.host
+        try:
+            async with serving(api, f"{host}:{options.port}", self._credentials) as port:
+                log(f"gRPC on {host}:{port}, for clients with a certificate of {options.ca}")
+                yield
+        except ListenError as error:
+            raise Failure(FAILED, str(error), "use a certificate with an RSA or ECDSA key, and a free port") from error
+
+
+def _read_credentials(options: RpcOptions) -> Credentials:
+    from plasmatui.pxe.rpc.server import Credentials
+    from plasmatui.pxe.service.tls import TlsFileError, check_certificates, read_pem, server_context
+
+    try:
+        server_context(options.certificate, options.key)  # gRPC would only say that it cannot listen
+        check_certificates(options.ca)
+        return Credentials(read_pem(options.certificate), read_pem(options.key), read_pem(options.ca))
+    except TlsFileError as error:
+        hint = (
+            "name the server's certificate and key with --cert-file and --key-file, and the clients' CA with --ca-file"
+        )
+        raise Failure(USAGE, f"gRPC cannot start: {error}", hint) from error
+
+
+def _check_address(options: RpcOptions) -> None:
+    """Listen once, because gRPC does not say why it cannot."""
+    from plasmatui.pxe.service.server import listen
+
+    try:
+        listen(options.host, options.port).close()
+    except OSError as error:
+        message = f"gRPC cannot listen on {options.host}:{options.port}: {error.strerror or error}"
+        raise Failure(FAILED, message, "name another --rpc-address, or stop the program that uses it") from error
+
+
+def _prepare_directory(data: Path) -> None:
+    try:
+        names = set(os.listdir(data))
+        if "boot" in names and not names & {"groups", "profiles"}:
+            message = f"--data-path {data} has bootcfg's files, which would no longer be served beside groups"
+            raise Failure(USAGE, message, "name matchbox's directory, or an empty one")
+        for name in ("groups", "profiles"):
+            (data / name).mkdir(0o755, exist_ok=True)
+    except OSError as error:
+        message = f"--data-path {data}: {error.strerror or error}"
+        raise Failure(USAGE, message, "name a directory that this user may write") from error
