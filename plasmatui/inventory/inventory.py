@@ -12,11 +12,14 @@ from plasmatui.inventory.machines import (
     BmcConsole,
     BmcEntry,
     Bond,
+    Booting,
+    BootWay,
     ConfigurationEntry,
     Install,
     Installer,
     Links,
     PowerCommands,
+    SerialPort,
     Ssh,
     SshEntry,
 )
@@ -186,6 +189,12 @@ class Profile:
     build: str = "here"
     bios: tuple[tuple[str, str], ...] = ()
     install: Installer | None = None
+    booting: Booting = field(default_factory=Booting)
+
+    @property
+    def serial_port(self) -> SerialPort:
+        """The port of its machines' console, unless a node names another."""
+        return self.booting.serial_port or SerialPort("ttyAMA0" if self.arch == "arm64" else "ttyS0")
 
 
 @dataclass(frozen=True)
@@ -309,6 +318,7 @@ class Inventory:
         links: by node name; only nodes with a bond or tagged VLANs.
         data_disks: by node name: disks that an installation does not touch, by mount point.
         configurations: by node name; only nodes that name their NixOS configuration.
+        booting: by node name; only nodes with their own `serial_port` or `boot`.
     """
 
     path: Path
@@ -341,6 +351,19 @@ class Inventory:
     locked_flake: str = field(default="", kw_only=True)
     configurations: dict[str, ConfigurationEntry] = field(default_factory=dict)
     install: Install = field(default_factory=Install)
+    booting: dict[str, Booting] = field(default_factory=dict)
+
+    def profile_of(self, node: str) -> Profile:
+        """Return a node's profile, or the defaults if it has none."""
+        return self.profiles.get(self.nodes[node].profile) or Profile("")
+
+    def serial_port(self, node: str) -> SerialPort:
+        """Return the port of a node's console: its own, else that of its profile."""
+        return self.booting.get(node, Booting()).serial_port or self.profile_of(node).serial_port
+
+    def boot_way(self, node: str) -> BootWay:
+        """Return how a node starts iPXE."""
+        return self.booting.get(node, Booting()).way or self.profile_of(node).booting.way or BootWay.PXE
 
     def installer_of(self, node: str) -> Installer | None:
         """Return the installer of a node's profile, or None if the node gets NixOS."""

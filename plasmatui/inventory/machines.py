@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
+from enum import StrEnum
 
 from plasmatui.inventory.secrets import Secret
 
@@ -33,6 +34,32 @@ class BmcConsole:
     enter: tuple[str, ...] = ()
     host_key: str | bool = True
     legacy: bool = False
+
+
+@dataclass(frozen=True)
+class SerialPort:
+    """The machine's serial port that its console is connected to, as Linux names it, and its speed in baud."""
+
+    device: str = "ttyS0"
+    speed: int = 115200
+
+    def __str__(self) -> str:
+        return f"{self.device},{self.speed}"
+
+
+class BootWay(StrEnum):
+    """How a machine starts iPXE: from the network, or from a virtual CD in its BMC."""
+
+    PXE = "pxe"
+    CD = "cd"
+
+
+@dataclass(frozen=True)
+class Booting:
+    """What a node or a profile says about booting. None means not set."""
+
+    serial_port: SerialPort | None = None
+    way: BootWay | None = None
 
 
 @dataclass(frozen=True)

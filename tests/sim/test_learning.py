@@ -219,7 +219,7 @@ def test_a_second_card_and_the_routers_address_are_taken() -> None:
             wire.EnrolNode("node01", STRANGER, provisioning_ip=address.rpartition(".")[0] + ".9", apply=True)
         )
         lab.done(lab.operator.start(BootOrder(), "node01", "node02"))
-        assert lab.entry("node01") == ((STRANGER, *macs), address)
+        assert lab.entry("node01") == (macs, address)  # its one card has the production network too, so it is replaced
         assert lab.entry("node02")[1] == lab.truth("node02")[1]
 
 

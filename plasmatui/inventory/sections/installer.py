@@ -18,7 +18,7 @@ _REQUIRED = ("kernel", "initrd", "args", "answers")
 
 PLACEHOLDERS = (
     "node", "profile", "cluster", "domain", "mac", "provisioning_ip", "production_ip", "disk", "disks", "ssh_user",
-    "ssh_key", "server", "answers", "answers_directory", "report", "report_failure",
+    "ssh_key", "server", "answers", "answers_directory", "report", "report_failure", "serial_port",
 )  # fmt: skip
 """Names that have their values from the inventory and the installation."""
 
@@ -80,7 +80,8 @@ def _arguments(given: str) -> str:
 def _values(section: Section, source: Source) -> tuple[tuple[str, str | Secret], ...]:
     found: list[tuple[str, str | Secret]] = []
     for name, (key, value) in section.entries.items():
-        if name in PLACEHOLDERS or not (name.isascii() and name.isidentifier()):
+        # Sites had to define `serial_port` themselves before it was built in, and their value wins.
+        if (name in PLACEHOLDERS and name != "serial_port") or not (name.isascii() and name.isidentifier()):
             taken = "the name of a built-in placeholder" if name in PLACEHOLDERS else "no name"
             source.problems.error(
                 key, f"{section.path(name)}: found {taken}, expected a name of your own, such as mirror"

@@ -12,8 +12,9 @@ from plasmatui.base.macs import parse_mac
 from plasmatui.inventory import fields, values
 from plasmatui.inventory.fields import Problems, Section, WrongError, describe
 from plasmatui.inventory.inventory import BmcConsole, BmcEntry, Links, PowerCommands, Profile, SshEntry
-from plasmatui.inventory.machines import ConfigurationEntry
+from plasmatui.inventory.machines import Booting, ConfigurationEntry
 from plasmatui.inventory.ranges import MOST_NODES, ascending, expand, fold, meant_range, size
+from plasmatui.inventory.sections import booting
 from plasmatui.inventory.sections.bmcs import (
     BMC_KEYS,
     CIPHER_SUITES,
@@ -47,7 +48,7 @@ T = TypeVar("T")
 
 NODE_KEYS = (
     "profile", "mac", "bond", "vlans", "bmc", "firmware", "console", "power", "provisioning_ip", "production_ip", "ssh",
-    "disks", "data_disks", "rack", "unit", "tags", "configuration",
+    "disks", "data_disks", "rack", "unit", "tags", "configuration", *booting.KEYS,
 )  # fmt: skip
 
 
@@ -97,6 +98,7 @@ class NodeReader:
     links: dict[str, Links] = field(default_factory=dict)
     data_disks: dict[str, dict[str, str]] = field(default_factory=dict)
     configurations: dict[str, ConfigurationEntry] = field(default_factory=dict)
+    booting: dict[str, Booting] = field(default_factory=dict)
 
     def read(self, section: Section) -> None:
         if _too_large(section, self.problems):
@@ -163,6 +165,8 @@ class NodeReader:
         disks = entry.each("disks", fields.as_text(values.disk))
         data_disks = self._data_disks(entry, [disk for disk, _ in disks])
         self.configurations |= read_configurations(entry, names, self.directory)
+        if (own := booting.read_booting(entry)) != Booting():
+            self.booting |= dict.fromkeys(names, own)
         voter = profile in self.profiles and self.profiles[profile].voter
         for index, name in enumerate(names):
             about = {"node": name, "rack": rack, "unit": str(units[index] or "")}

@@ -8,6 +8,7 @@ from dataclasses import replace
 from plasmatui.inventory import catalogue, fields, values
 from plasmatui.inventory.fields import Section, text
 from plasmatui.inventory.inventory import CLUSTER_KINDS, Profile, Service
+from plasmatui.inventory.sections import booting
 from plasmatui.inventory.sections.bmcs import FIRMWARE_MODES
 from plasmatui.inventory.sections.installer import read_installer
 from plasmatui.inventory.sections.references import tls_reader
@@ -17,7 +18,7 @@ from plasmatui.inventory.text.tree import Mapping, Scalar
 from plasmatui.inventory.text.tree import Node as TreeNode
 from plasmatui.model.node import Node
 
-PROFILE_KEYS = ("voter", "services", "disk_layout", "firmware", "arch", "build", "bios", "install")
+PROFILE_KEYS = ("voter", "services", "disk_layout", "firmware", "arch", "build", "bios", "install", *booting.KEYS)
 _SERVICE_KEYS = ("kind", "port", "raft_port", "gossip_port", "health_port", "verify_tls", "data", "unit")
 _SERVICE_KEYS_OF = {
     "etcd": ("tls", "certificate", "key", "username", "password"),
@@ -46,6 +47,7 @@ def read_profiles(top: Section, source: Source) -> dict[str, Profile]:
             build=entry.get("build", fields.one_of(catalogue.BUILDERS), "here"),
             bios=_bios(Section(entry.at("bios"), entry.path("bios"), source.problems)),
             install=read_installer(entry, source),
+            booting=booting.read_booting(entry),
         )
     return profiles
 

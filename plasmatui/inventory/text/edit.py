@@ -13,6 +13,7 @@ from pathlib import Path
 
 from plasmatui.base.files import sync_directory
 from plasmatui.base.macs import parse_mac
+from plasmatui.inventory.cards import cards_after_boot
 from plasmatui.inventory.checks import cross_check
 from plasmatui.inventory.inventory import Inventory, InventoryError
 from plasmatui.inventory.loader import Reading, decode, read, read_text
@@ -184,6 +185,20 @@ class Editor:
             self._text, self._reading = before
             raise
         self._changed.add(name)
+
+    def boots_with(self, name: str, mac: str, address: str = "") -> None:
+        """The same as `add_card` for the card that a node has booted with, which becomes its first."""
+        if name not in self.nodes:
+            raise EditError(f"{shown(name)} is not in the inventory")
+        before = self._text, self._reading
+        macs = cards_after_boot(self._reading.inventory, name, parse_mac(mac) or mac)
+        try:
+            if macs != self._reading.inventory.nodes[name].macs:
+                self.set_field(name, "mac", list(macs) if len(macs) > 1 else mac)
+            self.add_card(name, mac, address)
+        except EditError:
+            self._text, self._reading = before
+            raise
 
     def fill_nodes(self, fields: Dictionary[str, Dictionary[str, Value]]) -> None:
         """Add missing fields to nodes. Nodes outside ranges are changed together, in one step."""
@@ -385,6 +400,7 @@ def _said_of(inventory: Inventory, name: str) -> tuple[object, ...]:
         inventory.consoles.get(name),
         inventory.power.get(name),
         inventory.configurations.get(name),
+        inventory.booting.get(name),
     )
 
 

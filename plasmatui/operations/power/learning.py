@@ -12,6 +12,7 @@ from enum import Enum, auto
 from ipaddress import IPv4Address
 from typing import Final
 
+from plasmatui.inventory.cards import cards_after_boot
 from plasmatui.inventory.text.edit import EditError
 from plasmatui.model.facts import Identity
 from plasmatui.model.identity import marks_of
@@ -172,15 +173,15 @@ class Learner:
 
     async def _write(self, arrival: Arrival, why: str) -> None:
         work, before = self._work, self._site.inventory().nodes[self._work.node]
-        mac, address = "" if arrival.mac in before.macs else arrival.mac, self._address(arrival)
-        if not mac and not address:
+        macs, address = cards_after_boot(self._site.inventory(), work.node, arrival.mac), self._address(arrival)
+        if macs == before.macs and not address:
             return
-        lines = [f"mac: [{', '.join(map(repr, (*before.macs, mac)))}]"] if mac else []
+        lines = [f"mac: [{', '.join(map(repr, macs))}]"] if macs != before.macs else []
         lines += [f"provisioning_ip: {address}"] if address else []
         while True:
             try:
                 with work.uncancelled():  # or the file would be written, and not read again
-                    await self._site.amend(lambda editor: editor.add_card(work.node, arrival.mac, address))
+                    await self._site.amend(lambda editor: editor.boots_with(work.node, arrival.mac, address))
                 break
             except EditError as error:
                 question = (

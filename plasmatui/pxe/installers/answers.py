@@ -128,6 +128,7 @@ def _values(
     server = f"http://{pxe.server}:{pxe.http_port}"
     directory = f"{server}{ROUTE}/{name}/{token}/"
     values = {
+        "serial_port": Quoted(inventory.serial_port(name)),  # its comma means nothing in any of the formats
         **{key: value for key, value in installer.values if isinstance(value, str)},
         "node": name,
         "profile": node.profile,
@@ -161,7 +162,7 @@ def _arguments(installer: Installer, values: Mapping[str, str], label: str) -> s
             raise AnswersError(f"{label}: {name} is a secret, and consoles show the kernel's arguments")
         if name not in values:
             raise AnswersError(f"{label}: {_without_value(name, values)}")
-        if not BARE.fullmatch(values[name]):
+        if not isinstance(values[name], Quoted) and not BARE.fullmatch(values[name]):
             raise AnswersError(f"{label}: the value of {name} is not one plain word")
         return values[name]
 

@@ -9,12 +9,11 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Mapping, Sequence
 
+from plasmatui.pxe.render.arguments import CONSOLES as CONSOLES  # released under this module
+from plasmatui.pxe.render.arguments import without_consoles
 from plasmatui.pxe.render.netboot import Netboot
 from plasmatui.pxe.render.quoting import IPXE, Quoted, fill, header
 from plasmatui.pxe.render.site import IMAGES, Site
-
-CONSOLES = ("console=tty0", "console=ttyS0,115200n8")
-"""Kernel consoles. The last one becomes /dev/console (kernel, admin-guide/serial-console): the serial line."""
 
 RESCUE = "rescue"
 """Profile that every menu offers: a system in memory, to repair a machine."""
@@ -35,6 +34,10 @@ def boot_script(
     Raises:
         RefusedError: a name cannot be written in a script.
     """
+    own = {machine.name: machine.arguments for machine in site.machines}
+    different = set(own.values())
+    usual = next(iter(different)) if len(different) == 1 else CONSOLES
+    added = [word for words in different for word in words]
     return fill(
         IPXE,
         "boot.ipxe.j2",
@@ -43,8 +46,9 @@ def boot_script(
         profiles=tuple(dict.fromkeys((*site.profiles, RESCUE))),
         directories={name: image.directory or f"{IMAGES}/{name}" for name, image in images.items()},
         images=IMAGES,
-        consoles=Quoted(IPXE.quote(" ".join((*arguments, *CONSOLES)))),
-        parameters={name: Quoted(IPXE.quote(" ".join(_parameters(image)))) for name, image in images.items()},
+        consoles=_words(*arguments, *usual),
+        own_consoles={name: _words(*arguments, *words) for name, words in own.items() if words != usual},
+        parameters={name: _words(*image_parameters(image, added)) for name, image in images.items()},
         pending=frozenset(pending),
         tries=TRIES,
     )
@@ -57,9 +61,13 @@ def pending_in(script: str) -> frozenset[str] | None:
     return frozenset(re.findall(r"set hostname (\S+) .*&& set pending yes", script))
 
 
-def _parameters(image: Netboot) -> tuple[str, ...]:
-    """Return the image's kernel parameters without its serial console, since `CONSOLES` are added at the end."""
-    return (f"init={image.init}", "initrd=initrd", *(each for each in image.parameters if each not in CONSOLES))
+def image_parameters(image: Netboot, arguments: Sequence[str]) -> tuple[str, ...]:
+    """Return the image's part of the kernel's command line, to which a node's `arguments` are added."""
+    return (f"init={image.init}", "initrd=initrd", *without_consoles(image.parameters, arguments))
+
+
+def _words(*words: str) -> Quoted:
+    return Quoted(IPXE.quote(" ".join(words)))
 
 
 def mac_mappings(site: Site) -> str:

@@ -9,10 +9,12 @@ from __future__ import annotations
 from pathlib import Path
 
 from plasmatui.inventory.catalogue import ARCHITECTURES, DEFAULT_SSH_PORT, SERVICES
-from plasmatui.inventory.inventory import NO_UNIT, Inventory, Service, SshEntry
+from plasmatui.inventory.inventory import NO_UNIT, Inventory, Profile, Service, SshEntry
 from plasmatui.model.node import Node
+from plasmatui.pxe.render.arguments import consoles
 from plasmatui.pxe.render.deployed import Deployed, look
-from plasmatui.pxe.render.ipxe import CONSOLES, RESCUE
+from plasmatui.pxe.render.fingerprints import SCRIPT as FINGERPRINTS
+from plasmatui.pxe.render.ipxe import RESCUE
 from plasmatui.pxe.render.layouts import ALL, host_id, layout_of, misfit
 from plasmatui.pxe.render.nix import Value, to_nix
 from plasmatui.pxe.render.node_networks import networkd
@@ -53,6 +55,7 @@ def flake(inventory: Inventory, site: Site) -> dict[str, str]:
             nodes=to_nix([node.name for node in nodes], 6),
             profiles=to_nix(list(profiles), 6),
             systems=to_nix(_systems(inventory, nodes), 6),
+            consoles=to_nix({profile: _image_consoles(inventory, profile) for profile in profiles}, 6),
         ),
     }
     layouts = {layout_of(inventory, node) for node in nodes}
@@ -69,13 +72,23 @@ def flake(inventory: Inventory, site: Site) -> dict[str, str]:
         "netboot/base.nix.j2",
         header=marked,
         port=inventory.ssh.port or DEFAULT_SSH_PORT,
-        consoles=to_nix(list(CONSOLES), 6),
+        fingerprints=to_nix(FINGERPRINTS),
         release=deployed.release_of(""),
     )
     for profile in profiles:
         template = f"netboot/{profile}.nix" if profile in IMAGES else "netboot/other.nix"
         files[f"netboot/{profile}.nix"] = marked + (_TEMPLATES / template).read_text("utf-8")
     return files
+
+
+def _image_consoles(inventory: Inventory, profile: str) -> list[Value]:
+    """Return the consoles of a profile's image. If its nodes differ, it has none, and only the boot script names them:
+    Linux would write to the image's port."""
+    nodes = [name for name, node in inventory.nodes.items() if profile in (node.profile, RESCUE)]
+    ports = {inventory.serial_port(name) for name in nodes} or {
+        inventory.profiles.get(profile, Profile("")).serial_port
+    }
+    return list(consoles(*ports)) if len(ports) == 1 else []
 
 
 def _systems(inventory: Inventory, nodes: tuple[Node, ...]) -> dict[str, Value]:
@@ -106,6 +119,7 @@ def _configuration(inventory: Inventory, site: Site, node: Node, deployed: Deplo
     own = inventory.ssh_entries.get(node.name, SshEntry())
     user = own.user or inventory.ssh.user
     sudo = inventory.ssh.sudo or bool(own.user) if own.sudo is None else own.sudo
+    serial = inventory.serial_port(node.name)
     netdevs, networks = networkd(inventory, node)
     services = _services(inventory, node)
     return fill(
@@ -125,7 +139,9 @@ def _configuration(inventory: Inventory, site: Site, node: Node, deployed: Deplo
         sudo=sudo,
         port=inventory.ssh.port or DEFAULT_SSH_PORT,
         arm=arm,
-        consoles=to_nix([each.replace("ttyS0", "ttyAMA0") for each in CONSOLES] if arm else list(CONSOLES), 6),
+        consoles=to_nix(list(consoles(serial)), 6),
+        serial_unit=int(serial.device.removeprefix("ttyS")) if serial.device.startswith("ttyS") else 0,
+        serial_speed=serial.speed,
         secrets=SECRETS,
         release=deployed.release_of(node.name),
     )

@@ -15,11 +15,20 @@ BOND = "bond0"
 _LACP = {"LACPTransmitRate": "fast", "TransmitHashPolicy": "layer3+4"}
 Units = dict[str, Value]
 
+_EVERY_CARD: Value = {
+    "matchConfig": {"Type": "ether", "Kind": "!*"},
+    "networkConfig": {"DHCP": "ipv4"},
+    "dhcpV4Config": {"ClientIdentifier": "mac"},
+    # Otherwise systemd-networkd-wait-online would wait for the cards without a cable, and fail.
+    "linkConfig": {"RequiredForOnline": "no"},
+}
+"""The network of a node whose cards are not known yet. A card of the machine has no kind (systemd.network(5))."""
+
 
 def networkd(inventory: Inventory, node: Node) -> tuple[Units, Units]:
     """Return `systemd.network.netdevs` and `systemd.network.networks`."""
     if not node.macs:
-        return {}, {}
+        return {}, {"10-provisioning": _EVERY_CARD}
     links = inventory.links.get(node.name, Links())
     netdevs, networks = _bond(node, links)
     address = _address(inventory, "production", node.production_ip)

@@ -6,7 +6,9 @@ from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv4Network
 
 from plasmatui.inventory.inventory import Inventory, Network
+from plasmatui.model.node import Node
 from plasmatui.pxe.render.arch import ARCHITECTURES, Architecture
+from plasmatui.pxe.render.arguments import CONSOLES, node_arguments
 
 HTTP_PREFIX = "/boot/"
 """URL path of the HTTP root."""
@@ -56,12 +58,14 @@ class Lease:
 
 @dataclass(frozen=True)
 class Machine:
-    """A machine of the inventory with the data for network boot. `address` is its reservation."""
+    """A machine of the inventory with the data for network boot. `address` is its reservation, and `arguments` are
+    its own for the kernel."""
 
     name: str
     profile: str
     macs: tuple[str, ...]
     address: IPv4Address | None
+    arguments: tuple[str, ...] = CONSOLES
 
 
 @dataclass(frozen=True)
@@ -157,10 +161,7 @@ def make_site(inventory: Inventory) -> Site:
         raise SiteError("pxe.interface: the interface that DHCP listens on is not given, expected interface: NAME")
     if "provisioning" not in inventory.networks:
         raise SiteError("networks.provisioning: the network in which machines boot is not given")
-    machines = tuple(
-        Machine(node.name, node.profile, node.macs, IPv4Address(node.provisioning_ip) if node.provisioning_ip else None)
-        for node in inventory.nodes.values()
-    )
+    machines = tuple(_machine(inventory, node) for node in inventory.nodes.values())
     named = ("provisioning", *(name for name in pxe.relayed if name in inventory.networks and name != "provisioning"))
     used = {machine.profile for machine in machines}
     with_image = [name for name, profile in inventory.profiles.items() if profile.install is None]
@@ -186,6 +187,11 @@ def make_site(inventory: Inventory) -> Site:
         networks=tuple(network.cidr for network in inventory.networks.values()),
         authoritative=pxe.authoritative,
     )
+
+
+def _machine(inventory: Inventory, node: Node) -> Machine:
+    address = IPv4Address(node.provisioning_ip) if node.provisioning_ip else None
+    return Machine(node.name, node.profile, node.macs, address, node_arguments(inventory, node))
 
 
 def _subnet(number: int, network: Network, machines: tuple[Machine, ...]) -> Subnet:

@@ -14,7 +14,8 @@ from plasmatui.inventory.loader import load
 from plasmatui.model.node import Node
 from plasmatui.pxe.images.choice import image_name
 from plasmatui.pxe.installers.answers import missing_files
-from plasmatui.pxe.render.ipxe import CONSOLES, RESCUE, boot_script
+from plasmatui.pxe.render.arguments import node_arguments
+from plasmatui.pxe.render.ipxe import RESCUE, boot_script, image_parameters
 from plasmatui.pxe.render.netboot import Netboot, NetbootError, parse_netboot
 from plasmatui.pxe.render.site import FALLBACK_IMAGE, IMAGES, Machine, Site, SiteError, make_site
 from plasmatui.pxe.service.answers import Answer, Boot, Choice, Problem, Terms
@@ -117,13 +118,12 @@ class InventorySource:
         image = self._state.images.get(name)
         published = image.directory if image is not None else ""
         base = f"/boot/{published or f'{IMAGES}/{name}'}"
+        own = node_arguments(self.inventory, node)
         args = (
-            *((f"init={image.init}",) if image is not None else ()),
-            "initrd=initrd",
-            *(each for each in (image.parameters if image is not None else ()) if each not in CONSOLES),
+            *(image_parameters(image, own) if image is not None else ("initrd=initrd",)),
             f"plasma.profile={name}",
             f"plasma.hostname={node.name}",
-            *CONSOLES,
+            *own,
         )
         return Boot(f"{base}/bzImage", (f"{base}/initrd",), args, " ".join(args))
 
@@ -139,7 +139,7 @@ class InventorySource:
         if site is None:
             return plain_script(self.boot(query), query, terms)
         profiles = (FALLBACK_IMAGE,) if name == FALLBACK_IMAGE else site.profiles
-        machine = Machine(node.name, name, node.macs, None)
+        machine = Machine(node.name, name, node.macs, None, node_arguments(self.inventory, node))
         own = replace(_as_seen_from(site, terms.host), machines=(machine,), profiles=profiles)
         pending = () if terms.installed else (node.name,)
         return boot_script(own, self._state.images, pending, terms.arguments)

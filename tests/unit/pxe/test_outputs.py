@@ -147,7 +147,7 @@ def test_every_profile_has_an_image_and_the_serial_console_is_last(inventory: In
     images = {path for path in files if path.startswith("netboot/")}
     assert images == {f"netboot/{name}.nix" for name in ("base", "control-plane", "worker", "rescue")}
     assert 'variant_id = "installer"' in files["netboot/base.nix"]
-    assert 'ssh-keygen -lf "$key"' in files["netboot/base.nix"]
+    assert "ssh-keygen -lf -" in files["netboot/base.nix"]
     for text in files.values():
         consoles = re.findall(r"console=(\w+)", text)
         assert not consoles or consoles[-1] == "ttyS0"

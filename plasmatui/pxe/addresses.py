@@ -1,0 +1,42 @@
+"""Decide whether a node owns its provisioning address, and so needs no DHCP server to keep it."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from ipaddress import IPv4Address, IPv4Interface
+
+from plasmatui.inventory.inventory import Inventory
+from plasmatui.inventory.machines import BootWay
+from plasmatui.model.node import Node
+from plasmatui.pxe.builtin.status import Mode, last_status
+
+
+@dataclass(frozen=True)
+class OwnAddress:
+    """An address with the length of its network, and that network's router and name servers."""
+
+    address: IPv4Interface
+    gateway: IPv4Address | None
+    name_servers: tuple[IPv4Address, ...]
+
+
+def own_address(inventory: Inventory, node: Node) -> OwnAddress | None:
+    """Return the node's `provisioning_ip` if the built-in servers gave it out, or if the node boots without DHCP.
+
+    Return None if the address belongs to another DHCP server, or lies in no network of the inventory.
+    """
+    if not node.provisioning_ip or not (inventory.boot_way(node.name) is BootWay.CD or _we_give_addresses(inventory)):
+        return None
+    address = IPv4Address(node.provisioning_ip)
+    containing = [network for network in inventory.networks.values() if address in network.cidr]
+    if not containing:
+        return None
+    network = max(containing, key=lambda each: each.cidr.prefixlen)
+    return OwnAddress(IPv4Interface((address, network.cidr.prefixlen)), network.gateway, network.dns)
+
+
+def _we_give_addresses(inventory: Inventory) -> bool:
+    pxe = inventory.pxe
+    if pxe.proxy is not None:
+        return not pxe.proxy
+    return pxe.builtin and last_status(pxe).mode is Mode.DHCP
