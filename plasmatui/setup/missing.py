@@ -3,20 +3,17 @@
 from __future__ import annotations
 
 import os
-import shlex
 import shutil
-from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
 from plasmatui.certs.sshkeys import KeyFileError, login_keys
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.readiness import PROGRAMS
-from plasmatui.nix.flake import FEATURES
-from plasmatui.nix.tools import HINTS, NIX_FOR_NIXPKGS, tool_path
+from plasmatui.nix.tools import tool_path
 from plasmatui.pxe.images.store import Store, StoreError, Version, damage
 from plasmatui.pxe.render.site import FALLBACK_IMAGE
-from plasmatui.setup.services import ENGINE, service_path
+from plasmatui.setup.services import service_path
 
 
 @dataclass(frozen=True)
@@ -54,25 +51,6 @@ def find_missing(inventory: Inventory) -> Missing:
         programs=tuple(name for name in PROGRAMS if shutil.which(name, path=path) is None),
         first_boot=not any(node.provisioning_ip or node.production_ip for node in nodes),
     )
-
-
-def how_to_install(programs: Sequence[str]) -> list[str]:
-    """Return the commands that install these programs on Debian and Ubuntu, and hints on other systems."""
-    if not shutil.which("apt"):
-        return [f"{program}: {HINTS[program]}" for program in programs]
-    commands = {
-        "nix": (
-            f"# If apt has no nix {NIX_FOR_NIXPKGS} or newer: https://nixos.org/download",
-            "sudo apt install nix-setup-systemd",
-            'sudo adduser "$USER" nix-users',
-            f"sudo systemctl restart {ENGINE}",  # it gets the new group
-        ),
-        "nixos-anywhere": (
-            f"sudo nix {shlex.join(FEATURES)} profile install \\",
-            "    --profile /nix/var/nix/profiles/default nixpkgs#nixos-anywhere",
-        ),
-    }
-    return [line for program in programs for line in commands[program]]
 
 
 def usable_images(inventory: Inventory) -> set[str]:

@@ -20,6 +20,9 @@ UNITS: Final = Path("/etc/systemd/system")
 SYSTEMD: Final = Path("/run/systemd/system")
 """Exists if systemd runs this host (sd_booted(3))."""
 
+SELINUX: Final = Path("/sys/fs/selinux/enforce")
+"""Exists if SELinux is enabled, also while it is permissive."""
+
 _LOGIND, _LINGERING = Path("/run/systemd/seats"), Path("/var/lib/systemd/linger")
 _NIX_STORE: Final = Path("/nix/store")
 _KEPT_VARIABLES: Final = ("XDG_CONFIG_HOME", "XDG_STATE_HOME", "XDG_CACHE_HOME", "PLASMATUI_IPXE")
@@ -41,7 +44,6 @@ WantedBy=multi-user.target
 """
 # With `KillMode=process`, a running installation outlives a restart of the engine. 75: another engine runs already.
 _ENGINE: Final = """\
-EnvironmentFile=-{environment}
 Type=notify
 WatchdogSec=60
 KillMode=process
@@ -55,6 +57,11 @@ KillMode=mixed
 Restart=always
 RestartSec=5"""
 
+# Under SELinux, systemd may neither run nor read a file below /home. A program of /usr/bin starts in the domain
+# unconfined_service_t, which may do both (selinux-policy, unconfined_server_domtrans). So `env` starts a shell, which
+# reads the engine's variables from the file $0 and becomes plasmatui.
+_THROUGH_SHELL: Final = ("/usr/bin/env", "sh", "-c", 'set -a; test ! -e "$0" || . "$0"; exec "$@"')
+
 
 class ServiceError(Exception):
     """The units cannot be written. The message says why."""
@@ -63,7 +70,8 @@ class ServiceError(Exception):
 def service_path() -> str:
     """Return the engine's PATH. It has the profiles of nix, which may be installed later."""
     own = (str(Path.home() / each) for each in (".local/bin", ".nix-profile/bin"))
-    return os.pathsep.join((*own, "/nix/var/nix/profiles/default/bin", "/usr/local/bin", "/usr/bin", "/bin"))
+    nix = ("/nix/var/nix/profiles/default/bin", "/run/current-system/sw/bin")
+    return os.pathsep.join((*own, *nix, "/usr/local/bin", "/usr/bin", "/bin"))
 
 
 def _program() -> tuple[str, ...]:
@@ -88,10 +96,15 @@ class Services:
         """Raises ServiceError if a path cannot be written in a unit."""
         self._opening = opening
         self._owner = f"X-Inventory={_quoted(str(inventory))}"
-        self._user = f"User={_user()}"
+        self._user = f"User={user_name()}"
         variables = {"HOME": str(Path.home()), "PATH": service_path()}
         variables |= {name: os.environ[name] for name in _KEPT_VARIABLES if os.environ.get(name)}
         program = (*_program(), "-i", str(inventory))
+        run_engine, run_serve = (*program, "engine", "run"), (*program, "serve")
+        engine = f"EnvironmentFile=-{str(environment).replace('%', '%%')}\n{_ENGINE}"
+        if SELINUX.exists():
+            run_engine, engine = (*_THROUGH_SHELL, str(environment), *run_engine), _ENGINE
+            run_serve = (*_THROUGH_SHELL, os.devnull, *run_serve)
 
         def unit(description: str, after: str, words: tuple[str, ...], own: str) -> str:
             return _COMMON.format(
@@ -102,17 +115,16 @@ class Services:
                 owner=self._owner,
                 user=self._user,
                 variables=" ".join(_quoted(f"{name}={value}") for name, value in variables.items()),
-                command=" ".join(_quoted(word).replace("$", "$$") for word in (*program, *words)),
+                command=" ".join(_quoted(word).replace("$", "$$") for word in words),
                 own=own,
             )
 
-        engine = _ENGINE.format(environment=str(environment).replace("%", "%%"))
         serve = _SERVE.format(capabilities=" ".join(capabilities))
         if opening is not None:  # only root can read a firewall's rules, so the unit says what was opened for it
             serve += f"\nX-Firewall={opening}"
         self.texts = {
-            ENGINE: unit("plasmatui engine: BMCs, consoles and operations", "", ("engine", "run"), engine),
-            SERVE: unit("plasmatui boot servers: DHCP, TFTP and HTTP", f" {ENGINE}", ("serve",), serve),
+            ENGINE: unit("plasmatui engine: BMCs, consoles and operations", "", run_engine, engine),
+            SERVE: unit("plasmatui boot servers: DHCP, TFTP and HTTP", f" {ENGINE}", run_serve, serve),
         }
 
     def installed(self) -> list[str]:
@@ -135,7 +147,7 @@ class Services:
         firewall += self._opening.open_script() if self._opening else ""
         files = "".join(f"cat >{UNITS / name} <<'END'\n{text}END\n" for name, text in self.texts.items())
         start = f"systemctl daemon-reload\nsystemctl -q enable {names}\nsystemctl restart {names}\n"
-        return f"umask 022\n{firewall}{files}" + (f"loginctl enable-linger {_user()}\n" if linger else "") + start
+        return f"umask 022\n{firewall}{files}" + (f"loginctl enable-linger {user_name()}\n" if linger else "") + start
 
     def removal_script(self, *, linger: bool, opened: Sequence[Opening] = ()) -> str:
         """Return root's part of an undo, which is empty if nothing is left for root to do."""
@@ -144,7 +156,7 @@ class Services:
             files = " ".join(str(UNITS / name) for name in names)
             script = f"systemctl -q disable --now {' '.join(names)}\nrm {files}\nsystemctl daemon-reload\n"
         script += "".join(each.close_script() for each in opened)
-        return script + (f"loginctl disable-linger {_user()}\n" if linger else "")
+        return script + (f"loginctl disable-linger {user_name()}\n" if linger else "")
 
 
 def needs_linger() -> bool:
@@ -157,7 +169,7 @@ def root_command(script: str) -> tuple[str, ...]:
     return (*(("sudo",) if os.geteuid() else ()), "sh", "-ec", script)
 
 
-def _user() -> str:
+def user_name() -> str:
     """Return the user's name, or the number if systemd or a shell would stumble over the name."""
     return name if re.fullmatch(r"[A-Za-z_][\w-]*", name := _name()) else str(os.geteuid())
 

@@ -29,7 +29,6 @@ MAX_AGE: Final = 30.0
 """Seconds between two checks while the inventory stays the same. A change of it is noticed within `INTERVAL`."""
 
 _PAUSE_IF_FAILED: Final = '"$@" || { printf "Press enter to go back. "; read -r _; exit 1; }'
-_SHELL_WITH_TEXT: Final = 'printf "%s\\n" "$@"; "${SHELL:-sh}"; true'
 
 
 class Guide(Line):
@@ -87,7 +86,7 @@ class Guide(Line):
         elif missing.flake:
             text, act, effect = "An installation needs a flake.", "install", "generate one, or name yours"
         elif missing.programs:
-            text, act, effect = f"An installation needs {' and '.join(missing.programs)}.", "install", "see how"
+            text, act, effect = f"An installation needs {' and '.join(missing.programs)}.", "install", "get them"
         else:
             return []
         key = self._main.context.keymap.first(f"nodes.{act}")
@@ -128,12 +127,11 @@ class Guide(Line):
         if not programs:
             then()
             return
-        from plasmatui.setup.missing import how_to_install
-
-        commands = (f"  {line}" for line in how_to_install(programs))
-        lines = (f"An installation needs {' and '.join(programs)} on this host:", "", *commands, "")
-        argv = ("sh", "-c", _SHELL_WITH_TEXT, "sh", *lines, "Type exit to go back to the screen.")
-        self._propose("No nix", lines, "open a shell for this", argv, then, then)
+        lines = (
+            f"An installation needs {' and '.join(programs)} on this host.",
+            "plasmatui setup can install them. It shows what root must run, and asks first.",
+        )
+        self._propose("No nix", lines, "run it", self._own_command("setup", "--nix", "--no-screen"), then, then)
 
     def _own_command(self, *words: str) -> tuple[str, ...]:
         from plasmatui.base.launch import own_command

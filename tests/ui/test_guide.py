@@ -26,12 +26,12 @@ def programs(tmp_path, monkeypatch):
 
     async def run_in_terminal(_, argv):
         started.append(argv)
-        return run([*argv[argv.index("-i") :], *extra]) if "-i" in argv else 0
+        return run([*argv[argv.index("-i") :], *extra]) if "--nix" not in argv else 0
 
     extra = []
     monkeypatch.setattr("plasmatui.ui.terminal.programs.run_in_terminal", run_in_terminal)
     monkeypatch.setenv("PLASMATUI_INSTALLER_SOURCE", str(write_release(tmp_path / "release")))
-    monkeypatch.setattr("shutil.which", lambda name, **_: name if name == "apt" else None)
+    monkeypatch.setattr("shutil.which", lambda name, **_: None)
     return started, extra
 
 
@@ -57,11 +57,11 @@ async def test_installer_flake_and_nix_are_supplied_by_their_keys(cockpit, tmp_p
         assert "needs a flake.   I generate one" in guide.plain
         extra += ["--use", str(tmp_path), "--disk", "/dev/vda"]
         await ui.press("escape", "I", "y")
-        await ui.settle(lambda: "sudo apt install nix" in ui.text())
+        await ui.settle(lambda: "plasmatui setup can install them" in ui.text())
         assert "needs nix and nixos-anywhere" in guide.plain
         await ui.press("y")
         await ui.settle(lambda: ui.act == "install")
-        assert len(started) == 3
+        assert [argv[-3:] for argv in started[2:]] == [("setup", "--nix", "--no-screen")]
 
         ui.context.options = replace(ui.context.options, read_only=True)
         await guide.check()

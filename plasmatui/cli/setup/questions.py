@@ -35,6 +35,7 @@ class Answers:
     ipmi_port: int | None = None
     redfish_port: int | None = None
     no_services: bool = False
+    nix: bool | None = None
 
 
 class Questions:

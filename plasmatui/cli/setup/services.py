@@ -19,7 +19,7 @@ from plasmatui.client.errors import NOBODY
 from plasmatui.inventory.inventory import Inventory, Pxe
 from plasmatui.model import wire
 from plasmatui.pxe.builtin.status import NOT_RUNNING, Status, read_status
-from plasmatui.setup import host, services
+from plasmatui.setup import host, nixos, services
 from plasmatui.setup.files import Files
 from plasmatui.setup.firewall import Opening, find_opening
 
@@ -27,44 +27,91 @@ START_TIMEOUT: Final = 60.0
 """Seconds for the boot servers to start. Their probe for other DHCP servers takes six."""
 
 
+class DeclinedError(Exception):
+    """The user did not let root run the script."""
+
+
 def start_services(
-    settings: Settings, inventory: Inventory, files: Files, questions: Questions, *, wanted: bool
+    settings: Settings, inventory: Inventory, files: Files, questions: Questions, packages: str, *, wanted: bool
 ) -> bool:
     """Install and start the units unless they run, and report what the boot servers found. Return False if they were
-    wanted and do not work. Raises Failure."""
-    capabilities, opening = host.serve_capabilities(inventory), find_opening(inventory.pxe)
-    if not wanted or not services.SYSTEMD.is_dir():
+    wanted and do not work. `packages`: more lines for root.
+
+    Raises:
+        Failure, DeclinedError
+    """
+    pxe = inventory.pxe
+    capabilities, opening = host.serve_capabilities(inventory), find_opening(pxe)
+    if wanted and nixos.is_nixos():
+        _refuse_taken_port(pxe, files)
+        if read_status(pxe).error == NOT_RUNNING:
+            _explain_module(pxe, files)
+            return False
+    elif wanted and services.SYSTEMD.is_dir():
+        units = services.Services(files.inventory, files.environment, capabilities=capabilities, opening=opening)
+        if foreign := units.foreign():
+            hint = "run plasmatui setup undo for that inventory, or use --no-services and a unit of your own"
+            raise Failure(REFUSED, f"{foreign[0]} belongs to another inventory or user; it is not replaced", hint)
+        _refuse_taken_port(pxe, files)
+        if packages or not units.are_current():  # the engine gets the group of nix's users by a restart
+            try:
+                _install(units, opening, packages, settings, files, questions)
+            except DeclinedError:
+                _explain_by_hand(capabilities, opening)
+                raise
+    else:
+        if packages:
+            _confirm(packages, questions)
+            run_as_root(packages)
         if wanted:
             note("This host does not run systemd.")
         _explain_by_hand(capabilities, opening)
         return not wanted
-    units = services.Services(files.inventory, files.environment, capabilities=capabilities, opening=opening)
-    if foreign := units.foreign():
-        hint = "run plasmatui setup undo for that inventory, or use --no-services and a unit of your own"
-        raise Failure(REFUSED, f"{foreign[0]} belongs to another inventory or user; it is not replaced", hint)
-    _refuse_taken_port(inventory.pxe, files)
-    if not units.are_current():
-        linger = services.needs_linger()
-        script = units.install_script(linger=linger, opened=files.record.opened)
-        note("\nEngine and boot servers run as you, and start with this host.")
-        if opening is not None:
-            note(f"The firewall {opening.firewall} is active, and must let the machines in on {opening.card}.")
-        note("That needs root once:\n")
-        show_script(script)
-        if not questions.confirm("Run this as root?", default=True):
-            _explain_by_hand(capabilities, opening)
-            return False
-        stop_idle_engine(settings)
-        files.record.linger |= linger
-        needed = [opening] if opening else []
-        files.record.opened = list(dict.fromkeys((*files.record.opened, *needed)))  # the script may fail halfway
-        files.save()
-        run_as_root(script)
-        files.record.opened = needed
-        files.save()
-    status = _wait(inventory.pxe)
+    return _report(pxe)
+
+
+def _install(
+    units: services.Services,
+    opening: Opening | None,
+    packages: str,
+    settings: Settings,
+    files: Files,
+    questions: Questions,
+) -> None:
+    linger = services.needs_linger()
+    script = packages + units.install_script(linger=linger, opened=files.record.opened)
+    note("\nEngine and boot servers run as you, and start with this host.")
+    if opening is not None:
+        note(f"The firewall {opening.firewall} is active, and must let the machines in on {opening.card}.")
+    _confirm(script, questions)
+    stop_idle_engine(settings)
+    files.record.linger |= linger
+    needed = [opening] if opening else []
+    files.record.opened = list(dict.fromkeys((*files.record.opened, *needed)))  # the script may fail halfway
+    files.save()
+    run_as_root(script)
+    files.record.opened = needed
+    files.save()
+
+
+def _confirm(script: str, questions: Questions) -> None:
+    note("That needs root once:\n")
+    show_script(script)
+    if not questions.confirm("Run this as root?", default=True):
+        raise DeclinedError
+
+
+def _explain_module(pxe: Pxe, files: Files) -> None:
+    note("\nThis host runs NixOS. Add plasmatui to the inputs of its flake, and these lines to its configuration:\n")
+    show_script(nixos.module_lines(files, pxe))
+    note("They start engine and boot servers as you, and open the firewall on that card.")
+    note("Then run `plasmatui engine stop`, `sudo nixos-rebuild switch`, and `plasmatui setup` again.")
+
+
+def _report(pxe: Pxe) -> bool:
+    status = _wait(pxe)
     if status.ready:
-        note(clean(f"{inventory.pxe.interface}: {status.summary}"))
+        note(clean(f"{pxe.interface}: {status.summary}"))
     for fault in status.faults:
         note(clean(f"{'warning' if fault.warning else 'error'}: {fault.cause} {fault.remedy}"))
     if not status.ready:

@@ -30,6 +30,7 @@ _yes = click.option("-y", "--yes", is_flag=True, help="Ask nothing: take the usu
 @click.option("--public", is_flag=True, help="Allow public BMC addresses: the network is yours.")
 @click.option("--ipmi-port", type=_PORT, metavar="PORT", help="Where IPMI answers, if not at 623.")
 @click.option("--redfish-port", type=_PORT, metavar="PORT", help="The same for Redfish and 443.")
+@click.option("--nix/--no-nix", default=None, help="Whether to install nix and nixos-anywhere; default: ask a person.")
 @click.option("--no-services", is_flag=True, help="Install no systemd units: you run `plasmatui serve` yourself.")
 @click.option("--no-screen", is_flag=True, help="Do not open the screen at the end.")
 @_yes
@@ -38,8 +39,8 @@ def setup(context: click.Context, /, no_screen: bool, yes: bool, **given: Any) -
     """Prepare this host to boot your machines, and open the screen.
 
     Asks for BMC addresses, their login and a network card. Writes the inventory, the password and an SSH key, fetches
-    an installer, and starts engine and boot servers under systemd, with one sudo. It changes no machine. Run again,
-    it keeps what exists and does what is missing.
+    an installer, and starts engine and boot servers under systemd. Its one sudo also opens ufw or firewalld, and
+    installs nix if you wish. It changes no machine. Run again, it keeps what exists and does what is missing.
     """
     settings: Settings = context.obj
     require_writable(settings)

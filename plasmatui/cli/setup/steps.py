@@ -17,8 +17,9 @@ from plasmatui.cli.inventories import refuse_wrong_inventory
 from plasmatui.cli.output import clean, note, table
 from plasmatui.cli.settings import NoInventoryError, Settings
 from plasmatui.cli.setup.machines import Rack, ask_machines
+from plasmatui.cli.setup.nix import finish_nix, offer_nix
 from plasmatui.cli.setup.questions import NONE, Answers, Questions
-from plasmatui.cli.setup.services import start_services
+from plasmatui.cli.setup.services import DeclinedError, start_services
 from plasmatui.importing import write
 from plasmatui.inventory.inventory import BUILTIN, Inventory, Pxe
 from plasmatui.inventory.secrets import secrets_in
@@ -44,7 +45,13 @@ def set_up(settings: Settings, answers: Answers, questions: Questions) -> tuple[
         complete = _fetch_installer(inventory, answers)
         if not answers.no_services:
             _keep_variables(inventory, files, questions)
-        complete &= start_services(settings, inventory, files, questions, wanted=not answers.no_services)
+        nix = offer_nix(inventory, answers, questions)
+        packages = nix.root_script() if nix else ""
+        try:
+            complete &= start_services(settings, inventory, files, questions, packages, wanted=not answers.no_services)
+        except DeclinedError:
+            return settings, False
+        complete &= finish_nix(nix, files, answers)
     return settings, complete
 
 

@@ -15,6 +15,7 @@ from plasmatui.cli.setup.steps import inventory_place, reported
 from plasmatui.inventory import builtin
 from plasmatui.paths import boot_states, engine_paths, is_there
 from plasmatui.setup.files import Files
+from plasmatui.setup.nix import profile
 from plasmatui.setup.services import Services
 
 
@@ -52,6 +53,8 @@ def undo_setup(settings: Settings, questions: Questions) -> int:
                 _delete(each)
         kept = files.take_back()
     result(clean(f"undone{f'; the files are now in {kept}' if kept else ''}"))
+    if profile().is_symlink():
+        note(clean(f"nix stays installed, with the programs in {profile()}"))
     note(clean(f"the engine's history stays in {engine_paths(files.inventory).state}"))
     return DONE
 

@@ -16,7 +16,7 @@ from plasmatui.cli.main import run
 from plasmatui.offline.discovery import Found
 from plasmatui.paths import config_dir
 from plasmatui.pxe.builtin.status import Mode, Status
-from plasmatui.setup import firewall, services
+from plasmatui.setup import firewall, nixos, services
 from tests.support.images import write_release
 
 CARDS = (Card("lan0", IPv4Interface("192.0.2.2/24")), Card("bmc0", IPv4Interface("198.51.100.2/24")))
@@ -71,6 +71,8 @@ def host(tmp_path, monkeypatch, capfd):
     (tmp_path / "calls").touch()
     host.program("sudo", f'echo sudo >>{tmp_path / "calls"}; exec "$@"')
     host.program("systemctl", f'{host.noting("systemctl")}; test "$3" != firewalld')
+    host.program("nix", "echo 'nix (Nix) 2.26.3'")
+    host.program("nixos-anywhere")
     host.program("dnsmasq", "echo Dnsmasq version 2.91  Copyright 2000-2025 Simon Kelley")
 
     async def search(hosts, *_):
@@ -90,6 +92,8 @@ def host(tmp_path, monkeypatch, capfd):
     monkeypatch.setattr(services, "UNITS", host.units)
     monkeypatch.setattr(services, "SYSTEMD", host.units)
     monkeypatch.setattr(services, "needs_linger", lambda: False)
+    monkeypatch.setattr(services, "SELINUX", tmp_path / "enforce")
+    monkeypatch.setattr(nixos, "MARK", tmp_path / "NIXOS")
     monkeypatch.setattr(firewall, "UFW_SETTINGS", tmp_path / "ufw.conf")
     monkeypatch.setattr("plasmatui.setup.host.port_is_taken", lambda port, _: port in host.taken_ports)
     monkeypatch.setattr(os, "geteuid", lambda: 4242)

@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
+import os
+import shlex
 import socket
+import subprocess
 
 import pytest
 
 from plasmatui.inventory.loader import load
 from plasmatui.paths import boot_states
 from plasmatui.pxe.builtin.status import NOT_RUNNING, Status
+from plasmatui.setup.files import Files
 from plasmatui.setup.host import free_port
-from plasmatui.setup.services import SERVE
+from plasmatui.setup.services import SERVE, Services
 from tests.unit.setup.conftest import OPTIONS
 
 UFW_RULES = ("allow in on lan0 to any port 67:69,4011 proto udp", "allow in on lan0 to any port {} proto tcp")
@@ -109,3 +113,29 @@ def test_undo_after_a_boot_can_be_repeated_when_root_s_part_fails(host):
     assert len(calls(host, "ufw")) == 4
     assert not list(states.parent.iterdir())
     assert not host.inventory.exists()
+
+
+def test_nixos_gets_the_lines_for_its_module_and_nothing_runs_as_root(host):
+    (host.root / "NIXOS").touch()
+    host.taken_ports, running, host.status = {8080}, host.status, Status(faults=(NOT_RUNNING,))
+    assert host.setup(*OPTIONS) == 3
+    for line in (f'inventory = "{host.inventory}";', 'bootService.interface = "lan0";', "bootService.httpPort = 8081;"):
+        assert line in host.output
+    host.status = running
+    assert host.setup("--yes") == 0
+    assert "addresses come from" in host.output
+    assert not host.ran()
+
+
+def test_under_selinux_systemd_touches_nothing_in_the_home_and_the_engine_gets_its_variables(host, monkeypatch):
+    (host.root / "enforce").touch()
+    host.program("plasmatui", 'printf "%s|%s" "$SECRET" "$*"')
+    monkeypatch.setattr("plasmatui.setup.services._program", lambda: (str(host.root / "bin/plasmatui"),))
+    files, secret = Files(host.inventory), 'a "$HOME" `id` \\ b'
+    files.create_environment({"SECRET": secret})
+    printed = []
+    for text in Services(files.inventory, files.environment).texts.values():
+        argv = shlex.split(text.partition("ExecStart=")[2].splitlines()[0].replace("$$", "$"))
+        assert (argv[0], "EnvironmentFile" in text) == ("/usr/bin/env", False)
+        printed.append(subprocess.run(argv, env={"PATH": os.defpath}, capture_output=True, text=True).stdout)
+    assert printed == [f"{secret}|-i {host.inventory} engine run", f"|-i {host.inventory} serve"]

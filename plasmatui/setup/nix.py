@@ -1,0 +1,107 @@
+"""Plan how this host gets the programs that an installation needs: nix, nixos-anywhere and ssh.
+
+Root only installs the distribution's packages. All else is downloaded as the user, into a profile of its own, so that
+a nix which is there already stays as it is.
+"""
+
+from __future__ import annotations
+
+import grp
+import os
+import shlex
+import shutil
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final
+
+from plasmatui.inventory.inventory import Inventory
+from plasmatui.nix.flake import FEATURES
+from plasmatui.nix.tools import NIX_FOR_NIXPKGS, NIX_OLDEST, tool_path
+from plasmatui.paths import state_root
+from plasmatui.setup.host import output_of, version_in
+from plasmatui.setup.services import service_path, user_name
+
+_PACKAGE: Final = "nix-setup-systemd"
+_GROUP: Final = "nix-users"
+"""On Debian and Ubuntu, only its members reach the nix daemon."""
+
+
+@dataclass(frozen=True)
+class NixPlan:
+    """How a host gets what it lacks.
+
+    Attributes:
+        programs: what it gets. packages: what root installs.
+        joins: the user must join the group that reaches the nix daemon.
+        downloads: the commands that the user runs after that.
+    """
+
+    programs: tuple[str, ...]
+    packages: tuple[str, ...]
+    joins: bool
+    downloads: tuple[tuple[str, ...], ...]
+
+    def root_script(self) -> str:
+        """Return root's commands. If they fail, the script goes on: machines can boot without nix."""
+        commands = [f"apt-get install -y {' '.join(self.packages)}"] if self.packages else []
+        commands += [f"usermod -a -G {_GROUP} {user_name()}"] if self.joins else []
+        return f"{' && '.join(commands)} || echo 'Going on without nix.'\n" if commands else ""
+
+
+def profile() -> Path:
+    return state_root() / "nix" / "profile"
+
+
+def tools_directory() -> str:
+    """Return the inventory's `tools` for the downloaded programs."""
+    return str(profile() / "bin")
+
+
+def plan_nix(inventory: Inventory) -> NixPlan | None:
+    """Return how to get what is missing or too old. Return None if nothing is, or if a set-up cannot get it."""
+    if inventory.tools not in ("", tools_directory()):
+        return None
+    path = os.pathsep.join((tools_directory(), tool_path(inventory), service_path()))
+    programs, packages, downloads = [], [], []
+    if nix := shutil.which("nix", path=path):
+        version = version_in((output_of(nix, "--version") or "").rpartition(")")[2])
+    else:
+        nix, version = "nix", _version_in_apt(_PACKAGE)
+        packages.append(_PACKAGE)
+    if version < version_in(NIX_OLDEST):
+        return None
+    if version < version_in(NIX_FOR_NIXPKGS):
+        # Debian 12's nix cannot evaluate today's nixpkgs. This fetches a ready newer one, which uses the old daemon.
+        downloads.append((nix, *FEATURES, "upgrade-nix", "--profile", str(profile())))
+        nix = f"{tools_directory()}/nix"
+    if packages or downloads:
+        programs.append("nix")
+    if not shutil.which("nixos-anywhere", path=path):
+        programs.append("nixos-anywhere")
+        downloads.append((nix, *FEATURES, "profile", "install", "--profile", str(profile()), "nixpkgs#nixos-anywhere"))
+    if not shutil.which("ssh", path=path) and _version_in_apt("openssh-client"):
+        programs.append("ssh")
+        packages.append("openssh-client")
+    group = _nix_group()
+    joins = os.geteuid() != 0 and (user_name() not in group.gr_mem if group else _PACKAGE in packages)
+    return NixPlan(tuple(programs), tuple(packages), joins, tuple(downloads)) if programs else None
+
+
+def with_nix_group(argv: tuple[str, ...]) -> tuple[str, ...]:
+    """Return a command that reaches the nix daemon also if the user has joined its group after the login."""
+    group = _nix_group()
+    if group is None or group.gr_gid in os.getgroups() or user_name() not in group.gr_mem:
+        return argv
+    return ("sg", _GROUP, "-c", shlex.join(argv))
+
+
+def _nix_group() -> grp.struct_group | None:
+    try:
+        return grp.getgrnam(_GROUP)
+    except KeyError:
+        return None
+
+
+def _version_in_apt(package: str) -> tuple[int, ...]:
+    shown = output_of("apt-cache", "show", "--no-all-versions", package) or ""
+    return version_in(shown.partition("\nVersion:")[2])

@@ -1,0 +1,34 @@
+"""On NixOS, units come from the system's configuration. Write the lines for it that match a set-up."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Final
+
+from plasmatui.inventory.inventory import Pxe
+from plasmatui.paths import is_there
+from plasmatui.pxe.render.quoting import nix_string
+from plasmatui.setup.files import Files
+from plasmatui.setup.services import user_name
+
+MARK: Final = Path("/etc/NIXOS")
+
+
+def is_nixos() -> bool:
+    return MARK.exists()
+
+
+def module_lines(files: Files, pxe: Pxe) -> str:
+    """Return the settings of nix/module.nix that run engine and boot servers as this user, and open the firewall."""
+    settings = {
+        "enable": "true",
+        "user": nix_string(user_name()),
+        "inventory": nix_string(str(files.inventory)),
+        "bootService.enable": "true",
+        "bootService.interface": nix_string(pxe.interface),
+        "bootService.httpPort": str(pxe.http_port),
+    }
+    if is_there(files.environment):
+        settings["environmentFile"] = nix_string(str(files.environment))
+    lines = "".join(f"  {name} = {value};\n" for name, value in settings.items())
+    return f"imports = [ inputs.plasmatui.nixosModules.default ];\nservices.plasmatui = {{\n{lines}}};\n"
