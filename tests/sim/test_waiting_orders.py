@@ -15,10 +15,13 @@ from plasmatui.model.operation import (
     Pace,
     PowerOrder,
     RebootOrder,
+    RecoverOrder,
     RollbackOrder,
     UpdateOrder,
 )
 from plasmatui.model.words import Lifecycle, OperationState, PowerAction, RebootRule
+from plasmatui.operations.members import recover
+from tests.sim.test_recover import do
 from tests.support.mistakes import carry_out, close_window, confirm, power_orders, switch_off
 from tests.support.operator import Operator, step_of, told
 from tests.support.quicksite import quick_site
@@ -78,6 +81,23 @@ def test_power_order_acts_at_once_on_a_node_that_an_update_waits_for(rack, opera
     operator.ended(update)
     assert confirm(rack, late).differences[-1] == f"{NODE}: operation {update} has gone on"
     assert power_orders(rack) == {NODE: 1}
+
+
+@pytest.mark.parametrize("action", [PowerAction.RESET, PowerAction.OFF])
+def test_power_order_acts_at_once_while_recover_waits_out_a_silence(rack, operator, monkeypatch, action):
+    monkeypatch.setattr(recover, "SILENCE", 100.0)
+    rack.rack.fault(NODE, "slow-post=100000")
+    do(rack, lambda: rack.rack.rack.machines[NODE].order(PowerAction.RESET))
+    time.sleep(2)
+    number = at(operator, operator.start(RecoverOrder(), NODE), "wait-silence")
+    time.sleep(60)
+    rack.rack.fault(NODE, "slow-post=1600")  # 80 s at this speed, which outlasts the first wait
+    plan = operator.plan(PowerOrder(action), NODE)
+    assert "acts at once" in plan.nodes[0].notes[0]
+    assert carry_out(rack, plan).state is DONE
+    record = operator.ended(number, limit=600)
+    assert (record.state is DONE) == (action is PowerAction.RESET), told(record)
+    assert power_orders(rack) == {NODE: 2}, "only the test has switched it"
 
 
 def test_power_order_is_void_once_the_operation_before_it_has_booted_the_machine(rack, operator):

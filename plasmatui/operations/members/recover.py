@@ -21,6 +21,7 @@ from plasmatui.operations.members.silence import (
     RESTART_TIMEOUT,
     SILENCE,
     Life,
+    Signs,
     require_restartable,
     restart_by_bmc,
     wait_for_life,
@@ -28,6 +29,7 @@ from plasmatui.operations.members.silence import (
 from plasmatui.operations.power.boot_after import remember_boot
 from plasmatui.operations.runner.endings import NodeFailedError, NodeLeftError
 from plasmatui.operations.runner.limits import ASK_LIMIT
+from plasmatui.operations.runner.plans import is_off
 from plasmatui.operations.runner.polling import Polls
 from plasmatui.operations.runner.rolling import LeftOutError, in_maintenance, out_steps, was_drained
 from plasmatui.operations.runner.site import Site
@@ -94,6 +96,7 @@ def steps(order: RecoverOrder, node: str, site: Site) -> tuple[Step, ...]:
             f"{ssh}true",
             SILENCE + DIAGNOSE_LIMIT,
             precondition="nothing of it answers",
+            phase=Phase.REBOOT,
         ),
         *out_steps(_METHOD, node, site),
         Step("read-boot", "Read which boot it is in", f"{ssh}cat /proc/sys/kernel/random/boot_id", DIAGNOSE_LIMIT),
@@ -234,8 +237,7 @@ async def _reboot(work: NodeWork, now: Condition) -> Condition:
     resumed = work.history.was_begun("reboot")
     if now.ssh and not (resumed and work.history.was_done("read-boot")):
         if not resumed:
-            silence = SILENCE - _silent_for(work)
-            signs = await work.look("wait-silence", lambda: wait_for_life(work, 0.0, silence))
+            signs = await _wait_out_silence(work)
             if signs.life in (Life.ANSWERS, Life.RUNS):  # it was only booting
                 work.skip("reboot", "it has come up by itself")
                 return await _see_result(work, Repair.REBOOT, None)
@@ -248,6 +250,26 @@ async def _reboot(work: NodeWork, now: Condition) -> Condition:
         now = await _see_result(work, Repair.REBOOT, boot)
     work.uncommit()
     return now
+
+
+async def _wait_out_silence(work: NodeWork) -> Signs:
+    """Wait until the node answers, is dead, or has been silent for long enough. If a person restarts it meanwhile,
+    its new self-test gets the whole time again.
+
+    Raises:
+        NodeFailedError: "not-recovered": a person has switched it off.
+    """
+    silence = SILENCE - _silent_for(work)
+    while True:
+        interruptions = work.interruptions
+        signs = await work.look("wait-silence", partial(wait_for_life, work, 0.0, silence))
+        await work.check_plan()  # waits for the end of a power order that has cut in
+        if work.interruptions == interruptions:
+            return signs
+        if await is_off((work.node,), work.site):
+            text = f"{work.node} was switched off by another order, so it stays off: plasmatui power on {work.node}"
+            raise NodeFailedError("not-recovered", text)
+        silence = SILENCE
 
 
 def _silent_for(work: NodeWork) -> float:

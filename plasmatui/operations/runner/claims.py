@@ -113,6 +113,8 @@ def _waits_for_machine(row: NodeRecord, step: StepRecord) -> bool:
         return is_touched(row)
     if step.effect is not Effect.LOOKS or step.limit < LONG_WAIT or step.phase in (Phase.BUILD, Phase.COPY):
         return False
+    if step.phase is Phase.REBOOT:  # also before the operation has restarted it, as `recover` waits out a silence
+        return True
     effects = [each.effect for each in _begun(row) if each.effect.disturbs or each.effect is Effect.POWERS_ON]
     return bool(effects) and effects[-1] in (*_STARTS, Effect.INTERRUPTS)
 
