@@ -13,6 +13,7 @@ from dataclasses import replace
 from typing import Final
 
 from plasmatui.cluster import dns
+from plasmatui.cluster.asking_again import StoodStill, ask_until_sure
 from plasmatui.cluster.clients import Answer, ClusterClients
 from plasmatui.cluster.errors import REJECTED, SILENT, ServiceError
 from plasmatui.cluster.result import ServiceHealth
@@ -59,6 +60,7 @@ class HealthChecks:
     Args:
         now: the clock, in Unix seconds.
         of_cluster: returns the health of a node's service of `CLUSTER_KINDS`, which is asked as a whole elsewhere.
+        stood_still: see `asking_again`.
     """
 
     def __init__(
@@ -66,7 +68,9 @@ class HealthChecks:
         clients: ClusterClients,
         now: Callable[[], float] = time.time,
         of_cluster: Callable[[str, str], ServiceHealth] | None = None,
+        stood_still: StoodStill = lambda _: 0.0,
     ) -> None:
+        self._stood_still = stood_still
         self._of_cluster = of_cluster
         self._clients = clients
         self._now = now
@@ -74,6 +78,7 @@ class HealthChecks:
         self._gate = asyncio.Semaphore(AT_ONCE)
         self._silent_gate = asyncio.Semaphore(AT_ONCE_SILENT)
         self._silent: set[str] = set()
+        self._late: set[tuple[str, str]] = set()  # services that were late twice, and have not answered since
 
     async def cycle(
         self, nodes: Collection[str] | None = None, on_health: Callable[[ServiceHealth], None] | None = None
@@ -97,6 +102,7 @@ class HealthChecks:
         """Forget all nodes except these."""
         for key in [key for key in self._last if key[0] not in known]:
             del self._last[key]
+            self._late.discard(key)
         self._silent.intersection_update(known)
 
     async def node(
@@ -110,6 +116,8 @@ class HealthChecks:
         if not ordered:
             return ()
         first = [] if node in self._silent else [await self._gated(node, ordered[0], on_health)]
+        if first and first[0].late and node in self._silent:  # the node was not reached twice, so once more is enough
+            self._late.update((node, service.name) for service in ordered)
         rest = await asyncio.gather(*(self._gated(node, service, on_health) for service in ordered[len(first) :]))
         found = {each.service: each for each in (*first, *rest)}
         return tuple(found[service.name] for service in services)
@@ -117,8 +125,19 @@ class HealthChecks:
     async def _gated(
         self, node: str, service: Service, on_health: Callable[[ServiceHealth], None] | None
     ) -> ServiceHealth:
-        async with self._silent_gate if node in self._silent else self._gate:
-            seen = await self._look(node, service)
+        key = node, service.name
+
+        async def ask() -> ServiceHealth:
+            async with self._silent_gate if node in self._silent else self._gate:
+                return await self._look(node, service)
+
+        seen = await ask_until_sure(ask, lambda each: each.late and key not in self._late, self._stood_still)
+        if seen is None:
+            seen = ServiceHealth(node, service.name, message="not known: this host stood still while it was asked")
+        elif seen.late:
+            self._late.add(key)
+        else:
+            self._late.discard(key)
         at = self._now()
         status, since = self._last.get((node, service.name), (None, at))
         if status is not seen.status:
@@ -136,6 +155,8 @@ class HealthChecks:
             return ServiceHealth(node, service.name, message=unaskable(service), askable=False)
         if service.name == DNS_SERVICE:
             seen, answer = await asyncio.gather(self._ask(node, service), self._dns(node, service))
+            if answer is None:
+                return replace(with_dns(seen, f"DNS at UDP port {service.port} does not answer"), late=True)
             return with_dns(seen, answer)
         return await self._ask(node, service)
 
@@ -156,17 +177,21 @@ class HealthChecks:
             elif error.id != SILENT:
                 self._silent.discard(node)
             finding = "" if error.id == REJECTED else error.id
-            return ServiceHealth(node, service.name, message=error.cause, finding=finding, remedy=error.remedy)
+            late = error.id == SILENT and not error.down
+            return ServiceHealth(
+                node, service.name, message=error.cause, finding=finding, remedy=error.remedy, late=late
+            )
         self._silent.discard(node)
         return seen
 
-    async def _dns(self, node: str, service: Service) -> str:
-        """Return what is wrong with the DNS answer for the cluster's domain, or "" if it has an address."""
+    async def _dns(self, node: str, service: Service) -> str | None:
+        """Return what is wrong with the DNS answer for the cluster's domain, "" if it has an address, and None if no
+        answer came."""
         name = self._clients.inventory.domain or self._clients.host_name(node)
         try:
             answer = await dns.ask(self._clients.address(node), service.port, name, limit=DNS_LIMIT)
         except TimeoutError:
-            return f"DNS at UDP port {service.port} does not answer"
+            return None
         except (OSError, ValueError) as error:
             told = error.strerror if isinstance(error, OSError) and error.strerror else str(error)
             return f"DNS at UDP port {service.port} cannot be asked: {told}"

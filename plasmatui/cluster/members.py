@@ -38,6 +38,16 @@ async def read_group(clients: ClusterClients, name: str) -> RaftGroup:
     return await _read_chainfire(clients, name)
 
 
+def is_in_doubt(group: RaftGroup, before: RaftGroup | None) -> bool:
+    """Whether a group looks worse than before in a way that one late answer can explain."""
+    if before is None:
+        return bool(group.unknown.keys() - group.down or group.trouble)
+    lost = {each.node for each in before.members if each.healthy} - {
+        each.node for each in group.members if each.healthy
+    }
+    return bool(lost - group.down or (group.trouble and not before.trouble))
+
+
 async def _read_chainfire(clients: ClusterClients, name: str) -> RaftGroup:
     nodes = clients.nodes_of(name)[:ASKED_LIMIT]
     told = await asyncio.gather(*(read_view(clients, node, name) for node in nodes), return_exceptions=True)

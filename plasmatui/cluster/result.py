@@ -23,6 +23,7 @@ class ServiceHealth:
         remedy: what to do about it, "" for nothing.
         askable: False if the service cannot be queried from here; it does not count for the node's health then.
         ends, skew: expiry of its certificate, and its clock; see `clients.Answer`.
+        late: an answer is missing, and nothing shows that the service is down.
     """
 
     node: str
@@ -39,3 +40,4 @@ class ServiceHealth:
     askable: bool = True
     ends: float = 0.0
     skew: float | None = None
+    late: bool = False

@@ -217,6 +217,7 @@ class Engine:
             lambda: bool(self._runner.running),
             lambda: bool(self._server.clients),
             self._workloads,
+            self._standstills.since,
         )
         self._metrics = MetricsPort(self._store, self.status, started)
         checks = ChecksRequests(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import json
+from collections import Counter
 from collections.abc import Mapping
 from pathlib import Path
 
@@ -49,6 +50,7 @@ class FakeCluster(ClusterClients):
         self.silent: set[str] = set()
         self.says: dict[tuple[str, str], dict[str, object]] = {}
         self.bad: dict[str, str] = {}
+        self.late: Counter[tuple[str, str, str]] = Counter()  # how often each request still times out
         self.leader = "n1"
         self.asked: list[tuple[str, str, str]] = []
 
@@ -56,6 +58,9 @@ class FakeCluster(ClusterClients):
         self, method: str, node: str, service: str, path: str, body: Mapping[str, object] | None = None, **_: object
     ) -> Answer:
         self.asked.append((node, service, path))
+        if self.late[node, service, path] > 0:
+            self.late[node, service, path] -= 1
+            raise ServiceError("service-silent", node, service, "timed out")
         if node in self.silent:
             raise ServiceError("service-silent", node, service, "no answer within 3 s", unreached=True)
         if node in self.bad:
@@ -236,17 +241,36 @@ async def test_a_reload_forgets_what_is_gone(start: Start, inventory: Inventory)
 
 
 @pytest.mark.parametrize(
+    ("times", "stood_still", "blamed"), [(1, 0.0, False), (2, 0.0, True), (3, 6.0, False), (1, 6.0, False)]
+)
+@pytest.mark.parametrize("path", ["/health", "/admin/cluster/members"])
+async def test_one_late_answer_or_a_stall_blames_no_node(
+    start, inventory, monkeypatch, path, times, stood_still, blamed
+):
+    for pace in ("FAST", "NORMAL", "SLOW"):
+        monkeypatch.setattr(health, pace, 3600.0)
+    running = await start(inventory=inventory)
+    cluster, watch = cluster_of(running, inventory), running.engine._health
+    watch._stood_still = lambda _: stood_still
+    await watch.look()
+    cluster.late.update({(node, "chainfire", path): times for node in ("n1", "n2")})
+    await watch.look()
+    node = running.engine._store.states["n2"]
+    assert (node.health is not Health.OK or bool(node.findings)) is blamed
+
+
+@pytest.mark.parametrize(
     ("facts", "pace"),
     [
         ({"changed": 1000.0, "running": False, "attached": True, "well": True, "asked": 8}, 10.0),
-        ({"changed": 1000.0, "running": False, "attached": False, "well": True, "asked": 8}, 25.0),
+        ({"changed": 1000.0, "running": False, "attached": False, "well": True, "asked": 8}, 20.0),
         ({"changed": 1000.0, "running": False, "attached": False, "well": False, "asked": 8}, 10.0),
         ({"changed": 2.0, "running": False, "attached": False, "well": True, "asked": 8}, 3.0),
         ({"changed": 1000.0, "running": True, "attached": False, "well": True, "asked": 8}, 3.0),
         ({"changed": 1000.0, "running": True, "attached": False, "well": True, "asked": 200}, 3.0),
-        ({"changed": 2.0, "running": True, "attached": True, "well": True, "asked": 2048}, 25.0),
-        ({"changed": 1000.0, "running": False, "attached": True, "well": True, "asked": 1600}, 25.0),
-        ({"changed": 1000.0, "running": False, "attached": True, "well": False, "asked": 8000}, 25.0),
+        ({"changed": 2.0, "running": True, "attached": True, "well": True, "asked": 2048}, 20.0),
+        ({"changed": 1000.0, "running": False, "attached": True, "well": True, "asked": 1600}, 20.0),
+        ({"changed": 1000.0, "running": False, "attached": True, "well": False, "asked": 8000}, 24.0),
         ({"changed": 1000.0, "running": False, "attached": False, "well": True, "asked": 20_000}, 60.0),
     ],
 )

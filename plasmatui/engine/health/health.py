@@ -14,6 +14,7 @@ from collections.abc import Awaitable, Callable, Coroutine
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
+from plasmatui.cluster.asking_again import StoodStill, ask_until_sure
 from plasmatui.engine.health.facts import is_out
 from plasmatui.engine.health.guard import SEEN
 from plasmatui.engine.health.power_loss import PowerLoss
@@ -34,14 +35,15 @@ from plasmatui.model.words import Health, Lifecycle, Power
 if TYPE_CHECKING:  # httpx takes a fifth of a second
     from plasmatui.cluster.clients import ClusterClients
     from plasmatui.cluster.health import HealthChecks
+    from plasmatui.cluster.raft import RaftGroup
     from plasmatui.cluster.result import ServiceHealth
     from plasmatui.engine.health.trends import Trends
 
 FAST: Final = 3.0
 NORMAL: Final = 10.0
-SLOW: Final = 25.0
+SLOW: Final = 20.0
 """Seconds between the starts of two checks: after a change or during operations, normally, and when all is well and
-no client is connected. With the time limit of a request, a dead service is seen within 30 s."""
+no client is connected. With the time limits of two requests, a dead service is seen within 30 s."""
 
 FRESH: Final = 30.0
 """Seconds after a change during which checks run at the fast pace."""
@@ -95,7 +97,7 @@ class HealthWatch:
     """See the module.
 
     Args:
-        running: whether operations run. attached: whether clients are.
+        running: whether operations run. attached: whether clients are. stood_still: see `asking_again`.
     """
 
     def __init__(
@@ -107,7 +109,9 @@ class HealthWatch:
         running: Callable[[], bool],
         attached: Callable[[], bool],
         workloads: WorkloadWatch,
+        stood_still: StoodStill = lambda _: 0.0,
     ) -> None:
+        self._stood_still = stood_still
         self._workloads = workloads
         self._store = store
         self._inventory = inventory
@@ -122,6 +126,7 @@ class HealthWatch:
         self._power_loss = PowerLoss(store, memory)
         self._trends: Trends | None = None
         self._groups: dict[str, GroupState] = {}
+        self._read: dict[str, RaftGroup] = {}  # the last reading of each group
         self._changed: dict[str, float] = {}  # when a node's services or raft groups changed
         self._wake = asyncio.Event()
         workloads.on_health = self._wake.set
@@ -263,7 +268,8 @@ class HealthWatch:
         if forced:
             clients.renew()
         if self._checks is None or self._trends is None:
-            self._checks, self._trends = HealthChecks(clients, of_cluster=self._of_cluster), Trends()
+            self._checks = HealthChecks(clients, of_cluster=self._of_cluster, stood_still=self._stood_still)
+            self._trends = Trends()
         self._checks.forget(self._store.nodes.keys())
         self._trends.forget(self._store.nodes.keys(), clients.inventory.services.keys())
         runs = {node: None for node in self._store.nodes if clients.services_of(node)}
@@ -381,15 +387,23 @@ class HealthWatch:
         known = self._answered.get(node)
         return 0.0 if known is None and self._memory.get(ANSWERED + node) else known
 
+    async def _read_group(self, clients: ClusterClients, name: str) -> RaftGroup | None:
+        from plasmatui.cluster.members import is_in_doubt, read_group
+
+        before = self._read.get(name)
+        return await ask_until_sure(
+            lambda: read_group(clients, name), lambda group: is_in_doubt(group, before), self._stood_still
+        )
+
     async def _look_at_groups(self, clients: ClusterClients, due: list[str]) -> None:
         """Check the raft groups with reachable members. A group of only silent members keeps its state."""
-        from plasmatui.cluster.members import read_group
         from plasmatui.engine.health.facts import QUORUM_FINDINGS, group_state, news_of, quorum_findings
 
         named = {name: clients.nodes_of(name) for name in clients.inventory.raft_services}
         asked = [name for name, nodes in named.items() if any(node in due for node in nodes)]
         now = time.time()
-        for group in await asyncio.gather(*(read_group(clients, name) for name in asked)):
+        for group in filter(None, await asyncio.gather(*(self._read_group(clients, name) for name in asked))):
+            self._read[group.name] = group
             before = self._groups.get(group.name)
             if group.voters:
                 self._memory.put(SEEN + group.name, b"1")
@@ -403,6 +417,7 @@ class HealthWatch:
                 self._store.note(text)
         for name in [name for name, nodes in named.items() if not nodes]:
             self._groups.pop(name, None)
+            self._read.pop(name, None)
         self._store.raft_groups(tuple(self._groups.values()))
         out = {name for name, state in self._store.states.items() if is_out(state, self._store.operations)}
         joining = {

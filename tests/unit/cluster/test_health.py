@@ -173,9 +173,9 @@ async def test_the_services_of_a_node_that_was_away_are_asked_at_once(monkeypatc
 
     async def away(_: str, node: str, service: str, *__: object, **___: object) -> Answer:
         asked.append(service)
-        if len(asked) == 4:
+        if len(asked) == 5:
             at_once.set()
-        if len(asked) > 2:
+        if len(asked) > 3:  # in the first check, the first service is asked twice
             await at_once.wait()
         raise ServiceError("service-silent", node, service, "no connection", unreached=True)
 
@@ -198,6 +198,7 @@ async def test_a_dns_service_must_be_well_and_answer(issuer: Issuer, monkeypatch
     answers: list[dns.Answer | Exception] = [
         dns.Answer("NOERROR", ("10.0.200.10",)),
         dns.Answer("NXDOMAIN"),
+        TimeoutError(),
         TimeoutError(),
         ConnectionRefusedError(111, "Connection refused"),
     ]
