@@ -6,6 +6,7 @@ import asyncio
 import os
 import re
 import shlex
+import time
 import weakref
 from collections.abc import Callable, Mapping
 from typing import Final
@@ -104,6 +105,8 @@ class ProgramPower:
         return await self._other("there is no event log").sel()
 
     async def identity(self, *, full: bool = False) -> Identity:
+        if self._bmc is None and self._commands.uuid:
+            return Identity("bmc", time.time(), self._commands.uuid)
         return await self._other("nothing reports its UUID").identity(full=full)
 
     async def inventory(self) -> tuple[FruField, ...]:

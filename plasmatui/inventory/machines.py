@@ -69,6 +69,7 @@ class PowerCommands:
     Attributes:
         bootdev: sets the boot device; `{device}` is replaced with the requested one.
         is_on, is_off: regular expressions for the output of `status`; empty for the usual words.
+        uuid: the machine's SMBIOS UUID if the inventory has it, since no program reports one.
     """
 
     status: tuple[str, ...]
@@ -80,6 +81,7 @@ class PowerCommands:
     bootdev: tuple[str, ...] = ()
     is_on: str = ""
     is_off: str = ""
+    uuid: str = ""
 
 
 @dataclass(frozen=True)

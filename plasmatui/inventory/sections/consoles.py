@@ -19,11 +19,12 @@ BY_BMC, NO_CONSOLE = "ipmi", "none"
 THE_BMC = "bmc"
 """Host value that stands for the node's BMC, with its user and password."""
 DEFAULT_PORTS = {"telnet": 23, "ssh": 22}
-PLACEHOLDERS = ("node", "rack", "unit", "address")
-"""Placeholders that commands and hosts may contain in braces. `address` is the address of the BMC."""
+PLACEHOLDERS = ("node", "rack", "unit", "address", "mac", "ip", "uuid")
+"""Placeholders that commands and hosts may contain in braces. `address` is the address of the BMC, `ip` the node's."""
 
 _FINGERPRINT = re.compile(r"SHA256:[A-Za-z0-9+/]{43}=?")
-_PLACEHOLDER = re.compile(r"\{(" + "|".join(PLACEHOLDERS) + r")\}")
+# Scripts that are older than the last three placeholders may have shell variables of these names.
+_PLACEHOLDER = re.compile(r"(?!(?<=\$)\{(?:mac|ip|uuid)\})\{(" + "|".join(PLACEHOLDERS) + r")\}")
 
 
 def read_console(
@@ -117,7 +118,7 @@ def fill(words: tuple[str, ...], about: dict[str, str]) -> tuple[str, ...]:
     return tuple(_PLACEHOLDER.sub(value, word) for word in words)
 
 
-_CALLED = {"address": "BMC"}
+_CALLED = {"address": "BMC", "ip": "production_ip or provisioning_ip"}
 
 
 def filled(console: BmcConsole, about: dict[str, str], bmc: BmcEntry | None) -> BmcConsole:

@@ -48,7 +48,7 @@ T = TypeVar("T")
 
 NODE_KEYS = (
     "profile", "mac", "bond", "vlans", "bmc", "firmware", "console", "power", "provisioning_ip", "production_ip", "ssh",
-    "disks", "data_disks", "rack", "unit", "tags", "configuration", *booting.KEYS,
+    "disks", "data_disks", "rack", "unit", "tags", "configuration", "uuid", *booting.KEYS,
 )  # fmt: skip
 
 
@@ -153,6 +153,7 @@ class NodeReader:
         provisioning = self._addresses(entry, "provisioning_ip", count)
         production = self._addresses(entry, "production_ip", count)
         units = self._units(entry, count)
+        uuids = self._spread(entry, "uuid", count, _uuids, "")
         profile = entry.get("profile", fields.as_text(values.label), "")
         rack = entry.get("rack", fields.as_text(values.label), "")
         tags = tuple(dict.fromkeys(tag for tag, _ in entry.each("tags", fields.as_text(values.label))))
@@ -169,7 +170,8 @@ class NodeReader:
             self.booting |= dict.fromkeys(names, own)
         voter = profile in self.profiles and self.profiles[profile].voter
         for index, name in enumerate(names):
-            about = {"node": name, "rack": rack, "unit": str(units[index] or "")}
+            about = {"node": name, "rack": rack, "unit": str(units[index] or ""), "uuid": uuids[index]}
+            about |= {"mac": macs[index][0][0] if macs[index] else "", "ip": production[index] or provisioning[index]}
             bmc = self._with_console(name, bmcs[index], consoles[index], about, entry.at("console") or key)
             if power is not None:
                 try:
@@ -350,9 +352,18 @@ class NodeReader:
         def read(node: Node, nodes: int) -> list[SshEntry | None]:
             section = Section(node, entry.path("ssh"), self.problems, NODE_SSH_KEYS)
             at = section.at("address")
-            return [*read_entry(section, _addresses_alone(at, nodes) if at is not None else [""] * nodes)]
+            addresses = _addresses_alone(at, nodes) if at is not None else [""] * nodes
+            return [*read_entry(section, addresses, self.directory)]
 
         return self._spread(entry, "ssh", count, read, None)
+
+
+def _uuids(node: Node, count: int) -> list[str]:
+    if count > 1:
+        raise WrongError(node, f"one value for {count} nodes", "a list with one for each")
+    if not re.fullmatch(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", uuid := fields.text(node).lower()):
+        raise WrongError(node, describe(node), "a UUID such as 4c4c4544-0042-3510-8054-b4c04f4d3732")
+    return [uuid]
 
 
 def _ascends(items: Sequence) -> bool:

@@ -40,7 +40,7 @@ def filled_power(power: PowerCommands, about: dict[str, str]) -> PowerCommands:
         ValueError: the node has no value for a placeholder.
     """
     commands = {key: fill(getattr(power, key), about) for key in _COMMANDS}
-    return PowerCommands(**commands, is_on=power.is_on, is_off=power.is_off)
+    return PowerCommands(**commands, is_on=power.is_on, is_off=power.is_off, uuid=about.get("uuid", ""))
 
 
 def _pattern(text: str) -> str:

@@ -20,24 +20,31 @@ def read_ssh(section: Section, directory: Path = Path()) -> Ssh:
     config = section.get("config", text, "")
     return Ssh(
         user=section.get("user", fields.as_text(values.label), default.user),
-        key=section.get("key", text, default.key),
+        key=_file(section, "key", directory),
         port=section.get("port", fields.integer(1, 65535), default.port),
         jump=section.get("jump", fields.as_text(_jump), default.jump),
         sudo=section.get("sudo", fields.boolean, default.sudo),
         host_keys=section.get("host_keys", fields.one_of(HOST_KEYS), default.host_keys),
-        known_hosts=section.get("known_hosts", text, default.known_hosts),
+        known_hosts=_file(section, "known_hosts", directory),
         config=config if config in ("", "none") else local_path(config, directory),
         given=frozenset(key for key in ("user", "sudo") if section.at(key) is not None),
     )
 
 
-def read_entry(section: Section, addresses: list[str]) -> list[SshEntry]:
+def read_entry(section: Section, addresses: list[str], directory: Path = Path()) -> list[SshEntry]:
     """Read a node's own `ssh`, for each of its addresses ("" if none is set)."""
     port = section.get("port", fields.integer(1, 65535), None)
     user = section.get("user", fields.as_text(values.label), "")
-    key, jump = section.get("key", text, ""), section.get("jump", fields.as_text(_jump), "")
+    key, jump = _file(section, "key", directory), section.get("jump", fields.as_text(_jump), "")
     sudo = section.get("sudo", fields.boolean, None)
     return [SshEntry(address, port, user, key, jump, sudo) for address in addresses]
+
+
+def _file(section: Section, key: str, directory: Path) -> str:
+    """Read a path. A relative one starts at the inventory, because the engine has another working directory. `~` stays,
+    and means the home of whoever uses the file."""
+    path = section.get(key, text, "")
+    return path if not path or path.startswith(("/", "~")) else local_path(path, directory)
 
 
 def _jump(written: str) -> str:

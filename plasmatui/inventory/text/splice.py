@@ -19,7 +19,7 @@ from plasmatui.inventory.text.tree import Mapping, Node, Scalar, Sequence
 Value = str | int | bool | Row["Value"] | Dictionary[str, "Value"]
 """Types that a field can be set to."""
 
-SPREAD_KEYS = ("mac", "bmc", "console", "provisioning_ip", "production_ip", "ssh", "unit")
+SPREAD_KEYS = ("mac", "bmc", "console", "provisioning_ip", "production_ip", "ssh", "unit", "uuid")
 """Fields that may have a separate value for each node of a range."""
 
 _COUNTING = ("address", "port")

@@ -396,7 +396,8 @@ async def _ask(work: NodeWork, shown: Fingerprint) -> str:
         f"{work.node}: its console showed no host key in this boot. The installer that answers shows "
         f"{shown.sha256} ({shown.algorithm}): compare it on the node's console with: "
         f"ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub. Answer {TRUST} to trust it for this boot, {STOP} to "
-        "leave the node as it is",
+        "leave the node as it is. For machines without a console, `ssh: {host_keys: accept-new}` in the inventory "
+        "trusts installers without this question",
         (TRUST, STOP),
     )
 
