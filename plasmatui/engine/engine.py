@@ -33,6 +33,7 @@ from plasmatui.engine.operations.step_logs import OperationLogs, tidy
 from plasmatui.engine.operations.withheld import Withheld
 from plasmatui.engine.process.description import Description
 from plasmatui.engine.process.idleness import Idleness
+from plasmatui.engine.process.log_server import LogForwarder
 from plasmatui.engine.process.lost_journal import LostJournal, emptied
 from plasmatui.engine.process.memory import return_memory
 from plasmatui.engine.process.meter import Meter
@@ -220,6 +221,7 @@ class Engine:
             self._standstills.since,
         )
         self._metrics = MetricsPort(self._store, self.status, started)
+        self._forwarder = LogForwarder(self._store, journal, self._memory, in_use)
         checks = ChecksRequests(
             self._store,
             self._backend.query,
@@ -327,6 +329,7 @@ class Engine:
         self._store.began(__version__)
         self._store.recall(reversed(events), reversed(operations))
         await self._memory.recall()
+        await self._forwarder.retarget(self._inventory.current.policy.syslog)
         self._heritage.recall()
         self._marks.recall()
         self._marks.share_again()
@@ -353,6 +356,7 @@ class Engine:
         self._tasks.spawn(self._guard.run(), "effects on voters")
         self._tasks.spawn(self._survey.run(), "identities")
         self._tasks.spawn(self._idleness.run(), "idle")
+        self._tasks.spawn(self._forwarder.run(), "log server")
         self._tasks.spawn(tidy(kept, lambda: (*self._runner.running, *self._withheld.numbers)), "old logs and jobs")
         before_serving(self)
         try:
@@ -394,6 +398,7 @@ class Engine:
         await self._watch.close()
         self._store.flush()
         await self._server.close(f"the engine was stopped: {self.reason}")
+        await self._forwarder.close()
         await self._journal.close()
         self._sharing.release()
 
@@ -439,6 +444,7 @@ class Engine:
         self._workloads.retarget()
         self._health.retarget()
         await self._metrics.retarget(inventory.policy.metrics)
+        await self._forwarder.retarget(inventory.policy.syslog)
         self._marks.recall()
         try:
             await self._sharing.retarget(inventory.policy.access)

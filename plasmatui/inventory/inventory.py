@@ -135,6 +135,18 @@ class SharedStore:
 
 
 @dataclass(frozen=True)
+class LogServer:
+    """The site's syslog server. `protocol` is "tcp" or "udp"; `host` is a name or an address, without brackets."""
+
+    protocol: str
+    host: str
+    port: int
+
+    def __str__(self) -> str:
+        return f"{self.protocol}://{f'[{self.host}]' if ':' in self.host else self.host}:{self.port}"
+
+
+@dataclass(frozen=True)
 class Policy:
     """Limits for all operations.
 
@@ -151,6 +163,7 @@ class Policy:
         windows: maintenance windows for updates and reboots; none: always allowed.
         shared: store for coordination with engines on other hosts; None: this engine is the only one.
         nix_options: arguments for every nix that evaluates or builds a node's configuration.
+        syslog: gets the engine's audit and findings, and the journal of generated nodes; None for no server.
     """
 
     parallel: int = 16
@@ -166,6 +179,7 @@ class Policy:
     windows: tuple[Window, ...] = ()
     shared: SharedStore | None = None
     nix_options: tuple[str, ...] = ()
+    syslog: LogServer | None = None
 
 
 @dataclass(frozen=True)

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import re
+
 from plasmatui.inventory import fields, values
 from plasmatui.inventory.fields import Section, text
-from plasmatui.inventory.inventory import Access, Policy, SharedStore
+from plasmatui.inventory.inventory import Access, LogServer, Policy, SharedStore
 from plasmatui.inventory.source import Source
 from plasmatui.inventory.text.tree import Sequence
 from plasmatui.inventory.windows import window
@@ -24,6 +26,7 @@ _POLICY_KEYS = (
     "windows",
     "shared",
     "nix_options",
+    "syslog",
 )
 _SHARED_KEYS = ("etcd", "ca", "certificate", "key", "username", "password")
 
@@ -46,7 +49,17 @@ def read_policy(top: Section, source: Source) -> Policy:
         windows=tuple(found for found, _ in section.each("windows", fields.as_text(window))),
         shared=_shared(section, source),
         nix_options=tuple(found for found, _ in section.each("nix_options", text)),
+        syslog=section.get("syslog", fields.as_text(_log_server), None),
     )
+
+
+def _log_server(given: str) -> LogServer:
+    label = r"[A-Za-z0-9_-]{1,63}"
+    host = rf"((?:{label}\.)*{label}\.?)|\[([0-9A-Fa-f:.]+)\]"
+    found = re.fullmatch(rf"(?:(tcp|udp)://)?(?:{host})(?::([1-9][0-9]{{0,4}}))?", given)
+    if found is None or int(found[4] or 0) > 65535:
+        raise ValueError("a syslog server such as tcp://logs.example.com:514 or udp://10.0.0.5")
+    return LogServer(found[1] or "tcp", found[2] or found[3], int(found[4] or 514))
 
 
 def _shared(policy: Section, source: Source) -> SharedStore | None:

@@ -133,6 +133,7 @@ def _configuration(inventory: Inventory, site: Site, node: Node, deployed: Deplo
         services=[(name, to_nix(_service(inventory, node, name), 6)) for name in services if name in SERVICES],
         others=[Quoted(_needs(inventory.services[name])) for name in services if name not in SERVICES],
         rules=_rules(inventory, node),
+        syslog=inventory.policy.syslog,
         host_id=host_id(node.name) if layout == "zfs" else "",
         mirrored=layout == "raid1" or _mirrors_boot(inventory, node, deployed),
         user=user if user != "root" else "",
