@@ -55,11 +55,14 @@ def _unpack(reply: wire.BundleReply, directory: Path) -> None:
 
 async def _bundle(settings: Settings, node_set: str, directory: Path, since: float, as_json: bool) -> int:
     async with engine(settings, read_only=True) as client:
+        remote = settings.remote is not None
         by_number = node_set.isdecimal() and node_set not in {node.name for node in client.welcome.nodes}
         if by_number:
-            body = wire.MakeBundle((), str(directory), since, int(node_set), can_unpack=True)
+            body = wire.MakeBundle((), str(directory), since, int(node_set), can_unpack=True, remote=remote)
         else:
-            body = wire.MakeBundle(pick(node_set, client.welcome.nodes), str(directory), since, can_unpack=True)
+            body = wire.MakeBundle(
+                pick(node_set, client.welcome.nodes), str(directory), since, can_unpack=True, remote=remote
+            )
         reply = expect(await client.ask(body), wire.BundleReply)
     if reply.packed:
         _unpack(reply, directory)

@@ -6,6 +6,7 @@ import os
 import select
 import signal
 import time
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -13,7 +14,7 @@ import click
 from plasmatui import units
 from plasmatui.base import pidfd
 from plasmatui.cli.engine_link import engine as connected
-from plasmatui.cli.engine_link import expect, require_writable, run_async
+from plasmatui.cli.engine_link import expect, require_writable, run_async, running_engine
 from plasmatui.cli.failure import DONE, FAILED, UNREACHABLE, Failure
 from plasmatui.cli.output import clean, note, print_json, result
 from plasmatui.cli.settings import Settings
@@ -58,11 +59,8 @@ def stop(settings: Settings, force: bool) -> int:
 async def stop_engine(settings: Settings, force: bool) -> int:
     import asyncio
 
-    from plasmatui.client import connect
-
-    paths = engine_paths(settings.inventory_path(start_rack=False))
     try:
-        connected_client = await connect(paths, kind="cli")
+        connected_client = await running_engine(settings)
     except OtherVersionError as error:
         return await _stop_other(error, force)
     except EngineUnreachableError as error:
@@ -83,9 +81,13 @@ async def stop_engine(settings: Settings, force: bool) -> int:
             async with asyncio.timeout(STOP_LIMIT):
                 await ended.wait()
         except TimeoutError:
+            where = settings.remote
+            log = f"its log on {where.host}" if where else engine_paths(settings.inventory_path(start_rack=False)).log
             raise Failure(
-                FAILED, f"the engine (process {pid}) has not ended after {STOP_LIMIT:g} s", f"see {paths.log}"
+                FAILED, f"the engine (process {pid}) has not ended after {STOP_LIMIT:g} s", f"see {log}"
             ) from None
+        if settings.remote is not None and not client.dismissed:
+            raise EngineUnreachableError(f"it is not known whether the engine has stopped: {client.lost}")
     result(f"engine stopped: process {pid}")
     return DONE
 
@@ -152,9 +154,7 @@ async def _acknowledge(settings: Settings) -> int:
 
 
 async def _reload(settings: Settings) -> int:
-    from plasmatui.client import connect
-
-    async with await connect(engine_paths(settings.inventory_path(start_rack=False)), kind="cli") as client:
+    async with await running_engine(settings) as client:
         read = expect(await client.ask(wire.Reload()), wire.Snapshot)
         result(f"engine has read {_inventory(client)} again: {len(read.nodes)} nodes")
         for notice in read.notices:
@@ -188,11 +188,8 @@ async def _status(settings: Settings, as_json: bool) -> int:
 
 async def ask_status(settings: Settings) -> wire.EngineStatus | EngineUnreachableError:
     """Return the engine's status, or why no usable engine runs. Never starts one."""
-    from plasmatui.client import connect
-
-    paths = engine_paths(settings.inventory_path(start_rack=False))
     try:
-        async with await connect(paths, kind="cli", read_only=True) as client:
+        async with await running_engine(settings, read_only=True) as client:
             return expect(await client.ask(wire.AskEngine()), wire.EngineStatus)
     except EngineUnreachableError as error:
         return error
@@ -266,6 +263,37 @@ def run(idle: float | None) -> int:
     # The program's entry sends this command to the engine itself before any command line is read; it stands here so
     # that help lists it. Getting here means that it was called in an unusual way.
     raise click.UsageError("run it as: plasmatui [-i FILE] engine run [--idle S]")
+
+
+@engine.command()
+@click.option("--start", is_flag=True, help="Start the engine if it does not run.")
+@click.pass_obj
+def pipe(settings: Settings, start: bool) -> int:
+    """Join standard input and output to the engine. `-i ssh://HOST/PATH` runs this on HOST."""
+    from plasmatui.client.pipe import serve
+
+    if os.isatty(0):
+        raise click.UsageError("this command is for programs; on another host, run: plasmatui -i ssh://HOST/PATH")
+    settings.inventory_path()  # refuses an inventory that is on yet another host
+    serve(run_async(_socket(settings, start)))
+    return DONE
+
+
+async def _socket(settings: Settings, start: bool) -> Path | None:
+    """Return the socket on which the engine answers, None if it does not run."""
+    try:
+        async with (
+            connected(settings, read_only=True, notices=False)
+            if start
+            else await running_engine(settings, read_only=True)
+        ) as client:
+            return client.socket
+    except OtherVersionError as error:
+        return error.socket  # the program at the other end may have its version
+    except EngineUnreachableError as error:
+        if isinstance(error.__cause__, NOBODY):
+            return None
+        raise
 
 
 def _inventory(client: EngineClient) -> str:

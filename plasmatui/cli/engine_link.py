@@ -49,6 +49,13 @@ async def engine(settings: Settings, *, read_only: bool = False, notices: bool =
     """
     from plasmatui.client import connect_or_start
 
+    if (remote := settings.remote) is not None:
+        from plasmatui.client.pipe import connect_remote
+
+        client = await connect_remote(remote, kind="cli", read_only=settings.read_only or read_only, start=True)
+        async with _greeted(client, notices=notices):
+            yield client
+        return
     path = settings.engine_inventory()
     try:
         client = await connect_or_start(
@@ -63,6 +70,21 @@ async def engine(settings: Settings, *, read_only: bool = False, notices: bool =
         note(f"plasmatui: the link to {clean(str(path))} has moved on: the engine reads {clean(str(current))}")
     async with _greeted(client, notices=notices):
         yield client
+
+
+async def running_engine(settings: Settings, *, read_only: bool = False) -> EngineClient:
+    """Connect to the inventory's engine. None is started.
+
+    Raises:
+        EngineUnreachableError: it cannot be reached; if none runs, the cause is one of `NOBODY`.
+    """
+    from plasmatui.client import connect
+
+    if (remote := settings.remote) is not None:
+        from plasmatui.client.pipe import connect_remote
+
+        return await connect_remote(remote, kind="cli", read_only=read_only)
+    return await connect(engine_paths(settings.inventory_path(start_rack=False)), kind="cli", read_only=read_only)
 
 
 @contextlib.asynccontextmanager
@@ -118,7 +140,7 @@ async def records(settings: Settings, *, resume: bool = False, shared: bool = Fa
     from plasmatui.client import connect, is_anothers
 
     client, stored = None, None
-    if settings.sim is None:  # a simulated rack and its engine end by themselves
+    if settings.sim is None and settings.remote is None:  # a simulated rack and its engine end by themselves
         paths = engine_paths(settings.inventory_path())
         try:
             client = await connect(paths, kind="cli", read_only=True)
@@ -165,12 +187,12 @@ async def restarted(settings: Settings, *, read_only: bool = True) -> EngineClie
     """
     import asyncio
 
-    from plasmatui.client import RESTART, connect
+    from plasmatui.client import RESTART
 
     deadline = time.monotonic() + RESTART
     while True:
         try:
-            return await connect(engine_paths(settings.inventory_path()), kind="cli", read_only=read_only)
+            return await running_engine(settings, read_only=read_only)
         except EngineUnreachableError:
             if time.monotonic() > deadline:
                 raise

@@ -20,7 +20,7 @@ def own_findings(settings: Settings) -> tuple[Entry, ...]:
     """Return the findings of the site, if there is an inventory. Warn of bad entries."""
     from plasmatui.watch.console.own_findings import read_own_findings
 
-    if settings.sim is not None:
+    if settings.sim is not None or settings.remote is not None:
         return ()
     try:
         own = read_own_findings(find_inventory(settings.inventory))

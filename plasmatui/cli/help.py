@@ -9,7 +9,7 @@ from plasmatui.cli.commands import SIM_NODES, command_names
 ABOUT: Final = "Mission control for bare metal, in a terminal. Without a command: the screen."
 
 OPTIONS: Final = {
-    "-i, --inventory FILE": "The inventory to use.",
+    "-i, --inventory FILE": "The inventory to use, or ssh://HOST/PATH.",
     "--sim [N]": f"Use a simulated rack of N nodes ({SIM_NODES} without a number).",
     "--read-only": "Look only: nothing can be changed through this client.",
     "--theme NAME": "Theme of the screen.",
@@ -93,7 +93,7 @@ GROUPS: Final = {
     },
     "plasmatui itself": {
         "engine": "Start, stop, reload or ask the background process.",
-        "clusters": "List the engines of this host.",
+        "clusters": "List the engines of this host, and those of other hosts.",
         "info": "Print versions and paths.",
         "sim": "Run a simulated rack until ctrl-c.",
         "completions": "Print the completion script for a shell.",

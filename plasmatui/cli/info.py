@@ -37,17 +37,7 @@ def info(settings: Settings, as_json: bool) -> int:
     problem = ""
     status: wire.EngineStatus | EngineUnreachableError = EngineUnreachableError("no inventory")
     try:
-        engine = engine_paths(settings.inventory_path(start_rack=False))
-        paths |= {
-            "inventory": str(engine.inventory),
-            "engine socket": str(engine.socket),
-            "engine log": str(engine.log),
-            "journal": str(engine.journal),
-            "console recordings": str(engine.consoles),
-            "operation logs": str(engine.operations),
-            "jobs": str(engine.jobs),
-            "known host keys": str(engine.known_hosts),
-        }
+        paths |= _engine_paths(settings)
         status = run_async(ask_status(settings))
     except Failure as failure:
         problem = failure.message
@@ -56,6 +46,22 @@ def info(settings: Settings, as_json: bool) -> int:
     else:
         result("\n".join(_lines(versions, paths, status, problem)))
     return DONE
+
+
+def _engine_paths(settings: Settings) -> dict[str, str]:
+    if (remote := settings.remote) is not None:
+        return {"inventory": str(remote)}
+    engine = engine_paths(settings.inventory_path(start_rack=False))
+    return {
+        "inventory": str(engine.inventory),
+        "engine socket": str(engine.socket),
+        "engine log": str(engine.log),
+        "journal": str(engine.journal),
+        "console recordings": str(engine.consoles),
+        "operation logs": str(engine.operations),
+        "jobs": str(engine.jobs),
+        "known host keys": str(engine.known_hosts),
+    }
 
 
 def _versions() -> dict[str, str]:

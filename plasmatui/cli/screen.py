@@ -34,7 +34,8 @@ def open_screen(settings: Settings) -> int:
         check_terminal()
     except NoTerminalError as error:
         raise Failure(USAGE, str(error)) from error
-    settings, path = _usable(settings)
+    remote = settings.remote
+    settings, path = _usable(settings) if remote is None else (settings, Path(str(remote)))
     gc.disable()  # saves a tenth of the time to the first frame; `OpeningScreen` turns it on again
     from plasmatui.ui.options import TuiOptions
 
@@ -47,9 +48,9 @@ def open_screen(settings: Settings) -> int:
             mouse=settings.mouse,
             connect=_connector(path, settings) if settings.sim is not None else None,
             command=_command(path, settings),
-            keep=engine_paths(path).screen,
+            keep=engine_paths(path).screen if remote is None else remote.screen,
             tour=_tour(path, settings),
-            guide=settings.sim is None and not settings.read_only,
+            guide=settings.sim is None and remote is None and not settings.read_only,
         )
     )
 
@@ -145,7 +146,7 @@ def _command(path: Path, settings: Settings) -> tuple[str, ...]:
     """Return the beginning of a command line for this rack that works in any directory."""
     if settings.sim is not None:
         return ("plasmatui", "--sim", str(settings.sim))
-    return ("plasmatui",) if path in found_everywhere() else ("plasmatui", "-i", str(path))
+    return ("plasmatui",) if path in found_everywhere() else ("plasmatui", "-i", str(settings.remote or path))
 
 
 def _check_before_start(path: Path) -> None:

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import os
+import re
 import shlex
 from dataclasses import dataclass
 from pathlib import Path
 
 from plasmatui.cli.commands import SIM_NODES as SIM_NODES
 from plasmatui.cli.failure import USAGE, Failure
+from plasmatui.client.remote import Remote
 from plasmatui.paths import config_dir, engine_paths, is_there
 
 SYSTEM_INVENTORY = Path("/etc/plasmatui/inventory.yaml")
@@ -20,6 +22,13 @@ class NoInventoryError(Failure):
     def __init__(self, message: str, hint: str, starter: Path | None) -> None:
         super().__init__(USAGE, message, hint)
         self.starter = starter
+
+
+class RemoteInventoryError(Failure):
+    """The command needs the inventory's file, which is on another host."""
+
+    def __init__(self, remote: Remote) -> None:
+        super().__init__(USAGE, remote.needs_files("this command"))
 
 
 @dataclass(frozen=True)
@@ -45,15 +54,24 @@ class Settings:
         if self.sim is not None:
             words += ["--sim"] if self.sim == SIM_NODES else ["--sim", str(self.sim)]
         elif self.inventory is not None and not self._usual:
-            words += ["-i", str(self.inventory)]
+            words += ["-i", re.sub("^ssh:/", "ssh://", str(self.inventory))]
         return shlex.join(words)
+
+    @property
+    def remote(self) -> Remote | None:
+        """Return the engine of another host that `-i` or $PLASMATUI_INVENTORY names, None for one of this host.
+
+        Raises:
+            Failure: its address is not valid.
+        """
+        return None if self.sim is not None else _remote(self.inventory)
 
     @property
     def _usual(self) -> bool:
         """Return whether the inventory is the one that is used without options."""
         try:
             return self.sim is None and find_inventory(None) == find_inventory(self.inventory)
-        except NoInventoryError:
+        except Failure:
             return False
 
     @property
@@ -96,13 +114,23 @@ class Settings:
         return path
 
 
+def _remote(given: Path | None) -> Remote | None:
+    try:
+        return Remote.of(given or os.environ.get("PLASMATUI_INVENTORY"))
+    except ValueError as error:
+        raise Failure(USAGE, f"no inventory: {error}") from None
+
+
 def find_inventory(given: Path | None) -> Path:
     """Return `given`, else the first inventory that exists: $PLASMATUI_INVENTORY, here, the user's, the system's.
     The example in a clone of the sources comes last.
 
     Raises:
         NoInventoryError: a named one does not exist, or none was found.
+        RemoteInventoryError: the named one is on another host.
     """
+    if (remote := _remote(given)) is not None:
+        raise RemoteInventoryError(remote)
     if given is not None:
         return _existing(given, "-i")
     variable = os.environ.get("PLASMATUI_INVENTORY", "")

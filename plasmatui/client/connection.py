@@ -74,11 +74,19 @@ def login_name() -> str:
     return "" if name == user_name() else name
 
 
+def hello_of(kind: str, read_only: bool) -> wire.Hello:
+    """Return the greeting of this process."""
+    return wire.Hello(
+        wire.PROTOCOL, __version__, kind, user_name(), _terminal_name(), read_only, _address(), login_name()
+    )
+
+
 class EngineClient:
-    """A connection to an engine.
+    """A connection to an engine. `closed` is the reason that `on_lost` gets when the stream simply ends.
 
     Attributes:
         welcome: the engine's answer to the greeting.
+        socket: where the engine listens; None if it runs on another host.
         on_changes: called with each `Changes` (after `Watch`).
         on_console: called with each `ConsoleData` (after `ConsoleOpen`).
         on_logs: called with each `LogLines` (after `FollowLogs`).
@@ -86,8 +94,18 @@ class EngineClient:
         dismissed: the engine announced its end. Without this, a lost connection means a crash.
     """
 
-    def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, welcome: wire.Welcome) -> None:
+    def __init__(
+        self,
+        reader: asyncio.StreamReader,
+        writer: asyncio.StreamWriter,
+        welcome: wire.Welcome,
+        *,
+        socket: Path | None = None,
+        closed: str = "the engine closed the connection",
+    ) -> None:
         self.welcome = welcome
+        self.socket = socket
+        self._closed = closed
         self.on_changes: Callable[[wire.Changes], None] | None = None
         self.on_console: Callable[[wire.ConsoleData], None] | None = None
         self.on_logs: Callable[[wire.LogLines], None] | None = None
@@ -115,11 +133,8 @@ class EngineClient:
                 reader, writer = await asyncio.open_unix_connection(name, limit=wire.MAX_FRAME)
         except OSError as error:
             raise EngineUnreachableError(f"no engine answers on {socket}: {error.strerror or error}") from error
-        hello = wire.Hello(
-            wire.PROTOCOL, __version__, kind, user_name(), _terminal_name(), read_only, _address(), login_name()
-        )
         try:
-            writer.write(wire.encode(hello))
+            writer.write(wire.encode(hello_of(kind, read_only)))
             async with asyncio.timeout(HANDSHAKE_LIMIT):
                 answer = wire.HELLO_ANSWER.decode(await read_frame(reader))
         except TimeoutError as error:
@@ -138,7 +153,7 @@ class EngineClient:
                 with contextlib.suppress(*FAILURES):
                     raise OtherVersionError(socket, await ask(socket, Who()))
             raise EngineUnreachableError(answer.message)
-        return cls(reader, writer, answer)
+        return cls(reader, writer, answer, socket=socket)
 
     async def __aenter__(self) -> EngineClient:
         return self
@@ -258,7 +273,7 @@ class EngineClient:
                     break
                 self._dispatch(message)
         except EOFError:
-            reason = "the engine closed the connection"
+            reason = self._closed
         except (OSError, ValueError, RecursionError) as error:
             reason = f"{type(error).__name__}: {error}"
         finally:

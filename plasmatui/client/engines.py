@@ -1,20 +1,31 @@
-"""List all clusters with a running engine of this user, each with its problems, for the command line and the screen."""
+"""List clusters, each with its problems, for the command line and the screen: those with a running engine on this host,
+and those on other hosts that the user's file names."""
 
 from __future__ import annotations
 
 import asyncio
+import re
 from collections import Counter
 from dataclasses import dataclass
 from pathlib import Path
 
 from plasmatui.client.connection import EngineClient
 from plasmatui.client.errors import EngineError, EngineUnreachableError
+from plasmatui.client.remote import Remote
 from plasmatui.model import wire
 from plasmatui.model.words import Health, Severity
-from plasmatui.paths import runtime_root, shared_root
+from plasmatui.paths import NoHomeError, config_dir, runtime_root, shared_root
+from plasmatui.text import clean_line
 
 LIMIT = 5.0
 """Timeout in seconds for an engine's answer."""
+
+REMOTE_LIMIT = 15.0
+"""The same with the login on another host."""
+
+MOST_REMOTES = 100
+MOST_BYTES = 65536
+"""Limits of the file that names engines on other hosts."""
 
 MOST = 3
 """Most kinds of findings in a line."""
@@ -25,7 +36,7 @@ class ClusterLine:
     """Summary of a cluster in one line.
 
     Attributes:
-        inventory: its file.
+        inventory: its file, or its address on another host.
         nodes: number of nodes. running: number of running operations.
         wrong: its problems, the worst first.
         lost: why its engine did not answer, "" if it did.
@@ -41,11 +52,54 @@ class ClusterLine:
 
 
 async def all_clusters() -> tuple[ClusterLine, ...]:
-    """Return the clusters whose engine runs, including shared ones, sorted by name."""
+    """Return the clusters whose engine runs here, including shared ones, and those of the file `clusters`, sorted by
+    name. A mistake in that file is a line, too."""
     found = await asyncio.to_thread(_sockets)
-    lines = await asyncio.gather(*map(_ask, found))
+    remotes, mistakes = await asyncio.to_thread(_remotes)
+    lines = await asyncio.gather(*map(_ask, found), *map(_ask_remote, remotes))
     known = {line.inventory: line for line in lines if line is not None}
-    return tuple(sorted(known.values(), key=lambda line: (line.name, line.inventory)))
+    return (*sorted(known.values(), key=lambda line: (line.name, line.inventory)), *mistakes)
+
+
+def _remotes() -> tuple[list[Remote], list[ClusterLine]]:
+    """Return the engines that the user's file names, one on each line, and its mistakes."""
+    try:
+        path = config_dir() / "clusters"
+        with path.open("rb") as file:
+            data = file.read(MOST_BYTES + 1)
+    except (NoHomeError, FileNotFoundError):
+        return [], []
+    except OSError as error:
+        return [], [ClusterLine("", lost=f"{path} cannot be read: {error.strerror}")]
+    lines = enumerate((line.strip() for line in data.decode("utf-8-sig", "replace").splitlines()), 1)
+    entries = [(number, re.sub(r"\s+#.*", "", line)) for number, line in lines if line and line[0] != "#"]
+    if len(data) > MOST_BYTES or len(entries) > MOST_REMOTES:
+        return [], [ClusterLine("", lost=f"{path} has more than {MOST_REMOTES} engines or {MOST_BYTES // 1024} KiB")]
+    remotes, mistakes = [], []
+    for number, entry in entries:
+        try:
+            remote = Remote.of(entry)
+        except ValueError:
+            remote = None
+        if remote is None:
+            text = f"{path}:{number}: found {clean_line(entry, 80)!r}, expected ssh://[USER@]HOST[:PORT]/PATH"
+            mistakes.append(ClusterLine("", lost=text))
+        elif remote not in remotes:
+            remotes.append(remote)
+    return remotes, mistakes
+
+
+async def _ask_remote(remote: Remote) -> ClusterLine:
+    """Ask the engine of another host for its summary. None is started."""
+    from plasmatui.client.pipe import connect_remote
+
+    try:
+        async with asyncio.timeout(REMOTE_LIMIT), await connect_remote(remote, kind="cli", read_only=True) as client:
+            return await _summary(client, str(remote))
+    except TimeoutError:
+        return ClusterLine(str(remote), remote.host, lost=f"it did not answer within {REMOTE_LIMIT:g} s")
+    except (EngineUnreachableError, EngineError) as error:
+        return ClusterLine(str(remote), remote.host, lost=str(error))
 
 
 def _sockets() -> list[Path]:
@@ -59,18 +113,22 @@ async def _ask(socket: Path) -> ClusterLine | None:
             asyncio.timeout(LIMIT),
             await EngineClient.connect(socket, kind="cli", read_only=True) as client,
         ):
-            seen = await client.ask(wire.Watch(summaries=True))
+            return await _summary(client, client.welcome.inventory)
     except TimeoutError:
         return ClusterLine(socket.stem, lost=f"its engine did not answer within {LIMIT:g} s")
     except EngineUnreachableError as error:
         return None if isinstance(error.__cause__, OSError) else ClusterLine(socket.stem, lost=str(error))
     except EngineError as error:
         return ClusterLine(socket.stem, lost=str(error))
+
+
+async def _summary(client: EngineClient, inventory: str) -> ClusterLine:
+    seen = await client.ask(wire.Watch(summaries=True))
     assert isinstance(seen, wire.Snapshot)
     welcome = client.welcome
     running = sum(not record.state.ended for record in seen.operations)
     nodes = len(seen.nodes)
-    return ClusterLine(welcome.inventory, welcome.cluster, welcome.environment, nodes, running, what_is_wrong(seen))
+    return ClusterLine(inventory, welcome.cluster, welcome.environment, nodes, running, what_is_wrong(seen))
 
 
 def what_is_wrong(seen: wire.Snapshot) -> tuple[str, ...]:

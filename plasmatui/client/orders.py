@@ -93,8 +93,9 @@ def kind_named(words: Sequence[str]) -> type[BaseOrder] | None:
     return None
 
 
-def parse(kind: type[BaseOrder], words: Sequence[str]) -> tuple[BaseOrder, str]:
-    """Return the order and the node set from the words after the command, as on the `:` line.
+def parse(kind: type[BaseOrder], words: Sequence[str], *, screen: object = None) -> tuple[BaseOrder, str]:
+    """Return the order and the node set from the words after the command, as on the `:` line. `screen`: its options,
+    which say whether the engine is on another host.
 
     Raises:
         ValueError: the words are not valid.
@@ -107,7 +108,7 @@ def parse(kind: type[BaseOrder], words: Sequence[str]) -> tuple[BaseOrder, str]:
     nodes = click.Argument([SET], nargs=-1, metavar="SET", required=not about.everywhere)
     command = click.Command(about.words, params=[*before, nodes, *options], add_help_option=False)
     try:
-        given = command.make_context(about.words, list(words)).params
+        given = command.make_context(about.words, list(words), obj=screen).params
         return made(kind, given), ",".join(given[SET] or ("@all",))
     except click.UsageError as error:
         raise ValueError(error.format_message()) from None
@@ -128,8 +129,10 @@ def following(words: Sequence[str], nodes: Sequence[str]) -> list[str]:
     return [*nodes, *(flag for flag in flags if flag.startswith("--") and flag not in words)]
 
 
-def _path(_ctx: click.Context, _param: click.Parameter, text: str | None) -> str | None:
+def _path(ctx: click.Context, _param: click.Parameter, text: str | None) -> str | None:
     """Return an absolute path, since the engine has another working directory."""
+    if text and not os.path.isabs(text) and (remote := getattr(ctx.obj, "remote", None)) is not None:
+        raise click.BadParameter(f"found {text!r}, expected an absolute path, since it is one on {remote.host}")
     return str(Path(os.path.expanduser(text)).absolute()) if text else None
 
 

@@ -280,6 +280,7 @@ class MakeBundle(msgspec.Struct, frozen=True, tag="bundle"):
         since: Unix seconds; 0: the last day, or from shortly before `operation` began.
         operation: its number, 0 for none.
         can_unpack: if the client is another Unix user, it gets the files in the reply and writes them itself.
+        remote: the client is on another host, so it gets them in any case.
     """
 
     nodes: tuple[str, ...]
@@ -287,6 +288,7 @@ class MakeBundle(msgspec.Struct, frozen=True, tag="bundle"):
     since: float = 0.0
     operation: int = 0
     can_unpack: bool = False
+    remote: bool = False
 
 
 class EnrolNode(msgspec.Struct, frozen=True, tag="enrol"):

@@ -9,15 +9,16 @@ from plasmatui.ui.context import Context
 
 def no_engine_lines(context: Context) -> list[TextLine]:
     """Return the full reason why there is no engine, and what to do."""
-    path = context.options.inventory
+    path, remote = context.options.inventory, context.options.remote
+    log = engine_paths(path).log if remote is None else f"on {remote.host}; plasmatui info names it there"
     key = context.keymap.first("global.refresh")
     return [
         text_line(("", "")),
         text_line((" No engine answers. The state of the nodes is unknown.", "bold role-error")),
         text_line((f"   {context.store.link.reason}", "")),
         text_line(("", "")),
-        text_line((f"   inventory   {path}", "role-muted")),
-        text_line((f"   engine log  {engine_paths(path).log}", "role-muted")),
+        text_line((f"   inventory   {remote or path}", "role-muted")),
+        text_line((f"   engine log  {log}", "role-muted")),
         text_line(("", "")),
         text_line((f"   {key:<10}", "bold role-busy"), ("start it and retry now; the screen retries by itself", "")),
         text_line(("   :docs     ", "bold role-busy"), ("the documentation: operations, When something is wrong", "")),

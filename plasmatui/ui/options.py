@@ -10,6 +10,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from plasmatui.client import connect, connect_or_start
+from plasmatui.client.remote import Remote
 from plasmatui.model import wire
 from plasmatui.model.operation import Plan
 from plasmatui.paths import engine_paths
@@ -55,7 +56,7 @@ class TuiOptions(Struct, frozen=True):
     """Options of the screen.
 
     Attributes:
-        inventory: the file whose engine is shown.
+        inventory: the file whose engine is shown, or the address of one on another host (`remote`).
         read_only: the screen and the engine refuse all changes.
         theme: name of a theme; "" is the default.
         ascii: draw only ASCII characters.
@@ -78,20 +79,36 @@ class TuiOptions(Struct, frozen=True):
     tour: tuple[str, ...] = ()
     guide: bool = False
 
+    @property
+    def remote(self) -> Remote | None:
+        """The address of the inventory if it is on another host. Its files cannot be read from here."""
+        return Remote.of(self.inventory)
+
+    @property
+    def place(self) -> str:
+        """The inventory as `clusters` names it."""
+        return str(self.remote or self.inventory.resolve())
+
     def switched(self, to: Switch) -> TuiOptions:
         """Return the same options for another inventory."""
-        command = ("plasmatui", "-i", str(to.inventory))
-        keep = engine_paths(to.inventory).screen
-        return replace(self, inventory=to.inventory, connect=None, command=command, keep=keep, tour=())
+        remote = Remote.of(to.inventory)
+        command = ("plasmatui", "-i", str(remote or to.inventory))
+        keep = engine_paths(to.inventory).screen if remote is None else remote.screen
+        guide = self.guide and remote is None
+        return replace(self, inventory=to.inventory, connect=None, command=command, keep=keep, tour=(), guide=guide)
 
     def connector(self) -> Connect:
         """Return the function that connects to the engine of these options."""
         if self.connect is not None:
             return self.connect
 
-        async def local(start: bool) -> Engine:
+        async def usual(start: bool) -> Engine:
+            if (remote := self.remote) is not None:
+                from plasmatui.client.pipe import connect_remote
+
+                return await connect_remote(remote, kind="tui", read_only=self.read_only, start=start)
             if start:
                 return await connect_or_start(self.inventory, kind="tui", read_only=self.read_only)
             return await connect(engine_paths(self.inventory), kind="tui", read_only=self.read_only)
 
-        return local
+        return usual

@@ -27,6 +27,8 @@ def ssh(settings: Settings, node: str, command: tuple[str, ...], show: bool) -> 
     User, key, port, jump host and host keys come from the inventory. The exit code is that of ssh.
     """
     argv = (*run_async(_ask(settings, node)), *command)
+    if (remote := settings.remote) is not None:  # the node's address only has its meaning on the engine's host
+        argv = remote.command(argv, *(("-t",) if not command and os.isatty(0) else ()))
     if show:
         verbatim(shlex.join(argv))
         return DONE

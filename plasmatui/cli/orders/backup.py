@@ -15,7 +15,7 @@ from plasmatui.cli.failure import DONE, FAILED, SOME_FAILED, USAGE, Failure
 from plasmatui.cli.orders.command import order_command
 from plasmatui.cli.output import LiveLine, clean, note, print_json, result, table
 from plasmatui.cli.sets import fold
-from plasmatui.cli.settings import Settings
+from plasmatui.cli.settings import RemoteInventoryError, Settings
 from plasmatui.model.operation import BackupOrder
 
 _SET = "make"
@@ -133,6 +133,8 @@ class _Reading:
 
 def _place(settings: Settings, directory: Path | None) -> Path:
     """Return the default directory for backups."""
+    if settings.remote is not None:
+        raise RemoteInventoryError(settings.remote)
     return settings.inventory_path().parent / "backups" if directory is None else directory
 
 

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import click
+
 from plasmatui.backups.manifest import BackupError, find_backups, read_backup
 from plasmatui.cli.failure import USAGE, Failure
 from plasmatui.cli.orders.command import order_command
@@ -12,6 +14,8 @@ from plasmatui.model.operation import RecoverClusterOrder
 
 
 def _nodes_of_newest(order: RecoverClusterOrder) -> str:
+    if (remote := click.get_current_context().obj.remote) is not None:
+        raise Failure(USAGE, f"the backup is on {remote.host}, so its nodes cannot be read here", "name them (SET)")
     place = Path(order.backup)
     try:
         newest = read_backup(find_backups(place)[-1])

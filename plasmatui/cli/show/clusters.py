@@ -17,9 +17,11 @@ if TYPE_CHECKING:
 @click.command()
 @click.option("--json", "as_json", is_flag=True, help="Machine-readable output.")
 def clusters(as_json: bool) -> int:
-    """List the clusters whose engines run on this host.
+    """List the clusters of this host and of other hosts.
 
-    Exit code 3 if there are problems. On the screen, :clusters lists them too and switches between them.
+    Those of this host are listed while their engines run. For others, write one `ssh://HOST/PATH` on each line of
+    ~/.config/plasmatui/clusters. Exit code 3 if there are problems. On the screen, :clusters lists them too and
+    switches between them.
     """
     from plasmatui.client.engines import all_clusters
 

@@ -124,14 +124,14 @@ class WatchRequests:
         content = await self._evidence.collect(nodes, since)
         try:
             redactor = await asyncio.to_thread(Redactor, self._hub.inventory)
-            if body.can_unpack and session.peer.uid != os.getuid():
+            if body.remote or (body.can_unpack and session.peer.uid != os.getuid()):
                 files, packed = await asyncio.to_thread(pack_bundle, content, redactor)
             else:
                 files, packed = await asyncio.to_thread(write_bundle, directory, content, redactor), ()
         except OSError as error:
             raise ProblemError("refused", f"no bundle in {directory}: {error.strerror or error}") from None
         if sum(map(len, packed)) > wire.MAX_FRAME * 0.9:
-            raise ProblemError("refused", "the bundle is too large for another user: name fewer nodes, or --since")
+            raise ProblemError("refused", "the bundle is too large to be sent: name fewer nodes, or --since")
         text = f"incident bundle of {', '.join(nodes)} in {directory}"
         self._store.audit(session.id.user, "", text, "done", origin=session.id.origin)
         return wire.BundleReply(str(directory), files, nodes, tuple(map(redactor.text, content.left_out)), packed)

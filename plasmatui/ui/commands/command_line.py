@@ -69,7 +69,7 @@ class OrderWords:
         about = ORDERS[kind]
         if reason := self._main.context.disabled(BY_ID[f"nodes.{about.act.id}"]):
             raise OrderError(reason)
-        order, nodes = parse(kind, words[len(about.words.split()) - 1 :])
+        order, nodes = parse(kind, words[len(about.words.split()) - 1 :], screen=self._main.context.options)
         chosen = None if about.act.id == "rollback" and order == kind() else order
         self._main.orders.give(about.act.id, self._sets([nodes]), chosen)
 

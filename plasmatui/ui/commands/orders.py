@@ -90,7 +90,8 @@ class Orders:
 
         def accept(text: str) -> str:
             try:
-                order, _ = parse(orders_of(ACTS[act])[0], [*shlex.split(text), ",".join(targets)])
+                words = [*shlex.split(text), ",".join(targets)]
+                order, _ = parse(orders_of(ACTS[act])[0], words, screen=self._main.context.options)
             except ValueError as error:
                 return str(error)
             self.give(act, targets, order)

@@ -1,4 +1,4 @@
-"""List all clusters with an engine on this host, with their problems. Enter switches to one."""
+"""List the clusters of this host and of other hosts, with their problems. Enter switches to one."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ class ClustersDialog(KeyDialog):
     def lines(self) -> list[TextLine]:
         if self._found is None:
             return [text_line(("asking the engines ...", "role-muted"))]
-        here = str(self.context.options.inventory.resolve())
+        here = self.context.options.place
         lines, width = [], max((len(f"{each.name} {each.environment}") for each in self._found), default=0)
         for each in self._found:
             wrong = each.lost or "; ".join(each.wrong)

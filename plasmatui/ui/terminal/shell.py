@@ -79,7 +79,8 @@ class Shells:
         """Return the command line that opens a shell on a node. Raises as `Link.ask`."""
         reply = await self._main.context.link.ask(wire.AskShell(node))
         assert isinstance(reply, wire.Shell)
-        return reply.argv
+        remote = self._main.context.options.remote  # the node's address only has its meaning on the engine's host
+        return reply.argv if remote is None else remote.command(reply.argv, "-t")
 
     async def _run(self, node: str) -> None:
         why = ""

@@ -1,0 +1,72 @@
+"""`-i ssh://HOST/PATH` as far as no login is needed. `tests/lab/test_remote_engine.py` has the rest."""
+
+import shlex
+from pathlib import Path
+
+import pytest
+
+from plasmatui.cli.main import run
+from plasmatui.client.remote import Remote
+from plasmatui.paths import config_dir
+
+ADDRESS = "ssh://room.invalid/etc/plasmatui/inventory.yaml"
+
+
+@pytest.fixture(autouse=True)
+def no_ssh(monkeypatch, tmp_path):
+    monkeypatch.setenv("PATH", str(tmp_path))
+
+
+@pytest.mark.parametrize(
+    ("text", "wanted"),
+    [
+        ("ssh://room", Remote("room")),
+        ("ssh://anna@corp@room:2222/etc/a b.yaml", Remote("room", "anna@corp", 2222, "/etc/a b.yaml")),
+        ("ssh://[fd00::1]/~/rack.yaml", Remote("fd00::1", path="~/rack.yaml")),
+    ],
+)
+def test_an_address_survives_being_a_path(text, wanted):
+    assert Remote.of(Path(text)) == wanted
+    assert str(wanted) == text
+
+
+@pytest.mark.parametrize("text", ["ssh://-oOption/x", "ssh://-l@room/x", "ssh://room:port/x", "ssh://room:70000/x"])
+def test_a_wrong_address_is_refused(cli, text):
+    done = cli("-i", text, "nodes")
+    assert (done.code, f"found {text!r}, expected ssh://" in done.err) == (2, True)
+
+
+def test_a_path_stays_one_word_for_the_shell_of_the_other_host():
+    remote = Remote("room", path="/srv/a b; $HOME 'c'.yaml")
+    assert shlex.split(remote.command(remote.plasmatui("engine", "pipe"))[-1])[-3:] == [remote.path, "engine", "pipe"]
+
+
+@pytest.mark.parametrize("line", ["check", "render --diff out", "images list", "certs status", "backup verify /tmp", "pin"])
+def test_a_command_that_needs_the_files_says_so(cli, line):
+    done = cli("-i", ADDRESS, *line.split())
+    assert (done.code, "needs the files on room.invalid" in done.err) == (2, True), done.err
+
+
+def test_a_path_of_an_order_is_not_completed_with_the_directory_of_this_host(cli):
+    done = cli("-i", ADDRESS, "restore", "backups", "node01")
+    assert (done.code, "expected an absolute path, since it is one on room.invalid" in done.err) == (2, True)
+
+
+def test_the_nodes_of_a_backup_are_not_read_from_a_directory_of_this_host(cli, tmp_path):
+    done = cli("-i", ADDRESS, "recover-cluster", str(tmp_path))
+    assert (done.code, "the backup is on room.invalid" in done.err) == (2, True), done.err
+
+
+def test_the_variable_names_another_host_and_hints_keep_the_address(cli, monkeypatch, capfd):
+    assert f"plasmatui -i {ADDRESS} engine status" in cli("-i", ADDRESS, "nodes").err
+    monkeypatch.setenv("PLASMATUI_INVENTORY", ADDRESS)
+    assert (run(["nodes"]), "ssh cannot be started" in capfd.readouterr().err) == (5, True)
+
+
+def test_a_mistake_in_the_list_of_clusters_has_its_place_and_hides_no_other_line(cli):
+    config_dir().mkdir(parents=True, exist_ok=True)
+    (config_dir() / "clusters").write_text(f"room:/etc/inventory.yaml\n\n{ADDRESS}\n")
+    done = cli("clusters")
+    assert (done.code, "clusters:1: found 'room:/etc/inventory.yaml'" in done.out, ADDRESS in done.out) == (3, 1, 1)
+    (config_dir() / "clusters").write_text(f"{ADDRESS}\n" * 101)
+    assert "more than 100 engines" in cli("clusters").out
