@@ -56,6 +56,7 @@ class SignalKind(StrEnum):
     LOGIN = "login"  # `host`: the name at the prompt; `code`: "installer" or ""
     SSH_UP = "ssh-up"
     HOST_KEY = "host-key"  # `text`: fingerprint that an installer prints
+    SERIAL_PORT = "serial-port"  # `text`: the name of the console's port, which an installer prints
     PANIC = "panic"  # `code`: "rootfs" or ""
     OUT_OF_MEMORY = "out-of-memory"
     EMERGENCY = "emergency"

@@ -14,9 +14,10 @@ import msgspec
 
 from plasmatui import units
 from plasmatui.inventory.catalogue import ARCHITECTURES
-from plasmatui.pxe.images.access import grant_access
+from plasmatui.pxe.images.access import fitting_keys, grant_access, write_script
 from plasmatui.pxe.images.boot_files import CHUNK, LARGEST_INITRD, ImageError, read_initrd
 from plasmatui.pxe.images.store import BUILD, INITRD, KERNEL, BuildRecord
+from plasmatui.pxe.render.command_line import TooLongError
 from plasmatui.pxe.render.netboot import NetbootError, parse_netboot
 
 RELEASE: Final = "https://github.com/nix-community/nixos-images/releases/download/nixos-26.05"
@@ -56,6 +57,11 @@ def fetch_installer(source: str, arch: str, keys: Sequence[str], directory: Path
         image = parse_netboot(script.decode("utf-8", "replace"))
     except NetbootError as error:
         raise FetchError(f"{_location(source, script_name)} is not an installer's script: {error}") from None
+    keys = fitting_keys(image, keys)
+    try:
+        write_script(directory, image, keys)  # to refuse before the long download
+    except TooLongError as error:
+        raise FetchError(str(error)) from None
     for name, target in ((f"{_KERNELS[arch]}-{system}", KERNEL), (initrd_name, INITRD)):
         with open(directory / target, "xb") as file:
             file.writelines(_chunks(source, name, LARGEST_INITRD, progress))

@@ -11,7 +11,8 @@ from plasmatui.certs.sshkeys import KeyFileError, login_keys
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.readiness import PROGRAMS
 from plasmatui.nix.tools import tool_path
-from plasmatui.pxe.images.store import Store, StoreError, Version, damage
+from plasmatui.pxe.images.access import lacks_keys
+from plasmatui.pxe.images.store import Store, StoreError, Version, damage, netboot_of
 from plasmatui.pxe.render.site import FALLBACK_IMAGE
 from plasmatui.setup.services import service_path
 
@@ -66,6 +67,8 @@ def _is_useless(version: Version, inventory: Inventory) -> bool:
     if not version.active:
         return False
     if version.manifest is None or damage(version):
+        return True
+    if (image := netboot_of(version.directory)) is not None and lacks_keys(image):
         return True
     try:
         accepted = set(version.manifest.authorized_keys)

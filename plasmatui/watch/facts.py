@@ -228,6 +228,7 @@ class BootFacts:
         self.off_wall: float | None = None  # time of the power-off
         self.suspects: deque[tuple[int, Signal]] = deque(maxlen=SUSPECTS_KEPT)  # with the order of the signal before
         self.host_keys: set[str] = set()  # fingerprints that its console showed
+        self.serial_ports: set[str] = set()  # the names that its console showed as its own
 
     def record(self, signal: Signal, now: float) -> bool:
         """Add a signal. Return whether it changes anything."""
@@ -362,6 +363,8 @@ class BootFacts:
             self.named_attempt = self._attempt
         if signal.kind is SignalKind.HOST_KEY and len(self.host_keys) < HOST_KEYS_KEPT:
             self.host_keys.add(signal.text)
+        if signal.kind is SignalKind.SERIAL_PORT:
+            self.serial_ports.add(signal.text)
         if signal.kind in (SignalKind.REBOOT, SignalKind.POWER_OFF, SignalKind.PANIC):
             self.ended = True
         if signal.kind is SignalKind.STAGE_BEGUN and signal.code == Stage.REBOOT:

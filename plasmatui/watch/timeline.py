@@ -195,6 +195,11 @@ class Correlator:
                 self._quiet.add(node)  # its findings no longer change with time alone
         return frozenset(changed)
 
+    def serial_ports(self, node: str) -> frozenset[str]:
+        """Names of serial ports that the node's console showed as its own in its current boot."""
+        track = self._tracks.get(node)
+        return frozenset(track.current.serial_ports) if track is not None else frozenset()
+
     def host_keys(self, node: str) -> frozenset[str]:
         """Fingerprints of SSH host keys that the node's console showed in its current boot."""
         track = self._tracks.get(node)

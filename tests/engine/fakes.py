@@ -258,6 +258,9 @@ class FakeBoots:
     async def news(self, node: str, limit: float) -> None:
         await asyncio.sleep(min(limit, 0.01))
 
+    def serial_ports(self, node: str) -> frozenset[str]:
+        return frozenset()
+
     def fingerprints(self, node: str) -> frozenset[str]:
         return self.keys.get(node, frozenset())
 

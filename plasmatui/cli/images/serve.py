@@ -132,6 +132,8 @@ def _serve(store: Store, address: str | None, log_file: Path | None, rpc: RpcSer
 
     from plasmatui.inventory import builtin
     from plasmatui.pxe.builtin.supervisor import Supervisor
+    from plasmatui.pxe.images.repair import repair_installers
+    from plasmatui.pxe.images.store import Store as ImageStore
     from plasmatui.pxe.installers.offers import Offers
     from plasmatui.pxe.service.machines import InventorySource
     from plasmatui.pxe.service.server import BootService, listen, prepare_process
@@ -140,6 +142,9 @@ def _serve(store: Store, address: str | None, log_file: Path | None, rpc: RpcSer
         note(clean(f"plasmatui serve: {text}"))
 
     source, files, listening = _open(store)
+    if isinstance(source, InventorySource):
+        for message in repair_installers(ImageStore(store.images or Path(source.inventory.pxe.assets))):
+            log(message)
     interface, supervisor = "", None
     if isinstance(source, InventorySource) and (pxe := source.inventory.pxe).builtin:
         if address or log_file:
@@ -240,6 +245,8 @@ def _make_directories(private: Path, assets: Path) -> None:
     try:
         make_private(private)
         make_directory(assets)
+        if assets.is_relative_to(private):  # which hides it already, and `images verify` expects an HTTP root's mode
+            assets.chmod(0o755)
     except (OSError, UnsafeDirectoryError) as error:
         raise Failure(FAILED, f"the built-in servers have no directory: {error}") from error
 

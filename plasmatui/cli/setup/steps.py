@@ -25,6 +25,7 @@ from plasmatui.inventory.inventory import BUILTIN, Inventory, Pxe
 from plasmatui.inventory.secrets import secrets_in
 from plasmatui.inventory.text.edit import EditError, Value
 from plasmatui.paths import UnsafeDirectoryError, is_there
+from plasmatui.pxe.images.repair import repair_installers
 from plasmatui.pxe.images.store import Store
 from plasmatui.setup.files import Files, check, setting_lines
 from plasmatui.setup.host import free_port
@@ -181,6 +182,8 @@ def _remarks(card: Card, bmcs: Sequence[str]) -> str:
 
 def _fetch_installer(inventory: Inventory, answers: Answers) -> bool:
     """A download that fails does not stop the set-up: BMCs and consoles work without an installer."""
+    for message in repair_installers(Store(Path(inventory.pxe.assets))):
+        note(clean(message))
     if answers.installer == NONE or not (find_missing(inventory).image or not usable_images(inventory)):
         return True
     note("fetching the NixOS installer")

@@ -253,6 +253,10 @@ class BootWatch:
         """Return the SSH host keys (SHA256:...) that the machine printed on its serial console in the current boot."""
         return self._correlator.host_keys(node)
 
+    def serial_ports(self, node: str) -> frozenset[str]:
+        """See `operations.runner.ports.Boots`."""
+        return self._correlator.serial_ports(node)
+
     def address(self, node: str) -> str:
         """See `operations.runner.ports.Boots`."""
         return self._correlator.address(node)

@@ -67,6 +67,12 @@ rules:
     match: (?P<text>Timed out waiting for device \S+?)\.?(?:,? trying to mount anyway\.?)?$
     example: '[ TIME ] Timed out waiting for device /dev/sda1.'
 
+  # Our installers print this on every port.
+  - signal: serial-port
+    match: '^Serial port: (?P<text>tty(?:S|AMA)\d{1,2})$'
+    phases: [system, up]
+    example: 'Serial port: ttyS1'
+
   # A client's key in an authentication message is not a host key.
   - signal: host-key
     match: ^(?!.*(?:[Aa]ccepted|[Ff]ailed|[Pp]ostponed|publickey|matching|\bCA\b)).*?(?P<text>SHA256:[A-Za-z0-9+/]{43})

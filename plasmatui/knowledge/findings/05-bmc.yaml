@@ -91,8 +91,8 @@ findings:
     severity: warning
     cause: The serial console cannot be opened, or has no output although the machine is on.
     remedy: >-
-      Check serial redirection in the firmware, `console=ttyS0` and the baud rate, and enable SOL on the BMC. If the
-      console is not on the BMC, set `console` in the inventory.
+      Check serial redirection in the firmware, the node's `serial_port` with its baud rate, and enable SOL on the BMC.
+      If the console is not on the BMC, set `console` in the inventory.
     seen: >-
       Serial over LAN is disabled or refused. Or the servers' logs show that the machine booted, but its serial console
       has no output.

@@ -20,6 +20,7 @@ from plasmatui.operations.power.boot_after import boot_after, remember_boot
 from plasmatui.operations.power.bootdev import IN_POST, KEPT, in_mode, override, override_steps
 from plasmatui.operations.power.learning import Learner
 from plasmatui.operations.power.power import ON_LIMIT, restart, restart_from
+from plasmatui.operations.power.serial_port import learn_serial_port
 from plasmatui.operations.runner.endings import STOP, NodeFailedError, NodeLeftError
 from plasmatui.operations.runner.limits import ASK_LIMIT, CYCLE_LIMIT
 from plasmatui.operations.runner.polling import Polls
@@ -212,6 +213,7 @@ async def to_installer(work: NodeWork, boot_device: BootDevice) -> None:
         work.amend(StepResult.SKIPPED, text)
         work.log(text)
     await netboot.end_offer(work)
+    await learn_serial_port(work)
     work.site.boots.stage(work.node, Stage.SSH_READY, "done", "the installer answers on SSH")
 
 
@@ -393,8 +395,9 @@ async def _vouch(work: NodeWork) -> None:
 
 async def _ask(work: NodeWork, shown: Fingerprint) -> str:
     return await work.ask(
-        f"{work.node}: its console showed no host key in this boot. The installer that answers shows "
-        f"{shown.sha256} ({shown.algorithm}): compare it on the node's console with: "
+        f"{work.node}: its console showed no host key in this boot. If it went silent when the kernel started, "
+        "the node may need another `serial_port` in the inventory. "
+        f"The installer that answers shows {shown.sha256} ({shown.algorithm}): compare it on the node's console with: "
         f"ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub. Answer {TRUST} to trust it for this boot, {STOP} to "
         "leave the node as it is. For machines without a console, `ssh: {host_keys: accept-new}` in the inventory "
         "trusts installers without this question",

@@ -15,7 +15,7 @@ from plasmatui.model.node import Node
 from plasmatui.model.operation import NodePlan, Order
 from plasmatui.operations.power.netboot import offers_of
 from plasmatui.pxe.builtin.status import read_status
-from plasmatui.pxe.images.choice import missing_image
+from plasmatui.pxe.images.choice import image_fault, missing_image
 from plasmatui.pxe.render.ipxe import pending_in
 from plasmatui.pxe.render.site import SiteError, make_site
 
@@ -30,11 +30,21 @@ async def bootable(
     """Return the plans of an order that `boots` an installer or only runs one, and notes on the whole."""
     if getattr(order, "disk", False) or getattr(order, "image", "") or all(plan.skipped for plan in plans):
         return tuple(plans), ()
+    if boots:
+        plans = await asyncio.to_thread(lambda: [_with_usable_image(plan, inventory) for plan in plans])
     if inventory.pxe.builtin:
         return await asyncio.to_thread(_from_builtin_servers, plans, inventory) if boots else (tuple(plans), ())
     pending = pending_in(await _boot_script(inventory)) if boots else None
     notes = (_out_of_reach(inventory),) if pending is None else ()
     return tuple(_from_own_servers(plan, inventory, pending) for plan in plans), tuple(filter(None, notes))
+
+
+def _with_usable_image(plan: NodePlan, inventory: Inventory) -> NodePlan:
+    node = inventory.nodes.get(plan.node)
+    if plan.skipped or node is None or inventory.installer_of(node.name):
+        return plan
+    fault = image_fault(node, inventory, Path(inventory.pxe.assets))
+    return _refused(plan, fault) if fault else plan
 
 
 def _from_builtin_servers(

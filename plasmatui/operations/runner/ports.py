@@ -130,6 +130,9 @@ class Boots(Protocol):
     def fingerprints(self, node: str) -> frozenset[str]:
         """Return the SSH host keys (SHA256:...) that the machine printed on its serial console in the current boot."""
 
+    def serial_ports(self, node: str) -> frozenset[str]:
+        """Return the names, such as ttyS1, that the installer printed on the console in the current boot."""
+
     def address(self, node: str) -> str:
         """Return the IPv4 address that the machine had last in its current boot, "" if none was seen."""
 

@@ -1,7 +1,8 @@
 """Give access to the netboot installer of nix-community/nixos-images, which is built without anybody's keys.
 
-The public keys go into a second initrd. The installer makes a new host key at every boot, and a unit that comes with
-the kernel's command line prints its fingerprint on the serial console. So no private key is served.
+The public keys come on the kernel's command line, as a systemd credential that NixOS reads since 25.05
+(`ssh-root-provision` in its sshd.nix). The installer makes a new host key at every boot, and a unit that comes the same
+way prints its fingerprint on the serial ports. So no private key is served.
 """
 
 from __future__ import annotations
@@ -9,42 +10,95 @@ from __future__ import annotations
 import base64
 import stat
 from collections.abc import Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
 from plasmatui.pxe.images.store import INITRD, KERNEL, SCRIPT
+from plasmatui.pxe.render import fingerprints
+from plasmatui.pxe.render.command_line import ROOM_FOR_A_NODE, check_length, is_too_long
 from plasmatui.pxe.render.netboot import Netboot
 
-_UNIT_NAME: Final = "ssh-fingerprints-console.service"
-_UNIT: Final = """\
+KEYS_CREDENTIAL: Final = "ssh.authorized_keys.root"
+
+_CREDENTIAL: Final = "systemd.set_credential_binary="
+_UNIT_NAME: Final = "hostkey.service"
+_UNIT: Final = f"""\
 [Unit]
-After=sshd-keygen.service sshd.service
-Before=getty.target serial-getty@ttyS0.service
+After=sshd.service
+Wants=getty-pre.target
+Before=getty-pre.target
 [Service]
 Type=oneshot
-StandardOutput=tty
-Environment=PATH=/run/current-system/sw/bin:/usr/bin
-ExecStart=/bin/sh -c 'cat /etc/ssh/ssh_host_*_key.pub | ssh-keygen -lf -'
+ExecStart=:/bin/sh -c 'PATH=/run/current-system/sw/bin:/bin;{fingerprints.SCRIPT}'
 """
+"""A login prompt hangs up its port, so it must wait. The colon keeps systemd from expanding the variables."""
 
-PARAMETERS: Final = (
-    f"systemd.set_credential_binary=systemd.extra-unit.{_UNIT_NAME}:{base64.b64encode(_UNIT.encode()).decode()}",
-    f"systemd.wants={_UNIT_NAME}",
-)
+
+def _credential(name: str, text: str) -> str:
+    return f"{_CREDENTIAL}{name}:{base64.b64encode(text.encode()).decode()}"
+
+
+PARAMETERS: Final = (_credential(f"systemd.extra-unit.{_UNIT_NAME}", _UNIT), f"systemd.wants={_UNIT_NAME}")
 """Kernel parameters that add and start the unit: systemd-debug-generator(8), since systemd 256."""
+
+_UNIT_WITHOUT_KEYS: Final = "ssh-fingerprints-console.service"
+"""The unit in the scripts of 0.4.0, which passed no key."""
 
 
 def grant_access(directory: Path, image: Netboot, keys: Sequence[str]) -> None:
-    """Append the second initrd to the image in a directory, and write its script. Raises OSError."""
+    """Write the script of the image in a directory, and append the second initrd.
+
+    Raises:
+        OSError: the directory cannot be written.
+        TooLongError: the keys do not fit on the kernel's command line.
+    """
+    write_script(directory, image, keys)
     with open(directory / INITRD, "ab") as initrd:
         # The kernel looks for the next archive only at multiples of four (early-userspace/buffer-format.rst).
         initrd.write(bytes(-initrd.tell() % 4) + second_initrd(keys))
-    arguments = " ".join((f"init={image.init}", f"initrd={INITRD}", *image.parameters, *PARAMETERS, "${cmdline}"))
-    (directory / SCRIPT).write_text(f"#!ipxe\nkernel {KERNEL} {arguments}\ninitrd {INITRD}\nboot\n", "ascii")
+
+
+def write_script(directory: Path, image: Netboot, keys: Sequence[str]) -> None:
+    """Write the script that boots the image with these keys. Raises as `grant_access`."""
+    words = _with_access(image, keys)
+    check_length(words, ROOM_FOR_A_NODE)
+    (directory / SCRIPT).write_text(
+        f"#!ipxe\nkernel {KERNEL} {' '.join(words)} ${{cmdline}}\ninitrd {INITRD}\nboot\n", "ascii"
+    )
+
+
+def fitting_keys(image: Netboot, keys: Sequence[str]) -> tuple[str, ...]:
+    """Return as many of the keys as the kernel's command line has room for, and at least the shortest one."""
+    chosen = sorted(keys, key=lambda key: len(_without_comment(key)))
+    while len(chosen) > 1 and is_too_long(_with_access(image, chosen), ROOM_FOR_A_NODE):
+        chosen.pop()
+    return tuple(key for key in keys if key in chosen)
+
+
+def lacks_keys(image: Netboot) -> bool:
+    """Whether this is a fetched installer whose script passes no key, so that nobody can log in."""
+    return f"systemd.wants={_UNIT_WITHOUT_KEYS}" in image.parameters
+
+
+def as_released(image: Netboot) -> Netboot:
+    """Return an image that `lacks_keys` with only the parameters of its release."""
+    return replace(image, parameters=tuple(each for each in image.parameters if _UNIT_WITHOUT_KEYS not in each))
+
+
+def _with_access(image: Netboot, keys: Sequence[str]) -> tuple[str, ...]:
+    authorized = _credential(KEYS_CREDENTIAL, "".join(f"{_without_comment(key)}\n" for key in keys))
+    return (f"init={image.init}", f"initrd={INITRD}", *image.parameters, authorized, *PARAMETERS)
+
+
+def _without_comment(key: str) -> str:
+    return " ".join(key.split()[:2])
 
 
 def second_initrd(keys: Sequence[str]) -> bytes:
-    """Return the archive from which the installer takes root's keys (nixos-images, nix/restore-remote-access.nix)."""
+    """Return the archive from which nixos-images' `netboot-installer` takes root's keys (its
+    nix/restore-remote-access.nix). A site can build and mirror that one. The published installer ignores the archive.
+    """
     entries = (
         ("ssh", stat.S_IFDIR | 0o755, b""),
         ("ssh/authorized_keys", stat.S_IFREG | 0o644, "".join(f"{key}\n" for key in keys).encode()),

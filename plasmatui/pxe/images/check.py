@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+from plasmatui.pxe.images.access import lacks_keys
 from plasmatui.pxe.images.boot_files import (
     LARGE_INITRD,
     LARGEST_INITRD,
@@ -148,6 +149,9 @@ class _Found:
         remarks = []
         if self.kernel is not None and not self.kernel.efi:
             remarks.append(Check("efi", None, "the kernel has no EFI stub: only BIOS machines can boot it"))
+        if self.netboot is not None and lacks_keys(self.netboot):
+            text = "the script passes no SSH key: `plasmatui setup` and `serve` repair it, or run `images fetch` again"
+            remarks.append(Check("key", None, text))
         if (initrd := files.get(INITRD)) is not None and initrd.size >= LARGEST_INITRD:
             remarks.append(Check("size", False, "the initrd has 4 GiB or more, of which machines silently get less"))
         elif initrd is not None and initrd.size >= LARGE_INITRD:

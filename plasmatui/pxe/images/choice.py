@@ -7,7 +7,11 @@ from pathlib import Path
 
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.node import Node
-from plasmatui.pxe.images.store import INITRD, KERNEL, SCRIPT
+from plasmatui.pxe.images.access import lacks_keys
+from plasmatui.pxe.images.store import INITRD, KERNEL, SCRIPT, netboot_of
+from plasmatui.pxe.render.arguments import node_arguments
+from plasmatui.pxe.render.command_line import ROOM_FOR_THE_REPORT, TooLongError, check_length
+from plasmatui.pxe.render.ipxe import command_line
 from plasmatui.pxe.render.site import FALLBACK_IMAGE, IMAGES
 
 
@@ -24,6 +28,22 @@ def published_name(node: Node, inventory: Inventory, root: Path) -> str:
     """Return `image_name` for the images below an HTTP root."""
     images = [name for name in (node.profile, FALLBACK_IMAGE) if (root / IMAGES / name / SCRIPT).is_file()]
     return image_name(node, inventory, images)
+
+
+def image_fault(node: Node, inventory: Inventory, root: Path) -> str:
+    """Return why the node's image below an HTTP root would not lead to a login, and what to do. Return "" if it would,
+    or if this host does not have it."""
+    name = published_name(node, inventory, root)
+    image = netboot_of(root / IMAGES / name) if name else None
+    if image is None:
+        return ""
+    if lacks_keys(image):
+        return "Its installer was fetched by 0.4.0, and does not get the SSH key. Run `plasmatui images fetch` again."
+    try:
+        check_length(command_line(image, name, node.name, node_arguments(inventory, node)), ROOM_FOR_THE_REPORT)
+    except TooLongError as error:
+        return str(error)
+    return ""
 
 
 def missing_image(node: Node, inventory: Inventory, root: Path) -> Path | None:

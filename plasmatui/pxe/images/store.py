@@ -22,7 +22,7 @@ from typing import Final, TypeVar
 import msgspec
 
 from plasmatui.pxe.images.boot_files import CHUNK, Tick
-from plasmatui.pxe.render.netboot import Netboot
+from plasmatui.pxe.render.netboot import Netboot, NetbootError, parse_netboot
 from plasmatui.pxe.render.site import IMAGES
 
 T = TypeVar("T")
@@ -255,6 +255,14 @@ def damage(version: Version) -> str:
         if size != facts.size:
             return f"{name} has {size} bytes, the manifest says {facts.size}"
     return ""
+
+
+def netboot_of(directory: Path) -> Netboot | None:
+    """Return what the script of the image in a directory boots, or None if it cannot be used."""
+    try:
+        return parse_netboot((directory / SCRIPT).read_text("utf-8", "replace"))
+    except (OSError, NetbootError):
+        return None
 
 
 def active_at(history: Sequence[Activation], profile: str, wall: float) -> str:

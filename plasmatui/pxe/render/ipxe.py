@@ -11,6 +11,7 @@ from collections.abc import Collection, Mapping, Sequence
 
 from plasmatui.pxe.render.arguments import CONSOLES as CONSOLES  # released under this module
 from plasmatui.pxe.render.arguments import without_consoles
+from plasmatui.pxe.render.command_line import check_length
 from plasmatui.pxe.render.netboot import Netboot
 from plasmatui.pxe.render.quoting import IPXE, Quoted, fill, header
 from plasmatui.pxe.render.site import IMAGES, Site
@@ -32,8 +33,11 @@ def boot_script(
         arguments: further arguments for every kernel.
 
     Raises:
-        RefusedError: a name cannot be written in a script.
+        RefusedError: a name cannot be written in a script, or a pending machine's command line is too long.
     """
+    for machine in site.machines:
+        if machine.name in pending and (image := images.get(machine.profile)) is not None:
+            check_length(command_line(image, machine.profile, machine.name, (*arguments, *machine.arguments)))
     own = {machine.name: machine.arguments for machine in site.machines}
     different = set(own.values())
     usual = next(iter(different)) if len(different) == 1 else CONSOLES
@@ -59,6 +63,12 @@ def pending_in(script: str) -> frozenset[str] | None:
     if not all(f"\n:{label}\n" in script for label in ("known", "menu", "given-up", "local")):
         return None
     return frozenset(re.findall(r"set hostname (\S+) .*&& set pending yes", script))
+
+
+def command_line(image: Netboot, profile: str, node: str, arguments: Sequence[str]) -> tuple[str, ...]:
+    """Return the kernel's whole command line, as the boot script puts it together."""
+    names = (f"plasma.profile={profile}", f"plasma.hostname={node}", f"hostname={node}")
+    return (*image_parameters(image, arguments), *names, *arguments)
 
 
 def image_parameters(image: Netboot, arguments: Sequence[str]) -> tuple[str, ...]:

@@ -15,6 +15,7 @@ from plasmatui.model.node import Node
 from plasmatui.pxe.images.choice import image_name
 from plasmatui.pxe.installers.answers import missing_files
 from plasmatui.pxe.render.arguments import node_arguments
+from plasmatui.pxe.render.command_line import TooLongError
 from plasmatui.pxe.render.ipxe import RESCUE, boot_script, image_parameters
 from plasmatui.pxe.render.netboot import Netboot, NetbootError, parse_netboot
 from plasmatui.pxe.render.site import FALLBACK_IMAGE, IMAGES, Machine, Site, SiteError, make_site
@@ -23,7 +24,7 @@ from plasmatui.pxe.service.neighbours import card_of
 from plasmatui.pxe.service.notices import DirectoryNotices
 from plasmatui.pxe.service.payloads import environment
 from plasmatui.pxe.service.query import Query
-from plasmatui.pxe.service.scripts import plain_script
+from plasmatui.pxe.service.scripts import local_boot, plain_script
 
 _FILES: Final = ("bzImage", "initrd", "netboot.ipxe")
 
@@ -142,7 +143,10 @@ class InventorySource:
         machine = Machine(node.name, name, node.macs, None, node_arguments(self.inventory, node))
         own = replace(_as_seen_from(site, terms.host), machines=(machine,), profiles=profiles)
         pending = () if terms.installed else (node.name,)
-        return boot_script(own, self._state.images, pending, terms.arguments)
+        try:
+            return boot_script(own, self._state.images, pending, terms.arguments)
+        except TooLongError:
+            return local_boot(f"The kernel would cut its command line. See plasmatui boot {node.name} --plan")
 
     def macs(self, mac: str) -> tuple[str, ...]:
         node = self._state.by_mac.get(mac)

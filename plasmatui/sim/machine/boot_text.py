@@ -6,6 +6,7 @@ Escape sequences, carriage returns and wording are those of real boots: Linux, N
 from __future__ import annotations
 
 import itertools
+import re
 from collections.abc import Iterator
 
 from plasmatui.model.bmc import Device
@@ -19,6 +20,8 @@ from plasmatui.sim.servers.boot_files import INITRD_HEAD, INITRD_TAIL
 _DISK_INITRD = 21_548 << 10
 _UNPACK, _UNPACKED = "Trying to unpack rootfs", "Freeing initrd memory"
 _RUN_INIT = "Run /init as init process"
+_EVERY_PORT = (b"Serial port: ", b"\r\n\r\n<<< Welcome")
+"""What an installer writes to every serial port: its host key, and a login prompt."""
 
 
 def system(facts: Boot, loaded: Loaded | None) -> Scene[bool]:
@@ -27,11 +30,29 @@ def system(facts: Boot, loaded: Loaded | None) -> Scene[bool]:
     Args:
         loaded: files loaded by iPXE; None for a boot from disk.
     """
+    console = re.search(r"\bconsole=(ttyS\d)", _commandline(facts, loaded))  # Linux takes only the first
+    if (console[1] if console else "ttyS0") == _port(facts):
+        return (yield from _system(facts, loaded))
+    scene = _system(facts, loaded)
+    yield next(scene)  # the kernel's first line still goes through the firmware
+    while True:
+        try:
+            step = next(scene)
+        except StopIteration as end:
+            return bool(end.value)
+        yield step if loaded is not None and step.data.startswith(_EVERY_PORT) else step._replace(data=b"")
+
+
+def _system(facts: Boot, loaded: Loaded | None) -> Scene[bool]:
     if not (yield from kernel(facts, loaded)):
         return False
     if not (yield from _stage1(facts)):
         return False
     return (yield from _stage2(facts))
+
+
+def _port(facts: Boot) -> str:
+    return "ttyS1" if "sol-on-com2" in facts.faults else "ttyS0"
 
 
 def _commandline(facts: Boot, loaded: Loaded | None) -> str:
@@ -197,7 +218,7 @@ def _stage2(facts: Boot) -> Scene[bool]:
             yield line(facts.around(0.4), unit_line("Started", f"{service} service"))
             yield Step(0.0, b"", facts.happens(facts.reached, f"{service}.service"))
     elif facts.host is not None:
-        yield line(0.1, facts.host.fingerprint())
+        yield line(0.1, f"Serial port: {_port(facts)}\r\n{facts.host.fingerprint()}")
     yield line(0.2, unit_line("Reached target", "Multi-User System"))
     yield Step(0.4, b"\r\n\r\n" + banner(facts) + login_prompt(facts))
     return True
@@ -231,7 +252,7 @@ def services(profile: str) -> tuple[str, ...]:
 
 
 def banner(facts: Boot) -> bytes:
-    text = f"<<< Welcome to NixOS {RELEASE} (x86_64) - ttyS0 >>>\r\n"
+    text = f"<<< Welcome to NixOS {RELEASE} (x86_64) - {_port(facts)} >>>\r\n"
     if facts.device is not Device.DISK:
         text += '\r\nThe "nixos" and "root" accounts have empty passwords.\r\n'
     return text.encode() + b"\r\n"

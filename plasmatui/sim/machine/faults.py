@@ -32,6 +32,7 @@ CATALOGUE: dict[str, FaultKind] = {
         FaultKind("sol-disabled", "serial over LAN is switched off"),
         FaultKind("sol-plain", "serial over LAN works without encryption only"),
         FaultKind("console-silent", "the machine writes nothing to its serial console"),
+        FaultKind("sol-on-com2", "serial over LAN carries the second port, ttyS1"),
         FaultKind("override-ignored", "a boot device is accepted and reads back as none"),
         FaultKind("power-stuck", "power commands are accepted, but have no effect"),
         FaultKind("hostile-console", "the console sends text that breaks terminals and markup"),

@@ -160,9 +160,10 @@ HUNG_SYSTEM: Final = (
     "`console=`. `systemd.journald.forward_to_console=1` or `rd.debug` in the kernel's arguments shows more."
 )
 MUTE_KERNEL: Final = (
-    "Add this console to the kernel's arguments (`console=ttyS0,115200n8`, `earlycon`) and boot again. If "
-    "there is still no output, the kernel or its device tree does not fit this machine, or the download was "
-    "incomplete."
+    "The kernel may write to another serial port: many BMCs carry the second one. Set `serial_port: ttyS1,115200` in "
+    "the inventory, or add this console to the kernel's arguments (`console=ttyS0,115200n8` or `ttyS1`, `earlycon`), "
+    "and boot again. If there is still no output, the kernel or its device tree does not fit this machine, or the "
+    "download was incomplete."
 )
 NOT_STARTED: Final = (
     "Check that the file fits this machine (`file NAME`: x86-64 or ARM64, UEFI or BIOS), and that it is "

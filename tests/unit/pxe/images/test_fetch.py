@@ -2,26 +2,39 @@
 
 from __future__ import annotations
 
+import asyncio
 import base64
+import contextlib
+import re
 import subprocess
 import threading
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 
 import httpx
+import msgspec
 import pytest
 
 from plasmatui.certs.sshkeys import make_key, public_half
 from plasmatui.cli.main import run
 from plasmatui.inventory.loader import load
+from plasmatui.model.operation import BootOrder, NodePlan
 from plasmatui.offline.installer import FetchError, fetch_installer
+from plasmatui.operations.power.boot_check import bootable
 from plasmatui.paths import cache_root
-from plasmatui.pxe.images.store import Store
+from plasmatui.pxe.images.choice import image_fault
+from plasmatui.pxe.images.publishing import deploy
+from plasmatui.pxe.images.repair import repair_installers
+from plasmatui.pxe.images.store import BuildRecord, Store
 from plasmatui.pxe.render.netboot import parse_netboot
+from plasmatui.pxe.service.answers import Terms
+from plasmatui.pxe.service.machines import InventorySource
+from plasmatui.pxe.service.query import make_query
 from plasmatui.setup.missing import find_missing
-from tests.support.images import OTHER, TOPLEVEL, release, write_release
+from tests.support.images import OTHER, TOPLEVEL, release, script, write_image, write_release
 
 SCRIPT, KERNEL, INITRD = "netboot-x86_64-linux.ipxe", "bzImage-x86_64-linux", "initrd-x86_64-linux"
+MAC = "52:54:00:00:00:01"
 
 
 class Site:
@@ -37,6 +50,12 @@ class Site:
 
     def fetch(self, source: object, *words: str) -> int:
         return run(["-i", str(self.inventory), "images", "fetch", "--from", str(source), *words])
+
+
+def credentials(site: Site) -> dict[str, str]:
+    script = (site.store.root / "nixos/installer/netboot.ipxe").read_text()
+    found = re.findall(r"systemd\.set_credential_binary=([^: ]+):(\S+)", script)
+    return {name: base64.b64decode(text).decode() for name, text in found}
 
 
 @pytest.fixture
@@ -84,8 +103,8 @@ def test_the_installer_is_published_with_the_public_key_and_without_a_private_on
     image = parse_netboot((served / "netboot.ipxe").read_text())
     assert image.init == f"{TOPLEVEL}/init"
     assert "root=fstab" in image.parameters
-    unit = next(each for each in image.parameters if "extra-unit" in each).rpartition(":")[2]
-    assert b"ssh-keygen -lf" in base64.b64decode(unit)
+    assert credentials(site)["ssh.authorized_keys.root"].split() == public_half(str(site.key)).split()[:2]
+    assert "ssh-keygen -lf" in credentials(site)["systemd.extra-unit.hostkey.service"]
     assert not find_missing(load(site.inventory)).image
     assert site.fetch(server[0]) == 0
     assert "was there already" in capsys.readouterr().out
@@ -98,6 +117,79 @@ def test_cpio_unpacks_the_second_initrd(site):
     second = (site.store.root / "nixos/installer/initrd").read_bytes()[len(release()[INITRD]) :].lstrip(b"\0")
     subprocess.run(["cpio", "-i", "--quiet"], input=second, cwd=site.root, check=True)
     assert (site.root / "ssh/authorized_keys").read_text() == f"{public_half(str(site.key))}\n"
+
+
+def rsa_key(bits: int, letter: str = "A") -> str:
+    """As long as a real one."""
+    return f"ssh-rsa {letter * 4 * -(-(bits // 8 + 23) // 3)} a comment that takes no room"
+
+
+def fetch_with(site: Site, *keys: str) -> None:
+    (build := site.root / "build").mkdir()
+    fetch_installer(str(write_release(site.root / "release")), "x86-64", keys, build, lambda *_: None)
+    deploy(site.store, build, "installer")
+
+
+@pytest.mark.parametrize(("name", "fits"), [("node01", True), ("n" * 63, False)])
+def test_plan_refuses_a_node_whose_command_line_would_be_cut(site, name, fits):
+    site.inventory.write_text(site.inventory.read_text().replace("node01: {}", f"{name}: {{mac: '{MAC}'}}"))
+    fetch_with(site, rsa_key(4096))
+    inventory = load(site.inventory)
+    (plan,), _ = asyncio.run(bootable(BootOrder(), [NodePlan(name)], inventory, boots=True))
+    assert ("Linux cuts it at 2047" in plan.skipped) is not fits
+
+
+def test_boot_service_sends_no_command_line_that_would_be_cut(site):
+    text = site.inventory.read_text().replace("node01: {}", f"node01: {{mac: '{MAC}'}}")
+    networks = "networks: {provisioning: {cidr: 10.0.100.0/24}}\n"
+    site.inventory.write_text(networks + text.replace("absent0", "absent0, server: 10.0.100.10"))
+    fetch_with(site, rsa_key(4096))
+    with contextlib.closing(InventorySource(site.inventory, site.store.root)) as source:
+        query = make_query({"mac": MAC})
+        assert "\nkernel " in source.script(query, Terms())
+        assert "would cut its command line" in source.script(query, Terms(arguments=("x" * 300,)))
+
+
+def test_key_that_does_not_fit_is_refused_before_the_download(site):
+    with pytest.raises(FetchError, match="ssh-keygen -t ed25519"):
+        fetch_with(site, rsa_key(8192))
+    assert not list((site.root / "build").iterdir())
+
+
+def test_of_several_keys_the_installer_gets_those_that_fit(site):
+    keys = rsa_key(4096), "ssh-ed25519 " + "B" * 68, rsa_key(2048, "C")
+    fetch_with(site, *keys)
+    assert [line[-1] for line in credentials(site)["ssh.authorized_keys.root"].splitlines()] == ["B", "C"]
+    assert site.store.versions()[0].manifest.authorized_keys == keys[1:]
+
+
+def test_installer_of_the_last_release_is_refused_until_it_is_repaired(site):
+    key, build = public_half(str(site.key)), write_image(site.root / "build")
+    unit = "ssh-fingerprints-console.service"
+    old = f"loglevel=4 systemd.set_credential_binary=systemd.extra-unit.{unit}:W1VuaXRd systemd.wants={unit}"
+    (build / "netboot.ipxe").write_text(script(parameters=old))
+    record = BuildRecord(profile="installer", toplevel=TOPLEVEL, authorized_keys=(key,))
+    (build / "build.json").write_bytes(msgspec.json.encode(record))
+    deploy(site.store, build)
+    inventory = load(site.inventory)
+    assert find_missing(inventory).image == {"node01"}
+    assert "does not get the SSH key" in image_fault(inventory.nodes["node01"], inventory, site.store.root)
+
+    (message,) = repair_installers(site.store)
+    assert "It was repaired" in message
+    assert sorted(credentials(site)) == ["ssh.authorized_keys.root", "systemd.extra-unit.hostkey.service"]
+    assert credentials(site)["ssh.authorized_keys.root"].split() == key.split()[:2]
+    assert (site.store.root / "nixos/installer/initrd").read_bytes() == (build / "initrd").read_bytes()
+    assert not find_missing(inventory).image
+    assert not list(repair_installers(site.store))
+
+
+def test_private_directory_of_the_built_in_servers_passes_verify(site):
+    site.inventory.write_text(site.inventory.read_text().replace(f", assets: {site.store.root}", ""))
+    run(["-i", str(site.inventory), "serve", "explain", "--mac", MAC])  # makes the directories, as `serve` does
+    assert Path(load(site.inventory).pxe.assets).is_dir()
+    assert site.fetch(write_release(site.root / "release")) == 0
+    assert run(["-i", str(site.inventory), "images", "verify"]) == 0
 
 
 def test_an_installer_with_an_old_key_counts_as_missing(site):

@@ -1,0 +1,25 @@
+"""Learns which serial port a node's console is connected to, from the name that its installer prints there."""
+
+from __future__ import annotations
+
+from plasmatui.inventory.machines import SerialPort
+from plasmatui.inventory.text.edit import EditError
+from plasmatui.operations.runner.work import NodeWork
+
+
+async def learn_serial_port(work: NodeWork) -> None:
+    """Write the port into the inventory if it has another. Never fails: the installer works on any port."""
+    known, shown = work.site.inventory().serial_port(work.node), work.site.boots.serial_ports(work.node)
+    if not shown or known.device in shown:
+        return
+    port = str(SerialPort(min(shown)))
+    try:
+        with work.uncancelled():  # or the file would be written, and not read again
+            await work.site.amend(lambda editor: editor.set_field(work.node, "serial_port", port))
+    except EditError as error:
+        text = f"Give {work.node} the line `serial_port: {port}` by hand, or its console stays silent."
+        work.log(f"{text} The inventory cannot be changed: {error}")
+        work.update(message=text)
+        return
+    work.audit("learn the serial port: its console has shown it", before=str(known), after=port)
+    work.log(f"written into the inventory, since its console has shown it: serial_port: {port}")
