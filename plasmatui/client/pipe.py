@@ -57,9 +57,10 @@ async def connect_remote(remote: Remote, *, kind: str, read_only: bool = False, 
         ours, theirs = socket.socketpair()
         on_failure.callback(ours.close)
         with theirs:
+            end = theirs.fileno()
             try:
                 # In a session of its own, so that the connection outlives ctrl-c, which takes an order back over it.
-                ssh = subprocess.Popen(argv, stdin=theirs, stdout=theirs, stderr=errors, start_new_session=True)  # noqa: ASYNC220
+                ssh = subprocess.Popen(argv, stdin=end, stdout=end, stderr=errors, start_new_session=True)  # noqa: ASYNC220
             except OSError as error:
                 raise EngineUnreachableError(f"ssh cannot be started: {error.strerror}; install OpenSSH") from None
         threading.Thread(target=ssh.wait, name="ssh", daemon=True).start()  # it ends when the connection is closed

@@ -41,7 +41,9 @@ def test_a_path_stays_one_word_for_the_shell_of_the_other_host():
     assert shlex.split(remote.command(remote.plasmatui("engine", "pipe"))[-1])[-3:] == [remote.path, "engine", "pipe"]
 
 
-@pytest.mark.parametrize("line", ["check", "render --diff out", "images list", "certs status", "backup verify /tmp", "pin"])
+@pytest.mark.parametrize(
+    "line", ["check", "render --diff out", "images list", "certs status", "backup verify /tmp", "pin"]
+)
 def test_a_command_that_needs_the_files_says_so(cli, line):
     done = cli("-i", ADDRESS, *line.split())
     assert (done.code, "needs the files on room.invalid" in done.err) == (2, True), done.err
