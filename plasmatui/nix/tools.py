@@ -11,6 +11,7 @@ from typing import Final
 
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.command import CommandError
+from plasmatui.nix.turns import HEAP, free_memory, has_room_for_heap
 from plasmatui.text import clean_line
 
 NIX_OLDEST: Final = "2.8"
@@ -43,10 +44,12 @@ def tool_path(inventory: Inventory, environ: Mapping[str, str] | None = None) ->
 
 
 def nix_environment(inventory: Inventory, environ: Mapping[str, str] | None = None) -> dict[str, str]:
-    """Return the environment for nix and programs that call it, with the inventory's tools first in PATH, and its
-    builders."""
+    """Return the environment for nix and programs that call it, with the inventory's tools first in PATH, its
+    builders, and a larger heap if the user has set none and memory allows."""
     given = os.environ if environ is None else environ
     found = {**given, "PATH": tool_path(inventory, given)}
+    if has_room_for_heap(free_memory()):
+        found.setdefault("GC_INITIAL_HEAP_SIZE", str(HEAP))
     if inventory.builders:
         lines = (
             found.get("NIX_CONFIG", ""),

@@ -12,8 +12,13 @@ from pathlib import Path
 from typing import Final
 from weakref import WeakKeyDictionary
 
+HEAP: Final = 1 << 30
+"""Initial size of nix's heap. With it, a plain system needs no garbage collection, which saves a quarter of the CPU."""
+
 BYTES_EACH: Final = 1 << 30
-"""Memory for one evaluation. That of a plain NixOS 26.11 system peaks at 0.8 GB, with nix 2.26."""
+BYTES_WITH_HEAP: Final = HEAP + (1 << 28)
+"""Memory for one evaluation. That of a plain NixOS 26.11 system peaks at 0.8 GB with nix 2.26, and at 1.1 GB with
+`HEAP`."""
 
 _MAX_SHOWN: Final = 32
 """Evaluations, from the head of the queue, that show each new count. All of a thousand would flood the clients."""
@@ -31,6 +36,11 @@ def free_memory(root: Path = Path("/")) -> int:
             # Not `memory.current`, which counts caches that the kernel would drop.
             found.append(limit - _number(directory / "memory.stat", r"^anon (\d+)"))
     return min(found)
+
+
+def has_room_for_heap(memory: int) -> bool:
+    """Whether evaluations get `HEAP`, with this much free memory. A host on which two would not fit is short of it."""
+    return memory >= 2 * BYTES_WITH_HEAP
 
 
 def _number(path: Path, pattern: str) -> int:
@@ -79,7 +89,8 @@ class Turns:
     def _admit(self) -> None:
         if self._waiting and not self._running:
             # Measured while none runs, since an evaluation takes its memory only little by little.
-            self._allowed = min(self._cores, self._memory() // BYTES_EACH)
+            memory = self._memory()
+            self._allowed = min(self._cores, memory // (BYTES_WITH_HEAP if has_room_for_heap(memory) else BYTES_EACH))
         while self._waiting and (not self._running or self._has_room()):
             begun = next(iter(self._waiting))
             self._running[begun] = self._waiting.pop(begun)

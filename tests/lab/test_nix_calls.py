@@ -29,7 +29,7 @@ FLAKE = """{ %s outputs = _: { nixosConfigurations.n1.config = {
 def build(tmp_path, monkeypatch):
     """Returns what was built, the options, and the commands of nix that named the configuration."""
     private_nix(tmp_path, monkeypatch)
-    monkeypatch.setattr(flake, "parse_built", lambda output: json.loads(output)[0]["outputs"]["out"])  # any store
+    monkeypatch.setattr(flake, "parse_built", lambda output: flake.Built(json.loads(output)[0]["outputs"]["out"]))
     (tmp_path / "inventory.yaml").write_text("version: 1\ncluster: {name: c}\nflake: ./f\nnodes: {n1: {}}\n")
     (tmp_path / "f").mkdir()
     locked = LockedFlake(f"path:{tmp_path}/f", path=f"{tmp_path}/f")
@@ -46,7 +46,7 @@ def build(tmp_path, monkeypatch):
         evaluations.clear()
         nix = nix_calls.Nix("n1", site, nix_calls.PlanProgress(site), locked)
         system, found = await nix.build(("toplevel",), options)
-        assert Path(system).name.endswith("-nixos-system-n1")
+        assert Path(system.toplevel).name.endswith("-nixos-system-n1")
         return found, evaluations
 
     monkeypatch.setattr(nix_calls, "run_local", run)
@@ -64,5 +64,9 @@ async def test_option_that_aborts_does_not_stop_the_build(build):
     assert await build(["renamed"]) == ({}, ["eval", "eval"])
 
 
-async def test_flake_with_settings_is_named_in_the_build_so_that_they_apply(build):
-    assert await build(["port"], 'nixConfig.bash-prompt = "x";') == ({"port": 2222}, ["eval", "build"])
+async def test_flake_with_settings_is_named_in_the_build_so_that_they_apply(build, tmp_path):
+    settings = 'nixConfig.bash-prompt = "x";'
+    assert await build(["port"], settings) == ({"port": 2222}, ["eval", "build"])
+    assert await build(["port"], settings) == ({"port": 2222}, [])
+    shutil.rmtree(tmp_path / "nix")
+    assert await build(["port"], settings) == ({"port": 2222}, ["build"])

@@ -191,6 +191,8 @@ def test_update_evaluates_once_and_needs_at_most_30_commands(rack, node, monkeyp
     new_system(rack, node)
     assert update(rack, node).state is DONE
     assert len(evaluations) == 1, "the operation has the plan's evaluation"
+    assert run(rack, unread_plan(rack, UpdateOrder(), node)).state is DONE
+    assert len(evaluations) == 1, "and so has a repeated order"
 
     new_system(rack, node, kernel=True)
     monkeypatch.setattr(ssh_session._Session, "_command", count_command)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import os
 import time
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import AbstractAsyncContextManager, AbstractContextManager
@@ -33,7 +34,10 @@ MAX_LIVE_LINES: Final = 5000
 
 PROGRESS_INTERVAL: Final = 0.25
 KEPT_FLAKES: Final = 2
-"""Number of locked flakes of which the evaluations of plans are kept."""
+"""Number of locked flakes of which the evaluations are kept."""
+
+_IMPURE: Final = ("--impure", "--override-", "--update-input", "--recreate-lock-file", "--no-pure-eval", "pure-eval")
+"""Beginnings of nix's options with which the same locked flake may give another result."""
 
 Argv = Callable[[str, Location], tuple[str, ...]]
 """Returns a command for the path of nix and the location of a configuration."""
@@ -99,6 +103,9 @@ class Nix:
         """
         early = () if await asyncio.to_thread(derivations.has_settings, self._location(), self.locked) else parts
         found = await self.read(early, options) if early or options else derivations.Evaluated((), {})
+        named = flake.parts_argv(self._program(), self._location(), parts)
+        if not early and (built := await asyncio.to_thread(self._still_built, named)):
+            return built, found.options
         self.listener.progress("waits for other builds")
         async with self._after(self.site.building):
             if early:
@@ -106,7 +113,17 @@ class Nix:
                 ran, log = await self._run(argv)
             if not early or (ran.code != 0 and derivations.were_collected(found.derivations, log.printed)):
                 ran, log = await self._evaluate(lambda program, at: flake.parts_argv(program, at, parts))
-        return self.parsed(flake.parse_built, await self._output(ran, log)), found.options
+        output = await self._output(ran, log)
+        if not early and not self.host:
+            self._keep(named, output)
+        return self.parsed(flake.parse_built, output), found.options
+
+    def _still_built(self, command: tuple[str, ...]) -> Built | None:
+        """Return the result of an earlier build that evaluated the flake, if this host's store still has it."""
+        if self.host or (output := self._kept(command)) is None:
+            return None
+        built = self.parsed(flake.parse_built, output)
+        return built if all(map(os.path.exists, filter(None, (built.toplevel, built.script)))) else None
 
     async def read(self, parts: Sequence[str], options: Sequence[str]) -> derivations.Evaluated:
         """Evaluate the derivations of attributes of `system.build`, and options."""
@@ -117,25 +134,22 @@ class Nix:
         return self.parsed(derivations.parse_evaluated, output)
 
     async def evaluate(self, argv: Argv, essential: Argv) -> bytes:
-        """Return the output of an evaluation. An operation gets the one that its plan has made.
+        """Return the output of an evaluation. It is made once for a locked flake.
 
         Args:
             essential: the same without the options that only give advice. It is run if the evaluation aborts, as the
                 reading of some renamed options makes it do; Nix cannot catch that.
         """
-        at, planning = self._location(), isinstance(self.listener, PlanProgress)
-        command, kept = argv(self._program(), at), self.site.evaluated.get(at.source, {})
-        if command in kept:
-            return kept[command] if planning else kept.pop(command)
+        at = self._location()
+        command = argv(self._program(), at)
+        if (kept := self._kept(command)) is not None:
+            return kept
         ran, log = await self._evaluate(argv)
         if ran.code != 0 and "evaluation aborted" in log.printed and essential(self._program(), at) != command:
             self.listener.log("the evaluation aborted; it is repeated without the options that plasmatui reads")
             ran, log = await self._evaluate(essential)
         output = await self._output(ran, log)
-        if planning and self._cannot_change(at):
-            self.site.evaluated.setdefault(at.source, {})[command] = output
-            for source in list(self.site.evaluated)[:-KEPT_FLAKES]:
-                del self.site.evaluated[source]
+        self._keep(command, output)
         return output
 
     def parsed(self, parse: Callable[[bytes], T], output: bytes) -> T:
@@ -144,9 +158,17 @@ class Nix:
         except OutputError as error:
             raise NodeFailedError("build-failed", f"{self.node}: nix on this host: {error}") from error
 
-    def _cannot_change(self, at: Location) -> bool:
-        impure = any(option.startswith(("--impure", "--override-")) for option in at.options)
-        return at.source == self.site.inventory().locked_flake and not impure
+    def _kept(self, command: tuple[str, ...]) -> bytes | None:
+        return self.site.evaluated.get(self._location().source, {}).get(command)
+
+    def _keep(self, command: tuple[str, ...], output: bytes) -> None:
+        """Keep the output of a command, if it cannot change."""
+        at, evaluated = self._location(), self.site.evaluated
+        if at.source == self.site.inventory().locked_flake and not any(each.startswith(_IMPURE) for each in at.options):
+            evaluated[at.source] = evaluated.pop(at.source, {})  # the one that was used last stays longest
+            evaluated[at.source][command] = output
+            for source in list(evaluated)[:-KEPT_FLAKES]:
+                del evaluated[source]
 
     def _program(self) -> str:
         return str(find_tool("nix", self.site.inventory()))

@@ -76,7 +76,7 @@ class Site:
         told: what programs of this host reported about themselves, by path and modification time. `asking` is held
             during the query, so that each program is asked only once.
         building: held while a system is built. Evaluations have their own queue, `nix.turns`.
-        evaluated: what plans have evaluated for their operations: nix's output by locked flake and command.
+        evaluated: nix's output by locked flake and command.
         writing: held while files of the flake are written.
         copies: limits copies of closures to nodes: how many at once, and how much bandwidth.
     """

@@ -1,15 +1,17 @@
 """The queue of evaluations."""
 
 import asyncio
+from types import SimpleNamespace
 
 import pytest
 
+from plasmatui.nix import tools
 from plasmatui.nix.turns import BYTES_EACH, Turns, free_memory
 
 pytestmark = pytest.mark.simulated_time
 
 
-@pytest.mark.parametrize(("cores", "gigabytes", "at_once"), [(2, 64, 2), (32, 3.5, 3), (32, 0.2, 1)])
+@pytest.mark.parametrize(("cores", "gigabytes", "at_once"), [(2, 64, 2), (32, 4, 3), (32, 2.2, 2), (32, 0.2, 1)])
 async def test_cores_and_memory_limit_evaluations(cores, gigabytes, at_once):
     turns, running, counts, shown = Turns(cores, lambda: int(gigabytes * BYTES_EACH)), set(), [], []
 
@@ -23,6 +25,13 @@ async def test_cores_and_memory_limit_evaluations(cores, gigabytes, at_once):
     await asyncio.gather(*map(evaluate, range(30)))
     assert (len(counts), max(counts)) == (30, at_once)
     assert "12 of 30 evaluated" in shown
+
+
+@pytest.mark.parametrize(("gigabytes", "own", "heap"), [(8, None, str(1 << 30)), (8, "200M", "200M"), (2, None, None)])
+def test_nix_gets_a_larger_heap_if_memory_allows_and_the_user_has_set_none(monkeypatch, gigabytes, own, heap):
+    monkeypatch.setattr(tools, "free_memory", lambda: gigabytes << 30)
+    given = {"GC_INITIAL_HEAP_SIZE": own} if own else {}
+    assert tools.nix_environment(SimpleNamespace(tools="", builders=()), given).get("GC_INITIAL_HEAP_SIZE") == heap
 
 
 async def test_cancelled_evaluations_give_their_turns_back():
