@@ -53,6 +53,32 @@ class Generation(msgspec.Struct, frozen=True):
     mark: Mark = Mark.NONE
 
 
+class Pin(msgspec.Struct, frozen=True):
+    """An input in a lock: its revision or hash, and its date in Unix seconds. Empty: the lock has no such input."""
+
+    revision: str = ""
+    date: int = 0
+
+
+class InputChange(msgspec.Struct, frozen=True):
+    name: str
+    old: Pin
+    new: Pin
+
+
+class Renewal(msgspec.Struct, frozen=True):
+    """What renewing a flake's lock has changed in its copy.
+
+    Attributes:
+        replaces: digest of the lock file that the flake itself still has.
+        problem: why the lock could not be renewed.
+    """
+
+    changes: tuple[InputChange, ...] = ()
+    replaces: str = ""
+    problem: str = ""
+
+
 class LockedFlake(msgspec.Struct, frozen=True):
     """A flake as it was when a plan was made.
 
@@ -60,6 +86,8 @@ class LockedFlake(msgspec.Struct, frozen=True):
         reference: names exactly that source for nix.
         revision: of git; "" outside git. dirty: it has uncommitted changes.
         path: its copy in the store. directory: where flake.nix lies in that, "" for the top.
+        generated: plasmatui has written it. packages_date: of its locked nixpkgs, in Unix seconds; 0: not known.
+        renewal: None unless the order renews the lock.
     """
 
     reference: str
@@ -67,6 +95,9 @@ class LockedFlake(msgspec.Struct, frozen=True):
     dirty: bool = False
     path: str = ""
     directory: str = ""
+    generated: bool = False
+    packages_date: int = 0
+    renewal: Renewal | None = None
 
     def __str__(self) -> str:
         state = "with uncommitted changes" if self.dirty else "" if self.revision else "not under version control"

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import hashlib
 import json
 import re
 import signal
 import subprocess
+from types import SimpleNamespace
 
 import pytest
 
@@ -16,6 +18,7 @@ from plasmatui.model.system import LockedFlake
 from plasmatui.model.words import OperationState
 from plasmatui.nix.flake import parse_locked
 from plasmatui.operations.install import install
+from plasmatui.operations.runner import locking
 from plasmatui.sim import toyflake
 from tests.support.mistakes import carry_out, confirm
 from tests.support.operator import Operator, told
@@ -68,6 +71,38 @@ def test_update_builds_with_progress_and_lists_each_distinct_system(rack):
     assert (rack.do(plan(unattended=True)), shown) == ([False, False], [])
     assert rack.do(plan()) == [False, True]
     assert any(re.match(r"0 of 2 systems built; \d of \d evaluated", text) for text in shown)
+
+
+def test_renewed_lock_is_written_only_when_a_node_runs_the_new_system(rack, monkeypatch):
+    lock, copy_flake = rack.rack.rack.provisioning.flake / "flake.lock", locking._without_lock
+    nodes = {"root": {"inputs": {"nixpkgs": "nixpkgs"}}, "nixpkgs": {"locked": {"rev": "abcdef012345"}}}
+
+    def copy_with_newer_inputs(flake, target):  # the simulated nix fetches nothing
+        reference = copy_flake(flake, target)
+        (target / "flake.lock").write_text(json.dumps({"root": "root", "nodes": nodes}))
+        newer = toyflake.load(target)
+        newer.version = "25.11.20260101.abcdef0"
+        toyflake.save(target, newer)
+        return reference
+
+    monkeypatch.setattr(locking, "_without_lock", copy_with_newer_inputs)
+    operator, order = Operator(rack), UpdateOrder(drain=False, settle=6, soak=1, renew_lock=True)
+    rack.rack.fault("node02", "update-crash-loop")
+    plan = operator.plan(order, "node02")
+    assert "New lock: nixpkgs none -> abcdef0" in plan.nodes[0].notes
+    assert carry_out(rack, plan).state is OperationState.FAILED
+    assert not lock.exists()
+    record = operator.run(order, "node03")
+    assert record.state is DONE, told(record)
+    assert system_of(rack, "node03").current.version == "25.11.20260101.abcdef0"
+    assert json.loads(lock.read_text())["nodes"] == nodes
+
+
+def test_key_of_a_lock_is_the_one_that_earlier_versions_stored():
+    site = SimpleNamespace(inventory=lambda: SimpleNamespace(flake="./f"))
+    stored = b"('./f', LockedFlake(reference='path:/s', revision='', dirty=False, path='/s', directory=''))"
+    key = locking._key(LockedFlake("path:/s", path="/s", generated=True), site)
+    assert key == f"flake:{hashlib.sha256(stored).hexdigest()[:32]}"
 
 
 def test_client_cannot_name_another_source_than_the_inventory(rack):

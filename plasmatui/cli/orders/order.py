@@ -12,6 +12,7 @@ import msgspec
 from plasmatui.cli.engine_link import Records, Watcher, engine, expect, require_writable, restarted, run_async
 from plasmatui.cli.failure import DONE, INTERRUPTED, REFUSED, USAGE, Failure
 from plasmatui.cli.orders.following import follow, interrupted, waits
+from plasmatui.cli.orders.new_packages import wants_new_packages
 from plasmatui.cli.orders.options import OrderOptions
 from plasmatui.cli.orders.plans import confirm, print_plan, warn_of_skipped
 from plasmatui.cli.orders.records import NodeJson, print_outcome
@@ -22,7 +23,7 @@ from plasmatui.client.errors import EngineError, EngineUnreachableError
 from plasmatui.model import wire
 from plasmatui.model.access import role_of_order
 from plasmatui.model.node import NodeState
-from plasmatui.model.operation import OperationRecord, Order, Plan, RollbackOrder
+from plasmatui.model.operation import OperationRecord, Order, Plan, RollbackOrder, UpdateOrder
 from plasmatui.model.starting import start_request, taken_back
 from plasmatui.model.words import Role
 
@@ -45,6 +46,9 @@ def give_order(settings: Settings, order: Order, node_set: str, options: OrderOp
         order = msgspec.structs.replace(order, batch=options.parallel, canary=options.parallel == 1)
     warn_of_unused_pace(order, options)
     plan = run_async(_plan(settings, order, node_set, options))
+    if isinstance(order, UpdateOrder) and wants_new_packages(plan, options):
+        order = msgspec.structs.replace(order, renew_lock=True)
+        plan = run_async(_plan(settings, order, node_set, options))
     if options.plan:
         print_plan(plan, options.as_json)
         return REFUSED if options.refusal(plan) or (plan.locked and not options.break_lock) else DONE

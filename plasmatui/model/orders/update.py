@@ -87,6 +87,15 @@ class UpdateOrder(BaseOrder, frozen=True, tag="update"):
         int, Option("--ssh-port", "The port to which the new system moves sshd.", "PORT", least=1, most=65535)
     ] = 0
     without_way_back: WithoutWayBack = False
+    renew_lock: Annotated[
+        bool,
+        Option(
+            "--renew-lock",
+            "Get new packages: renew the flake's lock. The plan shows what changes, and flake.lock is replaced only "
+            "when a node has the new system.",
+            title="new packages", keys="p", choices={False: "no", True: "yes: renew the lock"},
+        ),
+    ] = False  # fmt: skip
 
     def wrong(self) -> str:
         if self.next_boot and self.reboot in (RebootRule.ALWAYS, RebootRule.INSTEAD):

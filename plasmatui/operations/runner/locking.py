@@ -6,19 +6,25 @@ import asyncio
 import dataclasses
 import hashlib
 import os
+import shutil
+import tempfile
+from pathlib import Path
 from typing import Final
+from urllib.parse import quote
 
 import msgspec
 
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.command import CommandError
 from plasmatui.model.operation import Order, UpdateOrder
-from plasmatui.model.system import LockedFlake, flake_of
+from plasmatui.model.system import LockedFlake, Pin, Renewal, flake_of
 from plasmatui.operations.runner.site import Site
 
 ISSUED: Final = "flake:"
 """Journal key prefix, before a digest: this engine made that lock. An order comes from a client, and may not name
 another source than the inventory does."""
+
+_KEY_FIELDS: Final = ("reference", "revision", "dirty", "path", "directory")
 
 TIMEOUT: Final = 600.0
 """Seconds for copying the flake to the store, and for fetching inputs that its lock file lacks."""
@@ -36,6 +42,9 @@ async def locked(order: Order, nodes: tuple[str, ...], site: Site) -> tuple[Orde
 
     try:
         found = await _lock(site)
+        if isinstance(order, UpdateOrder):
+            found = await asyncio.to_thread(_described, found)
+            found = await _renewed(found, site) if order.renew_lock else found
     except (CommandError, OutputError, TimeoutError, ValueError) as error:
         why = str(error) or f"timed out after {TIMEOUT:g} s"
         note = f"The flake is not locked, so each node gets it as it is at its build: {why}"
@@ -75,28 +84,90 @@ def with_source(site: Site, reference: str) -> Site:
 
 
 def _key(flake: LockedFlake, site: Site) -> str:
-    return ISSUED + hashlib.sha256(repr((site.inventory().flake, flake)).encode()).hexdigest()[:32]
+    # Keys are stored, so the fields that came later count only if they can change what is done.
+    fields = ", ".join(f"{name}={getattr(flake, name)!r}" for name in _KEY_FIELDS)
+    text = f"({site.inventory().flake!r}, LockedFlake({fields})){flake.renewal or ''}"
+    return ISSUED + hashlib.sha256(text.encode()).hexdigest()[:32]
 
 
-async def _lock(site: Site) -> LockedFlake:
+async def _metadata(reference: str, inventory: Inventory, *options: str) -> LockedFlake:
+    """Let nix copy a flake to the store, and complete its lock file. Raises ValueError with nix's reason."""
     from plasmatui.nix import flake, programs
     from plasmatui.nix.failures import explain
     from plasmatui.nix.tools import find_tool, nix_environment
 
+    argv = (*flake.metadata_argv(str(find_tool("nix", inventory)), reference), *options)
+    messages = bytearray()
+    ran = await programs.run_local(argv, nix_environment(inventory), messages.extend)
+    if ran.code != 0:
+        raise ValueError(explain(ran.code, bytes(messages)).message)
+    return flake.parse_locked(ran.out)
+
+
+async def _lock(site: Site) -> LockedFlake:
+    from plasmatui.nix import flake, programs
+
     inventory = site.inventory()
     if file := flake.default_file(inventory):
         raise ValueError(f"{file} is not a flake")
-    argv = flake.metadata_argv(str(find_tool("nix", inventory)), flake.reference(inventory))
+    reference = flake.reference(inventory)
     if site.progress is not None:
         site.progress("locking the flake")
-    messages = bytearray()
     async with asyncio.timeout(TIMEOUT):
-        ran = await programs.run_local(argv, nix_environment(inventory), messages.extend)
-        if ran.code != 0:
-            raise ValueError(explain(ran.code, bytes(messages)).message)
-        found = flake.parse_locked(ran.out)
+        found = await _metadata(reference, inventory)
         if found.dirty and not found.revision and inventory.flake_directory is not None:  # nix before 2.17
             head = ("git", "-C", str(inventory.flake_directory), "rev-parse", "--verify", "--quiet", "HEAD")
             revision = (await programs.run_local(head, os.environ, lambda _: None)).out.decode(errors="replace").strip()
             found = msgspec.structs.replace(found, revision=revision if revision.isalnum() else "")
     return found
+
+
+def _described(flake: LockedFlake) -> LockedFlake:
+    """Return a flake with the facts on which the offer of new packages rests, as far as they can be read."""
+    from plasmatui.nix import lockfile
+    from plasmatui.pxe.render.quoting import GENERATED
+
+    lock = lockfile.stored(flake)
+    try:
+        generated = lock.with_name("flake.nix").read_bytes().startswith(f"# {GENERATED}".encode())
+        date = lockfile.pins(lockfile.read(lock)).get("nixpkgs", Pin()).date
+    except (OSError, ValueError):
+        return flake
+    return msgspec.structs.replace(flake, generated=generated, packages_date=date)
+
+
+async def _renewed(flake: LockedFlake, site: Site) -> LockedFlake:
+    """Return a copy of a flake with a new lock. If nothing is newer or the renewal fails, return the flake itself with
+    that result. The flake's own files stay as they are."""
+    from plasmatui.nix import lockfile
+
+    inventory = site.inventory()
+    directory = inventory.flake_directory
+    try:
+        if directory is None:
+            raise ValueError(f"{inventory.flake} is not on this host; run nix flake update there, and push the result")
+        if not os.access(directory, os.W_OK):
+            raise ValueError(f"the engine may not write to {directory}; run nix flake update there as its owner")
+        if site.progress is not None:
+            site.progress("fetching the newest inputs of the flake")
+        old = lockfile.read(lockfile.stored(flake))
+        with tempfile.TemporaryDirectory(prefix="plasmatui-lock-") as temporary:
+            copy = await asyncio.to_thread(_without_lock, flake, Path(temporary, "source"))
+            async with asyncio.timeout(TIMEOUT):
+                new = await _metadata(copy, inventory, "--refresh")  # else nix trusts what it fetched within an hour
+        changes = lockfile.changes(old, lockfile.read(lockfile.stored(new)))
+    except (OSError, ValueError) as error:
+        return msgspec.structs.replace(flake, renewal=Renewal(problem=str(error) or f"timed out after {TIMEOUT:g} s"))
+    if changes:
+        flake = msgspec.structs.replace(flake, reference=new.reference, path=new.path, dirty=bool(flake.revision))
+    return msgspec.structs.replace(flake, renewal=Renewal(changes, lockfile.digest(old)))
+
+
+def _without_lock(flake: LockedFlake, target: Path) -> str:
+    """Copy a flake out of the store without its lock file, and return a reference to the copy."""
+    from plasmatui.nix import lockfile
+
+    shutil.copytree(flake.path, target, symlinks=True)
+    (target / flake.directory).chmod(0o755)
+    (target / flake.directory / lockfile.NAME).unlink(missing_ok=True)
+    return f"path:{quote(str(target))}" + (f"?dir={quote(flake.directory)}" if flake.directory else "")

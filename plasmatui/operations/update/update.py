@@ -23,6 +23,7 @@ from plasmatui.operations.update.change import change_steps, change_system, has_
 from plasmatui.operations.update.consequences import OPTIONS, entry_limit
 from plasmatui.operations.update.generations import LIMIT, observe_nixos
 from plasmatui.operations.update.method import Method, OldSystem, Target
+from plasmatui.operations.update.new_packages import keep_lock, lock_steps, not_renewed, with_lock_notes
 from plasmatui.operations.update.packages import changes_step, see_changes, with_changes
 from plasmatui.operations.update.trial import not_live
 
@@ -46,6 +47,7 @@ def steps(order: UpdateOrder, node: str, site: Site) -> tuple[Step, ...]:
         changes_step(node),
         *(() if order.next_boot else (turn_step(order, site, "everything built"),)),
         *change_steps(_method(order), node, site),
+        *lock_steps(order),
     )
 
 
@@ -56,8 +58,10 @@ def _waves(order: UpdateOrder, nodes: tuple[str, ...], site: Site) -> Waves:
 async def look(order: UpdateOrder, plans: tuple[NodePlan, ...], site: Site) -> tuple[Order, tuple[NodePlan, ...]]:
     """Add to each plan what the node runs, what changes, when its turn is, the raft leaders, and where VMs would
     move."""
+    if why := not_renewed(order):
+        return order, tuple(NodePlan(plan.node, skipped=f"{plan.node}: {why}", error="build-failed") for plan in plans)
     looked = await asyncio.gather(*(_look(plan, site) for plan in plans))
-    plans = await with_changes(order, _method(order), looked, site)
+    plans = with_lock_notes(order, await with_changes(order, _method(order), looked, site))
     return (order, plans) if order.next_boot else await with_turns(order, plans, site)
 
 
@@ -79,6 +83,13 @@ async def _look(plan: NodePlan, site: Site) -> NodePlan:
 @does(UpdateOrder, steps, bmc=False, look=look, waves=_waves, on_system=True, canary=True)
 async def update(work: NodeWork, order: UpdateOrder) -> None:
     """Update the node to its new system, or leave it as it was."""
+    if why := not_renewed(order):
+        raise NodeFailedError("build-failed", f"{work.node}: {why}")
+    await _update(work, order)
+    await keep_lock(work)
+
+
+async def _update(work: NodeWork, order: UpdateOrder) -> None:
     if order.ssh_port:
         system(work).other_port = order.ssh_port
     old = await work.remember("read-system", lambda: _read(work), OldSystem)

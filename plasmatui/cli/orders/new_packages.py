@@ -1,0 +1,27 @@
+"""Offers new packages when an update of a generated flake would change nothing."""
+
+from __future__ import annotations
+
+import sys
+
+import click
+
+from plasmatui import units
+from plasmatui.cli.orders.options import OrderOptions
+from plasmatui.model.operation import Plan
+from plasmatui.model.system import flake_of
+
+
+def wants_new_packages(plan: Plan, options: OrderOptions) -> bool:
+    """Ask whether to make the plan again with a renewed lock. Scripts are never asked, and neither are users who have
+    a flake of their own."""
+    flake, taking = flake_of(plan.order), [node for node in plan.nodes if not node.skipped]
+    if options.plan or options.yes or not (sys.stdin.isatty() and sys.stderr.isatty()):
+        return False
+    if flake is None or not flake.generated or flake.renewal is not None:
+        return False
+    if not taking or not all(node.consequences.unchanged for node in taking):
+        return False
+    date = f" of {units.date(flake.packages_date)}" if flake.packages_date else ""
+    question = f"There is nothing to change, and the flake is locked to its packages{date}. Look for newer ones?"
+    return click.confirm(question, default=True, err=True)

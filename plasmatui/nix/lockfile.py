@@ -1,0 +1,80 @@
+"""Reads a `flake.lock`: which inputs it pins, and how two locks differ. Format: nix manual, "Lock files"."""
+
+from __future__ import annotations
+
+import hashlib
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from plasmatui.model.system import InputChange, LockedFlake, Pin
+from plasmatui.nix.flake import decode
+from plasmatui.text import clean_line
+
+NAME: Final = "flake.lock"
+
+
+class _Locked(msgspec.Struct, rename="camel"):
+    rev: str = ""
+    nar_hash: str = ""
+    last_modified: int = 0
+
+
+class _Node(msgspec.Struct):
+    """`inputs`: the name of a node, or a list if the input follows another one."""
+
+    inputs: dict[str, str | list[str]] = {}
+    locked: _Locked | None = None
+
+
+class _Lock(msgspec.Struct):
+    nodes: dict[str, _Node]
+    root: str
+
+
+def stored(flake: LockedFlake) -> Path:
+    """Return the lock file in the store's copy of a flake."""
+    return Path(flake.path, flake.directory, NAME)
+
+
+def read(path: Path) -> bytes:
+    """Return a lock file, or nothing for a flake without one. Raises OSError."""
+    try:
+        return path.read_bytes()
+    except FileNotFoundError:
+        return b""
+
+
+def digest(lock: bytes) -> str:
+    return hashlib.sha256(lock).hexdigest()
+
+
+def pins(lock: bytes) -> dict[str, Pin]:
+    """Return the inputs by their names, such as `nixpkgs` and `disko/systems`, the flake's own first.
+
+    Raises:
+        OutputError: it is no lock file.
+    """
+    if not lock:
+        return {}
+    parsed = decode(lock, _Lock, "a flake's lock file")
+    found: dict[str, Pin] = {}
+    queue, seen = [("", parsed.root)], {parsed.root}
+    for name, key in queue:
+        node = parsed.nodes.get(key, _Node())
+        if (locked := node.locked) is not None:
+            revision = locked.rev or locked.nar_hash.partition("-")[2]
+            found[clean_line(name, 80)] = Pin(clean_line(revision, 64), locked.last_modified)
+        for child, target in node.inputs.items():
+            if isinstance(target, str) and target not in seen:
+                seen.add(target)
+                queue.append((f"{name}/{child}".removeprefix("/"), target))
+    return found
+
+
+def changes(old: bytes, new: bytes) -> tuple[InputChange, ...]:
+    """Return the inputs that two locks pin differently. Raises OutputError."""
+    before, after = pins(old), pins(new)
+    found = (InputChange(name, before.get(name, Pin()), after.get(name, Pin())) for name in after | before)
+    return tuple(each for each in found if each.old.revision != each.new.revision)

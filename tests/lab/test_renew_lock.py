@@ -1,0 +1,83 @@
+"""Real nix renews the lock in a copy of the flake, and the flake's own lock stays until it is written."""
+
+import dataclasses
+import subprocess
+from types import SimpleNamespace
+
+import pytest
+
+from plasmatui.inventory.loader import load
+from plasmatui.model.operation import NodePlan, UpdateOrder
+from plasmatui.nix.flake import FEATURES
+from plasmatui.operations.runner.locking import locked
+from plasmatui.operations.update import new_packages
+from plasmatui.pxe.render.quoting import GENERATED
+from tests.support.realnix import private_nix
+
+pytestmark = [pytest.mark.lab, pytest.mark.needs("nix")]
+
+
+def commit(directory, name, text):
+    directory.mkdir(exist_ok=True)
+    (directory / name).write_text(text)
+    git = ("git", "-C", directory, "-c", "user.name=test", "-c", "user.email=test@example.com")
+    for words in (("init", "-qb", "master"), ("add", "."), ("commit", "-qm", "next", "--date=2020-01-01T12:00")):
+        subprocess.run((*git, *words), check=True, env={"GIT_COMMITTER_DATE": "2020-01-01T12:00", "PATH": "/usr/bin"})
+
+
+def version_in(reference):
+    argv = ("nix", *FEATURES, "eval", "--raw", f"{reference}#version")
+    return subprocess.run(argv, check=True, capture_output=True, text=True).stdout
+
+
+@pytest.fixture(params=["generated", "own, in git"])
+def site(tmp_path, monkeypatch, request):
+    private_nix(tmp_path, monkeypatch)
+    commit(tmp_path / "nixpkgs", "version", "old")
+    text = f"""{{ inputs.nixpkgs = {{ url = "git+file://{tmp_path}/nixpkgs"; flake = false; }};
+        outputs = {{ self, nixpkgs }}: {{ version = builtins.readFile "${{nixpkgs}}/version"; }}; }}"""
+    (tmp_path / "f").mkdir()
+    if request.param == "generated":
+        (tmp_path / "f/flake.nix").write_text(f"# {GENERATED}\n{text}")
+    else:
+        commit(tmp_path / "f", "flake.nix", text)
+    (tmp_path / "inventory.yaml").write_text("version: 1\ncluster: {name: c}\nflake: ./f\nnodes: {n1: {}}\n")
+    inventory = load(tmp_path / "inventory.yaml")
+    memory = SimpleNamespace(put=lambda *_: None)
+    return SimpleNamespace(
+        inventory=lambda: inventory, progress=None, memory=memory, generated=request.param == "generated"
+    )
+
+
+async def plan(site, **options):
+    order, _ = await locked(UpdateOrder(**options), ("n1",), site)
+    return order, " ".join(new_packages.with_lock_notes(order, (NodePlan("n1"),))[0].notes)
+
+
+async def test_new_packages_come_only_on_request_and_the_lock_stays_until_it_is_written(site, tmp_path):
+    lock = tmp_path / "f/flake.lock"
+    await plan(site)
+    assert "up to date" in (await plan(site, renew_lock=True))[1]
+    old = lock.read_bytes()
+    commit(tmp_path / "nixpkgs", "version", "new")
+    order, notes = await plan(site)
+    assert (version_in(order.flake.reference), "--renew-lock" in notes) == ("old", site.generated)
+
+    order, notes = await plan(site, renew_lock=True)
+    assert (version_in(order.flake.reference), lock.read_bytes()) == ("new", old)
+    assert "New lock: nixpkgs " in notes
+
+    lock.write_bytes(old + b"\n")
+    assert "somebody has changed" in new_packages._write(order.flake, order.flake.renewal, lock)
+    lock.write_bytes(old)
+    for _ in range(2):  # each node does it
+        assert new_packages._write(order.flake, order.flake.renewal, lock) == ""
+    assert version_in((await plan(site))[0].flake.reference) == "new"
+
+
+async def test_flake_elsewhere_is_not_renewed(site, tmp_path, monkeypatch):
+    await plan(site)
+    inventory = site.inventory()
+    monkeypatch.setattr("plasmatui.nix.flake.reference", lambda _: str(tmp_path / "f"))
+    site.inventory = lambda: dataclasses.replace(inventory, flake="github:example/fleet")
+    assert "run nix flake update there" in new_packages.not_renewed((await plan(site, renew_lock=True))[0])
