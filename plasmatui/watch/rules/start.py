@@ -53,7 +53,7 @@ def image_of(case: Case, mark: Mark) -> str:
 def secure_boot(case: Case) -> Hit | None:
     """Find an image that Secure Boot refuses. The firmware refuses the loader, a loader the next image."""
     by_firmware = [m for m in case.reading.facts.find(K.BOOT_REFUSED) if m.first.code == "secure-boot"]
-    by_firmware = [m for m in by_firmware if not _not_fetched(case, m)]
+    by_firmware = [m for m in by_firmware if not _not_fetched(case, m) and not _passed_on(case, m)]
     for mark in by_firmware:
         if not case.reading.overcome(mark, Stage.TFTP_LOADER):
             name = first_file(loader_requests(case) + case.reading.facts.find(K.PXE_FILE))
@@ -74,6 +74,13 @@ def _not_fetched(case: Case, refusal: Mark) -> bool:
     """Whether the refused loader never came. UEFI also says `Access Denied` if it may not use the URL."""
     before = [m for m in case.reading.facts.find(K.PXE_ERROR, K.PXE_LOADED) if m.last_order < refusal.first_order]
     return bool(before) and max(before, key=lambda m: m.last_order).kind is K.PXE_ERROR
+
+
+def _passed_on(case: Case, refusal: Mark) -> bool:
+    """Whether the firmware only repeats the status with which iPXE ended. An untrusted certificate or HTTP's 403 ends
+    it with `Access Denied`, too."""
+    errors = (m for m in case.reading.facts.find(K.IPXE_ERROR) if m.first_order < refusal.first_order)
+    return any(failed_with(m, Errno.EACCES, Errno.EPERM) and not is_image_refused(m) for m in errors)
 
 
 def no_url(case: Case) -> list[Mark]:

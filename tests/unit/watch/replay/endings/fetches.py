@@ -120,6 +120,17 @@ FETCHES = {
         "Sign the file",
         ("ipxe.efi,",),
     ),
+    "an unknown CA, whose status the firmware repeats": Ending(
+        (
+            *TO_IPXE,
+            "https://10.0.100.10:8443/boot/ipxe/boot.ipxe... Permission denied (https://ipxe.org/0216eb8f)",
+            "No more network devices",
+            f'BdsDxe: failed to start Boot0001 "UEFI HTTPv4 (MAC:3CECEF112233)" from {HTTP_PATH}: Access Denied',
+        ),
+        "dhcp-ipxe",
+        "http-unreachable",
+        "does not trust the server",
+    ),
     "a transfer that stands": Ending(
         (*TO_SCRIPT, f"{URL}/nixos/bzImage... ok", f"{URL}/nixos/initrd... 37%"),
         "http-kernel",
