@@ -84,6 +84,13 @@ in
         description = "The inventory's `pxe.http_port`, which the firewall opens on `interface`.";
       };
 
+      httpsPort = mkOption {
+        type = types.nullOr types.port;
+        default = null;
+        example = 8443;
+        description = "The inventory's `pxe.https.port`, which the firewall opens on `interface`.";
+      };
+
       extraArgs = mkOption {
         type = types.listOf types.str;
         default = [ ];
@@ -115,7 +122,8 @@ in
     networking.firewall.interfaces = mkIf builtin {
       ${cfg.bootService.interface} = {
         allowedUDPPorts = [ 67 68 69 4011 ]; # 68 for the offers of other DHCP servers
-        allowedTCPPorts = [ cfg.bootService.httpPort ];
+        allowedTCPPorts = [ cfg.bootService.httpPort ]
+          ++ lib.optional (cfg.bootService.httpsPort != null) cfg.bootService.httpsPort;
       };
     };
 

@@ -49,7 +49,7 @@ async def _head(context: Context, path: str) -> Head | Found:
         site = _site(context)
         async with web.make_client() as client:
             try:
-                answer = await web.head(client, f"{site.base_url}/{path}")
+                answer = await web.head(client, f"{site.plain_url}/{path}")
             except web.WebError as error:
                 return _unanswered(context, path, error)
         if answer.status == 200:
@@ -68,7 +68,7 @@ async def _first(context: Context, path: str) -> Part | Found:
         script = path.endswith(".ipxe")
         async with web.make_client() as client:
             try:
-                url = f"{_site(context).base_url}/{path}"
+                url = f"{_site(context).plain_url}/{path}"
                 return await web.first(client, url, web.TEXT_MOST if script else web.FIRST, ranged=not script)
             except web.WebError as error:
                 return _unanswered(context, path, error)
@@ -93,7 +93,12 @@ async def port(context: Context) -> Found:
         site = _site(context)
     except _NothingError as nothing:
         return skipped(str(nothing))
-    return await connects(str(site.server), site.http_port, _server_fix(context))
+    found = await connects(str(site.server), site.http_port, _server_fix(context))
+    if found.state is not OK or site.https is None:
+        return found
+    from plasmatui.checks.https import https_port
+
+    return await https_port(str(site.server), site.https.port, _server_fix(context))
 
 
 def reason_of(error: OSError) -> str:

@@ -58,6 +58,23 @@ BUILTIN = "builtin"
 
 
 @dataclass(frozen=True)
+class Https:
+    """The files and the port with which the PXE server speaks HTTPS beside HTTP."""
+
+    cert: str
+    key: str
+    port: int = 8443
+
+
+@dataclass(frozen=True)
+class SigningKey:
+    """The files of a key for Secure Boot that the machines' firmware trusts."""
+
+    cert: str
+    key: str
+
+
+@dataclass(frozen=True)
 class Pxe:
     """The PXE server.
 
@@ -71,6 +88,7 @@ class Pxe:
         authoritative: the DHCP server serves every device of the network, not only nodes and booting machines.
         proxy: whether the built-in server leaves addresses to another DHCP server; None: a probe decides.
         directory: of the built-in servers' files; empty without them.
+        https: boot scripts and images are fetched over HTTPS. secure_boot: loaders and kernels are signed.
     """
 
     server: IPv4Address | None = None
@@ -88,6 +106,13 @@ class Pxe:
     authoritative: bool = False
     proxy: bool | None = None
     directory: str = ""
+    https: Https | None = None
+    secure_boot: SigningKey | None = None
+
+    @property
+    def signed_loaders(self) -> Path:
+        """The directory to which the loaders are signed for Secure Boot. HTTP serves it as `/boot/ipxe/`."""
+        return Path(self.assets, "ipxe")
 
     @property
     def builtin(self) -> bool:

@@ -28,13 +28,18 @@ class Opening(msgspec.Struct, frozen=True):
     card: str
     http_port: int
     udp_ports: tuple[str, ...]
+    https_port: int | None = None
 
     def __str__(self) -> str:
         return " ".join((self.firewall, self.card, *(f"{port}/{protocol}" for port, protocol in self._ports)))
 
     @property
     def _ports(self) -> list[tuple[str, str]]:
-        return [*((port, "udp") for port in self.udp_ports), (str(self.http_port), "tcp")]
+        return [*((port, "udp") for port in self.udp_ports), *((port, "tcp") for port in self._tcp_ports)]
+
+    @property
+    def _tcp_ports(self) -> list[str]:
+        return [str(port) for port in (self.http_port, self.https_port) if port is not None]
 
     def open_script(self) -> str:
         """Return root's commands that add the rules. They can be repeated."""
@@ -49,7 +54,7 @@ class Opening(msgspec.Struct, frozen=True):
         return self._firewalld("remove") if unit_is("is-active", "firewalld") else ""
 
     def _ufw_rules(self) -> list[str]:
-        ports = {"udp": ",".join(self.udp_ports).replace("-", ":"), "tcp": str(self.http_port)}
+        ports = {"udp": ",".join(self.udp_ports).replace("-", ":"), "tcp": ",".join(self._tcp_ports)}
         card = shlex.quote(self.card)
         return [f"allow in on {card} to any port {port} proto {protocol}" for protocol, port in ports.items() if port]
 
@@ -69,10 +74,11 @@ class Opening(msgspec.Struct, frozen=True):
 
 def find_opening(pxe: Pxe) -> Opening | None:
     """Return what the boot servers need of the firewall, or None if neither ufw nor firewalld is active."""
+    https_port = pxe.https.port if pxe.https is not None else None
     if _ufw_is_enabled():
-        return Opening("ufw", pxe.interface, pxe.http_port, _DHCP_AND_TFTP)
+        return Opening("ufw", pxe.interface, pxe.http_port, _DHCP_AND_TFTP, https_port)
     if unit_is("is-active", "firewalld"):
-        return Opening("firewalld", pxe.interface, pxe.http_port, _DHCP_AND_TFTP)
+        return Opening("firewalld", pxe.interface, pxe.http_port, _DHCP_AND_TFTP, https_port)
     return None
 
 

@@ -12,10 +12,12 @@ from pathlib import Path
 import pytest
 
 from plasmatui.inventory.loader import load
+from plasmatui.pxe.render.checkers import check
 from plasmatui.pxe.render.output import Request, render
 from plasmatui.pxe.render.site import make_site
 from plasmatui.sim.servers.tls import Authority
 from tests.support.pxe_clients import INVENTORY
+from tests.support.serving import certify
 from tests.support.two_hosts import MACHINE, SERVER, Host, ip, two_hosts
 
 pytestmark = [
@@ -219,3 +221,25 @@ def test_files_come_through_the_firewall(tmp_path: Path, tftp_root: Path, networ
     options = default_of(files["etc/default/tftpd-hpa"], "TFTP_OPTIONS")
     with server.serving("in.tftpd", "--foreground", *options, str(tftp_root), log=tmp_path / "log", port=69):
         assert fetched(machine) == str(len(LOADER))
+
+
+@pytest.mark.needs("nginx", "curl")
+def test_nginx_serves_the_boot_script_over_https_and_http(tmp_path: Path, network: tuple[Host, Host]) -> None:
+    server, machine = network
+    certify(tmp_path, "ca")
+    certify(tmp_path, "web", ca="ca", address=SERVER)
+    keys = f"  assets: {tmp_path}/http\n  https: {{cert: {tmp_path}/web.crt, key: {tmp_path}/web.key}}\n"
+    files = rendered(tmp_path, keys, "nginx", "ipxe")
+    (tmp_path / "http/ipxe").mkdir(parents=True)
+    (tmp_path / "http/ipxe/boot.ipxe").write_text(files[f"{tmp_path}/http/ipxe/boot.ipxe".lstrip("/")])
+    site = files["etc/nginx/sites-available/pxe"]
+    top = f"daemon off; user root; pid {tmp_path}/pid; error_log stderr; events {{}}"
+    (tmp_path / "nginx.conf").write_text(f"{top}\nhttp {{ access_log off;\n{site}}}\n")
+    with server.serving("nginx", "-p", str(tmp_path), "-c", "nginx.conf", log=tmp_path / "log", port=8443):
+        for origin in (f"https://{SERVER}:8443", f"http://{SERVER}:8080"):
+            options = ("-sS", "--noproxy", "*", "--tls-max", "1.2", "--cacert", f"{tmp_path}/ca.crt")
+            done = machine.run("curl", *options, f"{origin}/boot/ipxe/boot.ipxe")
+            assert f"set base https://{SERVER}:8443/boot\n" in done.stdout, done.stderr
+    (tmp_path / "web.key").unlink()  # `render --check` runs where the key cannot be read
+    inventory = load(tmp_path / "inventory.yaml")
+    assert [each.ok for each in check(render(Request(inventory, make_site(inventory)), ["nginx"]))] == [True]

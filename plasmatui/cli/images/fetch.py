@@ -10,12 +10,14 @@ from plasmatui import units
 from plasmatui.certs.sshkeys import KeyFileError, login_keys
 from plasmatui.cli.failure import FAILED, USAGE, Failure
 from plasmatui.cli.images.reporting import shown_bytes, told
+from plasmatui.cli.images.signing import prepare_signing
 from plasmatui.cli.output import LiveLine, clean
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.offline.installer import RELEASE, FetchError, fetch_installer
 from plasmatui.paths import cache_root, make_directory, state_root
 from plasmatui.pxe.images.publishing import Deployed, deploy
 from plasmatui.pxe.images.store import Store
+from plasmatui.pxe.render.ipxe import RESCUE
 from plasmatui.pxe.render.site import FALLBACK_IMAGE
 
 
@@ -27,7 +29,7 @@ def fetch_images(inventory: Inventory, store: Store, profiles: Sequence[str], so
     """
     by_arch: dict[str, list[str]] = {}
     for name in dict.fromkeys(profiles or (FALLBACK_IMAGE,)):
-        if name != FALLBACK_IMAGE and name not in inventory.profiles:
+        if name not in (FALLBACK_IMAGE, RESCUE) and name not in inventory.profiles:
             known = ", ".join(inventory.profiles)
             raise Failure(USAGE, clean(f"the inventory has no profile {name[:80]!a}"), f"it has: {known}")
         by_arch.setdefault(inventory.profiles[name].arch if name in inventory.profiles else "x86-64", []).append(name)
@@ -40,12 +42,13 @@ def fetch_images(inventory: Inventory, store: Store, profiles: Sequence[str], so
         make_directory(cache_root())  # not /tmp, which is often in memory
         if store.root.is_relative_to(state_root()):  # the built-in servers may not have run yet
             make_directory(store.root.parent)
+        signer = prepare_signing(inventory.pxe, store)
         for arch, names in by_arch.items():
             with tempfile.TemporaryDirectory(prefix="installer-", dir=cache_root()) as directory:
                 _download(source or RELEASE, arch, keys, Path(directory))
                 for name in names:
                     with shown_bytes(f"checking {name}", 0) as tick:
-                        done.append(deploy(store, Path(directory), name, tick=tick))
+                        done.append(deploy(store, Path(directory), name, tick=tick, signer=signer))
     return done
 
 

@@ -11,11 +11,12 @@ import click
 from plasmatui.cli.failure import DONE, FAILED, SOME_FAILED, USAGE, Failure
 from plasmatui.cli.images.listing import check_data, check_lines
 from plasmatui.cli.images.reporting import shown_bytes, told
+from plasmatui.cli.images.signing import prepare_signing
 from plasmatui.cli.output import clean, note, print_json, result
 from plasmatui.cli.settings import Settings
 
 if TYPE_CHECKING:
-    from plasmatui.inventory.inventory import Inventory
+    from plasmatui.inventory.inventory import Inventory, Pxe
     from plasmatui.pxe.images.check import Check, Image
     from plasmatui.pxe.images.publishing import Deployed
     from plasmatui.pxe.images.store import Store
@@ -44,6 +45,16 @@ def store_of(settings: Settings, root: Path | None) -> Store:
     from plasmatui.pxe.images.store import Store
 
     return Store(root.absolute() if root is not None else Path(inventory_of(settings).pxe.assets))
+
+
+def _pxe_of(settings: Settings, root: Path | None) -> Pxe | None:
+    """Return the inventory's PXE server. With `--root`, images can be published without a valid inventory."""
+    try:
+        return inventory_of(settings).pxe
+    except Failure:
+        if root is None:
+            raise
+        return None
 
 
 def builds_of(settings: Settings) -> Path:
@@ -229,10 +240,14 @@ def deploy(
     if profile and len(directories) != 1:
         raise Failure(USAGE, "--profile names whose one image it is", "deploy one DIR at a time")
     store = store_of(settings, root)
+    with told():
+        signer = prepare_signing(pxe, store) if (pxe := _pxe_of(settings, root)) is not None else None
     done: list[Deployed] = []
     for directory in directories:
         with told(), shown_bytes(f"{directory.name}", _work(directory)) as tick:
-            done.append(publish(store, directory, profile, activate=not no_activate, keep=keep, tick=tick))
+            done.append(
+                publish(store, directory, profile, activate=not no_activate, keep=keep, tick=tick, signer=signer)
+            )
         if not as_json:
             each = done[-1]
             result(clean(f"{each.profile}: {_deployed_words(each)}"))

@@ -14,12 +14,17 @@ from plasmatui import units
 from plasmatui.cli.completion import complete_set
 from plasmatui.cli.failure import DONE, FAILED, USAGE, Failure
 from plasmatui.cli.images.serve_rpc import RpcOptions, RpcService, why_unavailable
+from plasmatui.cli.images.serve_tls import https_context
 from plasmatui.cli.output import clean, note, print_json, result, table, verbatim
 from plasmatui.cli.settings import Settings
 
 if TYPE_CHECKING:
+    import socket
+
+    from plasmatui.inventory.inventory import Pxe
     from plasmatui.pxe.service.answers import Problem, Source
     from plasmatui.pxe.service.files import Images
+    from plasmatui.pxe.service.handshake import TlsListener
     from plasmatui.pxe.service.once import BootStates
     from plasmatui.pxe.service.query import Query
 
@@ -84,6 +89,9 @@ def _file_option(flag: str, default: str, text: str) -> Callable[[F], F]:
 @_store_options
 @click.option("--log-file", type=click.Path(path_type=Path, dir_okay=False), metavar="FILE", help="Access log.")
 @click.option("--once", is_flag=True, help="With a data path: leave machines to their disks once they are installed.")
+@click.option("--web-ssl", is_flag=True, envvar="MATCHBOX_WEB_SSL", help="Speak HTTPS instead of HTTP.")
+@_file_option("--web-cert-file", "/etc/matchbox/ssl/server.crt", "The certificate for HTTPS")
+@_file_option("--web-key-file", "/etc/matchbox/ssl/server.key", "Its key")
 @click.option(
     "--rpc-address",
     metavar="HOST:PORT",
@@ -101,6 +109,9 @@ def serve(
     images: Path | None,
     log_file: Path | None,
     once: bool,
+    web_ssl: bool,
+    web_cert_file: Path,
+    web_key_file: Path,
     rpc_address: str | None,
     cert_file: Path,
     key_file: Path,
@@ -124,10 +135,12 @@ def serve(
         note(f"plasmatui serve: warning: MATCHBOX_RPC_ADDRESS is ignored: {failure.message}; {failure.hint}")
     elif rpc_address and data is not None:
         rpc = RpcService(RpcOptions(*_address(rpc_address, "--rpc-address"), cert_file, key_file, ca_file), data)
-    return _serve(context.obj, address, log_file, rpc)
+    return _serve(context.obj, address, log_file, (web_cert_file, web_key_file) if web_ssl else None, rpc)
 
 
-def _serve(store: Store, address: str | None, log_file: Path | None, rpc: RpcService | None) -> int:
+def _serve(
+    store: Store, address: str | None, log_file: Path | None, web_ssl: tuple[Path, Path] | None, rpc: RpcService | None
+) -> int:
     import asyncio
 
     from plasmatui.inventory import builtin
@@ -136,7 +149,7 @@ def _serve(store: Store, address: str | None, log_file: Path | None, rpc: RpcSer
     from plasmatui.pxe.images.store import Store as ImageStore
     from plasmatui.pxe.installers.offers import Offers
     from plasmatui.pxe.service.machines import InventorySource
-    from plasmatui.pxe.service.server import BootService, listen, prepare_process
+    from plasmatui.pxe.service.server import BootService, prepare_process
 
     def log(text: str) -> None:
         note(clean(f"plasmatui serve: {text}"))
@@ -146,7 +159,11 @@ def _serve(store: Store, address: str | None, log_file: Path | None, rpc: RpcSer
         for message in repair_installers(ImageStore(store.images or Path(source.inventory.pxe.assets))):
             log(message)
     interface, supervisor = "", None
-    if isinstance(source, InventorySource) and (pxe := source.inventory.pxe).builtin:
+    pxe = source.inventory.pxe if isinstance(source, InventorySource) else None
+    if web_ssl is not None and pxe is not None and (pxe.builtin or pxe.boot_service or pxe.https):
+        hint = "set pxe.https in the inventory instead, so that DHCP, nginx and the boot scripts agree"
+        raise Failure(USAGE, "--web-ssl does not go with the built-in servers, pxe.boot_service or pxe.https", hint)
+    if isinstance(source, InventorySource) and pxe is not None and pxe.builtin:
         if address or log_file:
             hint = f"set pxe.interface and pxe.http_port in the inventory; the logs are in {pxe.directory}"
             raise Failure(USAGE, "--address and --log-file do not go with `pxe.dhcp: builtin`", hint)
@@ -154,10 +171,8 @@ def _serve(store: Store, address: str | None, log_file: Path | None, rpc: RpcSer
         supervisor = Supervisor(source, Offers(_state_path(store)), log).run
     host, port = _address(address or listening)
     states = _states(store) if store.once or store.data is None else None
-    try:
-        listener = listen(host, port, interface)
-    except OSError as error:
-        raise _cannot_listen(error, host, port, interface) from error
+    tls = _listen_for_https(pxe, web_ssl, (host, port, interface), log)
+    listener = tls.socket if tls is not None and web_ssl is not None else _listen(host, port, interface)
     if supervisor is not None:
         log("a node boots from its disk unless an order boots it, or it is pending")
     elif states is not None:
@@ -168,8 +183,11 @@ def _serve(store: Store, address: str | None, log_file: Path | None, rpc: RpcSer
         )
     bound = listener.getsockname()
     shown = f"[{bound[0]}]:{bound[1]}" if ":" in bound[0] else f"{bound[0]}:{bound[1]}"
-    ready = f"HTTP on {interface}, port {port}" if interface else f"http://{shown}/boot.ipxe"
-    service = BootService(source, files, states, listener, log, log_file, beside=supervisor)
+    ready = f"HTTP on {interface}, port {port}" if interface else f"http{'s' if web_ssl else ''}://{shown}/boot.ipxe"
+    if tls is not None and web_ssl is None:
+        ready += f", and HTTPS on port {tls.socket.getsockname()[1]}"
+    plain = listener if web_ssl is None else None
+    service = BootService(source, files, states, plain, log, log_file, beside=supervisor, tls=tls)
     prepare_process()
 
     async def run() -> None:
@@ -183,7 +201,35 @@ def _serve(store: Store, address: str | None, log_file: Path | None, rpc: RpcSer
     return DONE
 
 
-def _cannot_listen(error: OSError, host: str, port: int, interface: str) -> Failure:
+def _listen_for_https(
+    pxe: Pxe | None, web_ssl: tuple[Path, Path] | None, address: tuple[str, int, str], log: Callable[[str], None]
+) -> TlsListener | None:
+    """Listen at `address` for `--web-ssl`, or beside it for `pxe.https`. Behind nginx, it is nginx that speaks TLS."""
+    from plasmatui.pxe.service.handshake import TlsListener
+
+    host, port, interface = address
+    server = str(pxe.server) if pxe is not None and pxe.server is not None else ""
+    if web_ssl is not None:
+        context = https_context(*web_ssl, server, "name the files with --web-cert-file and --web-key-file", log)
+        return TlsListener(_listen(host, port, interface), context)
+    if pxe is None or pxe.https is None or pxe.boot_service:
+        return None
+    hint = "correct pxe.https in the inventory; the user of plasmatui serve must be able to read both files"
+    context = https_context(Path(pxe.https.cert), Path(pxe.https.key), server, hint, log)
+    return TlsListener(_listen(host, pxe.https.port, interface, "pxe.https.port"), context)
+
+
+def _listen(host: str, port: int, interface: str, key: str = "") -> socket.socket:
+    """Return a listening socket. `key`: the inventory's key for the port, if that is the only way to change it."""
+    from plasmatui.pxe.service.server import listen
+
+    try:
+        return listen(host, port, interface)
+    except OSError as error:
+        raise _cannot_listen(error, host, port, interface, key) from error
+
+
+def _cannot_listen(error: OSError, host: str, port: int, interface: str, key: str) -> Failure:
     import errno
 
     from plasmatui.base.cards import cards
@@ -194,8 +240,8 @@ def _cannot_listen(error: OSError, host: str, port: int, interface: str) -> Fail
     hint = "name another address with --address HOST:PORT, or stop the program that uses this one"
     if isinstance(error, PermissionError):
         hint = "ports below 1024 need root, or AmbientCapabilities=CAP_NET_BIND_SERVICE in a systemd unit"
-    elif interface:
-        hint = "plasmatui serve may run already; otherwise set pxe.http_port to a free port"
+    elif interface or key:
+        hint = f"plasmatui serve may run already; otherwise set {key or 'pxe.http_port'} to a free port"
     elif error.errno == errno.EADDRINUSE:
         hint += "; beside nginx, set pxe.boot_service: 127.0.0.1:8082 and render nginx's file again"
     return Failure(FAILED, f"cannot listen on {interface or host}:{port}: {error.strerror or error}", hint)

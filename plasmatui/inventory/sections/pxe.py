@@ -7,6 +7,7 @@ from pathlib import Path
 from plasmatui.inventory import builtin, catalogue, fields, values
 from plasmatui.inventory.fields import Section, text
 from plasmatui.inventory.inventory import BUILTIN, LogSource, Network, Pxe, Tftp
+from plasmatui.inventory.sections.boot_keys import read_https, read_secure_boot
 from plasmatui.inventory.source import Source
 from plasmatui.knowledge import log_formats
 
@@ -18,7 +19,7 @@ LOG_FORMATS = {
 }
 _PXE_KEYS = (
     "server", "interface", "http_port", "dhcp", "tftp", "assets", "loaders", "menu_timeout", "lease", "relayed",
-    "boot_service", "deployed", "authoritative", "proxy",
+    "boot_service", "deployed", "authoritative", "proxy", "https", "secure_boot",
 )  # fmt: skip
 _LOG_KEYS = ("kind", "format", "file", "journal", "ssh")
 
@@ -61,10 +62,11 @@ def read_pxe(top: Section, source: Source, path: Path) -> Pxe:
     relayed = section.each("relayed", fields.as_text(values.label))
     for name, node in relayed:
         source.place(node, "pxe", "relayed", name)
+    http_port = section.get("http_port", fields.integer(1, 65535), default.http_port)
     return Pxe(
         server=section.get("server", fields.as_text(values.ipv4), None),
         interface=section.get("interface", fields.as_text(values.label), default.interface),
-        http_port=section.get("http_port", fields.integer(1, 65535), default.http_port),
+        http_port=http_port,
         dhcp=dhcp,
         tftp=Tftp(
             engine=tftp.get("engine", fields.one_of(TFTP_SERVERS), default.tftp.engine),
@@ -80,6 +82,8 @@ def read_pxe(top: Section, source: Source, path: Path) -> Pxe:
         authoritative=section.get("authoritative", fields.boolean, default.authoritative),
         proxy=section.get("proxy", fields.boolean, default.proxy),
         directory=default.directory,
+        https=read_https(section, http_port, source),
+        secure_boot=read_secure_boot(section, source),
     )
 
 

@@ -59,6 +59,17 @@ findings:
     example:
       - 'node07: systemctl start chainfire.service ended with status 1'
 
+  - id: other-image
+    severity: error
+    command: images list
+    cause: The node did not get the image that was chosen with `boot --netboot`.
+    remedy: >-
+      See that the image is still published. Restart `plasmatui serve` if it was started before an upgrade, and see that
+      DHCP sends iPXE to it.
+    seen: The image was removed after the plan, or `init=` in /proc/cmdline on the node is that of another image.
+    example:
+      - node07 runs another image than rescue.20261226T171500Z-5d1c09aa.
+
   - id: not-an-installer
     severity: error
     command: boot NODE

@@ -45,12 +45,21 @@ class BootOrder(BaseOrder, frozen=True, tag="boot"):
     ] = False  # fmt: skip
     uefi: Firmware = None
     image: Image = ""
+    netboot: Annotated[
+        str,
+        Option(
+            "--netboot", "Boot this published image once: a profile such as rescue, or a version of `images list`.",
+            "IMAGE", title="netboot image",
+        ),
+    ] = ""  # fmt: skip
 
     def wrong(self) -> str:
+        if self.netboot and (self.disk or self.image):
+            return "--netboot excludes --disk and --image"
         return "--disk and --image exclude each other" if self.disk and self.image else ""
 
     def brief(self) -> str:
-        return "boot from disk" if self.disk else "boot installer"
+        return "boot from disk" if self.disk else f"boot {self.netboot or 'installer'}"
 
 
 class NodeDisks(msgspec.Struct, frozen=True):

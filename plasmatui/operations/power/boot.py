@@ -15,7 +15,7 @@ from plasmatui.model.operation import BootOrder, NodePlan, Order, Step
 from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import Power, PowerAction, Severity, Stage, StepResult, without_node
 from plasmatui.operations.kind import does
-from plasmatui.operations.power import netboot
+from plasmatui.operations.power import chosen_image, netboot
 from plasmatui.operations.power.boot_after import boot_after, remember_boot
 from plasmatui.operations.power.bootdev import IN_POST, KEPT, in_mode, override, override_steps
 from plasmatui.operations.power.learning import Learner
@@ -73,7 +73,8 @@ PROBE = 10.0
 def steps(order: BootOrder, node: str, site: Site) -> tuple[Step, ...]:
     """Return the steps: set the override, switch power, watch the boot."""
     last = watch_steps(node) if not order.disk else (_watch_step("wait-login", "login prompt"),)
-    return (*power_steps(_device(order), node, site), *last)
+    check = (chosen_image.check_step(node),) if order.netboot else ()
+    return (*power_steps(_device(order), node, site), *last, *check)
 
 
 def _device(order: BootOrder) -> BootDevice:
@@ -141,6 +142,8 @@ def _watch_step(id_: str, goal: str) -> Step:
 
 async def look(order: BootOrder, plans: tuple[NodePlan, ...], site: Site) -> tuple[Order, tuple[NodePlan, ...]]:
     """Leave out nodes that have nothing harmless to boot from the network."""
+    if order.netboot:
+        return await chosen_image.planned(order, plans, site.inventory())
     return order, plans if order.disk or order.image else netboot.without_installers(plans, site, "that wipes at once")
 
 
@@ -151,6 +154,11 @@ async def boot(work: NodeWork, order: BootOrder) -> None:
         await power_up(work, _device(order))
         await work.look("wait-login", lambda: watch(work, "healthy"))
         work.update(after="login prompt")
+    elif order.netboot:
+        init = await chosen_image.expected_init(work, order.netboot)
+        await to_installer(work, _device(order))
+        await work.look("check-image", lambda: chosen_image.check_running(work, order.netboot, init))
+        work.update(after=order.netboot)
     else:
         await to_installer(work, _device(order))
         work.update(after="installer")
@@ -161,7 +169,7 @@ async def power_up(work: NodeWork, boot_device: BootDevice) -> None:
     again = work.history.was_begun("power-up")
     if not again:
         await work.check_plan()  # a build may have taken hours, and these steps prepare the next boot
-    if boot_device.device is Device.PXE and not work.site.inventory().installer_of(work.node):
+    if boot_device.device is Device.PXE and (work.netboot or not work.site.inventory().installer_of(work.node)):
         await netboot.offer_installer(work, 2 * BOOT_LIMIT)
     if is_by_hand(work.node, work.site):
         await work.act("power-up", lambda: _ask_for_power(work))

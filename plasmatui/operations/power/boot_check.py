@@ -30,11 +30,15 @@ async def bootable(
     """Return the plans of an order that `boots` an installer or only runs one, and notes on the whole."""
     if getattr(order, "disk", False) or getattr(order, "image", "") or all(plan.skipped for plan in plans):
         return tuple(plans), ()
-    if boots:
+    chosen = bool(getattr(order, "netboot", ""))  # such an image was checked when it was looked up
+    if boots and not chosen:
         plans = await asyncio.to_thread(lambda: [_with_usable_image(plan, inventory) for plan in plans])
     if inventory.pxe.builtin:
-        return await asyncio.to_thread(_from_builtin_servers, plans, inventory) if boots else (tuple(plans), ())
+        return await asyncio.to_thread(_from_builtin_servers, plans, inventory, chosen) if boots else (tuple(plans), ())
     pending = pending_in(await _boot_script(inventory)) if boots else None
+    if chosen and pending is not None:
+        why = "its boot script is a file, which cannot choose an image. Set pxe.boot_service, and render again"
+        return tuple(plan if plan.skipped else _refused(plan, why) for plan in plans), ()
     notes = (_out_of_reach(inventory),) if pending is None else ()
     return tuple(_from_own_servers(plan, inventory, pending) for plan in plans), tuple(filter(None, notes))
 
@@ -48,7 +52,7 @@ def _with_usable_image(plan: NodePlan, inventory: Inventory) -> NodePlan:
 
 
 def _from_builtin_servers(
-    plans: Sequence[NodePlan], inventory: Inventory
+    plans: Sequence[NodePlan], inventory: Inventory, chosen: bool
 ) -> tuple[tuple[NodePlan, ...], tuple[str, ...]]:
     status = read_status(inventory.pxe)
 
@@ -58,7 +62,7 @@ def _from_builtin_servers(
         node = inventory.nodes.get(plan.node)
         if node is None or inventory.installer_of(node.name):
             return plan
-        if missing := missing_image(node, inventory, Path(inventory.pxe.assets)):
+        if not chosen and (missing := missing_image(node, inventory, Path(inventory.pxe.assets))):
             return _refused(plan, f"there is no installer to boot ({missing} is missing): plasmatui images fetch")
         return plan if node.macs else _noted(plan, "its MAC and address are learnt, and written into the inventory")
 
@@ -112,7 +116,7 @@ async def _boot_script(inventory: Inventory) -> str:
     try:
         async with (
             asyncio.timeout(TIMEOUT),
-            httpx.AsyncClient(trust_env=False, verify=False, headers={"User-Agent": "plasmatui"}) as client,  # noqa: S501 - no TLS
+            httpx.AsyncClient(trust_env=False, verify=False, headers={"User-Agent": "plasmatui"}) as client,  # noqa: S501 - only the machines have the CA
             client.stream("GET", url) as answer,
         ):
             async for part in answer.aiter_bytes():

@@ -65,7 +65,7 @@ def arrivals_of(inventory: Inventory) -> tuple[Arrival, ...]:
 async def offer_installer(work: NodeWork, seconds: float) -> None:
     """Offer the node its netboot image for so long, whatever its state. The runner withdraws the offer when the node's
     part ends, at the latest."""
-    await _change_offer(work, lambda _: Offer(work.mark, time.time() + seconds, learns=True))
+    await _change_offer(work, lambda _: Offer(work.mark, time.time() + seconds, learns=True, image=work.netboot))
 
 
 async def end_offer(work: NodeWork) -> None:

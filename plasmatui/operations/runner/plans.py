@@ -80,6 +80,10 @@ async def _plan(
         from plasmatui.operations.power.boot_check import bootable
 
         plans, boot_notes = await bootable(order, plans, site.inventory(), boots=kind.downloads)
+    if kind.downloads:
+        from plasmatui.operations.power.secure_boot import with_secure_boot
+
+        plans = await with_secure_boot(order, plans, site)
     disturbed = tuple(plan.node for plan in plans if any(step.disruptive for step in plan.steps))
     refused, notes, verdict = await _judged(order, plans, disturbed, site)
     if (disturbed or kind.powers) and (other := site.other_engine()):

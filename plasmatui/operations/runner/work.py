@@ -127,6 +127,7 @@ class NodeWork:
         self.pace = context.pace
         self.turns = context.turns
         self.flake = flake_of(context.contract.order)
+        self.netboot: str = getattr(context.contract.order, "netboot", "")  # the image that was chosen for the boot
         self.former_boot: int | None = None
         self.destroyed = False
         self._met: set[str] = set()

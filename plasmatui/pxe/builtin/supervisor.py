@@ -13,12 +13,14 @@ from typing import Final
 from plasmatui.base.cards import read_card
 from plasmatui.base.files import write_atomic
 from plasmatui.inventory.builtin import log_file
-from plasmatui.inventory.inventory import Inventory
+from plasmatui.inventory.inventory import Https, Inventory, Pxe
 from plasmatui.pxe.builtin import settings
 from plasmatui.pxe.builtin.child import NO_PRIVILEGE, Dnsmasq, find_dnsmasq, missing_programs, port_fault
 from plasmatui.pxe.builtin.requests import Requests
 from plasmatui.pxe.builtin.status import Fault, Mode, Status, last_status, lock, write_status
 from plasmatui.pxe.builtin.survey import Survey, survey
+from plasmatui.pxe.images.signing import open_signer, sign_loaders
+from plasmatui.pxe.images.store import StoreError
 from plasmatui.pxe.installers.arrivals import Arrivals
 from plasmatui.pxe.installers.offers import Offers
 from plasmatui.pxe.render.quoting import RefusedError
@@ -122,6 +124,7 @@ class Supervisor:
         program = find_dnsmasq(inventory) or "dnsmasq"
         if fault := missing_programs(inventory) or port_fault(site, None):
             raise FaultError(fault)
+        await _sign_loaders(inventory.pxe)
         status = await self._choose(inventory, site)
         assert status.mode is not None
         if fault := port_fault(site, status.mode):
@@ -145,6 +148,8 @@ class Supervisor:
                     self._rotate_logs()
                     if self._source.inventory.pxe.proxy != inventory.pxe.proxy:
                         return
+                    if self._source.inventory.pxe.secure_boot != inventory.pxe.secure_boot:
+                        return
                     if settings.configuration(self._site(), status.mode, self._directory) != configuration:
                         return
             if child.lacks_capability:
@@ -157,16 +162,16 @@ class Supervisor:
 
     def _site(self) -> Site:
         pxe, site = self._source.inventory.pxe, self._source.site
-        if not pxe.builtin or (pxe.interface, pxe.http_port, pxe.assets) != self._listening:
-            cause = "pxe.dhcp, interface, http_port or assets has changed since plasmatui serve started."
+        if not pxe.builtin or (pxe.interface, pxe.http_port, pxe.https, pxe.assets) != self._listening:
+            cause = "pxe.dhcp, interface, http_port, https or assets has changed since plasmatui serve started."
             raise FaultError(Fault("boot-servers-restart", cause, "sudo systemctl restart plasmatui-serve"))
         if site is None:
             raise FaultError(_no_address(pxe.interface))
         return site
 
     @property
-    def _listening(self) -> tuple[str, int, str]:
-        return self._pxe.interface, self._pxe.http_port, self._pxe.assets
+    def _listening(self) -> tuple[str, int, Https | None, str]:
+        return self._pxe.interface, self._pxe.http_port, self._pxe.https, self._pxe.assets
 
     async def _choose(self, inventory: Inventory, site: Site) -> Status:
         """Probe the network, and return the status for the time that dnsmasq runs."""
@@ -215,6 +220,17 @@ class Supervisor:
             with contextlib.suppress(OSError):
                 if path.stat().st_size > MAX_LOG_BYTES:
                     path.replace(f"{path}.1")
+
+
+async def _sign_loaders(pxe: Pxe) -> None:
+    """Sign the loaders for Secure Boot, if the site has a key. Raises FaultError."""
+    if pxe.secure_boot is not None:
+        try:
+            signer = await asyncio.to_thread(open_signer, pxe.secure_boot)
+            await asyncio.to_thread(sign_loaders, signer, pxe, pxe.signed_loaders)
+        except (StoreError, OSError) as error:
+            remedy = error.hint if isinstance(error, StoreError) else f"see that {pxe.signed_loaders} can be written"
+            raise FaultError(Fault("boot-servers-signing", f"iPXE cannot be signed: {error}.", remedy)) from None
 
 
 def _no_address(interface: str) -> Fault:

@@ -12,6 +12,7 @@ from plasmatui.pxe.images.store import INITRD, KERNEL, SCRIPT, netboot_of
 from plasmatui.pxe.render.arguments import node_arguments
 from plasmatui.pxe.render.command_line import ROOM_FOR_THE_REPORT, TooLongError, check_length
 from plasmatui.pxe.render.ipxe import command_line
+from plasmatui.pxe.render.netboot import Netboot
 from plasmatui.pxe.render.site import FALLBACK_IMAGE, IMAGES
 
 
@@ -35,8 +36,11 @@ def image_fault(node: Node, inventory: Inventory, root: Path) -> str:
     or if this host does not have it."""
     name = published_name(node, inventory, root)
     image = netboot_of(root / IMAGES / name) if name else None
-    if image is None:
-        return ""
+    return login_fault(image, name, node, inventory) if image is not None else ""
+
+
+def login_fault(image: Netboot, name: str, node: Node, inventory: Inventory) -> str:
+    """Return why the image of the profile `name` would not lead to a login on the node, or "" if it would."""
     if lacks_keys(image):
         return "Its installer was fetched by 0.4.0, and does not get the SSH key. Run `plasmatui images fetch` again."
     try:

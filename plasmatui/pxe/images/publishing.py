@@ -26,6 +26,7 @@ from plasmatui import units
 from plasmatui.base.files import link_atomic, sync_directory, write_atomic
 from plasmatui.pxe.images.boot_files import Tick
 from plasmatui.pxe.images.check import Image, check_image, kernel_path
+from plasmatui.pxe.images.signing import Signer
 from plasmatui.pxe.images.store import (
     HISTORY,
     INITRD,
@@ -92,6 +93,7 @@ def deploy(
     reserve: int = RESERVE,
     tick: Tick = lambda _: None,
     now: Callable[[], float] = time.time,
+    signer: Signer | None = None,
 ) -> Deployed:
     """Publish the image in a directory, and activate it.
 
@@ -99,6 +101,7 @@ def deploy(
         profile: of the image; if empty, it is taken from `build.json`, else from the directory's name.
         keep: number of the profile's versions to keep. The active one and the one before it are always kept.
         tick: progress in bytes. Every byte is read twice and written once: three times the image size in total.
+        signer: signs the kernel for Secure Boot.
 
     Raises:
         NotBootableError: a check of the image failed.
@@ -115,11 +118,11 @@ def deploy(
         if activate:
             _linkable(store, profile)
         before = store.active().get(profile, "")
-        same = _same(store, profile, image, tick)
+        same = _same(store, profile, image, tick, signer)
         manifest = same.manifest if same is not None else None
         if manifest is None:
             _room(store, image, reserve)
-            manifest = _publish(store, profile, image, tick, now())
+            manifest = _publish(store, profile, image, tick, now(), signer)
         if activate:
             _activate(store, manifest.profile, manifest.version, "activate", now())
         removed = _prune(store, profile, keep, {manifest.version})
@@ -162,12 +165,14 @@ def _switch(store: Store, version: Version, by: str, now: float) -> str:
     return before
 
 
-def _same(store: Store, profile: str, image: Image, tick: Tick) -> Version | None:
-    """Return a version with the same kernel, initrd and boot parameters."""
+def _same(store: Store, profile: str, image: Image, tick: Tick, signer: Signer | None) -> Version | None:
+    """Return a version with the same kernel, initrd, boot parameters and signer."""
     assert image.netboot is not None
     for version in store.versions(profile):
         if (manifest := version.manifest) is not None:
-            same = all(manifest.files.get(name) == image.files[name] for name in (KERNEL, INITRD))
+            files = {**manifest.files, KERNEL: manifest.unsigned_kernel or manifest.files.get(KERNEL)}
+            same = all(files.get(name) == image.files[name] for name in (KERNEL, INITRD))
+            same &= manifest.signed_by == (signer.fingerprint if signer is not None else "")
             script = script_of(version.name, image.netboot)
             if same and manifest.files.get(SCRIPT) == _facts(script) and _untouched(version, tick):
                 return version
@@ -198,11 +203,12 @@ def _room(store: Store, image: Image, reserve: int) -> None:
         )
 
 
-def _publish(store: Store, profile: str, image: Image, tick: Tick, now: float) -> Manifest:
+def _publish(store: Store, profile: str, image: Image, tick: Tick, now: float, signer: Signer | None) -> Manifest:
     """Write a version into a hidden directory, then rename it."""
     assert image.netboot is not None
     assert image.kernel is not None
-    digest = _facts("".join(image.files[name].sha256 for name in (KERNEL, INITRD, SCRIPT))).sha256
+    signed_by = signer.fingerprint if signer is not None else ""
+    digest = _facts("".join(image.files[name].sha256 for name in (KERNEL, INITRD, SCRIPT)) + signed_by).sha256
     version = f"{profile}.{units.stamp(now)}-{digest[:8]}"
     staging = Path(tempfile.mkdtemp(dir=store.versions_directory, prefix=_STAGING))
     try:
@@ -213,6 +219,9 @@ def _publish(store: Store, profile: str, image: Image, tick: Tick, now: float) -
         }
         if any(files[name] != image.files[name] for name in files):
             raise StoreError(f"{image.directory} was changed while it was copied", "deploy it again")
+        if signer is not None:
+            signer.sign(staging / KERNEL, staging / KERNEL)
+            files[KERNEL] = hashed(staging / KERNEL, lambda _: None)
         script = script_of(version, image.netboot)
         _write(staging / SCRIPT, script.encode())
         record = image.record
@@ -228,6 +237,8 @@ def _publish(store: Store, profile: str, image: Image, tick: Tick, now: float) -
             built=record.built if record else 0.0,
             deployed=now,
             authorized_keys=record.authorized_keys if record else (),
+            signed_by=signed_by,
+            unsigned_kernel=image.files[KERNEL] if signer is not None else None,
         )
         _write(staging / MANIFEST, msgspec.json.format(msgspec.json.encode(manifest), indent=1) + b"\n")
         sync_directory(staging)

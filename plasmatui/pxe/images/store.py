@@ -76,7 +76,12 @@ class BuildRecord(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Manifest(msgspec.Struct, frozen=True, kw_only=True):
-    """Metadata of a published version. See `BuildRecord`; `deployed`: Unix seconds; `files` by name."""
+    """Metadata of a published version. See `BuildRecord`; `deployed`: Unix seconds; `files` by name.
+
+    Attributes:
+        signed_by: SHA-256 of the certificate with which the kernel was signed for Secure Boot; empty if it was not.
+        unsigned_kernel: the kernel before that.
+    """
 
     profile: str
     version: str
@@ -90,6 +95,8 @@ class Manifest(msgspec.Struct, frozen=True, kw_only=True):
     deployed: float = 0.0
     authorized_keys: tuple[str, ...] = ()
     schema: int = 1
+    signed_by: str = ""
+    unsigned_kernel: FileFacts | None = None
 
     @property
     def boot_size(self) -> int:

@@ -43,6 +43,7 @@ class Offer(msgspec.Struct, frozen=True):
         refused: the last address that asked in the node's name and is not known to be its.
         report: what the installer posted.
         learns: the operation learns the node's cards. dismissed: MACs that it has found not to be the node's.
+        image: the published image that the node boots instead of its profile's.
     """
 
     owner: str
@@ -57,6 +58,7 @@ class Offer(msgspec.Struct, frozen=True):
     report: str = ""
     learns: bool = False
     dismissed: tuple[str, ...] = ()
+    image: str = ""
 
     def __repr__(self) -> str:
         return f"<offer {self.phase}>"

@@ -62,7 +62,9 @@ def _dnsmasq(text: str, directory: Path) -> str:
 
 
 def _nginx(text: str, directory: Path) -> str:
-    body = re.sub(r"(?m)^(\s*)listen .*;$", rf"\1listen unix:{directory}/socket;", text)
+    # The key for HTTPS is on the PXE server, and only root can read it there.
+    body = re.sub(r"(?m)^ *(listen \d+ ssl|ssl_certificate(_key)? .*);$", "", text)
+    body = re.sub(r"(?m)^(\s*)listen .*;$", rf"\1listen unix:{directory}/socket;", body)
     temporary = "".join(
         f"{kind}_temp_path {directory};\n" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")
     )

@@ -44,7 +44,7 @@ def openings(site: Site) -> Openings:
         udp=(67, 69, 4011) if proxy else (67, 69),
         tftp_range=None if site.tftp == "atftpd" else TFTP_PORTS,
         nodes=site.networks,
-        tcp=tuple(sorted({site.http_port, PROXY, ACCELERATOR})),
+        tcp=tuple(sorted({site.http_port, *([site.https.port] if site.https else []), PROXY, ACCELERATOR})),
         dns=bool(site.domain),
     )
 

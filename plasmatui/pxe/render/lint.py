@@ -279,6 +279,9 @@ def _ports(inventory: Inventory, site: Site, places: Places, problems: Problems)
                 place_of(places, "pxe", "boot_service"),
                 f"pxe.boot_service: {site.boot_service} is where nginx listens, expected another port",
             )
+    if site.https is not None and site.boot_service.endswith(f":{site.https.port}"):
+        message = f"pxe.https: found the port {site.https.port}, which is pxe.boot_service's, expected another"
+        problems.error(place_of(places, "pxe", "https"), message)
     _node_ports(inventory, places, problems)
     _shared_host(inventory, site, places, problems)
 

@@ -21,6 +21,7 @@ def module(site: Site) -> str:
         site=site,
         prefix=HTTP_PREFIX,
         script=SCRIPT,
+        https_listen=Quoted(f' {{ addr = "0.0.0.0"; port = {site.https.port}; ssl = true; }}' if site.https else ""),
         dhcp=_dhcp(site),
         tftp=_tftp(site),
         firewall=_firewall(site),

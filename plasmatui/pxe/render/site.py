@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv4Network
 
-from plasmatui.inventory.inventory import Inventory, Network
+from plasmatui.inventory.inventory import Https, Inventory, Network
 from plasmatui.model.node import Node
 from plasmatui.pxe.render.arch import ARCHITECTURES, Architecture
 from plasmatui.pxe.render.arguments import CONSOLES, node_arguments
@@ -120,6 +120,7 @@ class Site:
     boot_service: str = ""
     networks: tuple[IPv4Network, ...] = ()
     authoritative: bool = False
+    https: Https | None = None
 
     @property
     def unreserved(self) -> tuple[Machine, ...]:
@@ -133,7 +134,15 @@ class Site:
 
     @property
     def base_url(self) -> str:
-        """URL of the HTTP root, without a slash at the end."""
+        """URL from which iPXE fetches the files of the HTTP root, without a slash at the end."""
+        if self.https is None:
+            return self.plain_url
+        port = "" if self.https.port == 443 else f":{self.https.port}"
+        return f"https://{self.server}{port}{HTTP_PREFIX.rstrip('/')}"
+
+    @property
+    def plain_url(self) -> str:
+        """The same over HTTP, for clients that do not have the site's CA."""
         port = "" if self.http_port == 80 else f":{self.http_port}"
         return f"http://{self.server}{port}{HTTP_PREFIX.rstrip('/')}"
 
@@ -143,7 +152,7 @@ class Site:
 
     def loader_url(self, loader: Loader) -> str:
         """Return the URL of a boot file for UEFI HTTP boot."""
-        return f"{self.base_url}/ipxe/{loader.file}"
+        return f"{self.plain_url}/ipxe/{loader.file}"
 
 
 def make_site(inventory: Inventory) -> Site:
@@ -175,7 +184,7 @@ def make_site(inventory: Inventory) -> Site:
         http_root=pxe.assets.rstrip("/"),
         dhcp=pxe.dhcp,
         tftp=pxe.tftp.engine,
-        tftp_root=pxe.tftp.root.rstrip("/"),
+        tftp_root=str(pxe.signed_loaders) if pxe.builtin and pxe.secure_boot else pxe.tftp.root.rstrip("/"),
         loaders=tuple(Loader(each, pxe.loaders[each.name]) for each in ARCHITECTURES if each.name in pxe.loaders),
         subnets=tuple(_subnet(n, inventory.networks[name], machines) for n, name in enumerate(named, 1)),
         machines=machines,
@@ -186,6 +195,7 @@ def make_site(inventory: Inventory) -> Site:
         boot_service=pxe.boot_service,
         networks=tuple(network.cidr for network in inventory.networks.values()),
         authoritative=pxe.authoritative,
+        https=pxe.https,
     )
 
 

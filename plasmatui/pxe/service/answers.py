@@ -100,11 +100,13 @@ class Terms:
         host: `HOST:PORT` from the machine's request, empty if it sent none.
         installed: time of the installation, for display; empty if the machine is not installed, or it does not matter.
         arguments: further arguments of the kernel.
+        tls: the request came over HTTPS.
     """
 
     host: str = ""
     installed: str = ""
     arguments: tuple[str, ...] = ()
+    tls: bool = False
 
 
 class Source(Protocol):

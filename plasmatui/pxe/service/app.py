@@ -22,9 +22,11 @@ from starlette.types import ASGIApp, Receive, Scope, Send
 
 from plasmatui import units
 from plasmatui.base.macs import parse_go_mac
+from plasmatui.pxe.images.store import StoreError
 from plasmatui.pxe.installers.answers import ROUTE
 from plasmatui.pxe.installers.arrivals import Arrivals
 from plasmatui.pxe.installers.offers import Offers
+from plasmatui.pxe.render.quoting import RefusedError
 from plasmatui.pxe.render.site import SCRIPT
 from plasmatui.pxe.service.answers import BOOTSTRAP, JSON, Answer, Source, Terms
 from plasmatui.pxe.service.butane import Butane, ButaneError
@@ -132,6 +134,8 @@ class BootApp:
             newcomers = Newcomers(self.source, Offers(self.states.path), Arrivals(self.states.path))
             if (waiting := await newcomers.hold(query, request)) is not None:
                 return waiting
+            if (chosen := await self._chosen_image(self.source, Offers(self.states.path), request)) is not None:
+                return chosen
         installations = self._installations()
         if installations is not None and (offered := await installations.script(query, request)) is not None:
             return offered
@@ -143,6 +147,19 @@ class BootApp:
             self.complaints.tell(f"a machine gets no script ({who or 'it names neither mac nor uuid'}): {why}")
             return not_found()
         return PlainTextResponse(script)
+
+    async def _chosen_image(self, source: InventorySource, offers: Offers, request: Request) -> Response | None:
+        """Return the script of a node for which an order has chosen an image, or None. It never gets another one."""
+        query = _query(request)
+        node = source.node(query)
+        offer = offers.get(node.name) if node is not None else None
+        if node is None or offer is None or not (offer.waits and offer.image):
+            return None
+        try:
+            return PlainTextResponse(await source.chosen_script(node, offer.image, self._terms(None, request)))
+        except (StoreError, RefusedError) as error:
+            self.complaints.tell(f"{node.name} gets no script: {error}")
+            return not_found()
 
     async def grub(self, request: Request) -> Response:
         await self.source.refresh()
@@ -202,10 +219,10 @@ class BootApp:
         return FileResponse(file, request.headers, wire, broken)
 
     async def loader(self, request: Request) -> Response:
-        """Return iPXE for UEFI HTTP boot, from the directory of its package."""
+        """Return iPXE for UEFI HTTP boot, from the directory of its package. Signed ones lie among the images."""
         assert isinstance(self.source, InventorySource)
         pxe, name = self.source.inventory.pxe, request.path_params["loader"]
-        if name not in pxe.loaders.values():
+        if name not in pxe.loaders.values() or pxe.secure_boot is not None:
             return await self.file(request)
         try:
             return Response(await asyncio.to_thread(Path(pxe.tftp.root, name).read_bytes), media_type="application/efi")
@@ -278,13 +295,17 @@ class BootApp:
         host = request.headers.get("host", "")
         if not _HOST.fullmatch(host):
             host = ""
+        tls = request.scope["scheme"] == "https"
         if self.states is None or mac is None:
-            return Terms(host)
+            return Terms(host, tls=tls)
         since = self._installed_since(mac)
         if since or not host:
-            return Terms(host, since)
-        url = f"http://{host}/installed?mac={mac}&token={self.states.token(mac)}"
-        return Terms(host, "", (f"plasmatui.installed={url}",))
+            return Terms(host, since, tls=tls)
+        origin = f"{request.scope['scheme']}://{host}"
+        if isinstance(self.source, InventorySource) and (site := self.source.site) and site.https is not None:
+            origin = f"http://{site.server}:{site.http_port}"  # the installer does not have the CA of the firmware
+        url = f"{origin}/installed?mac={mac}&token={self.states.token(mac)}"
+        return Terms(host, "", (f"plasmatui.installed={url}",), tls)
 
 
 class _OneSlash:

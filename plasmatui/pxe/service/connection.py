@@ -12,6 +12,7 @@ import struct
 import termios
 import time
 from collections import Counter
+from collections.abc import Callable
 from typing import Any, ClassVar, Final
 
 from uvicorn.config import Config
@@ -73,6 +74,16 @@ class Connection(HttpToolsProtocol):
         self._buffered = 0
         self._lost_with: int | None = None
         self._writable = asyncio.Event()
+        self._below_tls: asyncio.Transport | None = None
+        self._on_lost: Callable[[], None] = lambda: None
+
+    def run_over(self, tcp: asyncio.Transport, on_lost: Callable[[], None]) -> None:
+        """Note that the transport will be TLS over this one."""
+        self._below_tls, self._on_lost = tcp, on_lost
+
+    @property
+    def _tcp(self) -> asyncio.Transport:
+        return self._below_tls or self.transport
 
     @property
     def lost(self) -> bool:
@@ -80,7 +91,8 @@ class Connection(HttpToolsProtocol):
         return self._lost_with is not None
 
     def connection_lost(self, exc: Exception | None) -> None:
-        self._lost_with = self._buffered + _unconfirmed(self.transport)
+        self._lost_with = self._buffered + _unconfirmed(self._tcp)
+        self._on_lost()
         self.of_address[self._address] -= 1
         if self.of_address[self._address] <= 0:
             del self.of_address[self._address]
@@ -136,6 +148,9 @@ class Connection(HttpToolsProtocol):
         """Let the kernel send up to `length` bytes of a file. It sends none if the file ends there, the connection is
         lost, or the file system does not support this. Pass the result on as the body of an ASGI message."""
         await asyncio.sleep(0)  # a fast client must not hold up the others
+        if self._below_tls is not None:  # the kernel would send the file past the encryption
+            self._active_at = time.monotonic()
+            return SentByKernel(0)
         while not self.transport.is_closing():
             endpoint = self.transport.get_extra_info("socket").fileno()
             try:
@@ -164,13 +179,15 @@ class Connection(HttpToolsProtocol):
         """Return the written bytes that the client has not acknowledged. After a disconnect, it never will."""
         if self._lost_with is not None:
             return self._lost_with
-        self._buffered = self.transport.get_write_buffer_size()
-        return self._buffered + _unconfirmed(self.transport)
+        self._buffered = self._tcp.get_write_buffer_size()
+        if self._below_tls is not None and not self.transport.is_closing():
+            self._buffered += self.transport.get_write_buffer_size()
+        return self._buffered + _unconfirmed(self._tcp)
 
     def abort(self) -> None:
         """Reset the connection, so that the client sees that the answer is incomplete."""
         self.unsent()  # read it while the socket is open
-        self.transport.abort()
+        self._tcp.abort()
 
     def check(self, now: float) -> None:
         """Disconnect the client if it is too slow. Called every few seconds."""

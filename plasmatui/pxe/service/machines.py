@@ -9,10 +9,12 @@ from ipaddress import AddressValueError, IPv4Address
 from pathlib import Path
 from typing import Any, Final
 
-from plasmatui.inventory.inventory import Inventory, InventoryError
+from plasmatui.inventory.inventory import Https, Inventory, InventoryError
 from plasmatui.inventory.loader import load
 from plasmatui.model.node import Node
 from plasmatui.pxe.images.choice import image_name
+from plasmatui.pxe.images.chosen import find_image
+from plasmatui.pxe.images.store import Store
 from plasmatui.pxe.installers.answers import missing_files
 from plasmatui.pxe.render.arguments import node_arguments
 from plasmatui.pxe.render.command_line import TooLongError
@@ -24,7 +26,7 @@ from plasmatui.pxe.service.neighbours import card_of
 from plasmatui.pxe.service.notices import DirectoryNotices
 from plasmatui.pxe.service.payloads import environment
 from plasmatui.pxe.service.query import Query
-from plasmatui.pxe.service.scripts import local_boot, plain_script
+from plasmatui.pxe.service.scripts import ipxe_script, local_boot, plain_script
 
 _FILES: Final = ("bzImage", "initrd", "netboot.ipxe")
 
@@ -116,7 +118,9 @@ class InventorySource:
         node = self.node(query)
         if node is None or not (name := self.image_of(node)) or self.has_installer(node):
             return None
-        image = self._state.images.get(name)
+        return self._boot(node, name, self._state.images.get(name))
+
+    def _boot(self, node: Node, name: str, image: Netboot | None) -> Boot:
         published = image.directory if image is not None else ""
         base = f"/boot/{published or f'{IMAGES}/{name}'}"
         own = node_arguments(self.inventory, node)
@@ -141,12 +145,21 @@ class InventorySource:
             return plain_script(self.boot(query), query, terms)
         profiles = (FALLBACK_IMAGE,) if name == FALLBACK_IMAGE else site.profiles
         machine = Machine(node.name, name, node.macs, None, node_arguments(self.inventory, node))
-        own = replace(_as_seen_from(site, terms.host), machines=(machine,), profiles=profiles)
+        own = replace(_as_seen_from(site, terms), machines=(machine,), profiles=profiles)
         pending = () if terms.installed else (node.name,)
         try:
             return boot_script(own, self._state.images, pending, terms.arguments)
         except TooLongError:
             return local_boot(f"The kernel would cut its command line. See plasmatui boot {node.name} --plan")
+
+    async def chosen_script(self, node: Node, name: str, terms: Terms) -> str:
+        """Return the script that boots a published image at once. Raises StoreError if there is no such image."""
+        image, site = await asyncio.to_thread(find_image, Store(self._images), name), self._state.site
+        if site is None:
+            return ipxe_script(self._boot(node, image.profile, image.netboot))
+        machine = Machine(node.name, image.profile, node.macs, None, node_arguments(self.inventory, node))
+        own = replace(_as_seen_from(site, terms), machines=(machine,), profiles=(image.profile,))
+        return boot_script(own, {**self._state.images, image.profile: image.netboot}, (node.name,))
 
     def macs(self, mac: str) -> tuple[str, ...]:
         node = self._state.by_mac.get(mac)
@@ -247,10 +260,14 @@ class InventorySource:
         return _State(inventory, by_mac, None, tuple(warnings), images, site)
 
 
-def _as_seen_from(site: Site, host: str) -> Site:
+def _as_seen_from(site: Site, terms: Terms) -> Site:
     """Return the site with the server address from the machine's request, if that is an IP address."""
-    name, _, port = host.partition(":")
+    name, _, port = terms.host.partition(":")
+    if site.https is not None:  # its certificate need not name any other address
+        return site
     try:
+        if terms.tls:  # `serve --web-ssl`, whose files are of no concern to a script
+            site = replace(site, https=Https("", "", int(port or 443)))
         return replace(site, server=IPv4Address(name), http_port=int(port or 80))
     except (AddressValueError, ValueError):
         return site

@@ -12,6 +12,7 @@ import sys
 import time
 from collections.abc import Callable, Coroutine, Generator
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
@@ -23,6 +24,7 @@ from plasmatui.pxe.service.app import BootApp
 from plasmatui.pxe.service.complaints import Complaints
 from plasmatui.pxe.service.connection import Connection
 from plasmatui.pxe.service.files import Images
+from plasmatui.pxe.service.handshake import Handshake, TlsListener
 from plasmatui.pxe.service.once import BootStates
 from plasmatui.pxe.service.transfers import Transfers
 
@@ -44,7 +46,26 @@ Note = Callable[[str], None]
 
 
 class _Server(uvicorn.Server):
-    """uvicorn's server without its signal handlers, which would end the process before the log is written."""
+    """uvicorn's server without its signal handlers, which would end the process before the log is written. It can
+    listen for HTTPS beside HTTP."""
+
+    def __init__(self, config: uvicorn.Config, tls: TlsListener | None, complaints: Complaints) -> None:
+        super().__init__(config)
+        self._tls = tls
+        self._complaints = complaints
+
+    async def startup(self, sockets: list[socket.socket] | None = None) -> None:
+        await super().startup(sockets)
+        if (tls := self._tls) is not None:
+            http = partial(Connection, self.config, self.server_state, self.lifespan.state)
+            protocol = partial(Handshake, tls, http, self._complaints.tell)
+            loop = asyncio.get_running_loop()
+            self.servers.append(await loop.create_server(protocol, sock=tls.socket, backlog=self.config.backlog))
+
+    async def shutdown(self, sockets: list[socket.socket] | None = None) -> None:
+        for handshake in self._tls.handshakes if self._tls is not None else ():
+            handshake.cancel()
+        await super().shutdown(sockets)
 
     @contextlib.contextmanager
     def capture_signals(self) -> Generator[None, None, None]:
@@ -56,6 +77,7 @@ class BootService:
     """A boot service to run.
 
     Args:
+        listener: for HTTP; None if there is only `tls`.
         note: receives lines for the operator.
         log_path: the access log; None for standard output.
         beside: runs as long as the service does.
@@ -64,11 +86,12 @@ class BootService:
     source: Source
     images: Images | None
     states: BootStates | None
-    listener: socket.socket
+    listener: socket.socket | None
     note: Note
     log_path: Path | None = None
     transfer_limit: float = TRANSFER_LIMIT
     beside: Callable[[], Coroutine[Any, Any, None]] | None = None
+    tls: TlsListener | None = None
     _told: frozenset[Problem] = field(default=frozenset(), init=False)
 
     async def run(self, ready: Callable[[], None] | None = None) -> None:
@@ -81,7 +104,7 @@ class BootService:
         app = BootApp(self.source, self.images, self.states, Complaints(self.note))
         transfers = Transfers(app.make(), log.write, app.meters)
         app.meters.watch("transfers", "Requests that are being answered.", lambda: len(transfers.running))
-        server = _Server(self._config(transfers))
+        server = _Server(self._config(transfers), self.tls, app.complaints)
         self._tell(first=True)
         try:
             async with asyncio.TaskGroup() as group:
@@ -96,12 +119,13 @@ class BootService:
                 if ready is not None:
                     helpers.append(group.create_task(_announce(server, ready), name="ready"))
                 with _signals(server, self.note):
-                    await server.serve(sockets=[self.listener])
+                    await server.serve(sockets=[self.listener] if self.listener is not None else [])
                 for helper in helpers:
                     helper.cancel()
         finally:
             for connection in tuple(server.server_state.connections):
-                connection.transport.abort()
+                if isinstance(connection, Connection):
+                    connection.abort()
             await asyncio.sleep(0)  # so that aborted transfers are logged
             log.close()
             self.source.close()

@@ -6,6 +6,11 @@ import ssl
 from pathlib import Path
 from typing import Final, NoReturn
 
+from cryptography.x509 import PublicKeyAlgorithmOID
+
+from plasmatui import units
+from plasmatui.certs.read import Certificate, missing_names
+
 _CIPHERS: Final = "ECDHE+AESGCM:ECDHE+CHACHA20:ECDHE+AES:RSA+AESGCM:RSA+AES:!aNULL:!PSK:!AESCCM"
 """iPXE 1.21.1, the last release before 2.0, knows only RSA key exchange with AES-CBC. Python leaves that out by
 default. Every client that knows a better cipher gets it."""
@@ -51,3 +56,15 @@ def check_certificates(path: Path) -> None:
         ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER).load_verify_locations(path)
     except ssl.SSLError:
         raise TlsFileError(f"{path} has no certificate in PEM form") from None
+
+
+def ipxe_objections(certificate: Certificate, server: str, now: float) -> list[str]:
+    """Return why iPXE would refuse a server's certificate even if it trusts the CA. `server`: its address, or ""."""
+    found = []
+    if server and missing_names(certificate, (server,)):
+        found.append(f"it does not name {server}, which boot scripts use; issue it with subjectAltName=IP:{server}")
+    if not certificate.begin <= now <= certificate.end:
+        found.append(f"it is valid only from {units.dated(certificate.begin)} to {units.dated(certificate.end)}")
+    if certificate.parsed.public_key_algorithm_oid != PublicKeyAlgorithmOID.RSAES_PKCS1_v1_5:
+        found.append("it has no RSA key, and iPXE before 2.0 knows no other")
+    return found

@@ -36,7 +36,7 @@ class Host:
 
     Attributes:
         system: the installed system that was booted; None in the installer.
-        boot_id: of this boot.
+        boot_id: of this boot. command_line: its kernel's.
         disks: of the machine; visible_disks: those that the kernel found.
         store: builds in the Nix store of this host, by path; target: those below `/mnt`.
         keyed: users whose authorized_keys were written by the configuration.
@@ -64,6 +64,7 @@ class Host:
         self.system = system
         self.power = power
         self.number = number
+        self.command_line = ""
         self.boot_id = str(uuid.uuid4())  # different for each boot, even in racks with the same seed
         self.began = clock.now()
         self.up = False

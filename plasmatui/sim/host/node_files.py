@@ -82,6 +82,7 @@ def _everything(host: Host) -> Iterator[tuple[str, File]]:
     yield "/etc/hostname", _text(f"{host.hostname}\n")
     yield "/proc/sys/kernel/random/boot_id", _text(f"{host.boot_id}\n")
     yield "/proc/sys/kernel/hostname", _text(f"{host.hostname}\n")
+    yield "/proc/cmdline", _text(f"{host.command_line}\n")
     yield "/proc/version", _text(f"Linux version {host.kernel} (nixbld@localhost) #1-NixOS SMP PREEMPT_DYNAMIC\n")
     yield "/proc/uptime", _text(f"{host.uptime():.2f} {host.uptime() * 20:.2f}\n")
     yield "/sys/class/dmi/id/product_uuid", _text(f"{host.identity.guid}\n", 0o400)

@@ -74,6 +74,8 @@ def kernel(facts: Boot, loaded: Loaded | None) -> Scene[bool]:
     """Write the kernel's own lines. Return False if it panics."""
     identity, hardware = facts.identity, facts.identity.hardware
     memory = hardware.memory_gib << 30
+    if facts.host is not None:
+        facts.host.command_line = _commandline(facts, loaded)
     values = {
         "kernel": facts.host.kernel if facts.host is not None else KERNEL,
         "cmdline": _commandline(facts, loaded),

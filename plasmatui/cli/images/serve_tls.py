@@ -1,0 +1,35 @@
+"""The certificate with which `plasmatui serve` speaks HTTPS."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from plasmatui.cli.failure import USAGE, Failure
+
+if TYPE_CHECKING:
+    import ssl
+
+
+def https_context(certificate: Path, key: Path, server: str, hint: str, log: Callable[[str], None]) -> ssl.SSLContext:
+    """Load the certificate, and warn of what iPXE would refuse. `server`: the address in boot scripts, or "".
+
+    Raises:
+        Failure: a file cannot be used; `hint` says where it was named.
+    """
+    from plasmatui.certs.read import CertificateError, read_file
+    from plasmatui.pxe.service.tls import TlsFileError, ipxe_objections, server_context
+
+    try:
+        context = server_context(certificate, key)
+    except TlsFileError as error:
+        raise Failure(USAGE, f"HTTPS cannot start: {error}", hint) from error
+    try:
+        objections = ipxe_objections(read_file(certificate)[0], server, time.time())
+    except CertificateError as error:  # OpenSSL has read it, and is less strict
+        objections = [str(error)]
+    for objection in objections:
+        log(f"warning: machines may refuse {certificate}: {objection}")
+    return context

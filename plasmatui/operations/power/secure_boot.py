@@ -1,0 +1,84 @@
+"""Warn in a plan of machines whose Secure Boot would refuse the installer. Only Redfish reports it."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from plasmatui.bmc.controller import BmcError
+from plasmatui.inventory.inventory import Inventory
+from plasmatui.model.bios import SECURE_BOOT, same_value
+from plasmatui.model.operation import NodePlan, Order
+from plasmatui.operations.runner.site import Site
+from plasmatui.pxe.images.choice import published_name
+from plasmatui.pxe.images.signing import certificate_fingerprint
+from plasmatui.pxe.images.store import Store, StoreError
+
+TIMEOUT: Final = 8.0
+"""Seconds that a plan waits for the BIOS settings, which take about six requests. A slower BMC gets no warning."""
+
+
+async def with_secure_boot(order: Order, plans: Sequence[NodePlan], site: Site) -> tuple[NodePlan, ...]:
+    """Return the plans of an order that boots an installer, with a warning where it would be refused."""
+    if getattr(order, "disk", False):
+        return tuple(plans)
+    inventory = site.inventory()
+    asked = [plan.node for plan in plans if not plan.skipped and _may_have_redfish(plan.node, inventory)]
+    answers = await asyncio.gather(*(_is_on(node, site) for node in asked))
+    secured = [node for node, on in zip(asked, answers, strict=True) if on]
+    warnings = await asyncio.to_thread(_warnings, order, secured, inventory) if secured else {}
+    return tuple(
+        msgspec.structs.replace(plan, notes=(*plan.notes, warnings[plan.node])) if warnings.get(plan.node) else plan
+        for plan in plans
+    )
+
+
+def _may_have_redfish(node: str, inventory: Inventory) -> bool:
+    bmc = inventory.bmcs.get(node)
+    return bmc is not None and "redfish" in (bmc.driver, bmc.fallback)
+
+
+async def _is_on(node: str, site: Site) -> bool:
+    """Whether Secure Boot will be on in the next boot. False if the BMC does not say."""
+    try:
+        async with asyncio.timeout(TIMEOUT):
+            bios = await site.machines.controller(node).bios()
+    except (BmcError, TimeoutError):
+        return False
+    return same_value((bios.settings | bios.pending).get(SECURE_BOOT), "Enabled")
+
+
+def _warnings(order: Order, nodes: Sequence[str], inventory: Inventory) -> dict[str, str]:
+    """Return the warning for each of the nodes with Secure Boot, or "" if its installer is signed."""
+    turn_off = f"To turn it off, run plasmatui set-bios NODE --set {SECURE_BOOT}=Disabled"
+    unsigned = f"Secure Boot is on, and refuses iPXE and NixOS, which are not signed. {turn_off}"
+    if getattr(order, "image", ""):
+        return dict.fromkeys(nodes, f"Secure Boot is on, and refuses the image unless that is signed. {turn_off}")
+    key, store = inventory.pxe.secure_boot, Store(Path(inventory.pxe.assets))
+    if key is None:
+        return dict.fromkeys(nodes, unsigned)
+    try:
+        fingerprint, active = certificate_fingerprint(key), store.active()
+        signers = {each.name: each.manifest.signed_by for each in store.versions() if each.manifest is not None}
+    except StoreError as error:
+        return dict.fromkeys(nodes, f"Secure Boot is on, and it is not known whether the image is signed: {error}")
+
+    chosen = getattr(order, "netboot", "")
+
+    def warning(node: str) -> str:
+        if not chosen and (installer := inventory.installer_of(node)) is not None:
+            return f"Secure Boot is on, and plasmatui does not sign {installer.kernel}. Sign it with sbsign. {turn_off}"
+        name = chosen or published_name(inventory.nodes[node], inventory, store.root)
+        version = active.get(name, name)
+        if not active or signers.get(version) == fingerprint:  # without images, the server is another host
+            return ""
+        return (
+            f"Secure Boot is on, and the image {version or name} was not signed with pxe.secure_boot. Publish it again "
+            "with plasmatui images fetch or plasmatui images deploy"
+        )
+
+    return {node: warning(node) for node in nodes}
