@@ -99,18 +99,28 @@ async def redfish(host: str, port: int) -> RedfishService | None:
             async with (
                 asyncio.timeout(LIMIT),
                 httpx.AsyncClient(verify=context, trust_env=False, headers=_AS_IT_IS) as client,
-                client.stream("GET", f"{scheme}://{place}/redfish/v1/") as answer,
             ):
-                body = b""
-                async for part in answer.aiter_raw():
-                    body += part
-                    if len(body) > _LONGEST:
-                        break
+                body = await _root(client, f"{scheme}://{place}/redfish/v1")
         except (httpx.HTTPError, httpx.InvalidURL, OSError, ValueError):  # a timeout is an OSError
             continue
         if b"RedfishVersion" in body:
             return RedfishService(key, _object(body))
     return None
+
+
+async def _root(client: httpx.AsyncClient, url: str) -> bytes:
+    """Read the service root. PiKVM has it only without the last slash. No redirect is followed to where it points."""
+    body = b""
+    for end in ("/", ""):
+        async with client.stream("GET", url + end) as answer:
+            if answer.is_redirect:
+                continue
+            async for part in answer.aiter_raw():
+                body += part
+                if len(body) > _LONGEST:
+                    break
+        break
+    return body
 
 
 def _object(body: bytes) -> Mapping[str, object]:

@@ -116,9 +116,13 @@ def _owners(inventory: Inventory) -> dict[str, str]:
     for name, node in inventory.nodes.items():
         owners |= dict.fromkeys((node.provisioning_ip, node.production_ip), name)
     for name, bmc in inventory.bmcs.items():
-        owners[bmc.address if bmc.port is None else f"{bmc.address}:{bmc.port}"] = name
+        owners[_bmc_key(bmc.address, bmc.port, bmc.system)] = name
     owners.pop("", None)
     return owners
+
+
+def _bmc_key(address: str, port: int | None, system: str) -> str:
+    return address + (f":{port}" if port else "") + (f" system {system}" if system else "")
 
 
 def _free(machine: Machine, own: str, owners: dict[str, str], notes: Notes) -> Machine:
@@ -131,7 +135,7 @@ def _free(machine: Machine, own: str, owners: dict[str, str], notes: Notes) -> M
         return owner == own
 
     bmc = machine.bmc
-    if bmc and not free(f"{bmc.address}:{bmc.port}" if bmc.port else bmc.address):
+    if bmc and not free(_bmc_key(bmc.address, bmc.port, bmc.system)):
         bmc = None
     return replace(
         machine,

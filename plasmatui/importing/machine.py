@@ -31,6 +31,7 @@ class Bmc:
     tls: bool = True
     pin: str = ""
     old_tls: bool = False
+    quirks: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)

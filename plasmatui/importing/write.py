@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import re
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -60,14 +60,18 @@ class References:
         own: dict[str, Value] = {}
         files: dict[Path, str] = {}
         usual: Value = {"env": PASSWORD}
-        if directory is not None and login.password is not None:
+        if login.password == "":  # a file or variable that is empty would be taken for a mistake
+            usual = ""
+        elif directory is not None and login.password is not None:
             files[directory / "bmc"] = login.password
             usual = {"file": str(directory / "bmc")}
         for machine in machines:
             literal = machine.bmc.password.literal if machine.bmc and machine.bmc.address else None
             if literal is None or literal == login.password or literal in own:
                 continue
-            if directory is None:
+            if not literal:
+                own[literal] = ""
+            elif directory is None:
                 own[literal] = {"env": f"{PASSWORD}_{re.sub('[^A-Z0-9]', '_', machine.name.upper())}"}
             else:
                 path = directory / f"bmc-{machine.name}"
@@ -110,8 +114,10 @@ def inventory(
     *,
     firmware: str = "",
     more: Sequence[str] = (),
+    own: Mapping[str, Mapping[str, Value]] | None = None,
 ) -> str:
-    """Return a whole inventory. `firmware`: of all machines. `more`: lines that go before the nodes."""
+    """Return a whole inventory. `firmware`: of all machines. `more`: lines that go before the nodes. `own`: further
+    fields, by node."""
     login = Login.of(machines)
     references = references or References.of(machines, login)
     cluster: dict[str, Value] = {"name": "my-rack"}
@@ -130,7 +136,9 @@ def inventory(
         lines.append(f"bmc_defaults: {flow(defaults)}")
     lines += more
     lines.append("nodes:" if machines else "nodes: {}")
-    lines += [f"  {scalar(machine.name)}: {flow(fields(machine, login, references))}" for machine in machines]
+    for machine in machines:
+        entry = {**fields(machine, login, references), **(own or {}).get(machine.name, {})}
+        lines.append(f"  {scalar(machine.name)}: {flow(entry)}")
     return "\n".join(lines) + "\n"
 
 
@@ -182,4 +190,6 @@ def _bmc(bmc: Bmc, login: Login, references: References) -> Value:
         found["verify_tls"] = bmc.pin or False
     if bmc.old_tls:
         found["tls"] = "legacy"
+    if bmc.quirks:
+        found["quirks"] = list(bmc.quirks)
     return address if len(found) == 1 else found

@@ -52,7 +52,12 @@ OPEN_SESSION_LEVEL: Final = Quirk(
     "needs the privilege level in Open Session, because it makes its keys with that one",
     "FreeIPMI, workaround opensesspriv",
 )
-QUIRKS: Final = {quirk.name: quirk for quirk in (USB_CD, UEFI_DISK, NO_BOOT_MODE, OPEN_SESSION_LEVEL)}
+NO_BOOT_OVERRIDE: Final = Quirk(
+    "no-boot-override",
+    "accepts a boot device by Redfish, and neither sets nor reports it",
+    "PiKVM's kvmd, apps/kvmd/api/redfish/atx.py",
+)
+QUIRKS: Final = {quirk.name: quirk for quirk in (USB_CD, UEFI_DISK, NO_BOOT_MODE, OPEN_SESSION_LEVEL, NO_BOOT_OVERRIDE)}
 
 TEMPORARY_CODES: Final = {
     0xC0: "node busy (IPMI 2.0, table 5-2; ironic repeats on it)",

@@ -3,10 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-import re
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from ipaddress import IPv4Address, ip_address, ip_network
 from typing import Final
 
 from plasmatui.base.macs import parse_mac
@@ -26,18 +24,18 @@ from plasmatui.inventory.secrets import Secret
 from plasmatui.inventory.sections.bmcs import jump_host
 from plasmatui.model.bmc import FruField
 from plasmatui.model.command import CommandError
+from plasmatui.offline.places import MOST as MOST
+from plasmatui.offline.places import NetworkError as NetworkError
+from plasmatui.offline.places import Place, host_and_port
+from plasmatui.offline.places import addresses as addresses
 
-MOST: Final = 4096
-"""Most addresses of one search. At a rate that is safe for any network, more would take too long."""
 AT_ONCE: Final = 64
 PORTS: Final = {**DEFAULT_BMC_PORTS, "ssdp": 1900}
 REFUSALS: Final = 3
 MOST_SYSTEMS: Final = 64
-_RANGE: Final = re.compile(r"([0-9.]+)-([0-9.]+)")
-
-
-class NetworkError(ValueError):
-    """A network is not valid, or too large."""
+_PIKVM_ROOT: Final = ("RootService", "Root Service", "1.6.0")
+SUSHY, VIRTUAL_BMC, PIKVM = "Sushy Emulator", "VirtualBMC", "PiKVM"
+"""The makers that stand for these programs. Only sushy-emulator reports its own."""
 
 
 @dataclass(frozen=True)
@@ -73,54 +71,33 @@ class Found:
         return "redfish" if self.redfish else "ipmi"
 
     @property
+    def is_virtual(self) -> bool:
+        """Whether it is the BMC of a virtual machine."""
+        return self.maker in (SUSHY, VIRTUAL_BMC)
+
+    @property
+    def never_has_console(self) -> bool:
+        return self.is_virtual or self.maker == PIKVM
+
+    @property
+    def label(self) -> str:
+        """The address, with the port if that is not the driver's usual one."""
+        return host_and_port(self.address, None if self.port in (0, PORTS[self.driver]) else self.port)
+
+    @property
     def tls(self) -> bool | str:
         """The TLS setting, as in the inventory."""
         key = self.redfish.key if self.redfish else ""
         return "legacy" if key == "tls: legacy" else key != "tls: false"
 
 
-def addresses(networks: Sequence[str]) -> tuple[str, ...]:
-    """Return the addresses of networks (`10.0.10.0/24`), ranges (`10.0.10.50-90`) and single hosts, each once.
-
-    Raises:
-        NetworkError
-    """
-    found: dict[str, None] = {}
-    for written in networks:
-        for address in _of(written):
-            found[str(address)] = None
-            if len(found) > MOST:
-                raise NetworkError(f"{written}: a search takes up to {MOST} addresses; name a smaller network")
-    return tuple(found)
-
-
-def _of(written: str) -> Iterator[object]:
-    try:
-        if match := _RANGE.fullmatch(written):
-            first = IPv4Address(match[1])
-            tail = match[2].split(".")
-            last = IPv4Address(".".join([*match[1].split(".")[: 4 - len(tail)], *tail]))
-            if last < first:
-                raise NetworkError(f"{written}: the range ends before it begins")
-            return (IPv4Address(number) for number in range(int(first), int(last) + 1))
-        if "/" not in written:
-            return iter((ip_address(written),))
-        return iter(ip_network(written, strict=False).hosts())
-    except NetworkError:
-        raise
-    except ValueError:
-        raise NetworkError(
-            f"{written}: expected a network (10.0.10.0/24), a range (10.0.10.50-90) or an address"
-        ) from None
-
-
 async def search(
-    hosts: Sequence[str],
+    hosts: Sequence[str | Place],
     rate: float,
     heard: Callable[[int, Found | None], None],
     ports: Mapping[str, int] = PORTS,
 ) -> tuple[Found, ...]:
-    """Search each address for IPMI, Redfish and SSDP, without a login.
+    """Search each address for IPMI, Redfish and SSDP, without a login. Each BMC is returned once.
 
     Args:
         rate: addresses per second.
@@ -128,37 +105,51 @@ async def search(
     """
     loop = asyncio.get_running_loop()
     turns = asyncio.Semaphore(AT_ONCE)
-    found: dict[str, Found] = {}
+    places = [Place(host) if isinstance(host, str) else host for host in hosts]
+    found: dict[Place, Found] = {}
     done = 0
 
-    async def one(host: str) -> None:
+    async def one(place: Place) -> None:
         nonlocal done
         try:
-            at = ports["redfish"]
-            ipmi, redfish, named = await asyncio.gather(
-                protocols.ipmi(host, ports["ipmi"]),
-                protocols.redfish(host, at),
-                protocols.announced(host, ports["ssdp"]),
-            )
-            if redfish is None and named not in (None, at):
-                at = named
-                redfish = await protocols.redfish(host, at)
-            shown = await fetch(host, at) if redfish and redfish.key != "tls: false" else None
+            if answered := await _probe(place, ports):
+                found[place] = answered
         finally:
             turns.release()
         done += 1
-        if ipmi or redfish:
-            found[host] = _described(Found(host, ipmi, redfish, at if redfish else ports["ipmi"]))
-            found[host] = replace(found[host], pin=shown.fingerprint if shown and not shown.trusted else "")
-        heard(done, found.get(host))
+        heard(done, answered)
 
     begin = loop.time()
     async with asyncio.TaskGroup() as group:
-        for number, host in enumerate(hosts):
+        for number, place in enumerate(places):
             await asyncio.sleep(begin + number / rate - loop.time())
             await turns.acquire()
-            group.create_task(one(host), name=f"ask {host}")
-    return tuple(found[host] for host in hosts if host in found)
+            group.create_task(one(place), name=f"ask {place}")
+    in_order = [found[place] for place in places if place in found]
+    return tuple({(each.address, each.port, each.system): each for each in in_order}.values())
+
+
+async def _probe(place: Place, ports: Mapping[str, int]) -> Found | None:
+    """Ask one place. A port without a driver may be that of IPMI or of Redfish."""
+    host, at = place.host, place.port or ports["redfish"]
+    ipmi_port = ports["ipmi"] if place.driver == "redfish" else place.port or ports["ipmi"]
+    if place.driver == "ipmi":
+        return Found(host, True, None, ipmi_port) if await protocols.ipmi(host, ipmi_port) else None
+    ipmi, redfish, announced = await asyncio.gather(
+        protocols.ipmi(host, ipmi_port),
+        protocols.redfish(host, at),
+        protocols.announced(host, ports["ssdp"]) if place.port is None else asyncio.sleep(0, None),
+    )
+    if redfish is None and announced not in (None, at):
+        at = announced
+        redfish = await protocols.redfish(host, at)
+    if redfish is None or (place.needs_tls and redfish.key == "tls: false"):
+        return Found(host, True, None, ipmi_port) if ipmi and not place.driver else None
+    if not ipmi and ipmi_port != ports["ipmi"]:  # its console needs IPMI
+        ipmi = await protocols.ipmi(host, ports["ipmi"])
+    shown = await fetch(host, at) if redfish.key != "tls: false" else None
+    pin = shown.fingerprint if shown and not shown.trusted else ""
+    return replace(_described(Found(host, ipmi, redfish, at)), pin=pin, system=place.system)
 
 
 def _described(found: Found) -> Found:
@@ -173,10 +164,16 @@ def _described(found: Found) -> Found:
     serial = next((text(parts, name, key) for name in named for key in ("ServiceTag", "SerialNumber")), "")
     return Found(
         found.address, found.ipmi, found.redfish, found.port,
-        maker=text(root, "Vendor") or (named[0][:40] if len(named) == 1 else ""),
+        maker=PIKVM if _is_pikvm(root) else text(root, "Vendor") or (named[0][:40] if len(named) == 1 else ""),
         model=text(root, "Product"),
         serial=serial,
     )  # fmt: skip
+
+
+def _is_pikvm(root: Mapping[str, object]) -> bool:
+    """PiKVM names no maker. It is known by its bare root (kvmd, apps/kvmd/api/redfish/root.py)."""
+    bare = root.keys() <= {"@odata.id", "@odata.type", "Id", "Name", "RedfishVersion", "Systems", "Managers"}
+    return bare and (root.get("Id"), root.get("Name"), root.get("RedfishVersion")) == _PIKVM_ROOT
 
 
 async def certificates(
@@ -239,7 +236,7 @@ async def log_on(
             systems = error.ids[:MOST_SYSTEMS]
         except BmcError as error:
             refused += error.id == "bmc-auth"
-            told(f"{each.address} does not report its machine's data: {error}")
+            told(f"{each.label} does not report its machine's data: {error}")
             return [replace(each, refused=error.id == "bmc-auth")]
         finally:
             await controller.close()
@@ -272,7 +269,7 @@ def described(found: Found, fields: Sequence[FruField]) -> Found:
         maker=of_system("manufacturer", "board manufacturer") or found.maker,
         model=of_system("model", "product name", "board product name") or found.model,
         serial=of_system("serial number", "board serial number") or found.serial,
-        host=of_system("host name"),
+        host=of_system("host name") or (of_system("name") if of_system("manufacturer") == SUSHY else found.host),
         macs=tuple(dict.fromkeys(filter(None, cards))),
         pin=found.pin,
         system=found.system,

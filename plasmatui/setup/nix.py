@@ -16,7 +16,7 @@ from typing import Final
 
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.nix.flake import FEATURES
-from plasmatui.nix.tools import NIX_FOR_NIXPKGS, NIX_OLDEST, tool_path
+from plasmatui.nix.tools import HINTS, NIX_FOR_NIXPKGS, NIX_OLDEST, tool_path
 from plasmatui.paths import state_root
 from plasmatui.setup.host import output_of, version_in
 from plasmatui.setup.services import service_path, user_name
@@ -62,7 +62,7 @@ def plan_nix(inventory: Inventory) -> NixPlan | None:
     if inventory.tools not in ("", tools_directory()):
         return None
     path = os.pathsep.join((tools_directory(), tool_path(inventory), service_path()))
-    programs, packages, downloads = [], [], []
+    programs, packages, downloads = list[str](), list[str](), list[tuple[str, ...]]()
     if nix := shutil.which("nix", path=path):
         version = version_in((output_of(nix, "--version") or "").rpartition(")")[2])
     else:
@@ -75,7 +75,7 @@ def plan_nix(inventory: Inventory) -> NixPlan | None:
         downloads.append((nix, *FEATURES, "upgrade-nix", "--profile", str(profile())))
         nix = f"{tools_directory()}/nix"
     if packages or downloads:
-        programs.append("nix")
+        programs.append(f"nix {NIX_FOR_NIXPKGS} or newer")
     if not shutil.which("nixos-anywhere", path=path):
         programs.append("nixos-anywhere")
         downloads.append((nix, *FEATURES, "profile", "install", "--profile", str(profile()), "nixpkgs#nixos-anywhere"))
@@ -85,6 +85,11 @@ def plan_nix(inventory: Inventory) -> NixPlan | None:
     group = _nix_group()
     joins = os.geteuid() != 0 and (user_name() not in group.gr_mem if group else _PACKAGE in packages)
     return NixPlan(tuple(programs), tuple(packages), joins, tuple(downloads)) if programs else None
+
+
+def advice(program: str) -> str:
+    """Return what to do about a program for which there is no plan."""
+    return f"{program} is missing, and plasmatui cannot get it here; {HINTS[program]}"
 
 
 def with_nix_group(argv: tuple[str, ...]) -> tuple[str, ...]:

@@ -76,6 +76,7 @@ def test_three_commands_lead_to_the_installer_s_login(lab: JumpLab) -> None:
         "Names": "",
         "Firmware": "" if lab.setup.uefi else "bios",
         "Card that": "",
+        r"at first sight\?": "",
         r"Install them here\?": "n",
         r"as root\?": "",
     }

@@ -71,7 +71,7 @@ async def test_a_rack_of_three_kinds_is_found_switched_on_and_watched(tmp_path: 
             power = ", ".join(f"{verb}: [{program}, {verb}]" for verb in ("status", "on", "off"))
             file.write(f"  vm01: {{power: {{{power}}}, console: {{tcp: 127.0.0.1, port: {serial}}}}}\n")
         try:
-            everybody = "node-127-23-7-[1-2],node-127-23-9-1,vm01"
+            everybody = "node0000,node-127-23-7-[1-2],vm01"
             assert await plasmatui(inventory, "power", "status", "@all") == f"{everybody}: off\n"
             await plasmatui(inventory, "power", "on", "@all", "--yes")
             assert await plasmatui(inventory, "power", "status", "@all") == f"{everybody}: on\n"

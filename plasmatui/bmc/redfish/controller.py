@@ -28,7 +28,7 @@ from plasmatui.bmc.retries import attempt_timeout, relogin_pause
 from plasmatui.model.bios import Bios
 from plasmatui.model.bmc import BootDevice, Device, FruField, SelEntry, SensorReading
 from plasmatui.model.facts import Identity
-from plasmatui.model.quirks import USB_CD
+from plasmatui.model.quirks import NO_BOOT_OVERRIDE, USB_CD
 from plasmatui.model.words import Power, PowerAction
 from plasmatui.text import clean_line
 
@@ -145,6 +145,8 @@ class RedfishController:
 
     def _override(self, system: parse.System, pending: Answer | None) -> boots.Override:
         found = boots.override(system.boot, parse.part(pending.body, "Boot") if pending else {})
+        if NO_BOOT_OVERRIDE.applies(self.target.quirks):
+            return boots.Override(has_mode=False)
         return replace(found, usb_cd=USB_CD.applies(self.target.quirks, system.maker, system.model))
 
     async def _pending(self, system: parse.System) -> Answer | None:

@@ -332,7 +332,7 @@ class RedfishHttp:
         try:
             decoded = parse.decode(data)
         except (ValueError, RecursionError) as error:
-            if response.status_code >= 400 or method != "GET":  # the status is enough
+            if response.status_code >= 300 or method != "GET":  # the status is enough
                 return answer
             raise BmcError("rejected", f"{what}: the answer is no JSON that can be read ({error})") from error
         return Answer(response.status_code, parse.part(decoded), response.headers)

@@ -408,6 +408,7 @@ FIELDS: Final = {
     "System": (
         *_IDENTITY,
         ("UUID", ("UUID",)),
+        ("Name", ("Name",)),
         ("Host name", ("HostName",)),
         ("Firmware", ("BiosVersion",)),
         ("Processors", ("ProcessorSummary", "Count")),

@@ -2,71 +2,121 @@
 
 from __future__ import annotations
 
+import itertools
 import os
 import re
-from collections.abc import Sequence
-from dataclasses import dataclass, replace
-from ipaddress import ip_address
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+from typing import Final
 
 from plasmatui.cli.engine_link import run_async
 from plasmatui.cli.failure import FAILED, USAGE, Failure
 from plasmatui.cli.output import LiveLine, clean, note
+from plasmatui.cli.setup.domains import ask_domains, list_domains
 from plasmatui.cli.setup.questions import NONE, Answers, Questions
-from plasmatui.cli.site.discover import find_bmcs, machine_of, show_bmcs
+from plasmatui.cli.setup.rack import Rack, read_names
+from plasmatui.cli.site.discover import find_bmcs, host_name, machine_of, show_bmcs
+from plasmatui.importing.files import read_source
 from plasmatui.importing.forms import machines_of_files
 from plasmatui.importing.join import domain_of, join
 from plasmatui.importing.machine import Machine, Notes, UnreadableError
 from plasmatui.importing.tools.nixfiles import flake_at
 from plasmatui.importing.write import PASSWORD
 from plasmatui.inventory import values
-from plasmatui.inventory.ranges import expand, fold
+from plasmatui.inventory.ranges import fold
 from plasmatui.inventory.secrets import Secret, SecretError, reference
-from plasmatui.offline.discovery import PORTS, Found, addresses, log_on
+from plasmatui.offline.discovery import PORTS, Found, log_on
+from plasmatui.offline.places import MOST, NetworkError, Place, first_public, read_places
+from plasmatui.setup.virtual import is_libvirt_uri
 
-
-@dataclass(frozen=True)
-class Rack:
-    """The user's machines, each BMC with its login. `imported`: they come from a list or a flake."""
-
-    machines: Sequence[Machine]
-    domain: str = ""
-    imported: bool = False
+_ADDRESS: Final = re.compile(r"[\w+]+://[^\s,;]+|[\w\[:][\w.:/\[\]-]*[\w\]]")
+"""A line that is meant to be one address. Lists for `import` have several words in some line, or a key's colon."""
 
 
 def ask_machines(answers: Answers, questions: Questions) -> Rack:
-    def locate(text: str) -> Rack | tuple[Found, ...]:
+    def locate(text: str) -> Callable[[], Rack]:
+        """Look for the machines. What is asked about them afterwards must not repeat this question."""
         if text == NONE:
-            return ()
-        if os.path.lexists(path := os.path.expanduser(text)) or flake_at(path):
-            return _import(path)
-        return _search(text, answers)
+            return lambda: _without_bmcs(answers, questions)
+        if is_libvirt_uri(text):
+            return partial(ask_domains, text, list_domains(text), answers, questions)
+        if not (os.path.lexists(path := os.path.expanduser(text)) or flake_at(path)):
+            places = _places(text.replace(",", " ").split(), answers, "; and there is no such file")
+        elif not (places := _listed_places(path, answers)):
+            return partial(_with_logins, _import(path), answers, questions)
+        return partial(_with_bmcs, _search(places, text, answers), answers, questions)
 
     if questions.interactive and answers.machines is None:
-        note("Name your machines by the addresses of their BMCs: 10.0.10.51-54, or 10.0.10.0/24.")
-        note(f"Or name a file that lists them, or a flake. If they have no BMC, answer {NONE}.")
-    located = questions.ask("BMC addresses", "--machines", answers.machines, locate)
-    if isinstance(located, Rack):
-        return replace(located, machines=_with_login(located.machines, answers, questions))
-    if not located:
-        return Rack([Machine(name, "") for name in questions.ask("Names", "--names", answers.names, _names, "node01")])
+        note("Name your machines by the addresses of their BMCs: 10.0.10.51-54, 10.0.10.0/24, HOST:PORT or a URL.")
+        note(f"Or name a file that lists them, a flake, or libvirt's qemu:///system. Without BMCs, answer {NONE}.")
+    return questions.ask("BMC addresses", "--machines", answers.machines, locate)()
+
+
+def _without_bmcs(answers: Answers, questions: Questions) -> Rack:
+    names = questions.ask("Names", "--names", answers.names, read_names, "node01")
+    return Rack([Machine(name, "") for name in names], without_console=tuple(names))
+
+
+def _with_logins(rack: Rack, answers: Answers, questions: Questions) -> Rack:
+    without_console = tuple(machine.name for machine in rack.machines if not machine.bmc)
+    return replace(rack, machines=_with_login(rack.machines, answers, questions), without_console=without_console)
+
+
+def _with_bmcs(located: Sequence[Found], answers: Answers, questions: Questions) -> Rack:
     found, user, password = _log_in(located, answers, questions)
     show_bmcs(found)
-    names = questions.ask("Names", "--names", answers.names, lambda text: _names(text, len(found)), _usual_names(found))
-    machines = (replace(machine_of(each, user), name=name) for each, name in zip(found, names, strict=True))
-    return Rack([_logged_in(machine, user, password) for machine in machines])
+    names = questions.ask("Names", "--names", answers.names, partial(read_names, count=len(found)), _usual_names(found))
+    named = dict(zip(names, found, strict=True))
+    return Rack(
+        [_logged_in(replace(machine_of(each, user), name=name), user, password) for name, each in named.items()],
+        own={name: {"console": "none"} for name, each in named.items() if each.never_has_console},
+        # Redfish has no console of its own.
+        without_console=tuple(name for name, each in named.items() if each.never_has_console or not each.ipmi),
+    )
 
 
-def _search(text: str, answers: Answers) -> tuple[Found, ...]:
+def _places(words: Sequence[str], answers: Answers, otherwise: str = "") -> tuple[Place, ...]:
     try:
-        hosts = addresses(text.replace(",", " ").split())
-    except ValueError as error:
-        raise ValueError(f"{error}; and there is no such file") from None
-    if not answers.public and (outside := next((host for host in hosts if ip_address(host).is_global), "")):
+        outside = first_public(places := read_places(words))
+    except NetworkError as error:
+        raise ValueError(f"{error}{otherwise}") from None
+    if not places:
+        raise ValueError(f"expected addresses, a file, or {NONE}")
+    if outside and not answers.public:
         raise ValueError(f"{outside} is an address of the internet; add --public if the network is yours")
+    return places
+
+
+def _listed_places(path: str, answers: Answers) -> tuple[Place, ...]:
+    """Return the places of a plain file with one address, range or URL a line, and () for any other file."""
+    try:
+        text = read_source(Path(path)).text
+    except UnreadableError:
+        return ()
+    lines = {number: word for number, line in enumerate(text.splitlines(), 1) if (word := line.split("#")[0].strip())}
+    if not lines or not all(map(_ADDRESS.fullmatch, lines.values())):
+        return ()
+    for number, word in itertools.islice(lines.items(), MOST):
+        try:
+            read_places((word,))
+        except NetworkError as error:
+            raise ValueError(f"{path}:{number}: {error}") from None
+    return _places(list(lines.values()), answers)
+
+
+def _search(places: Sequence[Place], text: str, answers: Answers) -> tuple[Found, ...]:
     ports = PORTS | {"ipmi": answers.ipmi_port or PORTS["ipmi"], "redfish": answers.redfish_port or PORTS["redfish"]}
-    if not (found := run_async(find_bmcs(hosts, ports))):
-        raise ValueError(f"no BMC answers at {text}: this host must reach UDP port 623 (IPMI) or TCP 443 (Redfish)")
+    if not (found := run_async(find_bmcs(places, ports))):
+        where = f"UDP port {ports['ipmi']} (IPMI) or TCP {ports['redfish']} (Redfish); write another as HOST:PORT"
+        if all(place.port for place in places):
+            where = "that port, and an https:// address must have TLS"
+        raise ValueError(f"no BMC answers at {text}: this host must reach {where}")
     note(f"found {len(found)} {'BMC' if len(found) == 1 else 'BMCs'}")
+    answered = {(each.address, port) for each in found for port in (None, each.port)}
+    if silent := [str(place) for place in places if place.named and (place.host, place.port) not in answered]:
+        note(clean(f"warning: these do not answer, and are left out: {', '.join(silent)}"))
     return found
 
 
@@ -95,7 +145,7 @@ def _log_in(found: Sequence[Found], answers: Answers, questions: Questions) -> t
             described = run_async(log_on(found, user, password, lambda _: None))
         finally:
             line.clear()
-        if not (refused := [each.address for each in described if each.refused]):
+        if not (refused := [each.label for each in described if each.refused]):
             return described, user, password
         message = clean(f"the login of {user} is refused by {', '.join(refused)}")
         if not questions.interactive:
@@ -116,10 +166,14 @@ def _user(answers: Answers, questions: Questions) -> str:
 
 
 def _password(answers: Answers, questions: Questions) -> Secret:
+    if answers.password == NONE:
+        return Secret(literal="")
     try:
         source = Secret(env=PASSWORD) if answers.password is None and PASSWORD in os.environ else None
         source = source or reference(answers.password or "")
-        return Secret(literal=source.reveal() if source.given else questions.secret("BMC password", "--password"))
+        if source.given:
+            return Secret(literal=source.reveal())
+        return Secret(literal=questions.secret("BMC password", "--password", may_be_empty=True))
     except (ValueError, SecretError) as error:
         raise Failure(USAGE, f"--password: {error}") from None
 
@@ -141,22 +195,8 @@ def _logged_in(machine: Machine, user: str, password: Secret) -> Machine:
 
 def _usual_names(found: Sequence[Found]) -> str:
     """Return the host names that the BMCs report, if each has its own."""
-    hosts = [each.host.partition(".")[0].lower() for each in found]
+    hosts = [host_name(each) for each in found]
     if len(set(hosts)) == len(hosts) and all(values.NAME.fullmatch(host) and host != "localhost" for host in hosts):
         return ",".join(hosts)
     width = max(2, len(str(len(found))))
     return fold(f"node{number:0{width}}" for number in range(1, len(found) + 1))
-
-
-def _names(text: str, count: int = 0) -> list[str]:
-    """Return the names of a list of patterns. `count` 0: any number will do."""
-    names = [name for pattern in re.findall(r"(?:\[[^]]*\]|[^,\s])+", text) for name in expand(pattern)]
-    count = count or len(names) or 1
-    if len(names) != count or len({name.lower() for name in names}) != count:
-        raise ValueError(f"found {len(set(names))} different names, expected {count}: one for each machine")
-    for name in names:
-        try:
-            values.host_name(name)
-        except ValueError as error:
-            raise ValueError(f"found {name[:80]!a}, expected {error}") from None
-    return names

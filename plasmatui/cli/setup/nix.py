@@ -10,11 +10,10 @@ from plasmatui.cli.output import clean, note
 from plasmatui.cli.setup.questions import Answers, Questions
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.loader import load
-from plasmatui.nix.tools import HINTS, NIX_FOR_NIXPKGS
 from plasmatui.paths import make_private
 from plasmatui.setup.files import Files
 from plasmatui.setup.missing import find_missing
-from plasmatui.setup.nix import NixPlan, plan_nix, profile, tools_directory, with_nix_group
+from plasmatui.setup.nix import NixPlan, advice, plan_nix, profile, tools_directory, with_nix_group
 
 
 def offer_nix(inventory: Inventory, answers: Answers, questions: Questions) -> NixPlan | None:
@@ -25,8 +24,7 @@ def offer_nix(inventory: Inventory, answers: Answers, questions: Questions) -> N
     plan = plan_nix(inventory)
     if plan is None or answers.nix:
         return plan
-    programs = " and ".join(f"nix {NIX_FOR_NIXPKGS} or newer" if name == "nix" else name for name in plan.programs)
-    note(f"To install NixOS on a machine, this host needs {programs}. Machines boot without them.")
+    note(f"To install NixOS on a machine, this host needs {' and '.join(plan.programs)}. Machines boot without them.")
     return plan if questions.confirm("Install them here?", default=True) else None
 
 
@@ -39,7 +37,7 @@ def finish_nix(plan: NixPlan | None, files: Files, answers: Answers) -> bool:
     if not complete:
         note("Machines can boot, but NixOS cannot be installed yet. To try again: plasmatui setup --nix")
     elif answers.nix and (missing := find_missing(load(files.inventory)).programs):
-        note("\n".join(f"{name} is missing, and plasmatui cannot get it here; {HINTS[name]}" for name in missing))
+        note("\n".join(map(advice, missing)))
         return False
     return complete
 

@@ -16,7 +16,7 @@ from plasmatui.text import clean_text
 T = TypeVar("T")
 
 NONE = "none"
-"""The answer for no BMCs, or no installer."""
+"""The answer for no BMCs, no password, or no installer."""
 
 
 @dataclass(frozen=True)
@@ -36,6 +36,7 @@ class Answers:
     redfish_port: int | None = None
     no_services: bool = False
     nix: bool | None = None
+    trust_installers: bool | None = None
 
 
 class Questions:
@@ -62,10 +63,10 @@ class Questions:
             except ValueError as error:
                 note(clean_text(f"  {error}"))
 
-    def secret(self, question: str, option: str) -> str:
+    def secret(self, question: str, option: str, *, may_be_empty: bool = False) -> str:
         if not self.interactive:
             raise Failure(USAGE, f"{option} is missing: {question}", "plasmatui help setup")
-        return str(click.prompt(question, hide_input=True, err=True))
+        return str(click.prompt(question, "" if may_be_empty else None, hide_input=True, show_default=False, err=True))
 
     def pause(self) -> None:
         """Let a person read what was printed, before the screen hides it."""

@@ -19,10 +19,18 @@ _yes = click.option("-y", "--yes", is_flag=True, help="Ask nothing: take the usu
 
 
 @click.group(invoke_without_command=True, subcommand_metavar="[COMMAND] [ARGS]...")
-@click.option("--machines", metavar="WHERE", help="BMC addresses (10.0.10.51-54), a list's file, a flake, or none.")
+@click.option(
+    "--machines",
+    metavar="WHERE",
+    help="BMCs (10.0.10.51-54, HOST:PORT, URL), a list's file, a flake, libvirt's URI (qemu:///system), or none.",
+)
 @click.option("--user", metavar="NAME", help="User on the BMCs.")
-@click.option("--password", metavar="SOURCE", help="Where its password is: env:NAME or file:PATH.")
-@click.option("--names", metavar="NAMES", help="Names of the machines in the order of their BMCs: node[01-04].")
+@click.option("--password", metavar="SOURCE", help="Where its password is: env:NAME or file:PATH; or none.")
+@click.option(
+    "--names",
+    metavar="NAMES",
+    help="Names of the machines in the order of their BMCs (node[01-04]), or which of libvirt's to take.",
+)
 @click.option("--firmware", type=click.Choice(("uefi", "bios")), help="How the machines boot, which IPMI cannot tell.")
 @click.option("--interface", metavar="CARD", help="This host's card in the network that the machines boot from.")
 @click.option("--proxy/--no-proxy", default=None, help="Whether another server gives out addresses; default: probe.")
@@ -30,6 +38,11 @@ _yes = click.option("-y", "--yes", is_flag=True, help="Ask nothing: take the usu
 @click.option("--public", is_flag=True, help="Allow public BMC addresses: the network is yours.")
 @click.option("--ipmi-port", type=_PORT, metavar="PORT", help="Where IPMI answers, if not at 623.")
 @click.option("--redfish-port", type=_PORT, metavar="PORT", help="The same for Redfish and 443.")
+@click.option(
+    "--trust-installers/--no-trust-installers",
+    default=None,
+    help="Whether to trust an installer's host key at first sight; default: ask a person if a machine has no console.",
+)
 @click.option("--nix/--no-nix", default=None, help="Whether to install nix and nixos-anywhere; default: ask a person.")
 @click.option("--no-services", is_flag=True, help="Install no systemd units: you run `plasmatui serve` yourself.")
 @click.option("--no-screen", is_flag=True, help="Do not open the screen at the end.")

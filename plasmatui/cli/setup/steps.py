@@ -8,6 +8,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from ipaddress import ip_address
 from pathlib import Path
+from typing import Final
 
 from plasmatui.base.cards import Card, cards
 from plasmatui.certs.sshkeys import KeyFileError, default_keys
@@ -16,13 +17,16 @@ from plasmatui.cli.images.fetch import fetch_images
 from plasmatui.cli.inventories import refuse_wrong_inventory
 from plasmatui.cli.output import clean, note, table
 from plasmatui.cli.settings import NoInventoryError, Settings
-from plasmatui.cli.setup.machines import Rack, ask_machines
+from plasmatui.cli.setup.machines import ask_machines
 from plasmatui.cli.setup.nix import finish_nix, offer_nix
 from plasmatui.cli.setup.questions import NONE, Answers, Questions
+from plasmatui.cli.setup.rack import Rack
 from plasmatui.cli.setup.services import DeclinedError, start_services
 from plasmatui.importing import write
 from plasmatui.inventory.inventory import BUILTIN, Inventory, Pxe
+from plasmatui.inventory.ranges import fold
 from plasmatui.inventory.secrets import secrets_in
+from plasmatui.inventory.sections.consoles import NO_CONSOLE
 from plasmatui.inventory.text.edit import EditError, Value
 from plasmatui.paths import UnsafeDirectoryError, is_there
 from plasmatui.pxe.images.repair import repair_installers
@@ -31,6 +35,8 @@ from plasmatui.setup.files import Files, check, setting_lines
 from plasmatui.setup.host import free_port
 from plasmatui.setup.missing import find_missing, usable_images
 from plasmatui.setup.services import ServiceError
+
+_ACCEPT_NEW: Final = "accept-new"
 
 
 def set_up(settings: Settings, answers: Answers, questions: Questions) -> tuple[Settings, bool]:
@@ -84,12 +90,15 @@ def _create_inventory(files: Files, answers: Answers, questions: Questions) -> N
     rack = ask_machines(answers, questions)
     firmware = _ask_firmware(rack, answers, questions)
     bmcs = [machine.bmc.address for machine in rack.machines if machine.bmc]
-    settings = {"pxe": _ask_network(bmcs, answers, questions)}
-    if own_key := not (rack.imported and default_keys()):  # running systems know only the user's keys
-        settings["ssh"] = {"key": str(files.key)}
+    settings = {"pxe": _ask_network(bmcs, answers, questions, rack.card)}
+    own_key = not (rack.imported and default_keys())  # running systems know only the user's keys
+    ssh: dict[str, Value] = {"key": str(files.key)} if own_key else {}
+    if ssh := ssh | _ask_trust(rack.without_console, answers, questions):
+        settings["ssh"] = ssh
     references = write.References.of(rack.machines, write.Login.of(rack.machines), files.passwords)
+    more = (*rack.lines, *setting_lines(settings))
     text = write.inventory(
-        rack.machines, rack.domain, "plasmatui setup", references, firmware=firmware, more=setting_lines(settings)
+        rack.machines, rack.domain, "plasmatui setup", references, firmware=firmware, more=more, own=rack.own
     )
     check(files.inventory, text)
     files.record.servers = True
@@ -119,12 +128,38 @@ def _extend_inventory(files: Files, answers: Answers, questions: Questions) -> N
     if not pxe.builtin:
         settings["pxe"] = _ask_network([bmc.address for bmc in inventory.bmcs.values()], answers, questions)
         files.record.servers = True
-    if not files.has_setting("ssh") and not default_keys():
-        settings["ssh"] = {"key": str(files.key)}
-        files.create_key()
+    if not files.has_setting("ssh"):
+        # Only the first set-up asks, since nothing records a no.
+        ssh = _ask_trust(() if pxe.builtin else _without_console(inventory), answers, questions)
+        if not default_keys():
+            ssh["key"] = str(files.key)
+            files.create_key()
+        if ssh:
+            settings["ssh"] = ssh
+    elif answers.trust_installers not in (None, inventory.ssh.host_keys == _ACCEPT_NEW):
+        raise Failure(USAGE, "the inventory has another ssh.host_keys; nothing was changed", "edit it")
     if settings:
         files.add_settings(settings)
         note("\n".join(clean(f"added {line}") for line in setting_lines(settings)))
+
+
+def _without_console(inventory: Inventory) -> list[str]:
+    return [
+        name
+        for name in inventory.nodes
+        if (console.kind == NO_CONSOLE if (console := inventory.consoles.get(name)) else name not in inventory.bmcs)
+    ]
+
+
+def _ask_trust(without_console: Sequence[str], answers: Answers, questions: Questions) -> dict[str, Value]:
+    """Return the settings of `ssh` for installers whose host key no console can show. `--yes` does not trust them."""
+    trust = answers.trust_installers
+    if trust is None and without_console and questions.interactive:
+        note(clean(f"No console can show the SSH host key of the installer on {fold(without_console)}."))
+        note("Each boot then asks you to compare that key. Or plasmatui trusts the first key that answers, for all")
+        note("installers. Any device in the machines' network could then pose as one, and get a node's secrets.")
+        trust = questions.confirm("Trust installers at first sight?", default=False)
+    return {"host_keys": _ACCEPT_NEW} if trust else {}
 
 
 def _ask_firmware(rack: Rack, answers: Answers, questions: Questions) -> str:
@@ -138,8 +173,9 @@ def _ask_firmware(rack: Rack, answers: Answers, questions: Questions) -> str:
     return questions.ask("Firmware of the machines, uefi or bios", "--firmware", answers.firmware, parse, "uefi")
 
 
-def _ask_network(bmcs: Sequence[str], answers: Answers, questions: Questions) -> Value:
-    """Return the inventory's `pxe`. Of several cards, one is suggested to a person, and none is chosen for a script."""
+def _ask_network(bmcs: Sequence[str], answers: Answers, questions: Questions, sure: str = "") -> Value:
+    """Return the inventory's `pxe`. `sure`: the card that the machines are known to be plugged into. Otherwise one of
+    several cards is suggested to a person, and none is chosen for a script."""
     known = {card.name: card for card in cards()}
     if not known:
         raise Failure(FAILED, "no network card of this host has an IPv4 address", "give the machines' card one")
@@ -153,6 +189,11 @@ def _ask_network(bmcs: Sequence[str], answers: Answers, questions: Questions) ->
         note(table(("CARD", "ADDRESS", ""), ((c.name, str(c.address), _remarks(c, bmcs)) for c in known.values())))
     likely = [card.name for card in known.values() if card.carrier and not _has_bmcs(card, bmcs)]
     usual = next(iter(known)) if len(known) == 1 else likely[0] if len(likely) == 1 and questions.interactive else None
+    if sure in known:
+        usual = sure
+    elif sure and answers.interface is None:
+        note(clean(f"The machines are plugged into {sure}, which has no address here. Is their network started?"))
+        usual = None
     name = questions.ask("Card that the machines boot from", "--interface", answers.interface, parse, usual)
     pxe: dict[str, Value] = {"dhcp": BUILTIN, "interface": name}
     if (port := free_port(Pxe.http_port, name)) != Pxe.http_port:

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import re
+from collections import Counter, defaultdict
 from collections.abc import Sequence
-from ipaddress import ip_address
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -17,8 +18,10 @@ from plasmatui.cli.settings import Settings
 from plasmatui.cli.site.imports import put_into
 
 if TYPE_CHECKING:
-    from plasmatui.importing.machine import Machine
+    from plasmatui.importing.machine import Bmc, Machine
+    from plasmatui.inventory.inventory import BmcEntry
     from plasmatui.offline.discovery import Found
+    from plasmatui.offline.places import Place
 
 RATE = 50
 
@@ -49,23 +52,25 @@ def discover(
 ) -> int:  # fmt: skip
     """Find the BMCs of a network, and print an inventory.
 
-    NETWORK is a network that you are responsible for (10.0.10.0/24), a range (10.0.10.50-90) or an address. Each
-    address is probed for IPMI, Redfish and SSDP, without a login.
+    NETWORK is a network that you are responsible for (10.0.10.0/24), a range (10.0.10.50-90) or one BMC: HOST,
+    HOST:PORT or a URL. Each address is probed for IPMI, Redfish and SSDP, without a login.
     """
     from plasmatui.importing.machine import Notes
     from plasmatui.importing.write import PASSWORD, inventory
     from plasmatui.inventory.secrets import Secret
-    from plasmatui.offline.discovery import PORTS, NetworkError, addresses, log_on
+    from plasmatui.offline.discovery import PORTS, log_on
+    from plasmatui.offline.places import NetworkError, first_public, read_places
 
     if write_it:
         if into is None:
             raise click.UsageError("--write belongs to --into")
         require_writable(settings)
     try:
-        hosts = addresses(networks)
+        hosts = read_places(networks)
+        outside = first_public(hosts)
     except NetworkError as error:
         raise Failure(USAGE, str(error)) from None
-    if not public and (outside := next((host for host in hosts if ip_address(host).is_global), "")):
+    if outside and not public:
         raise Failure(USAGE, f"{outside} is an address of the internet", "add --public if the network is yours")
     ports = PORTS | {"ipmi": ipmi_port or PORTS["ipmi"], "redfish": redfish_port or PORTS["redfish"]}
     found = run_async(find_bmcs(hosts, ports, rate))
@@ -76,14 +81,14 @@ def discover(
     show_bmcs(found)
     machines = [machine_of(each, user or "") for each in found]
     if into is None:
-        verbatim(inventory(machines, "", f"a search in {' '.join(networks)}").rstrip("\n"))
+        verbatim(inventory(_named_apart(machines), "", f"a search in {' '.join(networks)}").rstrip("\n"))
     else:
         put_into(into, _unknown(machines, into), Notes(), write_it=write_it)
     return DONE
 
 
-async def find_bmcs(hosts: tuple[str, ...], ports: dict[str, int], rate: int = RATE) -> tuple[Found, ...]:
-    """Search the addresses, and show the progress."""
+async def find_bmcs(hosts: Sequence[str | Place], ports: dict[str, int], rate: int = RATE) -> tuple[Found, ...]:
+    """Search the addresses, and show the progress. BMCs of this host's VirtualBMC get the names of their domains."""
     from plasmatui.offline.discovery import search
 
     line = LiveLine()
@@ -95,32 +100,63 @@ async def find_bmcs(hosts: tuple[str, ...], ports: dict[str, int], rate: int = R
         line.show(f"asked {done} of {len(hosts)} addresses, {count} BMCs")
 
     try:
-        return await search(hosts, rate, heard, ports)
+        found = await search(hosts, rate, heard, ports)
     finally:
         line.clear()
+    return _with_virtual_bmc(found)
+
+
+def _with_virtual_bmc(found: tuple[Found, ...]) -> tuple[Found, ...]:
+    from plasmatui.base.cards import cards
+    from plasmatui.offline.discovery import VIRTUAL_BMC
+    from plasmatui.setup.virtual import virtual_bmc_names
+
+    own = {"localhost", "127.0.0.1", "::1", *(str(card.address.ip) for card in cards())}
+    local = [each for each in found if each.driver == "ipmi" and each.address in own]
+    names = virtual_bmc_names() if local else {}
+    return tuple(
+        replace(each, maker=VIRTUAL_BMC, host=names[each.port]) if each in local and each.port in names else each
+        for each in found
+    )
 
 
 def show_bmcs(found: Sequence[Found]) -> None:
     """Print a table of the BMCs, and what is not secure about them."""
-    note(table(("BMC", "ANSWERS", "MAKER", "MODEL", "SERIAL"), (_row(each) for each in found)))
+    note(table(("BMC", "ANSWERS", "MAKER", "MODEL", "SERIAL", "NAME"), (_row(each) for each in found)))
     if pinned := sum(bool(each.pin) for each in found):
         note(f"{pinned} certificates are pinned as they were shown now, since no CA of this host vouches for them")
-    if plain := [each.address for each in found if each.redfish and each.tls is False]:
+    if plain := dict.fromkeys(each.label for each in found if each.redfish and each.tls is False):
         note(f"without TLS, so that the password is sent unencrypted: {', '.join(plain)}")
 
 
 def _row(found: Found) -> tuple[str, ...]:
     answers = ("IPMI" if found.ipmi else "", "Redfish" if found.redfish else "")
-    return found.address, " ".join(filter(None, answers)), found.maker, found.model, found.serial
+    return (
+        found.label,
+        " ".join(filter(None, answers)),
+        found.maker,
+        found.model,
+        found.serial,
+        found.host or found.system,
+    )
+
+
+def host_name(found: Found) -> str:
+    """Return the name that a BMC reports for its machine. That of a virtual machine need not be a host name yet."""
+    from plasmatui.importing.values import host
+
+    return (host(found.host) if found.is_virtual else found.host.partition(".")[0]).lower()
 
 
 def machine_of(found: Found, user: str) -> Machine:
     """Return the node of a BMC. If its name is unknown, derive a unique one from its address."""
     from plasmatui.importing.machine import Bmc, Machine
+    from plasmatui.model.quirks import NO_BOOT_OVERRIDE
+    from plasmatui.offline.discovery import PIKVM
 
-    host = found.host.partition(".")[0].lower()
+    host = host_name(found)
     derived = re.sub("[^a-z0-9]+", "-", f"node-{found.address}-{found.system}".lower())[:63].rstrip("-")
-    name = host if re.fullmatch(r"[a-z][a-z0-9-]{0,62}", host) else derived
+    name = host if re.fullmatch(r"[a-z][a-z0-9-]{0,62}", host) and host != "localhost" else derived
     bmc = Bmc(
         found.address,
         found.driver,
@@ -130,8 +166,9 @@ def machine_of(found: Found, user: str) -> Machine:
         pin=found.pin,
         system=found.system,
         old_tls=found.tls == "legacy",
+        quirks=(NO_BOOT_OVERRIDE.name,) if found.maker == PIKVM else (),
     )
-    return Machine(name, found.address, found.macs, bmc=bmc)
+    return Machine(name, found.label, found.macs, bmc=bmc)
 
 
 def _unknown(machines: list[Machine], into: Path) -> list[Machine]:
@@ -140,10 +177,40 @@ def _unknown(machines: list[Machine], into: Path) -> list[Machine]:
     from plasmatui.inventory.loader import load
 
     try:
-        known = {entry.address: node for node, entry in load(into).bmcs.items()}
+        known = load(into).bmcs
     except InventoryError:
         return machines  # reported where it is inserted
+    at_address = defaultdict(list)
+    for node, entry in known.items():
+        at_address[entry.address].append(node)
+    unknown = []
     for machine in machines:
-        if node := known.get(machine.place):
-            note(f"{machine.place} is {node}'s")
-    return [machine for machine in machines if machine.place not in known]
+        bmc = machine.bmc
+        assert bmc is not None
+        if owner := next((node for node in at_address[bmc.address] if _is_same(bmc, known[node])), ""):
+            note(f"{machine.place} is {owner}'s")
+        else:
+            unknown.append(machine)
+    addresses = {machine.bmc.address for machine in unknown if machine.bmc}
+    return _named_apart(unknown, [node for address in addresses for node in at_address[address]])
+
+
+def _named_apart(machines: list[Machine], taken: Sequence[str] = ()) -> list[Machine]:
+    """Add the BMC's port to a name that is not unique, as happens with several BMCs at one address."""
+    counts = Counter((*taken, *(machine.name for machine in machines)))
+    return [
+        replace(machine, name=f"{machine.name[:57]}-{machine.bmc.port}")
+        if machine.bmc and counts[machine.name] > 1
+        else machine
+        for machine in machines
+    ]
+
+
+def _is_same(found: Bmc, entry: BmcEntry) -> bool:
+    """Whether two BMCs at one address are the same. One BMC may answer by both drivers, each at a port of its own."""
+    from plasmatui.inventory.catalogue import DEFAULT_BMC_PORTS
+
+    if found.system and entry.system and found.system != entry.system:
+        return False
+    usual = DEFAULT_BMC_PORTS[entry.driver]
+    return (found.driver == "redfish") != (entry.driver == "redfish") or found.port == (entry.port or usual)

@@ -31,6 +31,7 @@ class Host:
         self.status = Status(Mode.PROXY, routers=("192.0.2.1",), ready=True)
         self.logins: list[str] = []
         self.output = ""
+        self.bmcs, self.password = BMCS, PASSWORD
         self.taken_ports: set[int] = set()
         self._patch, self._capfd = patch, capfd
 
@@ -76,11 +77,11 @@ def host(tmp_path, monkeypatch, capfd):
     host.program("dnsmasq", "echo Dnsmasq version 2.91  Copyright 2000-2025 Simon Kelley")
 
     async def search(hosts, *_):
-        return tuple(each for each in BMCS if each.address in hosts)
+        return tuple(each for each in host.bmcs if each.address in {place.host for place in hosts})
 
     async def log_on(found, user, password, _):
         host.logins.append(user)
-        return tuple(Found(**vars(each) | {"refused": password.reveal() != PASSWORD}) for each in found)
+        return tuple(Found(**vars(each) | {"refused": password.reveal() != host.password}) for each in found)
 
     monkeypatch.chdir(tmp_path / "home")
     monkeypatch.setenv("HOME", str(tmp_path / "home"))

@@ -1,0 +1,94 @@
+"""The question of `plasmatui setup` about libvirt's domains: which of them become nodes."""
+
+from __future__ import annotations
+
+import shlex
+from collections import Counter
+from collections.abc import Iterator, Sequence
+
+from plasmatui.cli.output import LiveLine, clean, note, table
+from plasmatui.cli.setup.questions import Answers, Questions
+from plasmatui.cli.setup.rack import Rack, read_names
+from plasmatui.importing.machine import Machine
+from plasmatui.importing.values import host
+from plasmatui.inventory.text.splice import Value, flow
+from plasmatui.setup import virtual
+from plasmatui.setup.virtual import Domain
+
+
+def list_domains(uri: str) -> list[Domain]:
+    """Raises ValueError."""
+    line, domains = LiveLine(), list[Domain]()
+    try:
+        line.show("asking libvirt")
+        for domain in virtual.read_domains(uri):
+            domains.append(domain)
+            line.show(f"asking libvirt: {len(domains)} virtual machines")
+    finally:
+        line.clear()
+    if not domains:
+        raise ValueError(f"{uri} has no virtual machine; docs/virtual-machines.md shows how to create one")
+    return domains
+
+
+def ask_domains(uri: str, domains: Sequence[Domain], answers: Answers, questions: Questions) -> Rack:
+    """Nothing is chosen for the user, unless there is only one domain: others may be in use for something else."""
+    by_name = dict(sorted(zip(_node_names(domains), domains, strict=True), key=lambda pair: pair[0]))
+
+    def parse(text: str) -> dict[str, Domain]:
+        names = read_names(text)
+        if unknown := [name for name in names if name not in by_name]:
+            raise ValueError(f"libvirt has no {unknown[0]}; expected some of {', '.join(by_name)}")
+        return {name: by_name[name] for name in names}
+
+    rows = ((name, each.name, ", ".join(each.macs), each.bridge) for name, each in by_name.items())
+    note(table(("NAME", "DOMAIN", "MAC", "NETWORK"), rows))
+    only = next(iter(by_name)) if len(by_name) == 1 else None
+    chosen = questions.ask(
+        "Names of those that plasmatui may switch and install", "--names", answers.names, parse, only
+    )
+    for name, domain in chosen.items():
+        for warning in _warnings(uri, domain):
+            note(clean(f"warning: {name} {warning}"))
+    bridges = {domain.bridge for domain in chosen.values()}
+    return Rack(
+        [Machine(name, uri, domain.macs) for name, domain in chosen.items()],
+        own={name: _fields(domain) for name, domain in chosen.items()},
+        lines=tuple(_defaults(uri)),
+        without_console=tuple(name for name, domain in chosen.items() if not domain.has_console),
+        card=bridges.pop() if len(bridges) == 1 else "",
+    )
+
+
+def _node_names(domains: Sequence[Domain]) -> list[str]:
+    """Return host names. libvirt allows more in a name, so two names may become the same; the UUID parts them."""
+    names = [host(domain.name)[:54].rstrip("-") for domain in domains]
+    counts = Counter(name.lower() for name in names)
+    return [
+        name if name and counts[name.lower()] == 1 else f"{name or 'vm'}-{domain.uuid[:8]}"
+        for name, domain in zip(names, domains, strict=True)
+    ]
+
+
+def _fields(domain: Domain) -> dict[str, Value]:
+    fields: dict[str, Value] = {"uuid": domain.uuid, "tags": [virtual.TAG]}
+    return fields if domain.has_console else fields | {"console": "none"}
+
+
+def _defaults(uri: str) -> Iterator[str]:
+    yield from ("bmc_defaults:", "  tags:", f"    {virtual.TAG}:")
+    for section, settings in virtual.defaults_of(uri).items():
+        yield f"      {section}:"
+        yield from (f"        {key}: {flow(value)}" for key, value in settings.items())
+
+
+def _warnings(uri: str, domain: Domain) -> Iterator[str]:
+    change = f"virt-xml --connect {shlex.quote(uri)} {domain.uuid}"
+    if not domain.macs:
+        yield f"has no network card. To add one: {change} --add-device --network network=default"
+    elif not domain.network_first:
+        yield f"boots the installer only while its disk is empty. To change that: {change} --edit --boot network,hd"
+    if domain.secure_boot:
+        yield "has Secure Boot, which refuses the installer. Switch that off in its firmware's menu."
+    if not domain.has_console:
+        yield f"has no serial console. To add one: {change} --add-device --serial pty"

@@ -1,0 +1,45 @@
+"""What the first questions of `plasmatui setup` find out about the machines."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+
+from plasmatui.importing.machine import Machine
+from plasmatui.inventory import values
+from plasmatui.inventory.ranges import expand
+from plasmatui.inventory.text.splice import Value
+
+
+@dataclass(frozen=True)
+class Rack:
+    """The user's machines, each BMC with its login.
+
+    Attributes:
+        imported: they come from a list or a flake.
+        own: further fields of the inventory, by node. lines: further lines of the inventory.
+        without_console: nodes whose console cannot be read. card: this host's card in their network, if it is known.
+    """
+
+    machines: Sequence[Machine]
+    domain: str = ""
+    imported: bool = False
+    own: Mapping[str, Mapping[str, Value]] = field(default_factory=dict)
+    lines: tuple[str, ...] = ()
+    without_console: tuple[str, ...] = ()
+    card: str = ""
+
+
+def read_names(text: str, count: int = 0) -> list[str]:
+    """Return the names of a list of patterns. `count` 0: any number will do."""
+    names = [name for pattern in re.findall(r"(?:\[[^]]*\]|[^,\s])+", text) for name in expand(pattern)]
+    count = count or len(names) or 1
+    if len(names) != count or len({name.lower() for name in names}) != count:
+        raise ValueError(f"found {len(set(names))} different names, expected {count}: one for each machine")
+    for name in names:
+        try:
+            values.host_name(name)
+        except ValueError as error:
+            raise ValueError(f"found {name[:80]!a}, expected {error}") from None
+    return names

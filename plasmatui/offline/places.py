@@ -1,0 +1,128 @@
+"""Read where to look for BMCs: networks, ranges, hosts with or without a port, and URLs."""
+
+from __future__ import annotations
+
+import re
+import socket
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
+from ipaddress import IPv4Address, ip_address, ip_network
+from pathlib import Path
+from typing import Final
+
+from plasmatui.inventory.fields import Problems, Section, WrongError
+from plasmatui.inventory.sections.bmcs import BmcDefaults, read_bmcs
+from plasmatui.inventory.text.tree import Scalar
+
+MOST: Final = 4096
+"""Most addresses of one search. At a rate that is safe for any network, more would take too long."""
+
+_RANGE: Final = re.compile(r"([0-9.]+)-([0-9.]+)")
+_NETWORK: Final = re.compile(r"[0-9./-]+|[0-9A-Fa-f:]+/[0-9]+")
+_PLAIN_URL: Final = re.compile(r"http://", re.IGNORECASE)
+
+
+class NetworkError(ValueError):
+    """A network is not valid, or too large."""
+
+
+@dataclass(frozen=True)
+class Place:
+    """Where a BMC may be. What the user did not say is searched for.
+
+    Attributes:
+        driver, system: as a URL gives them. needs_tls: the URL promises TLS, so no password is sent without.
+        named: the user has named this very host, and not a network around it.
+    """
+
+    host: str
+    port: int | None = None
+    driver: str = ""
+    system: str = ""
+    needs_tls: bool = False
+    named: bool = field(default=False, compare=False)
+
+    def __str__(self) -> str:
+        return host_and_port(self.host, self.port)
+
+
+def host_and_port(host: str, port: int | None) -> str:
+    return host if port is None else f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+
+
+def read_places(words: Sequence[str]) -> tuple[Place, ...]:
+    """Return the places that these words name, each once. Raises NetworkError."""
+    found: dict[Place, None] = {}
+    for word in words:
+        is_network = _NETWORK.fullmatch(word) and ("/" in word or "-" in word)
+        for place in map(Place, addresses((word,))) if is_network else (_place(word),):
+            found[place] = None
+        if len(found) > MOST:
+            raise NetworkError(f"a search takes up to {MOST} addresses; name fewer")
+    return tuple(found)
+
+
+def _place(word: str) -> Place:
+    """Read one BMC as the inventory does. That takes `http://` only in the form `redfish+http://`."""
+    plain = _PLAIN_URL.match(word) is not None
+    node = Scalar(f"redfish+{word}" if plain else word, "", False, (0, 0, 0, 0))
+    try:
+        (bmc,) = read_bmcs(node, lambda each: Section(each, "", Problems("")), BmcDefaults(driver=""), Path(), 1)
+    except WrongError as error:
+        raise NetworkError(str(error)) from None  # not with the word, which may contain a password
+    if bmc is None or word.endswith("+"):
+        raise NetworkError(f"{word}: expected an address, or a range such as 10.0.10.50-90")
+    port = bmc.port or (None if bmc.tls else 80)
+    return Place(bmc.address, port, bmc.driver, bmc.system, bmc.driver == "redfish" and bool(bmc.tls), named=True)
+
+
+def first_public(places: Sequence[Place]) -> str:
+    """Return the first host that has an address of the internet, or "". Raises NetworkError for an unknown name."""
+    hosts = dict.fromkeys(place.host for place in places)
+    return next((host for host in hosts if any(ip_address(each).is_global for each in _resolve(host))), "")
+
+
+def _resolve(host: str) -> list[str]:
+    try:
+        return [str(ip_address(host))]
+    except ValueError:
+        pass
+    try:
+        return [str(each[4][0]) for each in socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)]
+    except OSError:
+        raise NetworkError(f"{host}: this is no address, and no host of that name is known") from None
+
+
+def addresses(networks: Sequence[str]) -> tuple[str, ...]:
+    """Return the addresses of networks (`10.0.10.0/24`), ranges (`10.0.10.50-90`) and single hosts, each once.
+
+    Raises:
+        NetworkError
+    """
+    found: dict[str, None] = {}
+    for written in networks:
+        for address in _of(written):
+            found[str(address)] = None
+            if len(found) > MOST:
+                raise NetworkError(f"{written}: a search takes up to {MOST} addresses; name a smaller network")
+    return tuple(found)
+
+
+def _of(written: str) -> Iterator[object]:
+    try:
+        if match := _RANGE.fullmatch(written):
+            first = IPv4Address(match[1])
+            tail = match[2].split(".")
+            last = IPv4Address(".".join([*match[1].split(".")[: 4 - len(tail)], *tail]))
+            if last < first:
+                raise NetworkError(f"{written}: the range ends before it begins")
+            return (IPv4Address(number) for number in range(int(first), int(last) + 1))
+        if "/" not in written:
+            return iter((ip_address(written),))
+        return iter(ip_network(written, strict=False).hosts())
+    except NetworkError:
+        raise
+    except ValueError:
+        raise NetworkError(
+            f"{written}: expected a network (10.0.10.0/24), a range (10.0.10.50-90) or an address"
+        ) from None

@@ -1,0 +1,144 @@
+"""Ask libvirt and VirtualBMC for their virtual machines, and describe how the inventory reaches libvirt's."""
+
+from __future__ import annotations
+
+import re
+import subprocess
+from collections.abc import Iterator
+from dataclasses import dataclass
+from typing import Final
+from xml.etree import ElementTree
+
+import msgspec
+
+from plasmatui.base.macs import parse_mac
+from plasmatui.inventory.text.splice import Value
+from plasmatui.setup.host import output_of
+from plasmatui.text import clean_line
+
+TAG: Final = "vm"
+"""The tag of the nodes that libvirt switches."""
+
+_URI: Final = re.compile(r"(?:qemu|xen|test)(?:\+\w+)?://\S*")
+_TIMEOUT: Final = 60.0
+"""Seconds for one call of virsh. The first one may have to start the daemon, which then probes QEMU."""
+
+
+class LibvirtError(ValueError):
+    """libvirt cannot be asked. The message says why, and what to do."""
+
+
+@dataclass(frozen=True)
+class Domain:
+    """A virtual machine of libvirt.
+
+    Attributes:
+        macs: the card that it boots from comes first. bridge: the host's card at the other end of it, or "".
+        network_first: its firmware tries the network before any disk.
+    """
+
+    name: str
+    uuid: str
+    macs: tuple[str, ...]
+    bridge: str
+    has_console: bool
+    network_first: bool
+    secure_boot: bool
+
+
+def is_libvirt_uri(text: str) -> bool:
+    return _URI.fullmatch(text) is not None
+
+
+def read_domains(uri: str) -> Iterator[Domain]:
+    """Yield the domains that stay defined when they are switched off. Raises LibvirtError."""
+    bridges = {}
+    for uuid in _virsh(uri, "net-list", "--all", "--uuid").split():
+        network = _xml(uri, "net-dumpxml", uuid)
+        bridges[network.findtext("name", "")] = _attribute(network, "bridge", "name")
+    for uuid in _virsh(uri, "list", "--all", "--persistent", "--uuid").split():
+        yield _domain(_xml(uri, "dumpxml", "--inactive", uuid), bridges)
+
+
+def _domain(root: ElementTree.Element, bridges: dict[str, str]) -> Domain:
+    """Read a domain (libvirt.org/formatdomain.html). Its boot order stands either in `os`, or at the devices."""
+    ordered = sorted(root.findall("devices/*/boot/.."), key=lambda each: int(_attribute(each, "boot", "order") or 0))
+    cards = list(dict.fromkeys((*(d for d in ordered if d.tag == "interface"), *root.findall("devices/interface"))))
+    bridge = ""
+    if cards:
+        bridge = _attribute(cards[0], "source", "bridge") or bridges.get(_attribute(cards[0], "source", "network"), "")
+    # Secure Boot is enforced only with enrolled keys. Debian's and Fedora's templates of variables say so by name.
+    keys = _attribute(root, "os/firmware/feature[@name='enrolled-keys']", "enabled")
+    template = f"{_attribute(root, 'os/nvram', 'template')} {root.findtext('os/loader', '')}"
+    return Domain(
+        name=root.findtext("name", ""),
+        uuid=root.findtext("uuid", ""),
+        macs=tuple(filter(None, (parse_mac(_attribute(card, "mac", "address")) for card in cards))),
+        bridge=bridge,
+        has_console=root.find("devices/serial[@type='pty']") is not None,
+        network_first=ordered[0].tag == "interface" if ordered else _attribute(root, "os/boot", "dev") == "network",
+        secure_boot=keys == "yes" if keys else re.search(r"\.ms\.fd|VARS\S*\.secboot", template) is not None,
+    )
+
+
+def defaults_of(uri: str) -> dict[str, dict[str, Value]]:
+    """Return `power` and `console` for the nodes with the tag `TAG`.
+
+    The commands name a domain by its UUID, so they never strike another one that has got its name.
+    """
+
+    def virsh(command: str) -> Value:
+        return ["virsh", "-c", uri, command, "{uuid}"]
+
+    power: dict[str, Value] = {
+        # The words of `domstate` are translated. `domid` prints a number for a running domain, and else a dash.
+        "status": virsh("domid"),
+        "is_on": "^[0-9]+$",
+        "is_off": "^-$",
+        "on": virsh("start"),
+        "off": virsh("destroy"),
+        "soft": virsh("shutdown"),
+        # The domain tries the network first, and the boot servers send it on to its disk.
+        "bootdev": ["true"],
+    }
+    return {"power": power, "console": {"command": virsh("console")}}
+
+
+class _VirtualBmc(msgspec.Struct, rename={"domain": "Domain name", "port": "Port"}):
+    domain: str
+    port: int
+
+
+def virtual_bmc_names() -> dict[int, str]:
+    """Return the domains of this host's VirtualBMC by port. IPMI itself does not tell them."""
+    try:
+        listed = output_of("vbmc", "--no-daemon", "list", "-f", "json") or "[]"
+        return {each.port: each.domain for each in msgspec.json.decode(listed, type=list[_VirtualBmc], strict=False)}
+    except msgspec.DecodeError:
+        return {}
+
+
+def _attribute(element: ElementTree.Element, path: str, name: str) -> str:
+    found = element.find(path)
+    return "" if found is None else found.get(name, "")
+
+
+def _xml(uri: str, *words: str) -> ElementTree.Element:
+    try:
+        return ElementTree.fromstring(_virsh(uri, *words))  # noqa: S314 - libvirt writes it, without entities
+    except ElementTree.ParseError as error:
+        raise LibvirtError(f"virsh {words[0]} printed no XML: {error}") from None
+
+
+def _virsh(uri: str, *words: str) -> str:
+    argv = ("virsh", "-c", uri, *words)
+    try:
+        done = subprocess.run(argv, stdin=subprocess.DEVNULL, capture_output=True, timeout=_TIMEOUT, check=False)
+    except FileNotFoundError:
+        raise LibvirtError("virsh is not installed; on Debian and Ubuntu: sudo apt install libvirt-clients") from None
+    except (OSError, subprocess.TimeoutExpired) as error:
+        raise LibvirtError(f"virsh does not answer: {error}") from None
+    if done.returncode:
+        why = clean_line(" ".join(done.stderr.decode(errors="replace").split()), 300)
+        raise LibvirtError(f"virsh failed: {why}. See that libvirtd runs, and that you are in the group libvirt")
+    return done.stdout.decode(errors="replace")

@@ -1,0 +1,102 @@
+"""Where `setup` and `discover` look for BMCs: ports, URLs, and plain files of addresses."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from plasmatui.bmc import protocols
+from plasmatui.bmc.protocols import RedfishService
+from plasmatui.cli.main import run
+from plasmatui.inventory.loader import load
+from plasmatui.model.bmc import FruField
+from plasmatui.offline.discovery import SUSHY, Found, described, search
+from plasmatui.offline.places import NetworkError, Place, read_places
+from tests.unit.setup.conftest import OPTIONS
+
+
+@pytest.mark.parametrize(
+    ("word", "place"),
+    [
+        ("localhost:8000", Place("localhost", 8000)),
+        ("bmc-01.lan", Place("bmc-01.lan")),
+        ("[::1]:6230", Place("::1", 6230)),
+        ("fd00::1", Place("fd00::1")),
+        ("ipmi://192.0.2.1:6230", Place("192.0.2.1", 6230, "ipmi")),
+        ("http://192.0.2.1", Place("192.0.2.1", 80, "redfish")),
+        ("https://192.0.2.1/", Place("192.0.2.1", None, "redfish", needs_tls=True)),
+        ("redfish+http://192.0.2.1:8000/redfish/v1/Systems/x", Place("192.0.2.1", 8000, "redfish", "x")),
+    ],
+)
+def test_one_bmc_is_read_as_the_inventory_reads_it(word, place):
+    assert read_places([word]) == (place,)
+
+
+@pytest.mark.parametrize("word", ["192.0.2.1:0", "ftp://192.0.2.1", "192.0.2.1+", "https://root:hunter2@192.0.2.1"])
+def test_a_wrong_place_is_refused_without_its_password(word):
+    with pytest.raises(NetworkError, match="expected") as raised:
+        read_places([word])
+    assert "hunter2" not in str(raised.value)
+
+
+async def test_a_service_without_tls_is_not_taken_for_an_https_url(monkeypatch):
+    async def plain(*_):
+        return RedfishService("tls: false")
+
+    async def silent(*_):
+        return False
+
+    monkeypatch.setattr(protocols, "redfish", plain)
+    monkeypatch.setattr(protocols, "ipmi", silent)
+    places = read_places(["https://127.0.0.1:8001", "http://127.0.0.1:8002", "127.0.0.1:8002", "127.0.0.1:8003"])
+    assert [each.port for each in await search(places, 500, lambda *_: None)] == [8002, 8003]
+
+
+def test_a_name_that_leads_to_the_internet_is_not_asked(host, monkeypatch):
+    monkeypatch.setattr("socket.getaddrinfo", lambda *_, **__: [(0, 0, 0, "", ("4000::1", 0))])
+    assert host.setup(*OPTIONS, "--machines", "bmc.example:443") == 2
+    assert "bmc.example is an address of the internet" in host.output
+
+
+def test_a_plain_file_of_addresses_is_searched_and_those_that_are_silent_are_named(host):
+    Path("bmcs").write_bytes(b"\xef\xbb\xbf# rack 1\r\n198.51.100.51  # loud\r\n\r\nhttps://198.51.100.52\r\n198.51.100.9\r\n")
+    assert host.setup(*OPTIONS, "--machines", "bmcs") == 0
+    assert [bmc.address for bmc in load(host.inventory).bmcs.values()] == ["198.51.100.51", "198.51.100.52"]
+    assert "left out: 198.51.100.9\n" in host.output
+
+
+def test_a_wrong_line_of_such_a_file_is_named(host):
+    Path("bmcs").write_text("198.51.100.51\n\n198.51.100.520\n")
+    assert host.setup(*OPTIONS, "--machines", "bmcs") == 2
+    assert "bmcs:3: " in host.output
+
+
+def test_a_bmc_may_have_no_password(host):
+    host.password = ""
+    assert host.setup(*OPTIONS, "--password", "none") == 0
+    assert load(host.inventory).bmcs["node01"].password.reveal() == ""
+
+
+@pytest.mark.parametrize(("maker", "name"), [(SUSHY, "vm1"), ("Dell Inc.", "")])
+def test_only_a_virtual_machine_is_called_by_the_name_of_its_system(maker, name):
+    fields = (FruField("System", "Manufacturer", maker), FruField("System", "Name", "vm1"))
+    assert described(Found("127.0.0.1", False, RedfishService("")), fields).host == name
+
+
+@pytest.mark.parametrize(
+    ("first", "second"),
+    [
+        (Found("127.0.0.1", True, None, 6230), Found("127.0.0.1", True, None, 6231)),
+        tuple(Found("127.0.0.1", False, RedfishService(""), 8000, system=system) for system in "ab"),
+    ],
+)
+def test_discover_adds_a_second_machine_at_a_known_address_once(host, capfd, first, second):
+    host.bmcs = (first,)
+    assert run(["discover", "127.0.0.1"]) == 0
+    Path("rack.yaml").write_text(capfd.readouterr().out)
+    host.bmcs = (first, second)
+    for _ in range(2):
+        run(["discover", "127.0.0.1", "--into", "rack.yaml", "--write"])
+        bmcs = load(Path("rack.yaml")).bmcs.values()
+        assert [(bmc.port, bmc.system) for bmc in bmcs] == [(each.port, each.system) for each in host.bmcs]

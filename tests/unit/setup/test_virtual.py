@@ -1,0 +1,111 @@
+"""`plasmatui setup` for virtual machines. tests/lab/test_libvirt.py has the real libvirt."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from plasmatui.bmc.programs import read_state
+from plasmatui.inventory.loader import load
+from plasmatui.model.words import Power
+from plasmatui.offline.discovery import Found
+
+URI = "qemu:///system"
+OPTIONS = ("--machines", URI, "--yes")
+NETWORK = "<network><name>default</name><bridge name='lan0'/></network>"
+CARD = "<interface type='network'><mac address='52:54:00:00:00:{}'/><source network='default'/>{}</interface>"
+SERIAL = "<serial type='pty'/>"
+DOMAINS = {
+    "vm1": ("<boot dev='network'/><boot dev='hd'/>", CARD.format("01", "") + SERIAL),
+    "My VM_2": ("", CARD.format("02", "") + CARD.format("03", "<boot order='1'/>") + "<disk><boot order='2'/></disk>"),
+    "desktop": ("<nvram template='/OVMF_VARS_4M.ms.fd'/><boot dev='hd'/>", CARD.format("04", "") + SERIAL),
+}
+
+
+def uuid(number):
+    return f"{number}1111111-2222-3333-4444-555555555555"
+
+
+def libvirt(host, domains=DOMAINS):
+    """Install a virsh that answers what reads, and fails at all else."""
+    folder = host.root / "libvirt"
+    folder.mkdir()
+    (folder / "net").write_text(NETWORK)
+    for number, (name, (os, devices)) in enumerate(domains.items(), 1):
+        text = f"<name>{name}</name><uuid>{uuid(number)}</uuid><os>{os}</os><devices>{devices}</devices>"
+        (folder / uuid(number)).write_text(f"<domain>{text}</domain>")
+    cases = "net-list) echo net;; net-dumpxml) cat $4;; list) ls | grep -v net;; dumpxml) cat $5;; *) exit 1;;"
+    host.program("virsh", f"cd {folder}; case $3 in {cases} esac; echo")
+
+
+def test_only_the_picked_domains_become_nodes_and_commands_name_them_by_uuid(host):
+    libvirt(host)
+    assert host.setup(*OPTIONS, "--names", "vm1,My-VM-2") == 0
+    inventory = load(host.inventory)
+    assert {name: node.macs for name, node in inventory.nodes.items()} == {
+        "vm1": ("52:54:00:00:00:01",),
+        "My-VM-2": ("52:54:00:00:00:03", "52:54:00:00:00:02"),
+    }
+    assert (inventory.pxe.interface, inventory.bmcs) == ("lan0", {})
+    power = inventory.power["My-VM-2"]
+    assert (power.off, power.uuid) == (("virsh", "-c", URI, "destroy", uuid(2)), uuid(2))
+    assert inventory.consoles["vm1"].command == ("virsh", "-c", URI, "console", uuid(1))
+    assert inventory.consoles["My-VM-2"].kind == "none"
+    outputs = ((0, "12\n\n"), (0, "-\n\n"), (1, "error: failed to get domain '1'\n"))
+    assert [read_state(power, *output) for output in outputs] == [Power.ON, Power.OFF, Power.UNKNOWN]
+    assert [line.split()[1:4] for line in host.output.splitlines() if line.startswith("warning")] == [
+        ["My-VM-2", "has", "no"]
+    ]
+    assert inventory.ssh.host_keys == "strict"
+
+
+@pytest.mark.parametrize(("words", "message"), [((), "--names is missing"), (("--names", "vm7"), "has no vm7")])
+def test_no_domain_is_taken_unless_it_is_named(host, words, message):
+    libvirt(host)
+    assert host.setup(*OPTIONS, *words) == 2
+    assert message in host.output
+    assert not host.inventory.exists()
+
+
+def test_what_keeps_a_domain_from_booting_the_installer_is_named(host):
+    libvirt(host)
+    assert host.setup(*OPTIONS, "--names", "desktop") == 0
+    assert "desktop has Secure Boot" in host.output
+    assert f"{uuid(3)} --edit --boot network,hd" in host.output
+
+
+def test_domains_whose_host_names_would_be_the_same_are_told_apart(host):
+    libvirt(host, {"a_b": DOMAINS["vm1"], "A b": DOMAINS["desktop"]})
+    assert host.setup(*OPTIONS, "--names", "a-b-11111111,A-b-21111111") == 0
+
+
+def test_a_libvirt_that_refuses_is_named_with_its_group(host):
+    host.program("virsh", "echo 'error: failed to connect to the hypervisor' >&2; exit 1")
+    assert host.setup(*OPTIONS) == 2
+    assert "failed to connect to the hypervisor. See that libvirtd runs, and that you are in the group" in host.output
+
+
+def test_virtual_bmcs_on_ports_of_one_address_keep_the_names_of_their_domains(host):
+    host.bmcs = (Found("127.0.0.1", True, None, 6230), Found("127.0.0.1", True, None, 6231))
+    host.program("vbmc", """echo '[{"Domain name": "Web_1", "Port": 6230}, {"Domain name": "db", "Port": 6231}]'""")
+    words = ("--machines", "127.0.0.1:6230,127.0.0.1:6231", "--password", "env:SECRET", "--interface", "lan0", "--yes")
+    assert host.setup(*words) == 0
+    inventory = load(host.inventory)
+    assert {name: bmc.port for name, bmc in inventory.bmcs.items()} == {"web-1": 6230, "db": 6231}
+    assert inventory.consoles["db"].kind == "none"
+
+
+@pytest.mark.parametrize(("answer", "setting"), [("", "strict"), ("y", "accept-new")])
+def test_a_person_is_asked_once_whether_to_trust_installers_without_a_console(host, answer, setting):
+    left = host.answer(answer, "")
+    assert host.setup("--machines", "none", "--names", "pc", "--interface", "lan0", "--no-screen") == 0
+    assert (left, load(host.inventory).ssh.host_keys) == ([], setting)
+    assert host.setup("--no-screen") == 0
+    assert "first sight" not in host.output
+
+
+def test_a_script_trusts_installers_only_by_its_option(host):
+    words = ("--machines", "none", "--interface", "lan0", "--no-services", "--yes", "-i")
+    assert host.setup(*words, "a.yaml") == host.setup(*words, "b.yaml", "--trust-installers") == 0
+    assert [load(Path(name)).ssh.host_keys for name in ("a.yaml", "b.yaml")] == ["strict", "accept-new"]
