@@ -91,6 +91,7 @@ class Installation(msgspec.Struct, frozen=True):
         json_log: file to which every started nix appends its internal-json; "" for a nix before `JSON_LOG_SINCE`.
         keys: files that disko reads: their paths in the installer, and on this host.
         kexec_image: URL or file; "" for the usual one. kexec_port: the SSH port of its installer.
+        from_flake: as in `flake.Built`; the store paths are then not used.
     """
 
     program: str
@@ -107,6 +108,7 @@ class Installation(msgspec.Struct, frozen=True):
     keys: tuple[tuple[str, str], ...] = ()
     kexec_image: str = ""
     kexec_port: int = 22
+    from_flake: tuple[str, ...] = ()
 
 
 def phase_argv(installation: Installation, phase: Phase, extra_files: str = "") -> tuple[str, ...]:
@@ -123,19 +125,16 @@ def phase_argv(installation: Installation, phase: Phase, extra_files: str = "") 
             f"{installation.program} does not know --phases: install nixos-anywhere 1.4 or newer",
             lasting=True,
         )
-    script = installation.mount if phase is Phase.MOUNT else installation.disko
-    for path in (script, installation.toplevel):
-        if not path.startswith("/"):
-            raise ValueError(f"{phase}: found {path or 'nothing'}, expected a store path")
+    system = _from_flake(installation, phase) if installation.from_flake else _from_store(installation, phase)
     if (
         not installation.address
         or installation.address.startswith("-")
         or installation.address.split() != [installation.address]
     ):
         raise ValueError(f"{phase}: found the address {installation.address!r}, expected an address or a host name")
-    argv = [installation.program, "--store-paths", script, installation.toplevel]
+    argv = [installation.program, *system]
     argv += ["--phases", "disko" if phase is Phase.MOUNT else phase.value]
-    if features.build_on:
+    if features.build_on and not installation.from_flake:
         argv += ["--build-on", "local"]  # otherwise each call first checks where it could build
     if installation.key:
         argv += ["-i", installation.key]
@@ -157,6 +156,19 @@ def phase_argv(installation: Installation, phase: Phase, extra_files: str = "") 
         argv += ["--extra-files", extra_files]
     host = f"{installation.user}@{installation.address}"
     return (*argv, "--target-host", host) if features.target_host else (*argv, host)
+
+
+def _from_store(installation: Installation, phase: Phase) -> tuple[str, ...]:
+    script = installation.mount if phase is Phase.MOUNT else installation.disko
+    for path in (script, installation.toplevel):
+        if not path.startswith("/"):
+            raise ValueError(f"{phase}: found {path or 'nothing'}, expected a store path")
+    return ("--store-paths", script, installation.toplevel)
+
+
+def _from_flake(installation: Installation, phase: Phase) -> tuple[str, ...]:
+    where = ("--build-on", "remote") if installation.features.build_on else ("--build-on-remote",)
+    return (*installation.from_flake, *where, *(("--disko-mode", "mount") if phase is Phase.MOUNT else ()))
 
 
 CACHES_ARGV: Final = (

@@ -12,11 +12,13 @@ import msgspec
 
 from plasmatui.inventory.catalogue import SERVICES
 from plasmatui.nix import keyplaces
+from plasmatui.nix import networks as nix_networks
 from plasmatui.nix.disks import layout
 from plasmatui.nix.disks.diskscript import asks, keys_in
 from plasmatui.nix.disks.layout import Layout
 from plasmatui.nix.evaluation import options_function
 from plasmatui.nix.flake import Location, apply_argv
+from plasmatui.nix.networks import Networks
 from plasmatui.nix.tools import OutputError
 
 SECRETS_AT: Final = "/etc/nixos/secrets/"
@@ -54,6 +56,7 @@ in {
     else if !(grub.enable or false) then ""
     else if !(grub.efiSupport or false) then "grub-bios"
     else if disks != [ ] && b.all (disk: disk == "nodev") disks then "grub-efi" else "grub");
+  networks = known null (NETWORKS config);
   reads = if config ? sops || config ? age then [ ] else b.concatMap read [ NAMES ];
 }"""
 
@@ -69,6 +72,7 @@ class Configuration(msgspec.Struct, frozen=True):
         modules: drivers of the initrd; none when not known.
         loader: "systemd-boot", "grub" for both kinds of firmware, "grub-efi", "grub-bios"; "" for others.
         options: the values of `keyplaces.OPTIONS`.
+        networks: None if it may set up any network card.
     """
 
     layout: Layout
@@ -80,6 +84,7 @@ class Configuration(msgspec.Struct, frozen=True):
     modules: tuple[str, ...] = ()
     loader: str = ""
     options: dict[str, Any] = {}
+    networks: Networks | None = None
 
     def lets_in(self, user: str) -> str | None:
         """Return the keys that may log in as a user, in the form of authorized_keys; None if they come from another
@@ -118,7 +123,7 @@ def configuration_argv(nix: str, at: Location, services: Iterable[str]) -> tuple
     names = " ".join(f'"{name}"' for name in services if name in SERVICES)
     apply = _APPLY.replace("LAYOUT", layout.APPLY).replace("NAMES", names)
     apply = apply.replace("OPTIONS", options_function(keyplaces.OPTIONS))
-    return apply_argv(nix, at, apply)
+    return apply_argv(nix, at, apply.replace("NETWORKS", nix_networks.APPLY))
 
 
 def parse_configuration(output: bytes) -> Configuration:

@@ -158,10 +158,15 @@ def parse_toplevel(output: bytes) -> str:
 
 
 class Built(msgspec.Struct, frozen=True):
-    """Store paths of a build. `script` is empty if only the system was built."""
+    """Store paths of a build. `script` is empty if only the system was built.
+
+    Attributes:
+        from_flake: if the node's installer is still to build the system, the arguments that name it to nixos-anywhere.
+    """
 
     toplevel: str
     script: str = ""
+    from_flake: tuple[str, ...] = ()
 
 
 class _Result(msgspec.Struct):

@@ -34,7 +34,10 @@ sys=${1:-/sys}
 for each in "$sys"/class/net/*; do
   [ -e "$each/device" ] || continue
   echo "card ${each##*/} $(cat "$each/address") $(cat "$each/carrier" 2>/dev/null || echo 0) $(drivers "$each/device")"
+  echo "names ${each##*/}" $(ip link show dev "${each##*/}" 2>/dev/null | sed -n 's/^ *altname //p')
 done
+set -- $SSH_CONNECTION
+[ -z "$3" ] || ip -o address show to "${3%%%*}" 2>/dev/null | while read -r _ card _; do echo "login $card"; done
 for each in "$sys"/class/block/*; do
   [ -e "$each/device" ] && echo "disk ${each##*/} $(drivers "$each/device")"
 done
@@ -61,12 +64,14 @@ _NAME: Final = re.compile(r"[A-Za-z0-9_-]+")
 
 
 class Card(msgspec.Struct, frozen=True):
-    """A port of a network card. `link`: a cable is connected to an active port."""
+    """A port of a network card. `link`: a cable is connected to an active port. `other_names`: the kernel's
+    alternative ones."""
 
     name: str
     mac: str
     link: bool
     drivers: tuple[str, ...] = ()
+    other_names: tuple[str, ...] = ()
 
 
 class Hardware(msgspec.Struct, frozen=True):
@@ -75,11 +80,13 @@ class Hardware(msgspec.Struct, frozen=True):
     Attributes:
         uefi: it was booted by UEFI; None when not known.
         disks: drivers by the disk's kernel name.
+        login: name of the interface with the address of this SSH session; "" when not known.
     """
 
     uefi: bool | None = None
     cards: tuple[Card, ...] = ()
     disks: dict[str, tuple[str, ...]] = {}
+    login: str = ""
 
     @property
     def drivers(self) -> tuple[str, ...]:
@@ -102,6 +109,7 @@ def parse_hardware(output: str) -> Hardware:
     """Parse the output of `HARDWARE_ARGV`. Unknown lines are skipped."""
     uefi: bool | None = None
     cards: list[Card] = []
+    login = ""
     disks: dict[str, tuple[str, ...]] = {}
     for line in output.splitlines():
         words = clean_line(line, 500).split()
@@ -109,9 +117,13 @@ def parse_hardware(output: str) -> Hardware:
             uefi = words[1] == "uefi"
         elif words[:1] == ["card"] and len(words) >= 4:
             cards.append(Card(words[1], words[2].lower(), words[3] == "1", _names(words[4:])))
+        elif cards and words[:2] == ["names", cards[-1].name]:
+            cards[-1] = msgspec.structs.replace(cards[-1], other_names=_names(words[2:]))
+        elif words[:1] == ["login"] and len(words) == 2:
+            login = words[1]
         elif words[:1] == ["disk"] and len(words) >= 2:
             disks[words[1]] = _names(words[2:])
-    return Hardware(uefi, tuple(cards), disks)
+    return Hardware(uefi, tuple(cards), disks, login)
 
 
 def _names(words: list[str]) -> tuple[str, ...]:

@@ -48,6 +48,7 @@ class NodeConfiguration(msgspec.Struct, omit_defaults=True):
         broken: its build fails. flaw: the built system has a problem: see `Toplevel`.
         options: values of further NixOS options by the name that is asked for, such as `services.openssh.ports`.
         parameters: of its kernel, in addition to the usual ones.
+        cards: MAC addresses of the only cards that it sets up; none for all cards.
     """
 
     profile: str = "worker"
@@ -62,6 +63,7 @@ class NodeConfiguration(msgspec.Struct, omit_defaults=True):
     flaw: str = ""
     options: dict[str, Any] = {}
     parameters: str = ""
+    cards: tuple[str, ...] = ()
 
 
 class Flake(msgspec.Struct):

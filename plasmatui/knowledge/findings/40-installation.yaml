@@ -78,6 +78,26 @@ findings:
     example:
       - 'node07: /dev/disk/by-id/ata-WDC_A1 (WDC (A1) 960 GB) must not be changed, but it holds ext4, where the layout has xfs on the whole disk; nothing was wiped'
 
+  - id: disk-label-taken
+    severity: error
+    cause: Another disk has partitions with the labels of the new layout, so disko or the new system could use that disk.
+    remedy: >-
+      In the installer, rename those partitions with `sgdisk --change-name NUMBER:old-NAME DISK`, or run
+      `wipefs --all DISK` if the data is not needed. Then `plasmatui ops retry NUMBER`.
+    seen: A disk that is no part of the layout has one of its partition labels, usually from an earlier installation.
+    example:
+      - 'node07: The disk /dev/disk/by-id/ata-WDC_A1 (WDC (A1) 960 GB) has partitions with labels of the new layout: disk-main-root.'
+
+  - id: install-card-unused
+    severity: error
+    cause: The new system would not set up the network card through which the installer is reached.
+    remedy: >-
+      For a generated flake, make that card the node's first `mac`. In your own flake, give it a network. If the system
+      is meant to use another card, give the node a `production_ip`.
+    seen: The configuration names its cards by MAC address or by name, and the card of the SSH login is not among them.
+    example:
+      - 'node07: The new system would not set up the card eno2 (52:54:00:12:34:56), through which the installer is reached.'
+
   - id: disko-device-missing
     severity: error
     cause: A disk that the layout names does not exist.

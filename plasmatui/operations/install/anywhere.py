@@ -233,6 +233,7 @@ class Calls:
             keys=self.source.keys,
             substitute=phase is Phase.REBOOT or await self._reaches_caches(),
             json_log=str(self._copy.log) if phase is Phase.INSTALL and self.tools.json_log else "",
+            from_flake=self.built.from_flake,
         )
         argv = phase_argv(installation, phase, tree.path if tree is not None else "")
         mask = [Path(here) for _, here in self.source.keys]

@@ -13,6 +13,7 @@ from plasmatui.nix.anywhere import INSTALLER_ARGV, parse_installer
 from plasmatui.nix.disks import disks as nix_disks
 from plasmatui.nix.disks.disks import LASTING, LINKS_ARGV, LSBLK_ARGV, DiskProblem, Match, find_disk, match, parse_disks
 from plasmatui.nix.disks.kept import objection
+from plasmatui.nix.disks.labels import label_clashes
 from plasmatui.nix.disks.layout import Layout
 from plasmatui.nix.tools import OutputError
 from plasmatui.operations.install.needs import check_room
@@ -126,6 +127,7 @@ async def check_disks(
     wanted = tuple(name for name in named if not any(disk in kept.values() for disk in find_disk(name, there)))
     found = match(wanted, there, layout.devices)
     _refuse(work.node, found.problems)
+    check_labels(work.node, layout, there)
     check_room(work.node, layout, {name: disk.size for disk in there for name in (disk.path, disk.serial, *disk.links)})
     now = _named(wanted, found)
     for disk in now:
@@ -143,6 +145,24 @@ async def check_disks(
     if unnamed and not wiped:
         await _ask(work, unnamed)
     return found.disks
+
+
+def check_labels(node: str, layout: Layout, there: tuple[nix_disks.Disk, ...]) -> None:
+    """Refuse a layout whose partition labels another disk has, too. disko could format that disk, and the new system
+    could mount it.
+
+    Raises:
+        NodeFailedError: "disk-label-taken".
+    """
+    for disk, labels in label_clashes(layout, there):
+        name = nix_disks.lasting_name(disk) or disk.path
+        raise NodeFailedError(
+            "disk-label-taken",
+            f"{node}: The disk {name} ({disk.title}) has partitions with labels of the new layout: "
+            f"{', '.join(labels)}. disko and the new system could use that disk by mistake. Nothing was wiped. In the "
+            "installer, rename these partitions with `sgdisk --change-name`, or run `wipefs --all` on that disk if its "
+            "data is not needed.",
+        )
 
 
 def _kept(node: str, layout: Layout, there: tuple[nix_disks.Disk, ...]) -> dict[str, nix_disks.Disk]:

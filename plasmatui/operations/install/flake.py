@@ -18,6 +18,7 @@ from plasmatui.nix.tools import OutputError, find_tool, nix_environment, parse_v
 from plasmatui.operations.install.nix_calls import BUILD_LIMIT as BUILD_LIMIT
 from plasmatui.operations.install.nix_calls import Listener as Listener  # released under this module
 from plasmatui.operations.install.nix_calls import Nix
+from plasmatui.operations.install.on_node import left_to_the_node
 from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.work import NodeWork
@@ -52,7 +53,9 @@ def check_steps(node: str, site: Site) -> tuple[Step, ...]:
         ),
         Step(
             "build",
-            "Build the system and disko's script on this host",
+            "Evaluate the system, which the installer will build"
+            if node in site.inventory().nodes and site.inventory().profile_of(node).build == "node"
+            else "Build the system and disko's script on this host",
             f"nix build {at}.config.system.build.toplevel {at}.config.system.build.diskoScript",
             BUILD_LIMIT,
             proof="nix finds everything built",
@@ -124,7 +127,7 @@ async def build(work: NodeWork, *, wipe: bool) -> Built:
     Raises:
         NodeFailedError: with the finding that explains why it cannot be built.
     """
-    return (await Nix.of(work).build(flake.installed_parts(wipe=wipe)))[0]
+    return await left_to_the_node(work) or (await Nix.of(work).build(flake.installed_parts(wipe=wipe)))[0]
 
 
 def _quiet(_: bytes) -> None:

@@ -20,6 +20,7 @@ from plasmatui.model.system import Disk
 from plasmatui.nix.configuration import Configuration
 from plasmatui.nix.hardware import GENERATED_ARGV, HARDWARE_ARGV, MARK, Hardware, module, obstacles, parse_hardware
 from plasmatui.nix.programs import run_local
+from plasmatui.operations.install.reachable import check_card
 from plasmatui.operations.runner.endings import STOP, NodeLeftError
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import installer
@@ -158,19 +159,15 @@ async def before_build(work: NodeWork) -> None:
         work.log(f"its hardware cannot be read yet: {error.message}")
 
 
-async def check_hardware(work: NodeWork, configuration: Configuration, disks: Collection[str]) -> bool:
-    """Write the hardware, and check that the system can boot on it. Return whether the system must be built again.
+async def check_hardware(work: NodeWork, configuration: Configuration, disks: Collection[str], seen: Seen) -> None:
+    """Check that the system can boot on the hardware, and can then be reached.
 
     Raises:
-        CommandError: the installer cannot be queried.
+        NodeFailedError: it could not be reached.
         NodeLeftError: a person declined.
     """
-    inventory = work.site.inventory()
-    seen = await look_at(work.node, installer(work), inventory)
-    work.log(note(seen, disks, inventory.nodes[work.node].macs))
-    changed = await take_in(work, seen)
-    if changed:
-        configuration = _with(configuration, seen)
+    if not work.history.was_begun("disko"):
+        check_card(work.site.inventory().nodes[work.node], configuration, seen.hardware)
     found = tuple(obstacles(configuration, seen.hardware, disks))
     if found and not work.history.was_begun("disko"):
         answer = await work.ask(
@@ -180,4 +177,3 @@ async def check_hardware(work: NodeWork, configuration: Configuration, disks: Co
         )
         if answer == STOP:
             raise NodeLeftError("left before anything was wiped, since the answer was stop")
-    return changed

@@ -21,20 +21,23 @@ from plasmatui.nix.configuration import Configuration
 from plasmatui.nix.disks import disks as nix_disks
 from plasmatui.nix.flake import Built
 from plasmatui.operations.install.anywhere import Calls, call_steps
-from plasmatui.operations.install.disks import check_disks, check_installer, installer_disks
+from plasmatui.operations.install.boot_order import bios_warning, boot_from
+from plasmatui.operations.install.disks import check_disks, check_installer, check_labels, installer_disks, read_disks
 from plasmatui.operations.install.flake import BUILD_LIMIT, Tools, build, check_steps, find_tools, read_configuration
-from plasmatui.operations.install.hardware import Seen, before_build, check_hardware, doubts, look_at, note
+from plasmatui.operations.install.hardware import Seen, before_build, check_hardware, doubts, look_at, note, take_in
 from plasmatui.operations.install.kexec import kexec_steps, look_at_running, start_installer
 from plasmatui.operations.install.needs import check_login, read_secrets, with_needs
 from plasmatui.operations.install.nix_calls import Nix
+from plasmatui.operations.install.reachable import check_card
 from plasmatui.operations.install.source import add_hardware, installed_system
 from plasmatui.operations.install.system import system_steps, wait_system
 from plasmatui.operations.kind import does
 from plasmatui.operations.power.netboot import leave_to_disk, without_installers
 from plasmatui.operations.runner.endings import NodeFailedError
+from plasmatui.operations.runner.generating import refresh_flake
 from plasmatui.operations.runner.roles import services_of
 from plasmatui.operations.runner.site import Site
-from plasmatui.operations.runner.ssh import installer_host
+from plasmatui.operations.runner.ssh import installer, installer_host
 from plasmatui.operations.runner.work import NodeWork
 
 if TYPE_CHECKING:  # it imports cryptography, which is slow
@@ -44,6 +47,9 @@ LOOK_LIMIT = 60.0
 """Seconds for one check of the installer."""
 SECRETS_LIMIT = 300.0
 """Seconds for reading the secrets. A command that decrypts them may wait for a person to touch a key."""
+
+_Machine = tuple[Seen, tuple[nix_disks.Disk, ...]]
+"""What an installer shows of its machine: the hardware, and all disks."""
 
 
 def steps(order: InstallOrder, node: str, site: Site) -> tuple[Step, ...]:
@@ -98,11 +104,17 @@ async def look(order: InstallOrder, plans: tuple[NodePlan, ...], site: Site) -> 
     if order.kexec:
         running = await asyncio.gather(*(look_at_running(plan, site) for plan in plans))
         return _confirmed(order, await with_needs(running, site, boots=False))
-    seen: dict[str, Seen] = {}
+    seen: dict[str, _Machine] = {}
     looked = await asyncio.gather(*(_look(plan, site, seen) for plan in plans))
 
     def hardware(plan: NodePlan, configuration: Configuration) -> tuple[str, ...]:
-        return doubts(plan.node, configuration, seen[plan.node], _kernel_names(plan.disks))
+        found, there = seen[plan.node]
+        check_labels(plan.node, configuration.layout, there)
+        check_card(site.inventory().nodes[plan.node], configuration, found.hardware)
+        return (
+            *doubts(plan.node, configuration, found, _kernel_names(plan.disks)),
+            *bios_warning(configuration, found.hardware, there),
+        )
 
     return _confirmed(order, await with_needs(looked, site, boots=False, doubts=hardware))
 
@@ -112,15 +124,16 @@ def _confirmed(order: InstallOrder, plans: tuple[NodePlan, ...]) -> tuple[Order,
     return msgspec.structs.replace(order, disks=disks), plans
 
 
-async def _look(plan: NodePlan, site: Site, hardware: dict[str, Seen]) -> NodePlan:
+async def _look(plan: NodePlan, site: Site, hardware: dict[str, _Machine]) -> NodePlan:
     if plan.skipped:
         return plan
     try:
         disks, better = await installer_disks(plan.node, site)
-        seen = await look_at(plan.node, installer_host(site, plan.node, "plan"), site.inventory())
+        host = installer_host(site, plan.node, "plan")
+        seen, there = await look_at(plan.node, host, site.inventory()), await read_disks(plan.node, host)
     except (CommandError, NodeFailedError) as error:
         return NodePlan(plan.node, skipped=error.message, cause=error.id)
-    hardware[plan.node] = seen
+    hardware[plan.node] = seen, there
     hint = note(seen, _kernel_names(disks), site.inventory().nodes[plan.node].macs)
     return NodePlan(plan.node, plan.steps, "", (*plan.notes, *better, hint), disks)
 
@@ -184,6 +197,7 @@ async def install_prepared(work: NodeWork, prepared: Prepared, confirmed: tuple[
     if work.history.was_begun("reboot"):
         for id_ in ("check-installer", "check-disks", "check-hardware"):
             work.done_before(id_)
+        disks: tuple[nix_disks.Disk, ...] = ()
     else:
         wiped = work.history.was_done("disko")
         work.tell(LifecycleChanged(Lifecycle.DEPLOYING))
@@ -198,22 +212,32 @@ async def install_prepared(work: NodeWork, prepared: Prepared, confirmed: tuple[
     await calls.mount()
     await calls.install()
     system = installed_system(work, prepared.built.toplevel)
+    if disks:
+        await boot_from(work, [disk.path for disk in disks])
     await leave_to_disk(work)
     await calls.reboot()
     return system
 
 
 async def _fit(work: NodeWork, prepared: Prepared, disks: tuple[str, ...]) -> Prepared:
-    """Write the machine's hardware into the configuration, and build again if that changed it."""
+    """Write the machine's hardware, and what its boot has taught, into the configuration. Check the result, and build
+    again if it has changed."""
     without = work.history.was_begun("install") and not work.history.was_begun("check-hardware")  # begun by 0.1.0
     if work.history.was_done("install") or without:
         work.done_before("check-hardware")
         return prepared
 
     async def fit() -> Prepared:
-        if not await add_hardware(work, written=await check_hardware(work, prepared.configuration, disks)):
-            return prepared
-        return dataclasses.replace(prepared, built=await build(work, wipe=True))
+        inventory = work.site.inventory()
+        seen = await look_at(work.node, installer(work), inventory)
+        work.log(note(seen, disks, inventory.nodes[work.node].macs))
+        written = await take_in(work, seen)
+        if generated := await refresh_flake(work.site):
+            work.log(generated)
+        changed = await add_hardware(work, written=written or bool(generated))
+        configuration = await read_configuration(Nix.of(work)) if changed else prepared.configuration
+        await check_hardware(work, configuration, disks, seen)
+        return dataclasses.replace(prepared, built=await build(work, wipe=True)) if changed else prepared
 
     return await work.look("check-hardware", fit)
 

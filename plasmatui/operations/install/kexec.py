@@ -115,7 +115,7 @@ async def _kexec(work: NodeWork, run: JobRun, tools: Tools, built: Built) -> Non
     target = host.target
     installation = Installation(
         tools.anywhere, tools.features, target.address, built.script, built.toplevel, user=target.user,
-        port=target.port, kexec_image=settings.kexec, kexec_port=settings.kexec_port,
+        port=target.port, kexec_image=settings.kexec, kexec_port=settings.kexec_port, from_flake=built.from_flake,
     )  # fmt: skip
     ending = await run.start(phase_argv(installation, Phase.KEXEC), env)
     await host.drop()

@@ -39,7 +39,8 @@ async def with_needs(
     """Return the plans, and leave out nodes whose installation could not succeed.
 
     Args:
-        boots: the nodes will still boot their installers. doubts: adds other notes about a configuration.
+        boots: the nodes will still boot their installers. doubts: adds other notes about a configuration, or refuses
+            it with NodeFailedError.
     """
     end = asyncio.get_running_loop().time() + (PLAN_LIMIT if site.progress is None else WATCHED_PLAN_LIMIT)
     progress = PlanProgress(site)
@@ -65,11 +66,10 @@ async def _with_needs(plan: NodePlan, nix: Nix, end: float, doubts: Doubts, *, b
         if configuration is not None:
             sizes = {name: disk.size for disk in plan.disks for name in (disk.name, disk.path) if disk.size}
             check_room(plan.node, configuration.layout, sizes)
+            plan = _spared(plan, configuration.layout)
+            plan = msgspec.structs.replace(plan, notes=(*plan.notes, *doubts(plan, configuration)))
     except NodeFailedError as error:
         return NodePlan(plan.node, skipped=error.message, error=error.id)
-    if configuration is not None:
-        plan = _spared(plan, configuration.layout)
-        plan = msgspec.structs.replace(plan, notes=(*plan.notes, *doubts(plan, configuration)))
     if configuration is not None and configuration.disk_keys():
         text = "the first boot asks for the disk's passphrase on the console, unless the configuration opens it"
         plan = msgspec.structs.replace(plan, notes=(*plan.notes, text))

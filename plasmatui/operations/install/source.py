@@ -1,4 +1,5 @@
-"""Keeps an installation with the source that was confirmed: the locked flake, plus the node's own hardware file."""
+"""Keeps an installation with the source that was confirmed: the locked flake, plus the files that plasmatui wrote
+for the node since."""
 
 from __future__ import annotations
 
@@ -14,11 +15,14 @@ from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.local_jobs import last_argv
 from plasmatui.operations.runner.locking import with_source
 from plasmatui.operations.runner.work import NodeWork
+from plasmatui.pxe.render.generated import is_generated
+from plasmatui.pxe.render.quoting import GENERATED
 
 
 async def add_hardware(work: NodeWork, *, written: bool) -> bool:
-    """Build from now on with the hardware file that plasmatui wrote for the node. Return whether that is another
-    source. To lock the flake again would also take what others have saved since, so the locked one is copied.
+    """Build from now on with the files that plasmatui wrote for the node: its hardware, and the configuration of a
+    generated flake. Return whether that is another source. To lock the flake again would also take what others have
+    saved since, so the locked one is copied.
 
     Args:
         written: the file was changed just now.
@@ -28,23 +32,29 @@ async def add_hardware(work: NodeWork, *, written: bool) -> bool:
         return written
     copy = work.site.jobs / str(work.number) / work.node / "flake"
     reference = f"path:{quote(str(copy))}" + (f"?dir={quote(flake.directory)}" if flake.directory else "")
-    own = Path("nodes", work.node, FILE)
-    source = copy if work.site.inventory().locked_flake == reference else Path(flake.path)
-    try:
-        changed = await asyncio.to_thread(_overlay, source, copy, flake.directory / own, directory / own)
-    except OSError as error:
-        text = f"{work.node}: the locked flake cannot be copied to add its hardware: {error}; nothing was wiped by this"
-        raise NodeFailedError("install-failed", text) from error
-    if changed:
-        work.log(f"builds from the locked flake, with {own} as it was written")
-        work.site = with_source(work.site, reference)
+    marks = {FILE: MARK}
+    if await asyncio.to_thread(is_generated, work.site.inventory()):
+        marks["configuration.nix"] = f"# {GENERATED}"
+    changed = False
+    for name, mark in marks.items():
+        own = Path("nodes", work.node, name)
+        source = copy if work.site.inventory().locked_flake == reference else Path(flake.path)
+        try:
+            added = await asyncio.to_thread(_overlay, source, copy, flake.directory / own, directory / own, mark)
+        except OSError as error:
+            text = f"{work.node}: the locked flake cannot be copied to add {own}: {error}; nothing was wiped by this"
+            raise NodeFailedError("install-failed", text) from error
+        if added:
+            work.log(f"builds from the locked flake, with {own} as it was written")
+            work.site, changed = with_source(work.site, reference), True
     return changed
 
 
-def _overlay(source: Path, copy: Path, file: Path, written: Path) -> bool:
-    """Make `copy` the same as `source`, with `written` as its `file`. Return False if `source` is that already."""
+def _overlay(source: Path, copy: Path, file: Path, written: Path, mark: str) -> bool:
+    """Make `copy` the same as `source`, with `written` as its `file`. Return False if `source` is that already, or
+    if `written` does not begin with our `mark`."""
     text = _read(written)
-    if not text.startswith(MARK) or text == _read(source / file):
+    if not text.startswith(mark) or text == _read(source / file):
         return False
     if source != copy:
         shutil.rmtree(copy, ignore_errors=True)

@@ -18,6 +18,7 @@ from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.command import CommandError
 from plasmatui.model.operation import Order, UpdateOrder
 from plasmatui.model.system import LockedFlake, Pin, Renewal, flake_of
+from plasmatui.operations.runner.generating import refresh_flake
 from plasmatui.operations.runner.site import Site
 
 ISSUED: Final = "flake:"
@@ -31,7 +32,8 @@ TIMEOUT: Final = 600.0
 
 
 async def locked(order: Order, nodes: tuple[str, ...], site: Site) -> tuple[Order, str]:
-    """Return the order with its flake as it is now. If that cannot be locked, also return a note that says so."""
+    """Return the order with its flake as it is now. Also return a note if that was generated again, or cannot be
+    locked."""
     if not hasattr(order, "flake"):
         return order, ""
     inventory = site.inventory()
@@ -40,6 +42,7 @@ async def locked(order: Order, nodes: tuple[str, ...], site: Site) -> tuple[Orde
         return with_flake(order, None), ""  # their own installers build nothing
     from plasmatui.nix.tools import OutputError
 
+    generated = "" if isinstance(order, UpdateOrder) else await refresh_flake(site)
     try:
         found = await _lock(site)
         if isinstance(order, UpdateOrder):
@@ -48,9 +51,9 @@ async def locked(order: Order, nodes: tuple[str, ...], site: Site) -> tuple[Orde
     except (CommandError, OutputError, TimeoutError, ValueError) as error:
         why = str(error) or f"timed out after {TIMEOUT:g} s"
         note = f"The flake is not locked, so each node gets it as it is at its build: {why}"
-        return with_flake(order, None), note
+        return with_flake(order, None), f"{generated} {note}".strip()
     site.memory.put(_key(found, site), b"1")
-    return with_flake(order, found), ""
+    return with_flake(order, found), generated
 
 
 def with_flake(order: Order, flake: LockedFlake | None) -> Order:

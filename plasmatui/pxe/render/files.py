@@ -76,6 +76,11 @@ def write(files: Collection[File], directory: Path, only: Collection[str] = ()) 
     return Written(tuple(changed), same, tuple(removed))
 
 
+def rendered_in(directory: Path) -> tuple[str, ...]:
+    """Return the paths of the files that were rendered into a directory. Raises WriteError or OSError."""
+    return tuple(_manifest(directory))
+
+
 def _manifest(directory: Path) -> dict[str, str]:
     """Return the files rendered before, each with its output's name."""
     try:

@@ -25,6 +25,8 @@ def ids_in(tree: ast.Module) -> Iterator[str]:
     for node in tree.body:
         if isinstance(node, ast.Assign) and isinstance(node.value, ast.Constant):
             constants |= {name.id: str(node.value.value) for name in node.targets if isinstance(name, ast.Name)}
+        if isinstance(node, ast.AnnAssign) and isinstance(node.value, ast.Constant):
+            constants[node.target.id] = str(node.value.value)
         if isinstance(node, ast.FunctionDef) and node.args.args and node.args.args[0].arg == "id_":
             makers.add(node.name)
     for call in ast.walk(tree):

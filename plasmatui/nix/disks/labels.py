@@ -1,0 +1,38 @@
+"""Find other disks with the partition labels of a layout.
+
+disko formats and mounts `/dev/disk/by-partlabel/LABEL`, and so does the installed system. Of two partitions with one
+label, udev takes the one that it saw last.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from plasmatui.nix.disks.disks import Disk, find_disk
+from plasmatui.nix.disks.layout import Layout
+
+_BY_LABEL: Final = "/dev/disk/by-partlabel/"
+
+
+def other_disks(layout: Layout, there: Sequence[Disk]) -> list[Disk]:
+    """Return the disks that are no part of the layout. A second path to one of its disks has the same serial number."""
+    own = [disk for device in layout.devices for disk in find_disk(device.device, there)]
+    serials = {disk.serial for disk in own} - {""}
+    return [disk for disk in there if disk not in own and disk.serial not in serials]
+
+
+def label_clashes(layout: Layout, there: Sequence[Disk]) -> Iterator[tuple[Disk, list[str]]]:
+    """Yield each other disk that has labels of the layout, with these labels."""
+    used = set(_labels(layout))
+    for disk in other_disks(layout, there):
+        if same := [label for label, _ in disk.parts if label in used]:
+            yield disk, same
+
+
+def _labels(layout: Layout) -> Iterator[str]:
+    for name, disk in layout.disk.items():
+        partitions = disk.content.partitions if disk.content is not None else ()
+        for key, partition in partitions.items() if isinstance(partitions, dict) else ():
+            if not partition.device or partition.device.startswith(_BY_LABEL):
+                yield partition.label or f"disk-{name}-{key}"

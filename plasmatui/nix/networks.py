@@ -1,0 +1,75 @@
+"""Find out from a NixOS configuration which network cards it sets up.
+
+NixOS: nixos/modules/tasks/network-interfaces.nix and nixos/modules/system/boot/networkd.nix.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from fnmatch import fnmatchcase
+from typing import Final
+
+import msgspec
+
+from plasmatui.base.macs import parse_mac
+
+APPLY: Final = """(config: let
+    net = config.networking;
+    networkd = config.systemd.network;
+    words = v: b.filter (word: b.isString word && word != "") (b.split " +" (toString v));
+    networks = b.filter (each: each.enable or true) (b.attrValues networkd.networks);
+    units = b.filter (name: b.match ".*[.]network" name != null) (b.attrNames networkd.units);
+    has = pattern: text: b.length (b.split pattern text) > 1;
+    on = service: service.enable or false;
+    below = kind: b.concatMap (each: let v = each.interfaces or [ each.interface ]; in
+      if b.isAttrs v then b.attrNames v else v) (b.attrValues (net.${kind} or { }));
+    match = each: let it = each.matchConfig; in {
+      macs = words (it.PermanentMACAddress or it.MACAddress or "");
+      names = words (it.Name or "");
+    };
+    renames = link: link.linkConfig ? Name || link.linkConfig ? NamePolicy || link.linkConfig ? AlternativeName;
+    automatic = net.useDHCP || on net.networkmanager || on (net.ifstate or { })
+      || on (config.services.connman or { }) || on (config.services.cloud-init or { })
+      || has "ip +[-al]|ifconfig|dhc" net.localCommands
+      || b.length units > b.length (b.attrNames networkd.networks);
+    matches = (if networkd.enable then map match networks else [ ]) ++ map (name: { names = [ name ]; })
+      (b.attrNames net.interfaces ++ b.concatMap below [ "bonds" "bridges" "vlans" "macvlans" "vswitches" ]);
+  in if !(config ? networking.useDHCP) || automatic || matches == [ ] && !networkd.enable then null else {
+    inherit matches;
+    renames = !net.usePredictableInterfaceNames || b.any renames (b.attrValues networkd.links)
+      || has "NAME *=" config.services.udev.extraRules;
+  })"""
+"""A nix function that returns `Networks` for a configuration, or null if it may set up any card by other means. `b`
+stands for nix's builtins."""
+
+
+class CardMatch(msgspec.Struct, frozen=True):
+    """The cards that one network is for: by MAC address and by shell pattern of the name. Empty means any."""
+
+    macs: tuple[str, ...] = ()
+    names: tuple[str, ...] = ()
+
+
+class Networks(msgspec.Struct, frozen=True):
+    """The networks of a configuration. `renames`: its cards may have other names than in the installer."""
+
+    matches: tuple[CardMatch, ...] = ()
+    renames: bool = False
+
+    def may_set_up(self, mac: str, names: Iterable[str]) -> bool:
+        """Whether the card with this MAC address, and these names in the installer, may get a network. In doubt it
+        may."""
+        names = tuple(names)
+        # An installer that has the kernel's own names tells nothing about the predictable ones.
+        comparable = not self.renames and not any(fnmatchcase(name, "eth[0-9]*") for name in names[:1])
+        return any(_has_mac(each, mac) and (not comparable or _has_name(each, names)) for each in self.matches)
+
+
+def _has_mac(match: CardMatch, mac: str) -> bool:
+    return not match.macs or any(parse_mac(each) in (mac, None) for each in match.macs)
+
+
+def _has_name(match: CardMatch, names: tuple[str, ...]) -> bool:
+    if not match.names or match.names[0].startswith("!"):
+        return True
+    return any(fnmatchcase(name, pattern) for name in names for pattern in match.names)

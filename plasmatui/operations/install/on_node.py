@@ -1,0 +1,39 @@
+"""Lets the installer build a node's system, for a profile with `build: node`. This host then only evaluates it, so it
+needs no builder for another architecture."""
+
+from __future__ import annotations
+
+from plasmatui.nix import flake
+from plasmatui.nix.evaluation import Finder
+from plasmatui.nix.flake import Built
+from plasmatui.nix.tools import find_tool, nix_environment
+from plasmatui.operations.install.nix_calls import Nix
+from plasmatui.operations.runner.work import NodeWork
+
+
+async def left_to_the_node(work: NodeWork) -> Built | None:
+    """Return the system that the node's installer will build. Return None if this host builds it.
+
+    Raises:
+        NodeFailedError: the configuration cannot be evaluated.
+    """
+    inventory = work.site.inventory()
+    if inventory.profile_of(work.node).build != "node":
+        return None
+    nix = Nix.of(work)
+    toplevel = nix.parsed(flake.parse_toplevel, await nix.evaluate(flake.toplevel_argv, flake.toplevel_argv))
+    finder = Finder(str(find_tool("nix", inventory)), nix_environment(inventory))
+    at = await finder.find(flake.location(inventory, work.node))
+    if at is None or not _suits_nixos_anywhere(at):
+        work.log(
+            "The system is built on this host. nixos-anywhere builds on a node only from a flake's "
+            "nixosConfigurations, and passes on only `--option` of `policy.nix_options`."
+        )
+        return None
+    work.log(f"The installer will build {toplevel}.")
+    return Built(toplevel, from_flake=("--flake", f"{at.source}#{at.attribute[-1]}", *at.options))
+
+
+def _suits_nixos_anywhere(at: flake.Location) -> bool:
+    options = {word for word in at.options if word.startswith("--")}
+    return not at.file and at.attribute[:-1] == flake.HOLDERS[0] and options <= {"--option"}

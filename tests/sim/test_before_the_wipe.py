@@ -1,0 +1,57 @@
+"""What an installation refuses before it wipes, and an installation that the node builds itself."""
+
+import re
+
+import pytest
+
+from plasmatui.model import wire
+from plasmatui.model.operation import InstallOrder, ProvisionOrder
+from plasmatui.model.words import OperationState
+from plasmatui.sim import toyflake
+from plasmatui.sim.host.disk import Partition
+from tests.support.operator import Operator, node_of, told
+from tests.support.quicksite import quick_site
+
+pytestmark = pytest.mark.usefixtures("services_without_tls")
+
+
+def with_the_labels_on_another_disk(site) -> None:
+    site.rack.rack.nodes["node01"].machine.disks[1].partitions = [Partition(1, "disk-main-root", "ext4", 10**10)]
+
+
+def with_a_network_on_another_card(site) -> None:
+    directory = site.inventory.parent / "flake"
+    flake = toyflake.load(directory)
+    flake.nodes["node01"].cards = ("52:54:00:00:00:99",)
+    toyflake.save(directory, flake)
+
+
+@pytest.mark.parametrize(
+    ("make_awkward", "finding"),
+    [(with_the_labels_on_another_disk, "disk-label-taken"), (with_a_network_on_another_card, "install-card-unused")],
+)
+def test_nothing_is_wiped_and_the_next_plan_leaves_the_node_out(make_awkward, finding) -> None:
+    with quick_site(nodes=1, on=0) as site:
+        make_awkward(site)
+        site.engine()
+        site.consoles_open(1)
+        operator = Operator(site)
+        record = operator.ended(operator.start(ProvisionOrder(), "node01"))
+        assert node_of(record, "node01").error == finding, told(record)
+        assert sum(disk.wipes for disk in site.rack.rack.nodes["node01"].machine.disks) == 0
+        (plan,) = operator.plan(InstallOrder(), "node01").nodes
+        assert (plan.error, "Nothing was wiped" in plan.skipped) == (finding, True)
+
+
+def test_installer_builds_the_system_of_a_profile_that_builds_on_its_nodes() -> None:
+    with quick_site(nodes=1, on=0) as site:
+        text, changed = re.subn(r"(?m)^(  control-plane: \{)", r"\1build: node, ", site.inventory.read_text())
+        assert changed == 1
+        site.inventory.write_text(text)
+        site.engine()
+        site.consoles_open(1)
+        operator = Operator(site)
+        number = operator.start(ProvisionOrder(), "node01")
+        record = operator.ended(number)
+        assert record.state is OperationState.DONE, told(record)
+        assert "Building the system closure" in str(operator.ask(wire.AskOperationLog(number, "node01", -1)))

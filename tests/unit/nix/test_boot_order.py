@@ -1,0 +1,47 @@
+"""The UEFI boot order after an installation."""
+
+import pytest
+
+from plasmatui.nix.boot_order import entry_commands, parse_entries, parse_partitions, wanted_order
+
+NEW, OLD, GONE = (f"{digit * 8}-0000-4000-8000-000000000000" for digit in "abc")
+ESP = "c12a7328-f81f-11d2-ba4b-00a0c93ec93b"
+PARTITIONS = parse_partitions(
+    "/dev/nvme1n1",
+    f"nvme1n1  \nnvme1n1p1 21686148-6449-6e6f-744e-656564454649 {GONE}\nnvme1n1p2 {ESP} {NEW}\n",
+)
+ENTRIES = f"""\
+Boot0001* UEFI PXEv4 (MAC:525400AA0002)\tPciRoot(0x0)/Pci(0x5,0x0)/MAC(525400aa0002,1)/IPv4(0.0.0.0,0,DHCP)
+      dp: 02 01 0c 00 d0 41 03 0a
+Boot0002* debian\tHD(1,GPT,{OLD},0x800,0x20000)/File(\\EFI\\debian\\shimx64.efi)
+Boot0003* UEFI PXEv6 (MAC:525400AA0002)\tPciRoot(0x0)/Pci(0x5,0x0)/MAC(525400aa0002,1)/IPv6([::],0,Static)
+"""
+OURS = "Boot{}* NixOS (plasmatui)\tHD(2,GPT,{},0x1000,0x200000)/File(\\EFI\\BOOT\\BOOTX64.EFI)\n"
+
+
+def test_new_partition_gets_an_entry_and_only_our_stale_one_is_deleted():
+    now = parse_entries(f"BootOrder: 0004,0002\n{ENTRIES}{OURS.format('0004', GONE)}")
+    delete, create = (" ".join(argv) for argv in entry_commands(now, PARTITIONS, "x86-64"))
+    assert delete.endswith("--delete-bootnum --bootnum 0004")
+    assert create.endswith(r"\EFI\BOOT\BOOTX64.EFI --disk /dev/nvme1n1 --part 2")
+
+
+def test_entry_that_the_boot_loader_made_itself_is_kept():
+    own = f"Boot0004* Linux Boot Manager\tHD(2,GPT,{NEW},0x1000,0x200000)/File(\\EFI\\systemd\\systemd-bootx64.efi)\n"
+    assert entry_commands(parse_entries(ENTRIES + own), PARTITIONS, "x86-64") == []
+
+
+@pytest.mark.parametrize(
+    ("before", "after"),
+    [
+        ("0002,0001,0003", "0004,0002,0001,0003"),
+        ("0001,0002,0003", "0001,0004,0002,0003"),
+        ("0001,0003", "0001,0003,0004"),
+        ("0004,0001,0002", "0004,0001,0002"),
+        ("0002,0004", "0004,0002"),
+        ("", "0004"),
+    ],
+)
+def test_new_disk_comes_before_other_disks_and_after_leading_network_cards(before, after):
+    now = parse_entries(f"BootCurrent: 0001\nBootOrder: {before}\n{ENTRIES}{OURS.format('0004', NEW)}")
+    assert ",".join(wanted_order(now, PARTITIONS)) == after
