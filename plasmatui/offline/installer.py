@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import os
 from collections.abc import Callable, Iterator, Sequence
-from pathlib import Path
+from pathlib import Path, PurePath
 from typing import Final
 from urllib.parse import urlsplit
 
@@ -16,6 +16,7 @@ from plasmatui import units
 from plasmatui.inventory.catalogue import ARCHITECTURES
 from plasmatui.pxe.images.access import fitting_keys, grant_access, write_script
 from plasmatui.pxe.images.boot_files import CHUNK, LARGEST_INITRD, ImageError, read_initrd
+from plasmatui.pxe.images.contents import check_contents
 from plasmatui.pxe.images.store import BUILD, INITRD, KERNEL, BuildRecord
 from plasmatui.pxe.render.command_line import TooLongError
 from plasmatui.pxe.render.netboot import NetbootError, parse_netboot
@@ -70,6 +71,8 @@ def fetch_installer(source: str, arch: str, keys: Sequence[str], directory: Path
     try:
         with open(directory / INITRD, "rb") as initrd:
             read_initrd(initrd, os.fstat(initrd.fileno()).st_size)
+        progress(f"checking {initrd_name}", 0, 0)
+        check_contents(directory / INITRD, PurePath(image.init).parent.name)
     except ImageError as error:
         raise FetchError(f"{_location(source, initrd_name)}: {error}") from None
     grant_access(directory, image, keys)

@@ -12,8 +12,8 @@ from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.readiness import PROGRAMS
 from plasmatui.nix.tools import tool_path
 from plasmatui.pxe.images.access import lacks_keys
+from plasmatui.pxe.images.choice import image_name
 from plasmatui.pxe.images.store import Store, StoreError, Version, damage, netboot_of
-from plasmatui.pxe.render.site import FALLBACK_IMAGE
 from plasmatui.setup.services import service_path
 
 
@@ -46,7 +46,7 @@ def find_missing(inventory: Inventory) -> Missing:
     images, path = usable_images(inventory), f"{tool_path(inventory)}{os.pathsep}{service_path()}"
     return Missing(
         builtin=True,
-        image=frozenset(node.name for node in nodes if not images & {node.profile, FALLBACK_IMAGE}),
+        image=frozenset(node.name for node in nodes if image_name(node, inventory, images) not in images),
         flake=flake,
         disks=frozenset(node.name for node in nodes if not node.disks),
         programs=tuple(name for name in PROGRAMS if shutil.which(name, path=path) is None),

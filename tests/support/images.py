@@ -54,12 +54,12 @@ def cpio(files: dict[str, bytes], mode: int = 0o644) -> bytes:
 
 
 def zstd(content: bytes) -> bytes:
-    """A frame of raw blocks (RFC 8878 section 3.1.1), with a check sum that nobody checks."""
-    data = bytearray(b"\x28\xb5\x2f\xfd\x04\x58")
+    """A frame of raw blocks (RFC 8878 section 3.1.1), without a checksum."""
+    data = bytearray(b"\x28\xb5\x2f\xfd\x00\x58")
     blocks = [content[at : at + 65536] for at in range(0, len(content), 65536)] or [b""]
     for place, block in enumerate(blocks):
         data += (len(block) << 3 | (place == len(blocks) - 1)).to_bytes(3, "little") + block
-    return bytes(data) + b"\0\0\0\0"
+    return bytes(data)
 
 
 def lz4(content: bytes) -> bytes:

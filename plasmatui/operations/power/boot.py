@@ -16,6 +16,7 @@ from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import Power, PowerAction, Severity, Stage, StepResult, without_node
 from plasmatui.operations.kind import does
 from plasmatui.operations.power import chosen_image, netboot
+from plasmatui.operations.power.architecture import check_architecture
 from plasmatui.operations.power.boot_after import boot_after, remember_boot
 from plasmatui.operations.power.bootdev import IN_POST, KEPT, in_mode, override, override_steps
 from plasmatui.operations.power.learning import Learner
@@ -238,6 +239,8 @@ async def watch(work: NodeWork, goal: str, learner: Learner | None = None) -> No
         while True:
             work.check_identity()
             deciding = learner is not None and await learner.poll()
+            if learner is not None:
+                check_architecture(work)
             boot = _current(work)
             if probe.done() or (boot is not None and (boot.outcome == goal or _is_up_somehow(boot))):
                 return

@@ -44,6 +44,7 @@ class Offer(msgspec.Struct, frozen=True):
         report: what the installer posted.
         learns: the operation learns the node's cards. dismissed: MACs that it has found not to be the node's.
         image: the published image that the node boots instead of its profile's.
+        other_architecture: the machine's, if it was refused its installer for that.
     """
 
     owner: str
@@ -59,6 +60,7 @@ class Offer(msgspec.Struct, frozen=True):
     learns: bool = False
     dismissed: tuple[str, ...] = ()
     image: str = ""
+    other_architecture: str = ""
 
     def __repr__(self) -> str:
         return f"<offer {self.phase}>"

@@ -28,6 +28,7 @@ from plasmatui.pxe.installers.arrivals import Arrivals
 from plasmatui.pxe.installers.offers import Offers
 from plasmatui.pxe.render.quoting import RefusedError
 from plasmatui.pxe.render.site import SCRIPT
+from plasmatui.pxe.service import architectures
 from plasmatui.pxe.service.answers import BOOTSTRAP, JSON, Answer, Source, Terms
 from plasmatui.pxe.service.butane import Butane, ButaneError
 from plasmatui.pxe.service.complaints import Complaints
@@ -134,6 +135,8 @@ class BootApp:
             newcomers = Newcomers(self.source, Offers(self.states.path), Arrivals(self.states.path))
             if (waiting := await newcomers.hold(query, request)) is not None:
                 return waiting
+            if (refused := architectures.refusal(self.source, Offers(self.states.path), query)) is not None:
+                return PlainTextResponse(refused)
             if (chosen := await self._chosen_image(self.source, Offers(self.states.path), request)) is not None:
                 return chosen
         installations = self._installations()

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import base64
 import contextlib
+import random
 import re
 import subprocess
 import threading
@@ -22,7 +23,7 @@ from plasmatui.model.operation import BootOrder, NodePlan
 from plasmatui.offline.installer import FetchError, fetch_installer
 from plasmatui.operations.power.boot_check import bootable
 from plasmatui.paths import cache_root
-from plasmatui.pxe.images.choice import image_fault
+from plasmatui.pxe.images.choice import image_fault, published_architecture
 from plasmatui.pxe.images.publishing import deploy
 from plasmatui.pxe.images.repair import repair_installers
 from plasmatui.pxe.images.store import BuildRecord, Store
@@ -31,7 +32,7 @@ from plasmatui.pxe.service.answers import Terms
 from plasmatui.pxe.service.machines import InventorySource
 from plasmatui.pxe.service.query import make_query
 from plasmatui.setup.missing import find_missing
-from tests.support.images import OTHER, TOPLEVEL, release, script, write_image, write_release
+from tests.support.images import OTHER, TOPLEVEL, cpio, release, script, write_image, write_release
 
 SCRIPT, KERNEL, INITRD = "netboot-x86_64-linux.ipxe", "bzImage-x86_64-linux", "initrd-x86_64-linux"
 MAC = "52:54:00:00:00:01"
@@ -198,6 +199,56 @@ def test_an_installer_with_an_old_key_counts_as_missing(site):
         path.unlink()
     make_key(str(site.key), "new")
     assert find_missing(load(site.inventory)).image == {"node01"}
+
+
+def real_initrd(directory: Path, toplevel: str) -> bytes:
+    """As nixpkgs' netboot.nix makes it: two archives, of which the second has the store."""
+    (directory / "store" / Path(toplevel).name).mkdir(parents=True)
+    (directory / "store/data").write_bytes(random.Random(1).randbytes(3 << 20))
+    subprocess.run(["mksquashfs", "store", "image", "-comp", "zstd", "-quiet"], cwd=directory, check=True)
+    archives = cpio({"init": b"12345"}) + bytes(512), cpio({"nix-store.squashfs": (directory / "image").read_bytes()})
+    return b"".join(subprocess.check_output(["zstd"], input=archive) for archive in archives)
+
+
+@pytest.mark.needs("zstd", "mksquashfs")
+@pytest.mark.parametrize(
+    ("toplevel", "zeroed", "message"),
+    [(TOPLEVEL, 0, ""), (TOPLEVEL, 4096, "it is damaged"), (OTHER, 0, "of another build than the script")],
+)
+def test_initrd_is_unpacked_and_compared_with_the_script(site, capsys, toplevel, zeroed, message):
+    initrd = bytearray(real_initrd(site.root, toplevel))
+    initrd[20000 : 20000 + zeroed] = bytes(zeroed)
+    (write_release(site.root / "release") / INITRD).write_bytes(initrd)
+    assert site.fetch(site.root / "release") == (1 if message else 0)
+    assert message in capsys.readouterr().err
+
+
+def test_what_a_killed_download_has_left_is_removed(site):
+    (cache_root() / "installer-left").mkdir(parents=True)
+    assert site.fetch(write_release(site.root / "release")) == 0
+    assert not list(cache_root().iterdir())
+
+
+def test_arm_node_never_takes_the_general_installer_and_gets_its_own(site, monkeypatch):
+    monkeypatch.setenv("PLASMATUI_IPXE", str(site.root))
+    both = write_release(site.root / "release")
+    assert site.fetch(both) == 0
+    site.inventory.write_text(site.inventory.read_text().replace("node01: {}", "node01: {}, arm: {profile: small}"))
+    assert find_missing(load(site.inventory)).image == {"arm"}
+    for name, data in release("aarch64-linux").items():
+        (both / name).write_bytes(data)
+    assert site.fetch(both) == 0
+    inventory = load(site.inventory)
+    assert not find_missing(inventory).image
+    assert [published_architecture(node, inventory, site.store.root) for node in inventory.nodes.values()] == [
+        "x86-64",
+        "arm64",
+    ]
+    assert "has no iPXE for that" in image_fault(inventory.nodes["arm"], inventory, site.store.root)
+    (site.root / "ipxe-arm64.efi").touch()
+    assert image_fault(inventory.nodes["arm"], load(site.inventory), site.store.root) == ""
+    deploy(site.store, write_image(site.root / "x86"), "small")
+    assert "the image small is not" in image_fault(inventory.nodes["arm"], inventory, site.store.root)
 
 
 def test_a_profile_gets_the_installer_of_its_architecture(site):
