@@ -1,6 +1,7 @@
 """From a blank host to the installer's login, by the manual's own commands, typed into a terminal over SSH.
 
-One rack is tried by default. PLASMATUI_LAB_ALL_RACKS=1 tries them all.
+The awkward rack is tried by default. PLASMATUI_LAB_ALL_RACKS=1 tries them all. With the checkouts that
+`tests/lab/jump/installing.py` names, the walk goes on to a login on the installed system.
 """
 
 from __future__ import annotations
@@ -11,19 +12,22 @@ import time
 from collections.abc import Iterator
 
 import pytest
+import yaml
 
 from plasmatui.ui.dialogs.base import GUARD
 from tests.conftest import REQUIRE_LAB
+from tests.lab.jump.installing import checkouts
 from tests.lab.jump.lab import (
     BMC_ADDRESS,
     BMC_PASSWORD,
     BMC_USER,
-    MACS,
+    EASY,
     ROUTER,
     SOURCES,
     SUDO_PASSWORD,
     JumpLab,
     Rack,
+    Terminal,
     missing,
 )
 from tests.lab.node.lab import LabError
@@ -31,13 +35,14 @@ from tests.lab.node.marks import REAL_NODE
 
 pytestmark = [*REAL_NODE, pytest.mark.vm]
 
-RACKS = {"uefi-alone": {}}
+PROGRAM = "~/.local/bin/plasmatui"
+RACKS = {"awkward": {}}
 if os.environ.get("PLASMATUI_LAB_ALL_RACKS"):
     RACKS |= {
-        "uefi-router": {"router": True},
-        "bios-alone": {"uefi": False},
-        "bios-router": {"uefi": False, "router": True},
-        "two-cards": {"macs": list(MACS)},
+        "router": {"router": True},
+        "bios": {"uefi": False, "old_system": False},
+        "easy": EASY,
+        "easy-bios-router": EASY | {"uefi": False, "router": True},
     }
 
 
@@ -56,7 +61,7 @@ def lab(request, tmp_path) -> Iterator[JumpLab]:
         pytest.skip(reason)
     lab = JumpLab(tmp_path / "lab")
     try:
-        lab.start(Rack(**RACKS[request.param]))
+        lab.start(Rack(**RACKS[request.param], sources=checkouts()))
         yield lab
     finally:
         lab.stop()
@@ -69,7 +74,7 @@ def test_three_commands_lead_to_the_installer_s_login(lab: JumpLab) -> None:
     assert manual("README.md")[0] == commands
     answers = {
         r"\[sudo\] password": SUDO_PASSWORD,
-        r"Continue\?": "",
+        r"[Cc]ontinue\?": "",
         "BMC addresses:": BMC_ADDRESS,
         "BMC user": BMC_USER,
         "BMC password": BMC_PASSWORD,
@@ -103,4 +108,28 @@ def test_three_commands_lead_to_the_installer_s_login(lab: JumpLab) -> None:
     terminal.press("s")
     terminal.wait_for("root@nixos:.*#")
     assert "VARIANT_ID=installer" in terminal.run("cat /etc/os-release", {})
-    assert MACS[0] in lab.ssh("cat .config/plasmatui/inventory.yaml").stdout
+    terminal.press("exit", "Enter")
+    terminal.wait_for("ready to install")
+    rack, inventory = lab.setup, yaml.safe_load(lab.ssh("cat .config/plasmatui/inventory.yaml").stdout)
+    (node,) = inventory["nodes"].values()
+    assert node["mac"] in (rack.macs[-1], rack.macs[::-1])
+    assert node.get("serial_port") == ("ttyS1,115200" if rack.serial_port else None)
+    assert (inventory["pxe"].get("http_port", 8080) != 8080) == rack.busy_host
+    assert lab.ssh("cat .local/state/plasmatui/serve/*/dhcp.log").stdout.count("started, version") == 1
+
+    terminal.press("q")
+    terminal.wait_for(r"\$\s*\Z")
+    if rack.sources:
+        install(lab, terminal)
+    undo = terminal.run(f"{PROGRAM} setup undo", {"Undo the": "y", **answers})
+    assert lab.ssh("systemctl cat plasmatui-serve || test -e .config/plasmatui/inventory.yaml").returncode, undo
+
+
+def install(lab: JumpLab, terminal: Terminal) -> None:
+    new_disk = "2" if lab.setup.old_system else "1"
+    terminal.run(f"{PROGRAM} setup flake && adapt-flake", {"Your own flake": "", "Disk for the system": new_disk})
+    before = len(lab.console.read_text(errors="replace"))
+    screen = terminal.run(f"{PROGRAM} install node01 --confirm node01; echo exit code $?", {})
+    assert "exit code 0" in screen, screen
+    assert "running on node01" in terminal.run(f"{PROGRAM} ssh node01 -- 'echo running on $(uname -n)'", {})
+    lab.wait_for(lambda: "node01 login:" in lab.console.read_text(errors="replace")[before:], "a login prompt")

@@ -2,7 +2,8 @@
 
 It runs on request, with nix 2.18 or newer in PATH, and takes about four minutes. It downloads nothing:
 
-    PLASMATUI_NIXPKGS=~/nixpkgs PLASMATUI_DISKO=~/disko pytest tests/lab/test_whole_nixpkgs.py
+    export PLASMATUI_NIXPKGS=~/nixpkgs PLASMATUI_DISKO=~/disko PLASMATUI_NIXOS_IMAGES=~/nixos-images
+    pytest tests/lab/test_whole_nixpkgs.py
 """
 
 import json
@@ -10,17 +11,28 @@ import os
 import re
 import subprocess
 from dataclasses import replace
+from fnmatch import fnmatch
 from pathlib import Path
+from types import SimpleNamespace
 
+import msgspec
 import pytest
 
 from plasmatui.inventory.catalogue import DISK_LAYOUTS, SERVICES
 from plasmatui.inventory.loader import load
 from plasmatui.nix.configuration import configuration_argv, parse_configuration
+from plasmatui.nix.disks.disks import Disk
+from plasmatui.nix.disks.labels import label_clashes
 from plasmatui.nix.flake import Location
+from plasmatui.nix.networks import APPLY as NETWORKS
+from plasmatui.nix.networks import Networks
+from plasmatui.offline.installer import RELEASE
+from plasmatui.pxe.images.access import KEYS_CREDENTIAL
+from plasmatui.pxe.render import fingerprints
 from plasmatui.pxe.render.node_configs import IMAGES
 from plasmatui.pxe.render.output import Request, render
 from plasmatui.pxe.render.site import make_site
+from tests.lab.jump import installer as stand_in
 from tests.lab.test_pxe_nix import inventory, put
 from tests.support.pxe_clients import INVENTORY
 
@@ -89,6 +101,126 @@ def evaluate(tmp_path):
 
 def rendered(tmp_path, text):
     (put(tmp_path, text) / "authorized_keys").write_text("ssh-ed25519 AAAA test\n")
+
+
+PUBLISHED = """
+let
+  release = [ { system.stateVersion = "26.05"; } ];
+  inherit (import (nixpkgsPath + "/nixos/lib/eval-config.nix") {
+    system = "x86_64-linux";
+    modules = [ (nixpkgsPath + "/nixos/modules/installer/netboot/netboot-minimal.nix") ] ++ release;
+  }) config pkgs;
+  inherit (pkgs) lib;
+  mentions = text: units: lib.attrNames (lib.filterAttrs (_: unit: lib.hasInfix text (unit.script or "")) units);
+in {
+  parameters = config.boot.kernelParams;
+  variant = config.system.nixos.variant_id;
+  systemdInInitrd = config.boot.initrd.systemd.enable;
+  copiesKeys = mentions "authorized_keys" config.boot.initrd.systemd.services;
+  printsHostKey = mentions "ssh-keygen -l" config.systemd.services;
+  rootKeys = with config.users.users.root.openssh.authorizedKeys; keys ++ keyFiles;
+  keyRules = (lib.findFirst (it: lib.hasInfix "ssh-root" it.name) null config.systemd.tmpfiles.packages).text;
+  keyFiles = config.services.openssh.authorizedKeysFiles;
+  rootLogin = config.services.openssh.settings.PermitRootLogin;
+  hostKeys = map (key: key.path) config.services.openssh.hostKeys;
+  sshd = { inherit (config.systemd.services.sshd) wantedBy after; inherit (config.services.openssh) ports; };
+  systemd = config.systemd.package.version;
+  units = config.systemd.additionalUpstreamSystemUnits;
+  disabledGenerators = lib.attrNames (lib.filterAttrs (_: path: path == "/dev/null") config.systemd.generators);
+  shell = config.environment.binsh;
+  programs = map lib.getName config.environment.systemPackages;
+  dhcp = config.networking.networkmanager.enable; # it asks on every card that has a link
+  firmware = config.hardware.enableRedistributableFirmware;
+  greeting = config.services.getty.helpLine;
+}
+"""
+
+
+def test_nixos_images_publishes_the_plain_installer_of_nixpkgs():
+    """It also defines installers with more modules, whose netboot files it does not upload."""
+    images, nixpkgs = (Path(os.environ[f"PLASMATUI_{name}"]) for name in ("NIXOS_IMAGES", "NIXPKGS"))
+    assert '.netboot-nixos-${channel//./}")' in (images / "build-images.sh").read_text()
+    flake = (images / "flake.nix").read_text()
+    assert f"ref={RELEASE.rpartition('/')[2]}" in flake
+    assert "netboot-nixos-stable = netboot nixos-stable;" in flake
+    assert 'netboot = nixpkgs: (import (nixpkgs + "/nixos/release.nix") { }).netboot.${system};' in flake
+    module = re.search(r"(?ms)^  netboot = .*?module = (\S+);", (nixpkgs / "nixos/release.nix").read_text())
+    assert module[1] == "./modules/installer/netboot/netboot-minimal.nix"
+
+
+def test_published_installer_has_all_that_we_rely_on_and_is_like_the_stand_in(evaluate):
+    it = SimpleNamespace(**evaluate(PUBLISHED))
+    assert not [word for word in it.parameters if word.startswith("console=")]
+    assert (it.variant, it.systemdInInitrd, it.dhcp, it.firmware) == ("installer", True, True, False)
+    assert stand_in.GREETING in it.greeting
+
+    # The key gets in only as a credential.
+    assert (it.copiesKeys, it.rootKeys) == ([], [])
+    assert sorted(it.keyRules.split()) == sorted(stand_in.KEY_RULES.split())
+    assert KEYS_CREDENTIAL in it.keyRules
+    assert "%h/.ssh/authorized_keys" in it.keyFiles
+    assert (it.rootLogin, it.sshd["ports"], it.sshd["wantedBy"]) == ("yes", [22], ["multi-user.target"])
+
+    # The host key gets out only by our unit.
+    assert it.printsHostKey == []
+    assert int(it.systemd.partition(".")[0]) >= 256
+    assert "systemd-debug-generator" not in it.disabledGenerators
+    assert {"getty-pre.target", "serial-getty@.service"} <= set(it.units)
+    assert "sshd-keygen.service" in it.sshd["after"]
+    assert all(fnmatch(f"{key}.pub", "/etc/ssh/*_key.pub") for key in it.hostKeys)
+    assert it.shell.endswith("/bin/sh")
+    needed = {"coreutils-full", "gnugrep", "gnused", "findutils", "openssh", "systemd", "util-linux", "iproute2"}
+    needed |= {"efibootmgr", "gptfdisk", "curl", "nix", "nixos-install", "nixos-generate-config"}
+    assert not needed - set(it.programs)
+
+
+CARD, OTHER_CARD = "52:54:00:aa:00:02", "52:54:00:aa:00:01"
+
+
+@pytest.mark.parametrize("macs", [[CARD, OTHER_CARD], []])
+def test_generated_system_comes_up_on_its_card_and_its_serial_port(evaluate, tmp_path, macs):
+    node = {"mac": macs, "disks": ["/dev/disk/by-id/a"], "serial_port": "ttyS1,57600"}
+    rendered(tmp_path, f"{INVENTORY[: INVENTORY.index('nodes:')]}nodes:\n  n1: {json.dumps(node)}\n")
+    it = SimpleNamespace(
+        **evaluate(f"""let inherit (rendered.n1) config; in {{
+            read = ({configuration_argv("nix", Location("", ()), ())[-1]}) config;
+            network = config.systemd.network.units."10-provisioning.network".text;
+            parameters = config.boot.kernelParams;
+            grub = {{ inherit (config.boot.loader.grub) extraConfig efiInstallAsRemovable; }};
+            root = config.fileSystems."/".device;
+            image = rendered.netboot-rescue.config.boot.kernelParams;
+            prints = rendered.netboot-rescue.config.systemd.services.ssh-fingerprints.script;
+        }}""")
+    )
+    configuration = parse_configuration(json.dumps(it.read).encode())
+    assert [configuration.networks.may_set_up(mac, ["eno1"]) for mac in (CARD, OTHER_CARD)] == [True, not macs]
+    assert "DHCP=ipv4" in it.network
+    for parameters in (it.parameters, it.image):
+        assert [word for word in parameters if word.startswith("console=")] == ["console=tty0", "console=ttyS1,57600n8"]
+    assert "serial --unit=1 --speed=57600" in it.grub["extraConfig"]
+    assert it.grub["efiInstallAsRemovable"]  # the path that our boot entry names
+    assert fingerprints.SCRIPT in it.prints
+    old = Disk("sdb", "/dev/sdb", parts=((it.root.removeprefix("/dev/disk/by-partlabel/"), "ext4"),))
+    assert list(label_clashes(configuration.layout, [old])) == [(old, ["disk-main-root"])]
+
+
+def test_cards_of_the_usual_configurations(evaluate):
+    """None: it may set up any card."""
+    static = "useDHCP = false; interfaces.eno1.useDHCP = true;"
+    cases = {
+        "": None,
+        "networking = { useDHCP = false; networkmanager.enable = true; };": None,
+        f"networking = {{ {static} }};": [True, False],
+        f"networking = {{ {static} useNetworkd = true; }};": [True, False],
+        f"networking = {{ {static} usePredictableInterfaceNames = false; }};": [True, True],
+        'networking = { useDHCP = false; bonds.bond0.interfaces = [ "eno2" ]; };': [False, True],
+        'networking = { useDHCP = false; vlans.v = { id = 5; interface = "eno2"; }; };': [False, True],
+        'networking.useDHCP = false; systemd.network = { enable = true; networks.a.name = "en*"; };': [True, True],
+    }
+    hosts = " ".join(f"(({NETWORKS}) (host {{ {settings} }}).config)" for settings in cases)
+    found = msgspec.convert(evaluate(f"let b = builtins; in [ {hosts} ]"), list[Networks | None])
+    cards = [each and [each.may_set_up(CARD, [name]) for name in ("eno1", "eno2")] for each in found]
+    assert dict(zip(cases, cards, strict=True)) == cases
 
 
 def test_package(evaluate):

@@ -8,11 +8,12 @@ import subprocess
 import sys
 from pathlib import Path
 
+from tests.lab.jump import installing
 from tests.lab.jump.lab import (
     BMC_ADDRESS,
     BMC_PASSWORD,
     BMC_USER,
-    MACS,
+    EASY,
     SSH,
     SUDO_PASSWORD,
     JumpLab,
@@ -34,7 +35,8 @@ def _parser() -> argparse.ArgumentParser:
         command.add_argument("directory", metavar="DIR", type=Path)
     up.add_argument("--bios", action="store_true", help="the server has no UEFI")
     up.add_argument("--router", action="store_true", help="a router gives out addresses to the server")
-    up.add_argument("--two-cards", action="store_true", help="the server has two cards in the network")
+    up.add_argument("--easy", action="store_true", help="Debian 13 without firewall; one card, disk and serial port")
+    up.add_argument("--install", action="store_true", help="prepare for installations, from the checkouts of the test")
     ssh.add_argument("words", metavar="COMMAND", nargs=argparse.REMAINDER)
     return parser
 
@@ -48,8 +50,8 @@ def main() -> None:
     if given.command == "up":
         if reason := missing():
             raise LabError(reason)
-        macs = list(MACS if given.two_cards else MACS[:1])
-        lab.start(Rack(uefi=not given.bios, router=given.router, macs=macs, tied=False))
+        rack = (EASY if given.easy else {}) | {"sources": installing.checkouts() if given.install else {}}
+        lab.start(Rack(uefi=not given.bios, router=given.router, tied=False, **rack))
         print(f"sudo: {SUDO_PASSWORD}; BMC {BMC_ADDRESS}: {BMC_USER}, {BMC_PASSWORD}")  # noqa: T201 - the result
     elif given.command == "down":
         lab.stop()

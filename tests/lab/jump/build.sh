@@ -1,11 +1,12 @@
 #!/bin/bash
-# build.sh DIR: a blank Debian 13 jump host in DIR/root. Needs root.
+# build.sh DIR SUITE: a blank Debian jump host in DIR/root, with ufw. Needs root.
 # The lab has no route out, so what the manual installs is downloaded here, and not installed: packages into apt's
 # cache, wheels into /opt/wheels.
 set -euo pipefail
 umask 022
 here=$(cd "$(dirname "$0")" && pwd)
 out=$1
+suite=$2
 root=$out/root
 
 # shellcheck disable=SC2016
@@ -15,12 +16,13 @@ mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | sed -n 1p
 # nix is for installations, which only a walk by hand reaches.
 later="pipx dnsmasq-base ipxe nix-setup-systemd"
 mmdebstrap --variant=apt --skip=check/qemu,cleanup/apt \
-    --include=systemd-sysv,dbus,libpam-systemd,login,adduser,openssh-server,sudo,tmux,iproute2,tzdata \
+    --include=systemd-sysv,dbus,libpam-systemd,login,adduser,openssh-server,sudo,tmux,iproute2,tzdata,ufw \
     --aptopt="$out/apt.conf" --aptopt='Acquire::Languages "none"' --dpkgopt=force-unsafe-io \
     --dpkgopt='path-exclude=/usr/share/doc/*' --dpkgopt='path-exclude=/usr/share/locale/*' \
     --customize-hook="APT_CONFIG=\$MMDEBSTRAP_APT_CONFIG apt-get -qq --download-only install $later" \
-    trixie "$root" ${mirror:+"$mirror"}
+    "$suite" "$root" ${mirror:+"$mirror"}
 rm "$out/apt.conf"
+[ "$suite" != trixie ] || dpkg-deb -x "$root"/var/cache/apt/archives/ipxe_*.deb "$out/ipxe13" # for ISOs under UEFI
 echo 'APT::Install-Recommends "false";' >"$root/etc/apt/apt.conf.d/99mmdebstrap"
 
 # In an environment of its own, because this machine's Python may lack pip.
@@ -31,7 +33,8 @@ with open(sys.argv[1], "rb") as file:
     project = tomllib.load(file)
 print(*project["project"]["dependencies"], *project["build-system"]["requires"], "pip", sep="\n")
 END
-"$out/venv/bin/pip" download -q -d "$root/opt/wheels" --only-binary :all: --python-version 3.13 \
+"$out/venv/bin/pip" download -q -d "$root/opt/wheels" --only-binary :all: \
+    --python-version "$(readlink "$root/usr/bin/python3" | sed s/python//)" \
     -c "$here/../../../constraints.txt" -r "$out/requirements.txt"
 rm -r "$out/venv" "$out/requirements.txt"
 printf '%s\n' '[global]' 'no-index = true' 'find-links = /opt/wheels' >"$root/etc/pip.conf"

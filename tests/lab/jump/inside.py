@@ -15,7 +15,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from tests.lab.jump import installer
+from tests.lab.jump import installer, installing, redfish
 from tests.lab.jump.lab import BMC_ADDRESS, BMC_PASSWORD, JUMP_ADDRESS, ROUTER, SOURCES, SUDO_PASSWORD, JumpLab, Rack
 from tests.lab.node import cgroups, disk
 from tests.lab.node.disk import run
@@ -50,6 +50,8 @@ def write_jump_host(rack: Rack) -> None:
         text = f"[Match]\nName={card}\n[Network]\nAddress={address}\nLinkLocalAddressing=no\n{gateway}"
         (ROOT / f"etc/systemd/network/{card}.network").write_text(text)
     (ROOT / "etc/environment").write_text(f"PLASMATUI_INSTALLER_SOURCE=http://{MIRROR}:8000\n")
+    if rack.busy_host:
+        make_host_busy()
     (ROOT / "etc/sudoers.d/lab").write_text("Defaults timestamp_timeout=0\n")  # every sudo asks, and can be counted
     subprocess.run(["chroot", ROOT, "chpasswd"], input=f"admin:{SUDO_PASSWORD}\n", text=True, check=True)
     home = ROOT / "home/admin"
@@ -60,7 +62,20 @@ def write_jump_host(rack: Rack) -> None:
         shutil.copytree(SOURCES / name, home / "plasmatui" / name, ignore=shutil.ignore_patterns("__pycache__"))
     for name in ("pyproject.toml", "README.md", "LICENSE", "inventory.yaml"):
         shutil.copy(SOURCES / name, home / "plasmatui")
+    if rack.sources:
+        installing.prepare(ROOT)
     run("chroot", ROOT, "chown", "-R", "admin:", "/home/admin")
+
+
+def make_host_busy() -> None:
+    """Let ufw accept only SSH, and let another program have port 8080."""
+    run("unshare", "--net", "chroot", ROOT, "ufw", "allow", "ssh")
+    settings = ROOT / "etc/ufw/ufw.conf"
+    settings.write_text(settings.read_text().replace("ENABLED=no", "ENABLED=yes"))
+    units = ROOT / "etc/systemd/system"
+    (units / "other.socket").write_text("[Socket]\nListenStream=8080\nAccept=yes\n[Install]\nWantedBy=sockets.target\n")
+    (units / "other@.service").write_text("[Service]\nExecStart=/bin/true\n")
+    run("chroot", ROOT, "systemctl", "--quiet", "enable", "other.socket", "ufw.service")
 
 
 def boot_jump_host(rack: Rack) -> subprocess.Popen[bytes]:
@@ -78,7 +93,8 @@ def boot_jump_host(rack: Rack) -> subprocess.Popen[bytes]:
         --directory={ROOT} --bind-ro={DEBIAN} --network-namespace-path=/run/netns/jump --capability=CAP_NET_ADMIN
         --register=no --keep-unit --link-journal=no --resolv-conf=off --timezone=off --console=passive
     """
-    return start("jump", "sh", "-ec", f'{enter}exec "$@"', "sh", *nspawn.split())
+    sources = (f"--bind-ro={path}:{installing.SOURCES / name}" for name, path in rack.sources.items())
+    return start("jump", "sh", "-ec", f'{enter}exec "$@"', "sh", *nspawn.split(), *sources)
 
 
 def start_router() -> subprocess.Popen[bytes]:
@@ -103,13 +119,17 @@ def main(directory: Path) -> None:
     Path("/lab/registry.json").write_text('{"version": 2, "flakes": []}')
     settings = (DEBIAN / "root/etc/nix/nix.conf").read_text()
     Path("/lab/nix.conf").write_text(f"{settings}flake-registry = /lab/registry.json\n")
-    installer.publish(Path("/lab/http"), Path(rack.jump_host, "root"))
+    installer.publish(Path("/lab/http"))
     disk.create_blank_disk()
-    machine = Machine(VirtualMachine(uefi=rack.uefi, macs=rack.macs), lab.bmc, lab.console)
+    if rack.old_system:
+        disk.create_old_disk()
+    server = VirtualMachine(uefi=rack.uefi, macs=rack.macs, unplugged=rack.unplugged, serial_port=rack.serial_port)
+    machine = Machine(server, lab.bmc, lab.console)
     daemons = [
         start("bmc", *lab.bmc.create(BMC_PASSWORD, BMC_ADDRESS, 623)),
         start("mirror", sys.executable, "-m", "http.server", "--bind", MIRROR, "--directory", "/lab/http"),
         *([start_router()] if rack.router else []),
+        *([start("redfish", *redfish.create(lab.bmc, rack))] if rack.redfish else []),
     ]
     lab.ready.touch()
     try:

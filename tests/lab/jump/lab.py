@@ -16,7 +16,9 @@ from tests.lab.node.lab import Lab, LabError, Setup
 
 HERE = Path(__file__).parent
 SOURCES = HERE.parents[2]
-JUMP_HOST = debian.cached("jump", (HERE / "build.sh", SOURCES / "constraints.txt"))
+_RECIPE = (HERE / "build.sh", SOURCES / "constraints.txt")
+JUMP_HOST, OLD_JUMP_HOST = debian.cached("jump", _RECIPE), debian.cached("bookworm", _RECIPE)
+"""Debian 13 and Debian 12."""
 
 JUMP_ADDRESS, BMC_ADDRESS, ROUTER = "10.0.10.2", "10.0.10.51", "10.0.100.1"
 SUDO_PASSWORD, BMC_USER, BMC_PASSWORD = "sudo-secret", "lab", "bmc-secret"
@@ -34,7 +36,8 @@ SSH = (*_SSH.split(), f"admin@{JUMP_ADDRESS}")
 
 def build() -> None:
     debian.build()
-    debian.build(JUMP_HOST, HERE / "build.sh")
+    debian.build(JUMP_HOST, HERE / "build.sh", "trixie")
+    debian.build(OLD_JUMP_HOST, HERE / "build.sh", "bookworm")
 
 
 def missing() -> str:
@@ -42,17 +45,45 @@ def missing() -> str:
     absent = [name for name in ("systemd-nspawn", "tmux") if not shutil.which(name)]
     if reason := lab.missing(qemu=True) or (absent and f"not installed: {', '.join(absent)}"):
         return reason
-    return "" if JUMP_HOST.exists() else "the jump host is not built: python -m tests.lab.jump build"
+    built = JUMP_HOST.exists() and OLD_JUMP_HOST.exists()
+    return "" if built else "the jump host is not built: python -m tests.lab.jump build"
 
 
 @dataclass(frozen=True)
 class Rack(Setup):
-    """`router`: a DHCP server shares the machines' network. `macs`: the server's cards."""
+    """A jump host and one server. The default is the awkward case: what works there also works on an easy one.
+
+    Attributes:
+        router: a DHCP server shares the machines' network.
+        macs: the server's cards. unplugged: so many of them, from the first, have no cable.
+        redfish: its BMC speaks Redfish beside IPMI, and so lists the cards.
+        serial_port: the one that serial over LAN carries, from 0.
+        old_system: it has a second disk, from which the firmware prefers to boot.
+        busy_host: the jump host has an active ufw, and a program at port 8080.
+        sources: checkouts by name, which the jump host sees in /opt/sources.
+    """
 
     uefi: bool = True
     router: bool = False
-    macs: list[str] = field(default_factory=lambda: list(MACS[:1]))
-    jump_host: str = str(JUMP_HOST)
+    macs: list[str] = field(default_factory=lambda: list(MACS))
+    unplugged: int = 1
+    redfish: bool = True
+    serial_port: int = 1
+    old_system: bool = True
+    busy_host: bool = True
+    jump_host: str = str(OLD_JUMP_HOST)
+    sources: dict[str, str] = field(default_factory=dict)
+
+
+EASY = {
+    "macs": list(MACS[:1]),
+    "unplugged": 0,
+    "redfish": False,
+    "serial_port": 0,
+    "old_system": False,
+    "busy_host": False,
+    "jump_host": str(JUMP_HOST),
+}
 
 
 class JumpLab(Lab):

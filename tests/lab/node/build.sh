@@ -16,6 +16,8 @@ mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | sed -n 1p
 packages=systemd,systemd-sysv,udev,dbus,login,kmod,procps,iproute2,nftables,openssh-server,curl,nix-bin
 packages+=,etcd-server,etcd-client,busybox-static,cpio,zstd,fdisk,dosfstools,e2fsprogs
 packages+=,systemd-boot-efi,systemd-boot-tools,grub-efi-amd64-bin,grub2-common,linux-image-cloud-amd64
+# What disko and the step that sets the boot order use in the installer.
+packages+=,efibootmgr,gdisk,jq,parted
 # The kernel's package needs a maker of initrds. The smallest is installed, and kept from running.
 packages+=,tiny-initramfs
 # shellcheck disable=SC2016
@@ -50,7 +52,7 @@ echo '127.0.0.1 localhost' >etc/hosts
 : >etc/resolv.conf
 
 # An emulated processor is slow: nothing runs at boot or at login that the node does not need.
-find usr/lib/systemd/system-generators -type f ! -name '*fstab*' ! -name '*getty*' -delete
+find usr/lib/systemd/system-generators -type f ! -name '*fstab*' ! -name '*getty*' ! -name '*debug*' -delete
 find usr/lib/udev/rules.d -type f ! -name 60-persistent-storage.rules ! -name 60-block.rules \
     ! -name 99-systemd.rules ! -name '80-net-*' -delete
 for unit in {ldconfig,getty@tty1,getty-static,modprobe@,kmod-static-nodes}.service systemd-hostnamed.socket \
@@ -61,7 +63,7 @@ for unit in {ldconfig,getty@tty1,getty-static,modprobe@,kmod-static-nodes}.servi
     ln -sfn /dev/null "etc/systemd/system/$unit"
 done
 mkdir etc/systemd/system/systemd-udev-trigger.service.d
-printf '%s\n' '[Service]' ExecStart= 'ExecStart=udevadm trigger -c add -y vda* -y eth0 -y ttyS0' \
+printf '%s\n' '[Service]' ExecStart= 'ExecStart=udevadm trigger -c add -y vd* -y eth* -y ttyS0 -y ttyS1' \
     >etc/systemd/system/systemd-udev-trigger.service.d/lab.conf
 sed -i /pam_motd/d etc/pam.d/sshd
 

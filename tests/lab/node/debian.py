@@ -28,7 +28,7 @@ def cached(name: str, recipe: Sequence[Path]) -> Path:
 DEBIAN = cached("node", RECIPE)
 
 
-def build(target: Path = DEBIAN, script: Path = RECIPE[0]) -> None:
+def build(target: Path = DEBIAN, script: Path = RECIPE[0], *arguments: str) -> None:
     target.parent.mkdir(parents=True, exist_ok=True)
     with (target.parent / f"{target.name.rpartition('-')[0]}.lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
@@ -38,5 +38,6 @@ def build(target: Path = DEBIAN, script: Path = RECIPE[0]) -> None:
         shutil.rmtree(partial, ignore_errors=True)
         partial.mkdir()
         # In a mount namespace, so that an interrupted build leaves no /dev or /proc mounted in what is removed above.
-        subprocess.run(["unshare", "--mount", "bash", script, partial], check=True, stdin=subprocess.DEVNULL)
+        command = ["unshare", "--mount", "bash", script, partial, *arguments]
+        subprocess.run(command, check=True, stdin=subprocess.DEVNULL)
         partial.rename(target)

@@ -8,7 +8,7 @@ import subprocess
 from pathlib import Path
 
 from tests.lab.node.lab import ADDRESS, TOPLEVEL
-from tests.lab.node.machine import DEBIAN, DISK, TREE
+from tests.lab.node.machine import DEBIAN, DISK, OLD_DISK, TREE
 
 MIB = 1 << 20
 BOOT_MIB, ROOT_MIB = 300, 2600
@@ -43,6 +43,17 @@ def write_tree() -> None:
 def create_blank_disk() -> None:
     with DISK.open("wb") as disk:
         disk.truncate(8192 * MIB)
+
+
+def create_old_disk() -> None:
+    """A disk with a boot loader that never gets further than its menu, and other labels than our layouts have."""
+    with OLD_DISK.open("wb") as disk:
+        disk.truncate(8192 * MIB)
+    run("sgdisk", "--new=1:1M:+64M", "--typecode=1:ef00", "--change-name=1:EFI", "--new=2:0:+64M", OLD_DISK)
+    run("mkfs.vfat", "-F32", "-s1", f"--offset={MIB // 512}", OLD_DISK, str(64 * 1024))
+    run("mmd", "-i", f"{OLD_DISK}@@1M", "::EFI", "::EFI/BOOT")
+    loader = DEBIAN / "root/usr/lib/systemd/boot/efi/systemd-bootx64.efi"
+    run("mcopy", "-i", f"{OLD_DISK}@@1M", loader, "::EFI/BOOT/BOOTX64.EFI")
 
 
 def move_tree_to_disk() -> None:

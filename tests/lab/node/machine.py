@@ -17,6 +17,7 @@ from tests.lab.node import cgroups
 
 DEBIAN, TREE, DISK = Path("/lab/debian"), Path("/lab/tree"), Path("/lab/disk.img")
 """Inside the lab: the build, the container's root, the virtual machine's disk."""
+OLD_DISK = DISK.with_name("old-disk.img")
 FIRMWARE, VARIABLES = Path("/usr/share/OVMF/OVMF_CODE_4M.fd"), Path("/usr/share/OVMF/OVMF_VARS_4M.fd")
 
 UUID = "5a17175a-c3c3-4e4e-4e4e-c3c35a17175a"
@@ -84,6 +85,10 @@ class Bmc:
         fresh.write_text(f"{value}\n")
         fresh.replace(self.directory / name)
 
+    def order(self, name: str, value: str) -> None:
+        """Change a state as ipmi_sim does."""
+        subprocess.run([self.directory / "control", "set", name, value], check=True)
+
     def orders(self) -> list[str]:
         """All that came over IPMI, such as "power 0", "reset 1", "shutdown 1" and "boot pxe"."""
         return (self.directory / "orders").read_text().split("\n")[:-1]
@@ -122,6 +127,9 @@ class Container:
         (init,) = re.findall(r"\binit=(\S+)", (loader / "entries" / entry).read_text())
         return str(init)
 
+    def started(self, process: subprocess.Popen[bytes]) -> None:
+        """A container needs nothing more."""
+
     def press_power_button(self, process: subprocess.Popen[bytes]) -> None:
         process.terminate()  # systemd-nspawn sends its --kill-signal, on which systemd powers off
 
@@ -138,15 +146,36 @@ class VirtualMachine:
 
     _MONITOR = "/run/qemu-monitor"
 
-    def __init__(self, *, uefi: bool = True, macs: Sequence[str] = ("52:54:00:00:00:01",)) -> None:
-        """`macs`: of its cards in the order in which they boot. They are connected to tap0, tap1 and so on."""
+    def __init__(
+        self,
+        *,
+        uefi: bool = True,
+        macs: Sequence[str] = ("52:54:00:00:00:01",),
+        unplugged: int = 0,
+        serial_port: int = 0,
+    ) -> None:
+        """If `OLD_DISK` exists, it is the first disk.
+
+        Args:
+            macs: of its cards in the order in which they boot. They are connected to tap0, tap1 and so on.
+            unplugged: so many cards, from the first, have no link.
+            serial_port: the one that is connected to the BMC, from 0.
+        """
         self._uefi = uefi
         self._macs = macs
+        self._unplugged = unplugged
+        self._serial_port = serial_port
         self._variables = DISK.with_name("variables.fd")
         self._variables.write_bytes(VARIABLES.read_bytes())
 
     def command(self, network_first: bool) -> list[str]:
-        disk, network = (9, 1) if network_first else (1, 2)
+        disk, network = ",bootindex=9" if network_first else ",bootindex=0", ",bootindex={}"
+        old_disk = ""
+        if OLD_DISK.exists():
+            old_disk = f"-drive if=none,id=old,format=raw,file={OLD_DISK} -device virtio-blk-pci,drive=old,serial=OLD"
+            old_disk += ",bootindex=8" if network_first else ""
+            if not network_first:  # QEMU's order would replace the one in the firmware's own variables
+                disk = network = ""
         uefi = f"""
             -drive if=pflash,format=raw,readonly=on,file={FIRMWARE} -drive if=pflash,format=raw,file={self._variables}
             -fw_cfg name=opt/org.tianocore/IPv6PXESupport,string=n
@@ -154,22 +183,35 @@ class VirtualMachine:
         rom = ",romfile=" if self._uefi else ""  # OVMF has a PXE client of its own
         cards = (
             f"-netdev tap,id=net{index},ifname=tap{index},script=no,downscript=no "
-            f"-device virtio-net-pci,netdev=net{index},mac={mac}{rom},bootindex={network + index}"
+            f"-device virtio-net-pci,netdev=net{index},mac={mac}{rom}{network.format(index + 1)}"
             for index, mac in enumerate(self._macs)
         )
         return f"""
             qemu-system-x86_64 -accel tcg -machine q35,smm=off -m 1536 -uuid {UUID} -nodefaults -display none -no-reboot
-            -chardev stdio,id=line,signal=off -serial chardev:line -monitor unix:{self._MONITOR},server=on,wait=off
+            {"-serial file:other-port.log " * self._serial_port} -chardev stdio,id=line,signal=off -serial chardev:line
+            -monitor unix:{self._MONITOR},server=on,wait=off
             {uefi if self._uefi else "-machine graphics=off"} -device virtio-rng-pci
-            -drive if=none,id=disk,format=raw,cache=unsafe,file={DISK}
-            -device virtio-blk-pci,drive=disk,serial=LAB1,bootindex={disk} {" ".join(cards)}
+            {old_disk} -drive if=none,id=disk,format=raw,cache=unsafe,file={DISK}
+            -device virtio-blk-pci,drive=disk,serial=LAB1{disk} {" ".join(cards)}
         """.split()
 
+    def started(self, process: subprocess.Popen[bytes]) -> None:
+        """Pull the cables, long before the firmware gets to the cards. QEMU has no option for that."""
+        while self._unplugged and process.poll() is None:
+            with contextlib.suppress(OSError):
+                self._tell("\n".join(f"set_link net{index} off" for index in range(self._unplugged)))
+                return
+            time.sleep(0.02)
+
     def press_power_button(self, process: subprocess.Popen[bytes]) -> None:
-        with socket.socket(socket.AF_UNIX) as monitor, contextlib.suppress(OSError):  # it has just started or ended
+        with contextlib.suppress(OSError):  # it has just started or ended
+            self._tell("system_powerdown")
+
+    def _tell(self, commands: str) -> None:
+        with socket.socket(socket.AF_UNIX) as monitor:
             monitor.settimeout(10)
             monitor.connect(self._MONITOR)
-            monitor.sendall(b"system_powerdown\n")
+            monitor.sendall(f"{commands}\n".encode())
             monitor.shutdown(socket.SHUT_WR)
             while monitor.recv(4096):
                 pass
@@ -225,6 +267,7 @@ class Machine:
         command = self._hardware.command(network_first=self._bmc.get("boot") == "pxe")
         self._bmc.set("boot", "none")  # an override holds for one boot
         self._process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0)
+        self._hardware.started(self._process)
 
     def _type(self) -> None:
         assert self._line

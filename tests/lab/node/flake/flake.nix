@@ -50,6 +50,9 @@
       mount = "mount ${disk}-part2 /mnt; mkdir -p /mnt/boot; mount -o umask=0077 ${disk}-part1 /mnt/boot";
     in
     {
+      # For the jump host's lab, which builds the systems of a generated flake with these.
+      lib = { inherit toplevel commonParams; };
+
       nixosConfigurations.node01.config = {
         disko.devices.disk.main = { type = "disk"; device = disk; };
         boot.loader.systemd-boot.enable = settings.loader == "systemd-boot";

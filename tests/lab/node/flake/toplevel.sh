@@ -56,6 +56,7 @@ echo "$host" >etc/hostname
 echo "$keys" >etc/ssh/keys
 lines '[Match]' Type=ether '[Link]' MACAddress=52:54:00:00:00:01 '[DHCPv4]' ClientIdentifier=mac \
     '[Network]' IPv6AcceptRA=no LinkLocalAddressing=no "$network" >etc/systemd/network/10-lab.network
+[ -z "$networkUnit" ] || echo "$networkUnit" >etc/systemd/network/10-lab.network
 key=/etc/ssh/ssh_host_ed25519_key
 # OpenSSH's first choice, sntrup761, takes each side a quarter of a second for a login, and an emulated one many more.
 lines "Port $sshPort" "HostKey $key" 'PasswordAuthentication no' 'UsePAM yes' 'Subsystem sftp internal-sftp' \
@@ -75,8 +76,9 @@ fi
 
 ln -s "$kernel/bzImage" kernel
 ln -s "$initrd/initrd" initrd
-echo '/dev/vda1 /boot vfat umask=0077 0 0' >etc/fstab
+echo "${bootDevice:-/dev/vda1} /boot vfat umask=0077 0 0" >etc/fstab
 [ -z "$appHealthy" ] || echo ok >www/health
+[ -z "$withoutServices" ] || exit 0
 unit app '[Service]' DynamicUser=yes StateDirectory=app Restart=on-failure \
     "ExecStart=/usr/bin/busybox httpd -f -p 8081 -h $out/www"
 # Its election timeout is longer than that of the other members: a slow node does not start elections.
