@@ -24,7 +24,7 @@ logs:
   - {kind: http, format: nginx-access, file: /var/log/nginx/access.log}
 
 # The password comes from the environment of whoever starts plasmatui; {file: PATH} and {command: [...]} work too.
-bmc_defaults: {driver: ipmi, username: admin, password: {env: PLASMATUI_BMC_PASSWORD}}
+bmc_defaults: {driver: ipmi, firmware: uefi, username: admin, password: {env: PLASMATUI_BMC_PASSWORD}}
 
 ssh: {user: root, key: ~/.ssh/id_ed25519_provisioning}
 flake: /srv/provisioning

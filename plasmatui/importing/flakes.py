@@ -1,4 +1,4 @@
-"""Read the machines of a flake by evaluating it with nix: `nixosConfigurations`, a colmena hive, nodes of deploy-rs.
+"""Read the machines of a flake or a hive by evaluating it with nix: `nixosConfigurations`, colmena, deploy-rs.
 
 Each machine is evaluated by a nix of its own, so one that fails costs only itself. Options: colmena,
 src/nix/hive/options.nix; deploy-rs, interface.json.
@@ -15,9 +15,11 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final, TypeVar
 
+from plasmatui.importing import hives
 from plasmatui.importing.machine import Machine, Nixos, Notes, UnreadableError
 from plasmatui.inventory import values
 from plasmatui.inventory.inventory import Inventory, Ssh
+from plasmatui.inventory.nodesets import fold
 from plasmatui.inventory.text.splice import Value
 from plasmatui.model.command import CommandError
 from plasmatui.nix import flake
@@ -51,17 +53,22 @@ _SYSTEM: Final = (
     *(*_DEPLOYMENT, _CLAN, *_ADDRESSES),
 )
 _DEPLOY_SETTINGS: Final = ("sshUser", "sshOpts", "remoteBuild")
-_MODULE: Final = """(module: let
-  b = builtins;
-  read = if b.isPath module then import module else module;
-  absent = b.mapAttrs (name: _: throw name) (b.functionArgs read);
-  set = if b.isFunction read then read absent else read;
-in set.config or set)"""
-"""The attributes of a module that nobody has evaluated, as far as they need none of its arguments."""
 _SSH_OPTIONS: Final = {
     "-p": "port", "-l": "user", "-i": "key", "-J": "jump",
     "port": "port", "user": "user", "identityfile": "key", "proxyjump": "jump",
 }  # fmt: skip
+
+
+@dataclass(frozen=True)
+class _InFile:
+    """A node of a hive outside a flake, which plasmatui cannot build."""
+
+    file: str
+    name: str
+    attribute: tuple[str, ...] = ()
+
+    def __str__(self) -> str:
+        return f"{self.file}: {self.name}"
 
 
 @dataclass
@@ -69,7 +76,7 @@ class _Host:
     """A machine, as far as it is known. `options` are those of its configuration."""
 
     name: str
-    at: Location
+    at: Location | _InFile
     options: dict[str, Any]
     ssh: dict[str, Any] = field(default_factory=dict)
     builds_itself: bool = False
@@ -88,12 +95,29 @@ def read_flake(reference: str, notes: Notes, progress: Callable[[str], None]) ->
         raise UnreadableError(f"{reference}: {error.message}") from None
 
 
+def read_hive(path: Path, name: str, notes: Notes, progress: Callable[[str], None]) -> list[Machine]:
+    """Return the machines of a file with a colmena hive. `name`: of the file, for messages.
+
+    Raises:
+        UnreadableError: nix is missing, or the file does not evaluate to a hive.
+    """
+    reader = _Reader(Inventory(Path("inventory.yaml"), "", "", "", {}, {}), notes, progress)
+    try:
+        return asyncio.run(reader.machines_of_hive(Location(str(path.absolute()), (), file=True), name))
+    except (CommandError, OutputError) as error:
+        raise UnreadableError(f"{name}: {_reason(error)}") from None
+
+
+def _reason(error: CommandError | OutputError) -> str:
+    return error.message.removeprefix("the flake: ") if isinstance(error, CommandError) else str(error)
+
+
 class _Reader:
     def __init__(self, inventory: Inventory, notes: Notes, progress: Callable[[str], None]) -> None:
         self._inventory = inventory
         self._notes = notes
         self._progress = progress
-        self._source = flake.reference(inventory)
+        self._source = flake.reference(inventory) if inventory.flake else ""
         self._file = flake.default_file(inventory)
 
     async def machines(self) -> list[Machine]:
@@ -102,16 +126,34 @@ class _Reader:
         places = {name: self._at(*holder, name) for holder in (_CONFIGURATIONS, _HIVE) for name in names[holder]}
         read = await asyncio.gather(*(self._host(name, at) for name, at in places.items()))
         hosts = {host.name: host for host in read if host is not None}
-        for name in () if names[_HIVE] else names[_OLD_HIVE]:
-            if name in hosts:
-                await self._add_old_hive(hosts[name])
-            elif name not in places and name not in _NOT_IN_HIVE:
-                advice = "add the output `colmenaHive = colmena.lib.makeHive self.outputs.colmena;`"
-                self._notes.ask(str(self._at(*_OLD_HIVE, name)), f"left out: only colmena can build it; {advice}")
         failed = places.keys() - hosts.keys()
+        old = [name for name in (() if names[_HIVE] else names[_OLD_HIVE]) if name not in (*_NOT_IN_HIVE, *failed)]
+        unbuilt = {name: _Host(name, self._at(*_HIVE, name), {}) for name in old if name not in hosts}
+        hosts |= unbuilt
+        await self._add_hive([hosts[name] for name in old], self._at(*_OLD_HIVE), str(self._at(*_OLD_HIVE)))
+        if unbuilt:
+            advice = "add the output `colmenaHive = colmena.lib.makeHive self.outputs.colmena;`"
+            self._notes.ask(str(self._at(*_OLD_HIVE)), f"so far only colmena can build {fold(unbuilt)}; {advice}")
         await asyncio.gather(*(self._add_deploy(name, hosts) for name in names[_DEPLOY] if name not in failed))
         opener = Opener(Ssh())
         return [await self._machine(host, opener) for host in hosts.values()]
+
+    async def machines_of_hive(self, at: Location, file: str) -> list[Machine]:
+        self._progress(f"evaluating {file}")
+        names = flake.parse_names(await self._evaluate(at, hives.NAMES))
+        if not names:
+            raise CommandError("command-failed", "it is no colmena hive with nodes; for a flake, name its directory")
+        self._notes.took(f"{file}: evaluated by nix as a colmena hive")
+        self._notes.took(f"{file}: updates need a flake; if the hive belongs to one, import the flake's directory")
+        hosts = [_Host(name, _InFile(file, name), {}) for name in self._usable(names, file)]
+        await self._add_hive(hosts, at, file)
+        opener = Opener(Ssh())
+        return [await self._machine(host, opener) for host in hosts]
+
+    def _usable(self, names: tuple[str, ...], place: str) -> tuple[str, ...]:
+        for name in (name for name in names if not _NAME.fullmatch(name)):
+            self._notes.ask(place, f"{name[:80]!a} is left out: an inventory cannot hold this name")
+        return tuple(filter(_NAME.fullmatch, names))
 
     async def _names(self) -> dict[tuple[str, ...], tuple[str, ...]]:
         """Return the names in each output that may have machines."""
@@ -125,25 +167,28 @@ class _Reader:
             self._notes.ask(str(at), f"it does not evaluate, and is left out: {error}")
         listed = (f"{len(found)} in {'.'.join(holder)}" for holder, found in names.items() if found)
         self._notes.took(f"{self._source}: evaluated by nix: {', '.join(listed)}")
-        for name in (name for found in names.values() for name in found if not _NAME.fullmatch(name)):
-            self._notes.ask(self._source, f"{name[:80]!a} is left out: an inventory cannot hold this name")
-        return {holder: tuple(filter(_NAME.fullmatch, found)) for holder, found in names.items()}
+        return {holder: self._usable(found, self._source) for holder, found in names.items()}
 
     def _at(self, *attribute: str) -> Location:
         return Location(self._file or self._source, attribute, bool(self._file))
 
-    async def _read(self, at: Location, options: tuple[str, ...], select: str = "(x: x)") -> dict[str, Any] | None:
-        """Return attributes of what the Nix function `select` makes of a value. None, with a note, if nix fails."""
+    async def _evaluate(self, at: Location, function: str) -> bytes:
+        return await evaluate(
+            self._inventory, at, lambda nix, at: flake.apply_argv(nix, at, function, below=""), self._progress
+        )
+
+    async def _options(self, at: Location, options: tuple[str, ...], select: str) -> dict[str, Any]:
+        """Return attributes of what the Nix function `select` makes of a value. Raises CommandError, OutputError."""
         # `seq`: a value that throws is an error, not one without options.
         function = f"value: let set = {select} value; in builtins.seq set (({options_function(options)}) set)"
+        return flake.decode(await self._evaluate(at, function), dict[str, Any], "options of a configuration")
+
+    async def _read(self, at: Location, options: tuple[str, ...], select: str) -> dict[str, Any] | None:
+        """As `_options`. None, with a note, if nix fails."""
         try:
-            out = await evaluate(
-                self._inventory, at, lambda nix, at: flake.apply_argv(nix, at, function, below=""), self._progress
-            )
-            return flake.decode(out, dict[str, Any], "options of a configuration")
+            return await self._options(at, options, select)
         except (CommandError, OutputError) as error:
-            why = error.message.removeprefix("the flake: ") if isinstance(error, CommandError) else error
-            self._notes.ask(str(at), f"it does not evaluate, and is left out: {why}")
+            self._notes.ask(str(at), f"it does not evaluate, and is left out: {_reason(error)}")
         return None
 
     async def _host(self, name: str, at: Location) -> _Host | None:
@@ -171,15 +216,32 @@ class _Reader:
         host.builds_itself |= options["deployment.buildOnTarget"] is True
         host.options["deployment.tags"] = options["deployment.tags"]
 
-    async def _add_old_hive(self, host: _Host) -> None:
-        """Add what the output `colmena` says about a configuration of the same name."""
-        for name in ("defaults", host.name):
-            select = f'(hive: {_MODULE} (hive."{name}" or {{ }}))'
-            options = await self._read(self._at(*_OLD_HIVE), _DEPLOYMENT, select)
-            if options is not None:
-                tags = [*_texts(host.options["deployment.tags"]), *_texts(options["deployment.tags"])]
-                self._add_deployment(host, options | {"deployment.tags": tags})
-        host.ssh = {"address": host.name, "user": "root"} | host.ssh  # colmena's defaults
+    async def _add_hive(self, hosts: list[_Host], at: Location, place: str) -> None:
+        """Add what a hive says about hosts. Hosts whose address stays unknown are named once for each reason."""
+        unknown: dict[str, list[str]] = {}
+        for host, why in zip(hosts, await asyncio.gather(*(self._add_node(host, at) for host in hosts)), strict=True):
+            if why:
+                unknown.setdefault(why, []).append(host.name)
+        for why, names in unknown.items():
+            self._notes.took(f"{place}: {fold(names)}: only what needs no nixpkgs is taken, and no address: {why}")
+
+    async def _add_node(self, host: _Host, at: Location) -> str:
+        """Add a host's node of a hive, with its configuration if that is not known yet. Return why its address is
+        not known, or ""."""
+        ways = hives.without_nixpkgs(host.name)
+        options: dict[str, Any] = dict.fromkeys(_SYSTEM)
+        why = ""
+        for select in ways if host.options else (hives.as_system(host.name), *ways):
+            try:
+                options = await self._options(at, _SYSTEM, select)
+                break
+            except (CommandError, OutputError) as error:
+                why = why or _reason(error)
+        host.options = host.options or options
+        self._add_deployment(host, options)
+        # These are colmena's defaults. The part that did not evaluate may name another address.
+        host.ssh = {"user": "root"} | ({} if why else {"address": host.name}) | host.ssh
+        return "" if "address" in host.ssh else why
 
     async def _add_deploy(self, name: str, hosts: Mapping[str, _Host]) -> None:
         """Add what deploy-rs knows. A profile's settings win over its node's, and those over the common ones."""

@@ -63,8 +63,10 @@ def edit_into(
         for key, value in {**has, "tags": node.tags, "disks": node.disks}.items():
             if key in fields and not value:
                 lacking.setdefault(own, {})[key] = fields[key]
-    if not inventory.flake and (flake := next((machine.nixos.flake for machine in machines if machine.nixos), "")):
+    if not inventory.flake and (flake := write.flake_of(machines)):
         notes.ask(str(path), f"it names no flake: add the line `flake: {flake}`")
+    if any(write.is_ipmi(machine) for machine in machines if machine.name in added):
+        notes.took(f"{path}: IPMI nodes need `firmware: uefi` or `bios`; plasmatui check names those that have none")
     if lacking:
         editor.fill_nodes(lacking)
     editor.add_nodes(added, flow_style=True)

@@ -39,7 +39,8 @@ class Nixos:
     """What a flake says about a machine.
 
     Attributes:
-        flake: its reference. attribute: of the machine's configuration. ssh: the node's own `ssh`.
+        flake: its reference; "" for a hive outside a flake. attribute: of the machine's configuration.
+        ssh: the node's own `ssh`.
     """
 
     flake: str

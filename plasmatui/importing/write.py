@@ -15,6 +15,8 @@ from plasmatui.inventory.text.splice import Value, flow, scalar
 from plasmatui.paths import make_private
 
 PASSWORD = "PLASMATUI_BMC_PASSWORD"  # noqa: S105 - the name of a variable
+FIRMWARE = "uefi"
+"""The mode that imported IPMI nodes get. Without one, IPMI asks for a legacy boot, which UEFI machines ignore."""
 _PORTS = {"ipmi": 623, "redfish": 443}
 
 
@@ -116,15 +118,18 @@ def inventory(
     more: Sequence[str] = (),
     own: Mapping[str, Mapping[str, Value]] | None = None,
 ) -> str:
-    """Return a whole inventory. `firmware`: of all machines. `more`: lines that go before the nodes. `own`: further
-    fields, by node."""
+    """Return a whole inventory. `firmware`: of all machines; without it, IPMI nodes get `FIRMWARE`. `more`: lines
+    that go before the nodes. `own`: further fields, by node."""
     login = Login.of(machines)
+    with_bmc = [machine for machine in machines if machine.bmc and machine.bmc.address]
+    if all(map(is_ipmi, with_bmc)):  # a Redfish BMC knows its mode
+        firmware = firmware or FIRMWARE
     references = references or References.of(machines, login)
     cluster: dict[str, Value] = {"name": "my-rack"}
     if domain:
         cluster["domain"] = domain
     lines = [f"# From {origin}.", "version: 1", f"cluster: {flow(cluster)}"]
-    if flake := next((machine.nixos.flake for machine in machines if machine.nixos), ""):
+    if flake := flake_of(machines):
         lines.append(f"flake: {scalar(flake)}")
     if any(machine.bmc for machine in machines):
         defaults: dict[str, Value] = {"driver": login.driver}
@@ -137,9 +142,19 @@ def inventory(
     lines += more
     lines.append("nodes:" if machines else "nodes: {}")
     for machine in machines:
-        entry = {**fields(machine, login, references), **(own or {}).get(machine.name, {})}
+        mode = {"firmware": FIRMWARE} if not firmware and is_ipmi(machine) else {}
+        entry = {**fields(machine, login, references), **mode, **(own or {}).get(machine.name, {})}
         lines.append(f"  {scalar(machine.name)}: {flow(entry)}")
     return "\n".join(lines) + "\n"
+
+
+def is_ipmi(machine: Machine) -> bool:
+    return machine.bmc is not None and bool(machine.bmc.address) and (machine.bmc.driver or "ipmi") == "ipmi"
+
+
+def flake_of(machines: Sequence[Machine]) -> str:
+    """Return the flake that the machines come from, or ""."""
+    return next((machine.nixos.flake for machine in machines if machine.nixos and machine.nixos.flake), "")
 
 
 def fields(machine: Machine, login: Login, references: References) -> dict[str, Value]:
@@ -162,7 +177,7 @@ def fields(machine: Machine, login: Login, references: References) -> dict[str, 
 
 def _nixos(name: str, nixos: Nixos) -> dict[str, Value]:
     found: dict[str, Value] = {"ssh": nixos.ssh, "tags": list(nixos.tags), "disks": list(nixos.disks)}
-    if nixos.attribute != ("nixosConfigurations", name):
+    if nixos.attribute not in ((), ("nixosConfigurations", name)):
         found["configuration"] = ".".join(
             part if re.fullmatch(r"[\w-]+", part) else f'"{part}"' for part in nixos.attribute
         )

@@ -364,6 +364,13 @@ def _secrets(inventory: Inventory, places: Places, problems: Problems) -> None:
         )
 
 
+def firmware_modes(inventory: Inventory, places: Places, problems: Problems) -> None:
+    """Warn of IPMI nodes without a firmware mode. Over IPMI a BMC reports BIOS until a mode was set."""
+    if names := [name for name, bmc in inventory.bmcs.items() if bmc.driver == "ipmi" and not bmc.firmware]:
+        text = "IPMI asks for a legacy boot, which a UEFI machine ignores: set `firmware: uefi`, or `bios`"
+        problems.warning(place_of(places, "nodes", names[0], "bmc"), f"{fold(names)}: {text}")
+
+
 def credentials(inventory: Inventory, places: Places, problems: Problems) -> None:
     """Add problems with the BMC logins. Reads variables and files, runs no command, prints no secret."""
     known: dict[int, tuple[str | None, str]] = {}  # by identity: most nodes share one reference
@@ -435,5 +442,6 @@ CHECKS = (
     Check("secrets", "the nodes' secrets lie outside the flake", _secrets),
 )
 
+FIRMWARE = Check("firmware", "every IPMI node has its firmware mode", firmware_modes)
 CREDENTIALS = Check("credentials", "BMC passwords set, not factory defaults", credentials)
 CLUSTER_ACCESS = Check("cluster-access", "the cluster's CA and token can be read", cluster_access)

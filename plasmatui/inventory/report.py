@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from plasmatui.inventory.checks import CHECKS, CLUSTER_ACCESS, CREDENTIALS, Check
+from plasmatui.inventory.checks import CHECKS, CLUSTER_ACCESS, CREDENTIALS, FIRMWARE, Check
 from plasmatui.inventory.fields import Problems
 from plasmatui.inventory.inventory import Diagnostic, Inventory, InventoryError
 from plasmatui.inventory.loader import read, read_text
@@ -73,7 +73,7 @@ def check(path: Path, others: Sequence[Check] = ()) -> CheckReport:
         _result("values", "every key is known and every value is understood", problems),
     ]
     found = [*problems.diagnostics()]
-    for each in (*CHECKS, CREDENTIALS, CLUSTER_ACCESS, *([OPERATIONS] if inventory.flake else []), *others):
+    for each in (*CHECKS, FIRMWARE, CREDENTIALS, CLUSTER_ACCESS, *([OPERATIONS] if inventory.flake else []), *others):
         own = Problems(problems.file)
         each.run(inventory, reading.places, own)
         results.append(_result(each.id, each.title, own))

@@ -107,8 +107,40 @@ def test_older_colmena_output_beside_configurations(imported):
           b = { };
         };"""
     )
-    assert (code, nodes) == (3, {"a": {"production_ip": "192.0.2.1", "ssh": {"user": "ops"}, "tags": ["prod"]}})
+    assert (code, nodes["a"]) == (3, {"production_ip": "192.0.2.1", "ssh": {"user": "ops"}, "tags": ["prod"]})
+    assert nodes["b"] == {"ssh": {"user": "ops"}, "tags": ["prod"], "configuration": "colmenaHive.nodes.b"}
     assert "colmena.lib.makeHive" in notes
+
+
+HIVE = """inputs: let
+  mkHost = number: { lib, ... }: { deployment.targetHost = lib.mkDefault "192.0.2.${toString number}"; };
+in builtins.mapAttrs (_: mkHost) { web1 = 1; web2 = 2; } // {
+  meta.nixpkgs = import inputs.nixpkgs { };
+  defaults = { name, lib, ... }: { deployment = { targetUser = lib.mkDefault "ops"; tags = [ "prod" ]; }; };
+  db = ./db.nix;
+  cache = { name, ... }: { imports = [ inputs.disko.module ]; deployment.targetHost = "${name}.example.org"; };
+  vague = { config, ... }: { deployment.targetHost = config.networking.fqdn; };
+}"""
+
+
+def test_hive_of_functions_and_paths_is_evaluated_without_its_nixpkgs(tmp_path, monkeypatch):
+    private_nix(tmp_path, monkeypatch)
+    (tmp_path / "hive.nix").write_text(HIVE)
+    (tmp_path / "db.nix").write_text(
+        '{ imports = [ ./way.nix ]; deployment = { targetUser = "dba"; tags = [ "db" ]; }; }'
+    )
+    (tmp_path / "way.nix").write_text('{ deployment.targetHost = "192.0.2.9"; }')
+    argv = [sys.executable, "-m", "plasmatui", "import", "hive.nix"]
+    done = subprocess.run(argv, cwd=tmp_path, capture_output=True, text=True, check=True)
+    usual = {"ssh": {"user": "ops"}, "tags": ["prod"]}
+    assert yaml.safe_load(done.stdout)["nodes"] == {
+        "cache": {"ssh": {"address": "cache.example.org", "user": "ops"}, "tags": ["prod"]},
+        "db": {"production_ip": "192.0.2.9", "ssh": {"user": "dba"}, "tags": ["prod", "db"]},
+        "vague": usual,
+        "web1": {"production_ip": "192.0.2.1", **usual},
+        "web2": {"production_ip": "192.0.2.2", **usual},
+    }
+    assert "vague: only what needs no nixpkgs is taken, and no address" in done.stderr
 
 
 def test_deploy_rs_nodes(imported):

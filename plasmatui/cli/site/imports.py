@@ -49,7 +49,7 @@ def import_(
     from plasmatui.importing.join import domain_of, join
     from plasmatui.importing.machine import Notes, UnreadableError
     from plasmatui.importing.tables.columns import ROLES
-    from plasmatui.importing.write import Login, References, inventory
+    from plasmatui.importing.write import FIRMWARE, Login, References, inventory, is_ipmi
 
     if write_it:
         if into is None:
@@ -69,6 +69,8 @@ def import_(
     directory = secrets.expanduser().absolute() if secrets else None
     if into is None:
         references = References.of(machines, Login.of(machines), directory)
+        if any(map(is_ipmi, machines)):
+            notes.took(f"IPMI nodes get `firmware: {FIRMWARE}`; write `bios` for machines that boot in legacy mode")
         _say(notes, references.told)
         _require(machines)
         _save(references)

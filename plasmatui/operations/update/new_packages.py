@@ -27,7 +27,7 @@ OLD: Final = 7 * 86400.0
 
 MAX_NAMED: Final = 6
 
-STEP: Final = "write-lock"
+STEP = "write-lock"
 
 
 def lock_steps(order: UpdateOrder) -> tuple[Step, ...]:

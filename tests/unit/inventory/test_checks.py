@@ -26,7 +26,9 @@ def report(tmp_path: Path, text: str) -> CheckReport:
 
 
 def messages(found: CheckReport) -> list[str]:
-    return [f"{d.place.line}:{d.place.column} {d.severity} {d.message}" for d in (*found.errors, *found.warnings)]
+    """Leaves out the warning of a missing firmware mode, which most of these small inventories would get."""
+    shown = [d for d in (*found.errors, *found.warnings) if "`firmware: uefi`" not in d.message]
+    return [f"{d.place.line}:{d.place.column} {d.severity} {d.message}" for d in shown]
 
 
 @pytest.mark.parametrize(
@@ -117,7 +119,8 @@ def messages(found: CheckReport) -> list[str]:
         ),
         (
             "address-in-network",
-            NETS + "bmc_defaults: {username: u, password: {command: [x]}}\nnodes:\n  a: {bmc: 10.0.11.1}\n",
+            NETS
+            + "bmc_defaults: {firmware: uefi, username: u, password: {command: [x]}}\nnodes:\n  a: {bmc: 10.0.11.1}\n",
             ["9:12 warning a: the BMC lies outside the network management (10.0.10.0/24)"],
         ),
     ],
@@ -271,7 +274,7 @@ def test_empty_password_is_read_as_in_0_1_0_and_reported(tmp_path, monkeypatch, 
     monkeypatch.setenv("PW", "")
     (tmp_path / "pw").touch(0o600)
     path = tmp_path / "inventory.yaml"
-    bmc = f"address: b, username: u, password: {{{source}}}"
+    bmc = f"address: b, firmware: uefi, username: u, password: {{{source}}}"
     path.write_text(f"version: 1\ncluster: {{name: a}}\nnodes: {{n1: {{bmc: {{{bmc}}}}}}}\n")
     report = check(path)
     assert report.inventory.bmcs["n1"].password.reveal() == ""

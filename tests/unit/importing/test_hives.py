@@ -1,0 +1,46 @@
+"""A hive on a host without nix, and the firmware mode of imported nodes."""
+
+import pytest
+import yaml
+
+from plasmatui.importing.forms import machines_of_files
+from plasmatui.importing.machine import Bmc, Machine, Notes, UnreadableError
+from plasmatui.importing.write import inventory
+from plasmatui.inventory.report import check
+
+HELPER = 'let mkHost = host: { deployment = { targetHost = host; }; }; in { meta = { }; web1 = mkHost "web1"; }'
+MAPPED = '{ meta = { }; hosts = builtins.mapAttrs (name: ip: { deployment.targetHost = ip; }) { a = "192.0.2.1"; }; }'
+
+
+@pytest.fixture
+def read_without_nix(tmp_path, monkeypatch):
+    monkeypatch.setenv("PATH", str(tmp_path))
+
+    def read(text):
+        (tmp_path / "hive.nix").write_text(text)
+        return {machine.name: machine.ip for machine in machines_of_files([tmp_path / "hive.nix"], Notes())}
+
+    return read
+
+
+def test_plain_hive_is_read_without_nix(read_without_nix):
+    text = """let b = { deployment.targetHost = "192.0.2.2"; }; in {
+      meta.nixpkgs = <nixpkgs>; a = { name, ... }: { deployment.targetHost = "192.0.2.1"; }; inherit b; }"""
+    assert read_without_nix(text) == {"a": "192.0.2.1", "b": "192.0.2.2"}
+
+
+@pytest.mark.parametrize("text", [HELPER, MAPPED])
+def test_function_is_never_taken_for_a_node(read_without_nix, text):
+    with pytest.raises(UnreadableError, match="nix is not in PATH"):
+        read_without_nix(text)
+
+
+def test_only_ipmi_nodes_get_a_firmware_mode_and_check_misses_it(tmp_path):
+    machines = [Machine("a", "", bmc=Bmc("192.0.2.1")), Machine("b", "", bmc=Bmc("192.0.2.2", "redfish"))]
+    assert yaml.safe_load(inventory(machines[:1], "", "a list"))["bmc_defaults"]["firmware"] == "uefi"
+    text, path = inventory(machines, "", "a list"), tmp_path / "inventory.yaml"
+    assert [node.get("firmware") for node in yaml.safe_load(text)["nodes"].values()] == ["uefi", None]
+    for written, warned in ((text, []), (text.replace(", firmware: uefi", ""), ["a"])):
+        path.write_text(written)
+        found = [each.message for each in check(path).warnings if "firmware" in each.message]
+        assert [message.partition(":")[0] for message in found] == warned
