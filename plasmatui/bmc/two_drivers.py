@@ -101,7 +101,10 @@ class TwoDrivers:
         return await (await self._serving()).boot_device()
 
     async def set_boot_device(self, boot: BootDevice) -> None:
-        await (await self._serving()).set_boot_device(boot)
+        if boot.image is None:
+            await (await self._serving()).set_boot_device(boot)
+        else:  # only Redfish has virtual media
+            await self._ask(lambda bmc: bmc.set_boot_device(boot))
 
     async def identify(self, seconds: int) -> None:
         await self._ask(lambda bmc: bmc.identify(seconds))

@@ -27,7 +27,8 @@ class BootDevice(msgspec.Struct, frozen=True):
     Attributes:
         uefi: None if the BMC does not report it.
         image: URL to insert into the virtual CD first, or to boot by UEFI HTTP boot; "" ejects the virtual CD; None
-            leaves it as it is. Not read back.
+            leaves it as it is. Not read back. With the device `none`, a URL ejects only that image, and clears only an
+            override for the CD.
     """
 
     device: Annotated[

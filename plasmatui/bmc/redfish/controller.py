@@ -16,7 +16,7 @@ from plasmatui.bmc.controller import BmcError, BmcTarget, Console, Controller
 from plasmatui.bmc.powering import off_and_on
 from plasmatui.bmc.redfish import bios as bioses
 from plasmatui.bmc.redfish import boot as boots
-from plasmatui.bmc.redfish import logs, media, parse, walk
+from plasmatui.bmc.redfish import dell, logs, media, parse, walk
 from plasmatui.bmc.redfish import readings as read
 from plasmatui.bmc.redfish.accounts import change_password
 from plasmatui.bmc.redfish.changes import patch
@@ -139,7 +139,11 @@ class RedfishController:
         async def work() -> BootDevice | None:
             system = await self._system()
             pending = await self._pending(system)
-            return self._override(system, pending).device
+            found = self._override(system, pending).device
+            if found is None or found.device is not Device.NONE or await dell.find_idrac(self._http, system) is None:
+                return found
+            # The override does not show what Dell's own call has set.
+            return None if await media.has_image(self._http, system) else found
 
         return await self._run("boot device", work)
 
@@ -174,23 +178,40 @@ class RedfishController:
             path, match = (system.settings, pending.match) if pending else (system.path, system.match)
             has = self._override(system, pending)
             boots.check(boot, has, self.where)
+            current = has.device.device if has.device is not None else Device.NONE
             if boot.image == "":
                 await media.eject(self._http, system)
+            elif boot.image and boot.device is Device.NONE:
+                await media.eject(self._http, system, boot.image)
+                if current is Device.CD:
+                    # Firmware passes over an empty drive, so it does no harm if the BMC cannot clear the override.
+                    with contextlib.suppress(BmcError):
+                        await self._set_override(boot, has, path, match)
+                return
             elif boot.image and boot.device is Device.CD:
-                await media.insert(self._http, system, boot.image, self.where)
-            first: RefusedError | None = None
-            for change in boots.changes(boot, has):
-                try:
-                    await patch(self._http, path, change, match)
+                idrac = None if boot.persistent else await dell.find_idrac(self._http, system)
+                await media.insert(self._http, system, boot.image, self.where, idrac.drive if idrac else "")
+                if idrac is not None:
+                    if current is not Device.NONE or (has.has_mode and boot.uefi not in (None, has.uefi)):
+                        await self._set_override(BootDevice(Device.NONE, uefi=boot.uefi), has, path, match)
+                    await dell.boot_virtual_cd_once(self._http, idrac)
                     return
-                except RefusedError as error:
-                    if error.id != "rejected" or error.status == 403 or error.temporary:
-                        raise
-                    first = first or error
-            assert first is not None
-            raise boots.refusal(boot, has, first, self.where)
+            await self._set_override(boot, has, path, match)
 
         await self._run("set boot device", work, slow=boot.image is not None)
+
+    async def _set_override(self, boot: BootDevice, has: boots.Override, path: str, match: str) -> None:
+        first: RefusedError | None = None
+        for change in boots.changes(boot, has):
+            try:
+                await patch(self._http, path, change, match)
+                return
+            except RefusedError as error:
+                if error.id != "rejected" or error.status == 403 or error.temporary:
+                    raise
+                first = first or error
+        assert first is not None
+        raise boots.refusal(boot, has, first, self.where)
 
     # --- identify ----------------------------------------------------------------------------------------------
 
@@ -370,6 +391,8 @@ class RedfishController:
             has = self._override(system, None) if system else boots.Override()
             call = f"PATCH {path} {json.dumps(boots.changes(action, has)[0])} {to}"
             if action.image and action.device is Device.CD:
+                if system is not None and dell.is_dell(system) and not action.persistent:
+                    call += ", or Dell's ImportSystemConfiguration where the iDRAC needs it"
                 return f"POST VirtualMedia.InsertMedia {json.dumps({'Image': action.image})}, {call}"
             return f"POST VirtualMedia.EjectMedia, {call}" if action.image == "" else call
         if isinstance(action, PowerAction):

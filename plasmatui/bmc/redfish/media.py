@@ -26,8 +26,11 @@ _NO_LOGIN: Final = {"UserName": "none", "Password": "none"}
 """NVIDIA's DGX wants both, whatever the image's server needs (sushy, note vmedia-blank-auth)."""
 
 
-async def insert(http: RedfishHttp, system: parse.System, url: str, where: str) -> None:
+async def insert(http: RedfishHttp, system: parse.System, url: str, where: str, only: str = "") -> None:
     """Insert an image into the first drive that accepts it. An image that is already in the drive is ejected first.
+
+    Args:
+        only: the id of the drive to use, if the BMC has that one.
 
     Raises:
         BmcError: "unsupported": the BMC has no virtual CD drive; otherwise its first refusal.
@@ -35,6 +38,9 @@ async def insert(http: RedfishHttp, system: parse.System, url: str, where: str) 
     drives = await _drives(http, system)
     if not drives:
         raise BmcError("unsupported", f"{where}: it offers no virtual CD")
+    drives = [each for each in drives if only and parse.text(each[1], "Id") == only] or drives
+    # An earlier copy is replaced, because the firmware may prefer it to a new one in another drive.
+    drives = [each for each in drives if _taken(each[1]) and _image(each[1]) == url] or drives
     refused: RefusedError | None = None
     # Where only some drives have the action, the others are for the BMC's web console (Cisco C845A).
     for path, drive in sorted(drives, key=lambda each: (not _target(each[1], _INSERT), _taken(each[1]))):
@@ -49,11 +55,21 @@ async def insert(http: RedfishHttp, system: parse.System, url: str, where: str) 
     raise refused
 
 
-async def eject(http: RedfishHttp, system: parse.System) -> None:
-    """Eject the images from all virtual CD drives."""
+async def eject(http: RedfishHttp, system: parse.System, url: str = "") -> None:
+    """Eject the images from all virtual CD drives. With `url`, leave those that the BMC shows to be other ones."""
+    name = url.rpartition("/")[2]  # some BMCs report only the file's name, or a copy of their own
     for path, drive in await _drives(http, system):
-        if _taken(drive):
+        if _taken(drive) and (not url or _image(drive).rpartition("/")[2] in ("", name)):
             await _call(http, path, drive, _EJECT, {"Image": None, "Inserted": False})
+
+
+async def has_image(http: RedfishHttp, system: parse.System) -> bool:
+    """Whether any virtual CD drive has an image."""
+    return any(_taken(drive) for _, drive in await _drives(http, system))
+
+
+def _image(drive: Json) -> str:
+    return parse.text(drive, "Image", limit=2000) or parse.text(drive, "ImageName", limit=2000)
 
 
 async def _drives(http: RedfishHttp, system: parse.System) -> list[tuple[str, Json]]:

@@ -97,3 +97,65 @@ async def test_an_image_that_the_bmc_cannot_fetch_in_the_background(stub: Stub, 
     with pytest.raises(BmcError, match="InsertMedia: the BMC's task failed: No such file"):
         await make().set_boot_device(FROM_ISO)
     assert not stub.seen("PATCH")
+
+
+async def test_only_the_named_image_is_ejected(stub: Stub, make: Make) -> None:
+    other = {"Inserted": True, "Image": "http://10.0.10.1/live-system.iso"}
+    drives(stub, Cd1=other, Cd2={"Inserted": True, "ImageName": "installer.iso"})
+    stub.system["Boot"] |= {TARGET: "Pxe", "BootSourceOverrideEnabled": "Once"}
+    await make().set_boot_device(BootDevice(Device.NONE, image=ISO))
+    assert [bool(stub.seen("POST", f"{MEDIA}/{name}/Actions/EjectMedia")) for name in ("Cd1", "Cd2")] == [False, True]
+    assert stub.system["Boot"][TARGET] == "Pxe"
+
+
+IMPORT = f"{MANAGER}/Actions/Oem/EID_674_Manager.ImportSystemConfiguration"
+
+
+def idrac(stub: Stub, model: str, firmware: str, action: str = "#OemManager.ImportSystemConfiguration") -> None:
+    drives(stub, Rfs1={"Id": "1", "Inserted": True, "Image": "http://10.0.10.1/old.iso"}, Rfs2={"Id": "2"})
+    stub.system["Manufacturer"] = "Dell Inc."
+    stub.resources[MANAGER] |= {"Id": "iDRAC.Embedded.1", "Model": model, "FirmwareVersion": firmware}
+    stub.resources[MANAGER]["Actions"] = {"Oem": {action: {"target": IMPORT}}}
+    stub.on("POST", IMPORT, Reply(202, headers={"Location": "/redfish/v1/TaskService/Tasks/JID_1"}))
+    stub.resources["/redfish/v1/TaskService/Tasks/JID_1"] = {"TaskState": "Completed", "TaskStatus": "OK"}
+
+
+@pytest.mark.parametrize(
+    ("model", "firmware", "action", "target", "drive"),
+    [
+        ("13G Monolithic", "2.83.83.83", "OemManager.v1_1_0#OemManager.ImportSystemConfiguration", "ALL", "Rfs2"),
+        ("14G Monolithic", "4.40.10.00", "#OemManager.v1_2_0.OemManager.ImportSystemConfiguration", "ALL", "Rfs2"),
+        ("17G Monolithic", "1.20.25.00", "#OemManager.ImportSystemConfiguration", ["ALL"], "Rfs1"),
+    ],
+    ids=["idrac8", "idrac9", "idrac10"],
+)
+async def test_dell_gets_its_own_call(stub: Stub, make: Make, model, firmware, action, target, drive) -> None:
+    idrac(stub, model, firmware, action)
+    bmc = make()
+    await bmc.set_boot_device(FROM_ISO)
+    assert stub.seen("POST", f"{MEDIA}/{drive}/Actions/InsertMedia")
+    assert stub.seen("POST", IMPORT)[0].body == {
+        "ShareParameters": {"Target": target},
+        "ImportBuffer": '<SystemConfiguration><Component FQDD="iDRAC.Embedded.1">'
+        '<Attribute Name="ServerBoot.1#BootOnce">Enabled</Attribute>'
+        '<Attribute Name="ServerBoot.1#FirstBootDevice">VCD-DVD</Attribute></Component></SystemConfiguration>',
+    }
+    # `Cd` would be the physical drive. The override stays empty, which must not count as reverted.
+    assert not stub.seen("PATCH", SYSTEM)
+    assert await bmc.boot_device() is None
+
+
+async def test_idrac_9_since_firmware_6_takes_the_standard_override(stub: Stub, make: Make) -> None:
+    idrac(stub, "15G Monolithic", "7.10.30.00")
+    await make().set_boot_device(FROM_ISO)
+    assert (stub.system["Boot"][TARGET], stub.seen("POST", IMPORT)) == ("Cd", [])
+
+
+async def test_dell_s_job_fails_the_order_unless_the_device_was_set_already(stub: Stub, make: Make) -> None:
+    idrac(stub, "14G Monolithic", "4.40.10.00")
+    task = stub.resources["/redfish/v1/TaskService/Tasks/JID_1"]
+    task |= {"TaskStatus": "Critical", "Messages": [{"Message": "No changes occurred."}]}
+    await make().set_boot_device(FROM_ISO)
+    task["Messages"] = [{"Message": "Unable to apply some configuration changes."}]
+    with pytest.raises(BmcError, match="Unable to apply"):
+        await make().set_boot_device(FROM_ISO)
