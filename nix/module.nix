@@ -10,7 +10,8 @@ let
     wantedBy = [ "multi-user.target" ];
     wants = [ "network-online.target" ];
     after = [ "network-online.target" ];
-    environment = mkIf builtin { PLASMATUI_IPXE = "${pkgs.ipxe}"; };
+    environment = mkIf builtin ({ PLASMATUI_IPXE = "${pkgs.ipxe}"; }
+      // lib.optionalAttrs pkgs.stdenv.hostPlatform.isx86 { PLASMATUI_SYSLINUX = "${pkgs.syslinux}/share/syslinux"; });
   };
   service = {
     User = cfg.user;

@@ -1,5 +1,5 @@
 # Version and dependencies are read from pyproject.toml.
-{ lib, python3Packages, nixos-anywhere, openssh }:
+{ lib, python3Packages, mtools, nixos-anywhere, openssh, xorriso }:
 let
   inherit (lib.importTOML ../pyproject.toml) project;
   nameOf = requirement: lib.toLower (builtins.head (builtins.match "([A-Za-z0-9-]+).*" requirement));
@@ -18,7 +18,7 @@ python3Packages.buildPythonApplication {
   pythonRelaxDeps = [ "textual" "uvicorn" ];
 
   # At the end of PATH, so that the user's own programs come first. nix is always the host's: it must fit the daemon.
-  makeWrapperArgs = [ "--suffix" "PATH" ":" (lib.makeBinPath [ nixos-anywhere openssh ]) ];
+  makeWrapperArgs = [ "--suffix" "PATH" ":" (lib.makeBinPath [ mtools nixos-anywhere openssh xorriso ]) ];
 
   pythonImportsCheck = [ "plasmatui.cli.main" "plasmatui.engine.process.main" "plasmatui.ui.app" ];
 

@@ -16,7 +16,7 @@ from plasmatui import units
 from plasmatui.base import process
 from plasmatui.checks.context import Context
 from plasmatui.checks.found import FAILED, OK, UNKNOWN, WARNING, Found, skipped, together
-from plasmatui.inventory.inventory import BUILTIN, Inventory
+from plasmatui.inventory.inventory import BUILTIN, NO_DHCP, Inventory
 from plasmatui.model.boot import SourceState
 from plasmatui.model.command import CommandError
 from plasmatui.nix import flake as flakes
@@ -40,7 +40,7 @@ FLAKE_LIMIT = 150.0
 ROOM_JOURNAL, ROOM_ASSETS, ROOM_STORE = 1 << 30, 4 << 30, 16 << 30
 """Bytes that should be free: for a week of recordings; for images of a few profiles and their next versions; for a
 build."""
-_UNITS = {"kea": "kea-dhcp4-server", "dhcpd": "isc-dhcp-server", BUILTIN: "plasmatui-serve"}
+_UNITS = {"kea": "kea-dhcp4-server", "dhcpd": "isc-dhcp-server", BUILTIN: "plasmatui-serve", NO_DHCP: "plasmatui-serve"}
 """Debian's systemd units by DHCP server. The others run in dnsmasq's unit."""
 _NO_LOGS = "the inventory names no logs"
 RECENT = 7 * 86400.0

@@ -191,7 +191,7 @@ async def loaders(context: Context) -> Found:
         site = _site(context)
     except _NothingError as nothing:
         return skipped(str(nothing))
-    files = tuple(each.file for each in site.loaders if each.architecture.http)
+    files = tuple(each.file for each in site.loaders if each.architecture.http and not context.inventory.pxe.http_only)
 
     async def one(file: str) -> Found:
         answer = await _head(context, f"ipxe/{file}")

@@ -62,7 +62,8 @@ async def services(context: Context) -> tuple[PxeService, ...]:
             found = _together(found, units[name], states.get(units[name], ""), _heard(context, name))
         return PxeService(name, software, found.state, clean_line(found.reason, 600), clean_line(found.fix, 400))
 
-    names = tuple(name for name in work if name != "boot-service" or pxe.boot_service)
+    absent = {"boot-service": not pxe.boot_service, "dhcp": pxe.http_only, "tftp": pxe.http_only}
+    names = tuple(name for name in work if not absent.get(name))
     return tuple(await asyncio.gather(*map(one, names)))
 
 

@@ -11,10 +11,13 @@ from plasmatui.pxe.preflight import loader
 from plasmatui.pxe.preflight.tftp import LIMIT, Fetched, TftpError, fetch
 
 NO_SERVER = "the inventory names no PXE server (pxe.server)"
+HTTP_ONLY = "the boot servers offer no loader (pxe.dhcp: none)"
 
 
 async def _one(context: Context, name: str, limit: float = LIMIT, *, whole: bool = False) -> Fetched | Found:
     pxe = context.inventory.pxe
+    if pxe.http_only:
+        return skipped(HTTP_ONLY)
     where = f"{pxe.server} port {context.tftp_port}"
     if pxe.server is not None and pxe.server.is_loopback and not await asyncio.to_thread(listens, context.tftp_port):
         return skipped(f"nothing listens on {where}, a loopback address: a simulated rack has no TFTP server")

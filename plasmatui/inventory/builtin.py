@@ -15,7 +15,7 @@ from plasmatui.paths import NoHomeError, boot_states
 IPXE_VARIABLE: Final = "PLASMATUI_IPXE"
 """Names iPXE's directory on systems that have no fixed one, such as NixOS."""
 
-_IPXE_DIRECTORIES: Final = ("/usr/lib/ipxe", "/usr/share/ipxe")
+IPXE_DIRECTORIES: Final = ("/usr/lib/ipxe", "/usr/share/ipxe")
 _IPXE_FILES: Final = {
     "bios": ("undionly.kpxe", "ipxe.pxe"),
     "efi-x64": ("snponly.efi", "ipxe-snponly-x86_64.efi", "snp.efi", "ipxe.efi", "ipxe-x86_64.efi", "x86_64/ipxe.efi"),
@@ -27,8 +27,8 @@ card."""
 
 def defaults(inventory: Path, tftp_root: str) -> Pxe:
     """Return the defaults of `pxe` for the built-in servers. `tftp_root`: the inventory's, or ""."""
-    root = tftp_root or os.environ.get(IPXE_VARIABLE) or next(filter(os.path.isdir, _IPXE_DIRECTORIES), "")
-    root = root or _IPXE_DIRECTORIES[0]
+    root = tftp_root or os.environ.get(IPXE_VARIABLE) or next(filter(os.path.isdir, IPXE_DIRECTORIES), "")
+    root = root or IPXE_DIRECTORIES[0]
     loaders = {arch: _IPXE_FILES[arch][0] for arch in ("bios", "efi-x64")}
     for arch, names in _IPXE_FILES.items():
         if name := next((name for name in names if os.path.isfile(os.path.join(root, name))), ""):
@@ -49,7 +49,8 @@ def defaults(inventory: Path, tftp_root: str) -> Pxe:
 def logs(pxe: Pxe) -> tuple[LogSource, ...]:
     """Return the logs of the built-in servers, if the inventory has them."""
     formats = {"dhcp": "dnsmasq", "tftp": "dnsmasq", "http": "plasmatui-serve"} if pxe.builtin else {}
-    return tuple(LogSource(kind, form, str(log_file(pxe, kind))) for kind, form in formats.items())
+    kinds = ("http",) if pxe.http_only else formats
+    return tuple(LogSource(kind, formats[kind], str(log_file(pxe, kind))) for kind in kinds)
 
 
 def log_file(pxe: Pxe, kind: str) -> Path:

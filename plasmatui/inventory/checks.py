@@ -16,6 +16,7 @@ from pathlib import Path
 from plasmatui.inventory.catalogue import DEFAULT_BMC_PORTS, DEFAULT_SSH_PORT, SERVICES, VENDOR_LOGINS
 from plasmatui.inventory.fields import Problems, close_to
 from plasmatui.inventory.inventory import BmcEntry, Inventory, Links, Network
+from plasmatui.inventory.machines import BootWay
 from plasmatui.inventory.nodesets import RESERVED_GROUPS
 from plasmatui.inventory.ranges import fold
 from plasmatui.inventory.secrets import Secret, SecretError
@@ -147,7 +148,9 @@ def _addresses_in_networks(inventory: Inventory, places: Places, problems: Probl
                 continue
             where = place_of(places, "nodes", name, key)
             number = IPv4Address(address)
-            cidr = next((network.cidr for network in networks if number in network.cidr), None)
+            anywhere = key == "provisioning_ip" and inventory.boot_way(name) is BootWay.CD  # it needs no DHCP relay
+            allowed = inventory.networks.values() if anywhere else networks
+            cidr = next((network.cidr for network in allowed if number in network.cidr), None)
             if cidr is None:
                 outside.add(where, f"{key} lies outside the network {home} ({networks[0].cidr})", name)
             elif number in (cidr.network_address, cidr.broadcast_address) and cidr.prefixlen < 31:

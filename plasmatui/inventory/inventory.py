@@ -56,6 +56,9 @@ DEFAULT_LOADERS = {"bios": "undionly.kpxe", "efi-ia32": "ipxe-i386.efi", "efi-x6
 BUILTIN = "builtin"
 """`Pxe.dhcp` if `plasmatui serve` runs all boot servers."""
 
+NO_DHCP = "none"
+"""`Pxe.dhcp` if `plasmatui serve` runs with HTTP alone, and machines start iPXE from a CD."""
+
 
 @dataclass(frozen=True)
 class Https:
@@ -116,8 +119,13 @@ class Pxe:
 
     @property
     def builtin(self) -> bool:
-        """Whether `plasmatui serve` runs DHCP and TFTP, too."""
-        return self.dhcp == BUILTIN
+        """Whether `plasmatui serve` runs all boot servers that the site has: DHCP and TFTP too, unless `http_only`."""
+        return self.dhcp in (BUILTIN, NO_DHCP)
+
+    @property
+    def http_only(self) -> bool:
+        """Whether the built-in servers answer neither DHCP nor TFTP."""
+        return self.dhcp == NO_DHCP
 
 
 @dataclass(frozen=True)
@@ -401,8 +409,9 @@ class Inventory:
         return self.booting.get(node, Booting()).serial_port or self.profile_of(node).serial_port
 
     def boot_way(self, node: str) -> BootWay:
-        """Return how a node starts iPXE."""
-        return self.booting.get(node, Booting()).way or self.profile_of(node).booting.way or BootWay.PXE
+        """Return how a node starts iPXE. Without DHCP, the default is a CD."""
+        default = BootWay.CD if self.pxe.http_only else BootWay.PXE
+        return self.booting.get(node, Booting()).way or self.profile_of(node).booting.way or default
 
     def installer_of(self, node: str) -> Installer | None:
         """Return the installer of a node's profile, or None if the node gets NixOS."""

@@ -25,7 +25,13 @@ def own_address(inventory: Inventory, node: Node) -> OwnAddress | None:
 
     Return None if the address belongs to another DHCP server, or lies in no network of the inventory.
     """
-    if not node.provisioning_ip or not (inventory.boot_way(node.name) is BootWay.CD or _we_give_addresses(inventory)):
+    owned = inventory.boot_way(node.name) is BootWay.CD or _we_give_addresses(inventory)
+    return provisioning_address(inventory, node) if owned else None
+
+
+def provisioning_address(inventory: Inventory, node: Node) -> OwnAddress | None:
+    """Return the node's `provisioning_ip` with its network, whoever gave it out. None if either is unknown."""
+    if not node.provisioning_ip:
         return None
     address = IPv4Address(node.provisioning_ip)
     containing = [network for network in inventory.networks.values() if address in network.cidr]

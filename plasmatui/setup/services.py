@@ -25,7 +25,7 @@ SELINUX: Final = Path("/sys/fs/selinux/enforce")
 
 _LOGIND, _LINGERING = Path("/run/systemd/seats"), Path("/var/lib/systemd/linger")
 _NIX_STORE: Final = Path("/nix/store")
-_KEPT_VARIABLES: Final = ("XDG_CONFIG_HOME", "XDG_STATE_HOME", "XDG_CACHE_HOME", "PLASMATUI_IPXE")
+_KEPT_VARIABLES: Final = ("XDG_CONFIG_HOME", "XDG_STATE_HOME", "XDG_CACHE_HOME", "PLASMATUI_IPXE", "PLASMATUI_SYSLINUX")
 
 _COMMON: Final = """\
 # Written by plasmatui {version}. To remove it: plasmatui setup undo

@@ -40,7 +40,10 @@ let
   };
   python3Packages = lib.genAttrs (b.fromJSON ''NAMES'') (name: name) // { buildPythonApplication = set: set; };
   pkgs = {
-    callPackage = file: _: import file { inherit lib python3Packages; nixos-anywhere = "a"; openssh = "o"; };
+    callPackage = file: _: import file {
+      inherit lib python3Packages; mtools = "m"; nixos-anywhere = "a"; openssh = "o"; xorriso = "x";
+    };
+    stdenv.hostPlatform.isx86 = true; syslinux = "/syslinux";
     bash = "bash"; git = "git"; coreutils = "/coreutils"; dnsmasq = "dnsmasq"; ipxe = "/ipxe";
   };
   nixpkgs = { inherit lib; legacyPackages.x86_64-linux = pkgs; };
@@ -52,7 +55,8 @@ let
     services.plasmatui = {
       inherit package;
       enable = true; inventory = "/etc/rack.yaml"; user = "plasmatui"; group = "plasmatui"; environmentFile = null;
-      extraPackages = [ ]; bootService = { enable = true; extraArgs = [ ]; interface = null; httpPort = 8080; };
+      extraPackages = [ ];
+      bootService = { enable = true; extraArgs = [ ]; interface = null; httpPort = 8080; httpsPort = null; };
     };
   };
   module = import (b.head (self.nixosModules.default { inherit lib pkgs; }).imports);

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from plasmatui.cli.completion import complete_node
 from plasmatui.cli.failure import DONE, FAILED, SOME_FAILED, USAGE, Failure
 from plasmatui.cli.images.listing import check_data, check_lines
 from plasmatui.cli.images.reporting import shown_bytes, told
@@ -110,6 +111,25 @@ def fetch(settings: Settings, profiles: tuple[str, ...], source: str, root: Path
         print_json(_deployed_json(done))
     else:
         result("\n".join(clean(f"{each.profile}: {_deployed_words(each)}") for each in done))
+    return DONE
+
+
+@images.command()
+@click.argument("node", shell_complete=complete_node)
+@click.option(
+    "-o", "--output", required=True, type=click.Path(path_type=Path, dir_okay=False), metavar="FILE",
+    help="Where to write it.",
+)  # fmt: skip
+@click.pass_obj
+def iso(settings: Settings, node: str, output: Path) -> int:
+    """Write a small ISO that boots NODE without DHCP, as a CD or a USB stick.
+
+    It holds iPXE for BIOS and UEFI, and the node's MACs and address. For a node with `boot: cd` and a Redfish BMC,
+    orders make and insert it by themselves.
+    """
+    from plasmatui.cli.images.iso import write_iso
+
+    write_iso(inventory_of(settings), node, output)
     return DONE
 
 

@@ -166,7 +166,7 @@ def _serve(
     if isinstance(source, InventorySource) and pxe is not None and pxe.builtin:
         if address or log_file:
             hint = f"set pxe.interface and pxe.http_port in the inventory; the logs are in {pxe.directory}"
-            raise Failure(USAGE, "--address and --log-file do not go with `pxe.dhcp: builtin`", hint)
+            raise Failure(USAGE, f"--address and --log-file do not go with `pxe.dhcp: {pxe.dhcp}`", hint)
         interface, log_file = pxe.interface, builtin.log_file(pxe, "http")
         supervisor = Supervisor(source, Offers(_state_path(store)), log).run
     host, port = _address(address or listening)

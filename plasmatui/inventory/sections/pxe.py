@@ -6,7 +6,7 @@ from pathlib import Path
 
 from plasmatui.inventory import builtin, catalogue, fields, values
 from plasmatui.inventory.fields import Section, text
-from plasmatui.inventory.inventory import BUILTIN, LogSource, Network, Pxe, Tftp
+from plasmatui.inventory.inventory import BUILTIN, NO_DHCP, LogSource, Network, Pxe, Tftp
 from plasmatui.inventory.sections.boot_keys import read_https, read_secure_boot
 from plasmatui.inventory.source import Source
 from plasmatui.knowledge import log_formats
@@ -55,9 +55,9 @@ def read_pxe(top: Section, source: Source, path: Path) -> Pxe:
     for key in _PXE_KEYS:
         source.place(section.at(key), "pxe", key)
     source.place(tftp.at("root"), "pxe", "tftp", "root")
-    dhcp = section.get("dhcp", fields.one_of((*DHCP_SERVERS, BUILTIN)), Pxe.dhcp)
+    dhcp = section.get("dhcp", fields.one_of((*DHCP_SERVERS, BUILTIN, NO_DHCP)), Pxe.dhcp)
     root = tftp.get("root", fields.as_text(values.absolute_path), "")
-    default = builtin.defaults(path, root) if dhcp == BUILTIN else Pxe()
+    default = builtin.defaults(path, root) if dhcp in (BUILTIN, NO_DHCP) else Pxe()
     _check_builtin(section, tftp, dhcp, source)
     relayed = section.each("relayed", fields.as_text(values.label))
     for name, node in relayed:
@@ -89,16 +89,16 @@ def read_pxe(top: Section, source: Source, path: Path) -> Pxe:
 
 def _check_builtin(pxe: Section, tftp: Section, dhcp: str, source: Source) -> None:
     """Report keys that do not go with the choice between the built-in servers and the site's own."""
-    if dhcp != BUILTIN:
-        if (at := pxe.at("proxy")) is not None:
-            source.problems.error(at, f"pxe.proxy: found dhcp: {dhcp}, expected {BUILTIN}; or use dhcp: dnsmasq-proxy")
+    if dhcp != BUILTIN and (at := pxe.at("proxy")) is not None:
+        source.problems.error(at, f"pxe.proxy: found dhcp: {dhcp}, expected {BUILTIN}; or use dhcp: dnsmasq-proxy")
+    if dhcp not in (BUILTIN, NO_DHCP):
         return
     if pxe.at("interface") is None:
         message = "pxe: found no interface, expected the card that machines boot from, such as interface: eth0"
         source.problems.error(source.places["pxe", "dhcp"], message)
     for key, at in (("boot_service", pxe.at("boot_service")), ("tftp.engine", tftp.at("engine"))):
         if at is not None:
-            source.problems.error(at, f"pxe.{key}: found dhcp: {BUILTIN}, which runs all servers, expected no {key}")
+            source.problems.error(at, f"pxe.{key}: found dhcp: {dhcp}, which runs all servers, expected no {key}")
 
 
 def _loaders(pxe: Section, default: dict[str, str], source: Source) -> dict[str, str]:

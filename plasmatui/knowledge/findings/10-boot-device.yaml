@@ -22,6 +22,26 @@ findings:
     example:
       - 'node07 login:'
 
+  - id: iso-no-network
+    severity: error
+    cause: The node's ISO started, but did not reach the boot server.
+    remedy: >-
+      Compare `mac`, `provisioning_ip` and the network's `gateway` in the inventory with the machine and its cable. Check
+      the routers and firewalls on the way to the boot server, and that the switch port sends the network untagged.
+    console:
+      - by: firmware
+        fatal: true
+        text: 'plasmatui: no card of ... reaches the boot server'
+        example: 'plasmatui: no card of node07 reaches the boot server 10.0.100.10'
+      - by: firmware
+        fatal: true
+        text: 'plasmatui: this machine has no network card of'
+        cause: 'The ISO finds none of the MAC addresses that it was made for: {line}'
+        remedy: >-
+          If this is the right machine, correct its `mac` in the inventory. If that is right, too, iPXE has no driver for
+          the card: switch on the network stack in the firmware's setup, or use a newer iPXE.
+        example: 'plasmatui: this machine has no network card of node07'
+
   - id: stalled
     severity: warning
     cause: There was no progress for longer than usual.

@@ -10,7 +10,7 @@ from typing import Final
 from plasmatui.model.boot import BootTimeline
 from plasmatui.model.words import Power
 from plasmatui.operations.install.dialogs import Screen, read_screen
-from plasmatui.operations.power.boot import GRACE, why_stopped
+from plasmatui.operations.power.boot import GRACE, iso_still_tries, why_stopped
 from plasmatui.operations.runner.endings import STOP, NodeFailedError, NodeLeftError
 from plasmatui.operations.runner.polling import Polls
 from plasmatui.operations.runner.work import NodeWork
@@ -77,7 +77,7 @@ class Follower:
             self._alive = time.monotonic()
         off = self._dialogs and work.site.state(work.node).power.value is Power.OFF
         stopped = boot is not None and (boot.halted if installing else boot.outcome == "stopped")
-        if not off and (not stopped or self._screen.title):
+        if not off and (boot is None or not stopped or self._screen.title or iso_still_tries(work, boot)):
             self._alive = time.monotonic()
         elif time.monotonic() - self._alive >= (DEAD if self._dialogs else GRACE):
             if off or boot is None:

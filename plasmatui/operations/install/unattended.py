@@ -32,6 +32,7 @@ from plasmatui.operations.install.system import BACK_LIMIT
 from plasmatui.operations.power.boot import BOOT_LIMIT, power_steps, power_up
 from plasmatui.operations.power.boot_after import boot_after
 from plasmatui.operations.power.netboot import leave_to_disk, offers_of
+from plasmatui.operations.power.virtual_cd import eject_if_kernel_runs
 from plasmatui.operations.runner.endings import STOP, NodeFailedError, NodeLeftError
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import system
@@ -277,6 +278,7 @@ async def _wait_report(work: NodeWork) -> None:
             work.log(_DOING[phase])
             if phase is Phase.FETCHED:
                 work.site.boots.stage(node, Stage.INSTALLER_UP, "done", _DOING[phase])
+        await eject_if_kernel_runs(work)
         boot = work.site.boots.current(node)
         if boot is None or boot.outcome != "healthy":
             quiet_since = time.monotonic()

@@ -8,6 +8,9 @@ import time
 from functools import partial
 from typing import TYPE_CHECKING
 
+import msgspec
+
+from plasmatui.inventory.machines import BootWay
 from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.boot import BootTimeline
 from plasmatui.model.command import CommandError
@@ -15,10 +18,11 @@ from plasmatui.model.operation import BootOrder, NodePlan, Order, Step
 from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import Power, PowerAction, Severity, Stage, StepResult, without_node
 from plasmatui.operations.kind import does
-from plasmatui.operations.power import chosen_image, netboot
+from plasmatui.operations.power import chosen_image, netboot, virtual_cd
 from plasmatui.operations.power.architecture import check_architecture
 from plasmatui.operations.power.boot_after import boot_after, remember_boot
 from plasmatui.operations.power.bootdev import IN_POST, KEPT, in_mode, override, override_steps
+from plasmatui.operations.power.iso_check import ready_iso
 from plasmatui.operations.power.learning import Learner
 from plasmatui.operations.power.power import ON_LIMIT, restart, restart_from
 from plasmatui.operations.power.serial_port import learn_serial_port
@@ -28,6 +32,7 @@ from plasmatui.operations.runner.polling import Polls
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import installer
 from plasmatui.operations.runner.work import NodeWork
+from plasmatui.pxe.iso.location import has_virtual_cd, iso_path
 
 if TYPE_CHECKING:
     from plasmatui.remote.hostkeys import Fingerprint
@@ -87,6 +92,16 @@ def installer_device(uefi: bool | None, image: str) -> BootDevice:
     return BootDevice(Device.CD, uefi=uefi, image=image) if image else BootDevice(Device.PXE, uefi=uefi)
 
 
+def _by_its_way(boot: BootDevice, node: str, site: Site) -> BootDevice:
+    """Return the device from which a node starts iPXE in place of the network. Its ISO is named by the path alone,
+    since the address for its BMC is looked up only when it is needed."""
+    inventory = site.inventory()
+    if boot.device is not Device.PXE or node not in inventory.nodes or inventory.boot_way(node) is not BootWay.CD:
+        return boot
+    image = iso_path(node) if has_virtual_cd(inventory, node) else None
+    return msgspec.structs.replace(boot, device=Device.CD, image=image)
+
+
 def is_by_hand(node: str, site: Site) -> bool:
     """Whether a person switches the node on. Only the built-in servers are sure to see it boot."""
     inventory = site.inventory()
@@ -97,6 +112,7 @@ def is_by_hand(node: str, site: Site) -> bool:
 
 def power_steps(boot: BootDevice, node: str, site: Site) -> tuple[Step, ...]:
     """Return the steps that set the override and switch the machine on, or off and on."""
+    boot = _by_its_way(boot, node, site)
     if is_by_hand(node, site):
         text = f"Ask you to press its power button, and to let it boot from {boot.device}"
         step = Step(
@@ -170,17 +186,32 @@ async def power_up(work: NodeWork, boot_device: BootDevice) -> None:
     again = work.history.was_begun("power-up")
     if not again:
         await work.check_plan()  # a build may have taken hours, and these steps prepare the next boot
-    if boot_device.device is Device.PXE and (work.netboot or not work.site.inventory().installer_of(work.node)):
+    boot_device = _by_its_way(boot_device, work.node, work.site)
+    own_iso = boot_device.image == iso_path(work.node)
+    if boot_device.device is not Device.DISK and (work.netboot or not work.site.inventory().installer_of(work.node)):
         await netboot.offer_installer(work, 2 * BOOT_LIMIT)
     if is_by_hand(work.node, work.site):
         await work.act("power-up", lambda: _ask_for_power(work))
         return
+
+    async def ready() -> BootDevice:
+        if not own_iso:
+            return boot_device
+        url = await ready_iso(work.site.inventory(), work.node)
+        virtual_cd.will_insert(work, url)
+        return msgspec.structs.replace(boot_device, image=url)
+
     told = ""
     if again:  # the earlier boot has used up the override
         for id_ in ("read-boot", "set-boot", "verify-boot"):
             work.done_before(id_)
     else:
-        if told := await override(work, boot_device, lambda **_: None, restarts=True):
+        if own_iso:
+            work.history.forget("set-boot")  # an earlier engine may have ejected the ISO again
+        told = await override(work, await ready(), lambda **_: None, restarts=True)
+        if told == KEPT and own_iso:
+            told = ""  # the override is cleared when the ISO is ejected
+        if told:
             work.log(told)
         if told == KEPT:
             work.update(message=told)
@@ -190,7 +221,7 @@ async def power_up(work: NodeWork, boot_device: BootDevice) -> None:
 
     async def order() -> None:
         if again or told == IN_POST:
-            await restart_from(work, before, in_mode(boot_device, work.node, work.site))
+            await restart_from(work, before, in_mode(await ready(), work.node, work.site))
         else:
             await restart(work, before)
 
@@ -216,6 +247,7 @@ async def to_installer(work: NodeWork, boot_device: BootDevice) -> None:
         await power_up(work, boot_device)
         learner = Learner(work, work.history.begun("power-up"))
         await work.look("wait-installer", partial(watch, work, "installer-up", learner))
+        await virtual_cd.eject(work)  # a silent console has not shown the kernel
         if await work.look("wait-ssh", partial(_ssh, work, learner)):
             break
         text = "its console showed the host key while no engine ran: it is booted again"
@@ -241,6 +273,7 @@ async def watch(work: NodeWork, goal: str, learner: Learner | None = None) -> No
             deciding = learner is not None and await learner.poll()
             if learner is not None:
                 check_architecture(work)
+            await virtual_cd.eject_if_kernel_runs(work)
             boot = _current(work)
             if probe.done() or (boot is not None and (boot.outcome == goal or _is_up_somehow(boot))):
                 return
@@ -250,7 +283,7 @@ async def watch(work: NodeWork, goal: str, learner: Learner | None = None) -> No
                     raise _other(work, boot, goal)
             elif is_by_hand(work.node, work.site):
                 work.progress(PRESS)
-            if boot is None or boot.outcome != "stopped" or deciding:
+            if boot is None or boot.outcome != "stopped" or deciding or iso_still_tries(work, boot):
                 standstill = Standstill()
             elif (left := standstill.left(boot)) <= 0:
                 raise why_stopped(work, boot)
@@ -265,6 +298,14 @@ async def watch(work: NodeWork, goal: str, learner: Learner | None = None) -> No
 def _is_up_somehow(boot: BootTimeline) -> bool:
     """Whether a system is up, and nothing shows what the machine booted from. The steps after this one ask it."""
     return boot.outcome == "healthy" and any(span.stage is Stage.DISK_BOOT and span.inferred for span in boot.stages)
+
+
+def iso_still_tries(work: NodeWork, boot: BootTimeline) -> bool:
+    """Whether the ISO's script may yet reach the server. It tries the cards in turn, and shows each failure."""
+    if boot.halted or not boot.stages or work.site.inventory().boot_way(work.node) is not BootWay.CD:
+        return False
+    span = boot.stages[-1]
+    return span.stage is Stage.IPXE_SCRIPT and time.time() - (span.heard or span.begin or 0.0) < LOOP_LIMIT
 
 
 class Standstill:

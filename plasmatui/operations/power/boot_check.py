@@ -13,6 +13,7 @@ import msgspec
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.node import Node
 from plasmatui.model.operation import NodePlan, Order
+from plasmatui.operations.power.iso_check import with_isos
 from plasmatui.operations.power.netboot import offers_of
 from plasmatui.pxe.builtin.status import read_status
 from plasmatui.pxe.images.choice import image_fault, missing_image
@@ -33,6 +34,7 @@ async def bootable(
     chosen = bool(getattr(order, "netboot", ""))  # such an image was checked when it was looked up
     if boots and not chosen:
         plans = await asyncio.to_thread(lambda: [_with_usable_image(plan, inventory) for plan in plans])
+        plans = await with_isos(plans, inventory)
     if inventory.pxe.builtin:
         return await asyncio.to_thread(_from_builtin_servers, plans, inventory, chosen) if boots else (tuple(plans), ())
     pending = pending_in(await _boot_script(inventory)) if boots else None

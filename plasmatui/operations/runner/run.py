@@ -20,6 +20,7 @@ from plasmatui.model.step import Effect
 from plasmatui.model.words import OperationState, PowerAction
 from plasmatui.operations.kind import Leaves
 from plasmatui.operations.kinds import kind_of, order_of, word_of
+from plasmatui.operations.power.virtual_cd import eject_at_end, has_iso
 from plasmatui.operations.runner.claims import Access, Claim, Pause, booted_until, is_touched
 from plasmatui.operations.runner.context import OperationContext
 from plasmatui.operations.runner.contract import WIPED, Contract, running_of
@@ -91,6 +92,7 @@ class Run:
         self._tasks: set[asyncio.Task[None]] = set()
         self._disturbed: set[str] = set()
         self._states_before: dict[str, str] = {}
+        self._left_in_drive: dict[str, str] = {}  # why an ISO was not ejected, by node
         self._leave = ""
         self._stopped = False
         self._news = asyncio.Event()
@@ -274,6 +276,7 @@ class Run:
                     pass
             if self._tasks:
                 await asyncio.wait(self._tasks)
+            await self._eject_rest()
         except asyncio.CancelledError:
             for task in self._tasks:
                 task.cancel()
@@ -468,7 +471,7 @@ class Run:
             ):
                 work.update(state=OperationState.FAILED, error="locked", message=held)
             else:
-                await work.run(lambda each: self._kind.act(each, self._order))
+                await work.run(self._act)
         finally:
             del self._works[work.node]
             self._starts.end(work.node)
@@ -478,6 +481,28 @@ class Run:
                 self._sharing.release(work.node, self.header.number)
             else:
                 self._end(work.whole)
+
+    async def _act(self, work: NodeWork) -> None:
+        """Do the node's part, and then empty its virtual CD. If the engine stops, the next one does that."""
+        try:
+            await self._kind.act(work, self._order)
+        except Exception:
+            await self._eject(work)
+            raise
+        await self._eject(work)
+
+    async def _eject(self, work: NodeWork) -> None:
+        with work.uncancelled():
+            if problem := await eject_at_end(self._site, work.node, self.header):
+                self._left_in_drive[work.node] = problem
+
+    async def _eject_rest(self) -> None:
+        """Empty the drives of the nodes that an earlier engine began, and that ended without running again."""
+        if self._resumed and not self._stopped:
+            nodes = [node for node in self._begun if has_iso(self._site, node, self.header)]
+            problems = await asyncio.gather(*(eject_at_end(self._site, node, self.header) for node in nodes))
+            for node, problem in zip(nodes, problems, strict=True):
+                self._keep(_with_problem(self.row(node), problem))
 
     def _node_ended(self, task: asyncio.Task[None]) -> None:
         self._tasks.discard(task)
@@ -524,8 +549,8 @@ class Run:
         if self._kind.downloads and node.steps:  # here, since a node may end without running again
             from plasmatui.operations.power.netboot import withdraw
 
-            if problem := withdraw(self._site.inventory(), node.node, self.header.mark):
-                node = msgspec.structs.replace(node, message=f"{node.message}; {problem}".removeprefix("; "))
+            node = _with_problem(node, withdraw(self._site.inventory(), node.node, self.header.mark))
+        node = _with_problem(node, self._left_in_drive.pop(node.node, ""))
         node = msgspec.structs.replace(node, basis=None, behind=0, phases=ended(node.phases))
         self._keep(node)
         self._audit_end(node)
@@ -582,6 +607,10 @@ def outcome(nodes: tuple[NodeRecord, ...], *, cancelled: bool) -> OperationState
         if state in states:
             return state
     return OperationState.DONE
+
+
+def _with_problem(node: NodeRecord, problem: str) -> NodeRecord:
+    return msgspec.structs.replace(node, message=f"{node.message}; {problem}".removeprefix("; ")) if problem else node
 
 
 def _cancelled(node: NodeRecord, text: str) -> NodeRecord:

@@ -49,7 +49,7 @@ class Status(msgspec.Struct, frozen=True):
     Attributes:
         network: the one for which `mode` was chosen. The choice holds while the card is in this network.
         pool: first and last address, in the mode DHCP. routers: the other DHCP servers that the last probe found.
-        ready: dnsmasq runs. If it does not and there is no fault, the servers are starting.
+        ready: dnsmasq runs, or is not needed. Otherwise, if there is no fault, the servers are starting.
     """
 
     mode: Mode | None = None
@@ -67,6 +67,8 @@ class Status(msgspec.Struct, frozen=True):
     @property
     def summary(self) -> str:
         """Where addresses come from, in words."""
+        if self.mode is None:
+            return "HTTP alone; no DHCP or TFTP request is answered"
         if self.mode is Mode.DHCP:
             return f"DHCP for the inventory's nodes; new ones get an address of {'-'.join(self.pool)}"
         return f"proxyDHCP for the inventory's nodes; addresses come from {', '.join(self.routers) or 'another server'}"

@@ -121,6 +121,11 @@ class Supervisor:
     async def _run_once(self, log: Callable[[str, str], None]) -> None:
         """Run dnsmasq until its configuration must change. Raises FaultError."""
         inventory, site = self._source.inventory, self._site()
+        if inventory.pxe.http_only:
+            self._publish(Status(ready=True))
+            await asyncio.sleep(INTERVAL)
+            self._rotate_logs()
+            return
         program = find_dnsmasq(inventory) or "dnsmasq"
         if fault := missing_programs(inventory) or port_fault(site, None):
             raise FaultError(fault)
@@ -146,7 +151,7 @@ class Supervisor:
                             child.reload_hosts()
                     await asyncio.sleep(INTERVAL)
                     self._rotate_logs()
-                    if self._source.inventory.pxe.proxy != inventory.pxe.proxy:
+                    if self._source.inventory.pxe.proxy != inventory.pxe.proxy or self._source.inventory.pxe.http_only:
                         return
                     if self._source.inventory.pxe.secure_boot != inventory.pxe.secure_boot:
                         return

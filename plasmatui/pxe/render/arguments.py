@@ -7,8 +7,10 @@ from collections.abc import Iterable
 from typing import Final
 
 from plasmatui.inventory.inventory import Inventory
-from plasmatui.inventory.machines import SerialPort
+from plasmatui.inventory.machines import BootWay, SerialPort
 from plasmatui.model.node import Node
+from plasmatui.pxe.addresses import own_address
+from plasmatui.pxe.render.static_address import static_address_argument
 
 _SERIAL_CONSOLE: Final = re.compile(r"console=tty(?:S|AMA)[0-9]")
 
@@ -25,7 +27,9 @@ CONSOLES: Final = consoles(SerialPort())
 
 def node_arguments(inventory: Inventory, node: Node) -> tuple[str, ...]:
     """Return what a node adds to the arguments of the image that it boots."""
-    return consoles(inventory.serial_port(node.name))
+    own = own_address(inventory, node) if node.macs and inventory.boot_way(node.name) is BootWay.CD else None
+    address = () if own is None else (static_address_argument(node.macs[0], own),)
+    return (*address, *consoles(inventory.serial_port(node.name)))
 
 
 def without_consoles(parameters: Iterable[str], arguments: Iterable[str]) -> tuple[str, ...]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field
 
-from plasmatui.inventory.inventory import BUILTIN, Inventory
+from plasmatui.inventory.inventory import BUILTIN, NO_DHCP, Inventory
 from plasmatui.pxe.render import (
     dhcpd,
     dnsmasq,
@@ -171,7 +171,7 @@ def render(request: Request, only: Collection[str] = ()) -> tuple[File, ...]:
     Raises:
         RefusedError: a text of the inventory cannot be written in a file's language.
     """
-    needless = OF_OWN_SERVERS if request.site.dhcp == BUILTIN else ()
+    needless = OF_OWN_SERVERS if request.site.dhcp in (BUILTIN, NO_DHCP) else ()
     return tuple(
         File(name, place, path, text)
         for name, output in OUTPUTS.items()

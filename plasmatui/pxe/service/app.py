@@ -10,6 +10,7 @@ import time
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
 from email.utils import formatdate
+from functools import partial
 from pathlib import Path
 from typing import Final
 from urllib.parse import unquote_to_bytes
@@ -34,6 +35,7 @@ from plasmatui.pxe.service.butane import Butane, ButaneError
 from plasmatui.pxe.service.complaints import Complaints
 from plasmatui.pxe.service.files import FileResponse, Images, not_found
 from plasmatui.pxe.service.installations import Installations
+from plasmatui.pxe.service.isos import ISO_ROUTE, ONLY_ISOS, Isos
 from plasmatui.pxe.service.machines import InventorySource
 from plasmatui.pxe.service.meters import Meters
 from plasmatui.pxe.service.neighbours import servers_here
@@ -93,6 +95,9 @@ class BootApp:
             plain[f"/boot/{SCRIPT}"] = self.bootstrap  # the name that rendered DHCP configurations contain
         if isinstance(source, InventorySource) and source.inventory.pxe.builtin:
             plain["/boot/ipxe/{loader:path}"] = self.loader
+        if isinstance(source, InventorySource) and self.states is not None:
+            isos = Isos(source, self.states.path.with_suffix(".isos"), self.complaints)
+            plain[ISO_ROUTE] = partial(self.iso, isos)
         routes = [Route(path, self._guarded(endpoint), methods=_METHODS) for path, endpoint in plain.items()]
         routes += [Route(f"/{root}/{{path:path}}", self._guarded(self.file), methods=_METHODS) for root in _ROOTS]
         routes.append(Route("/installed", self.installed, methods=_METHODS))
@@ -154,7 +159,7 @@ class BootApp:
     async def _chosen_image(self, source: InventorySource, offers: Offers, request: Request) -> Response | None:
         """Return the script of a node for which an order has chosen an image, or None. It never gets another one."""
         query = _query(request)
-        node = source.node(query)
+        node = source.booting(query)
         offer = offers.get(node.name) if node is not None else None
         if node is None or offer is None or not (offer.waits and offer.image):
             return None
@@ -220,6 +225,13 @@ class BootApp:
             )
 
         return FileResponse(file, request.headers, wire, broken)
+
+    async def iso(self, isos: Isos, request: Request) -> Response:
+        """Return a node's ISO, or else the file of that name."""
+        answer = await isos.answer(request)
+        if answer is not None:
+            return answer
+        return not_found() if request.scope.get(ONLY_ISOS) else await self.file(request)
 
     async def loader(self, request: Request) -> Response:
         """Return iPXE for UEFI HTTP boot, from the directory of its package. Signed ones lie among the images."""

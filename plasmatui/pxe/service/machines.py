@@ -9,6 +9,8 @@ from ipaddress import AddressValueError, IPv4Address
 from pathlib import Path
 from typing import Any, Final
 
+import msgspec
+
 from plasmatui.inventory.inventory import Https, Inventory, InventoryError
 from plasmatui.inventory.loader import load
 from plasmatui.model.node import Node
@@ -101,6 +103,11 @@ class InventorySource:
         """Return the node that sent the request."""
         return self._state.by_mac.get(query.mac or "")
 
+    def booting(self, query: Query) -> Node | None:
+        """Return the same with the card that asks as its first, even if the inventory does not list it first yet."""
+        node = self.node(query)
+        return node and msgspec.structs.replace(node, macs=tuple(dict.fromkeys((query.mac, *node.macs))))
+
     def named(self, name: str) -> Node | None:
         inventory = self._state.inventory
         return inventory.nodes.get(name) if inventory is not None else None
@@ -115,7 +122,7 @@ class InventorySource:
         return image_name(node, self.inventory, self._state.images)
 
     def boot(self, query: Query) -> Boot | None:
-        node = self.node(query)
+        node = self.booting(query)
         if node is None or not (name := self.image_of(node)) or self.has_installer(node):
             return None
         return self._boot(node, name, self._state.images.get(name))
@@ -137,7 +144,7 @@ class InventorySource:
 
         An installed machine gets a menu that continues to its disk after a timeout.
         """
-        node = self.node(query)
+        node = self.booting(query)
         if node is None or not (name := self.image_of(node)):
             return None
         site = self._state.site

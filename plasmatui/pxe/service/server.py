@@ -17,14 +17,17 @@ from pathlib import Path
 from typing import Any, Final
 
 import uvicorn
+from starlette.types import ASGIApp
 
 from plasmatui.pxe.service.accesslog import AccessLog
 from plasmatui.pxe.service.answers import Problem, Source
 from plasmatui.pxe.service.app import BootApp
+from plasmatui.pxe.service.bmc_cards import listen_for_bmcs, only_isos
 from plasmatui.pxe.service.complaints import Complaints
 from plasmatui.pxe.service.connection import Connection
 from plasmatui.pxe.service.files import Images
 from plasmatui.pxe.service.handshake import Handshake, TlsListener
+from plasmatui.pxe.service.machines import InventorySource
 from plasmatui.pxe.service.once import BootStates
 from plasmatui.pxe.service.transfers import Transfers
 
@@ -116,6 +119,10 @@ class BootService:
                 ]
                 if self.beside is not None:
                     helpers.append(group.create_task(self.beside(), name="built-in servers"))
+                if isinstance(self.source, InventorySource) and self.source.inventory.pxe.builtin:
+                    accept = partial(_accept, server, self._config(only_isos(transfers)))
+                    bmcs = listen_for_bmcs(self.source, listen, accept, self.note)
+                    helpers.append(group.create_task(bmcs, name="cards of the BMCs"))
                 if ready is not None:
                     helpers.append(group.create_task(_announce(server, ready), name="ready"))
                 with _signals(server, self.note):
@@ -130,7 +137,7 @@ class BootService:
             log.close()
             self.source.close()
 
-    def _config(self, app: Transfers) -> uvicorn.Config:
+    def _config(self, app: ASGIApp) -> uvicorn.Config:
         _quiet_uvicorn(self.note)
         return uvicorn.Config(
             app,
@@ -176,6 +183,13 @@ class BootService:
         self._told = problems
         if first:
             self.note(f"{self.source.kind}: {self.source.rules} rules, {len(problems)} problems")
+
+
+async def _accept(server: uvicorn.Server, config: uvicorn.Config, listener: socket.socket) -> asyncio.Server:
+    """Take connections at one more socket. The server checks and ends them with its own."""
+    return await asyncio.get_running_loop().create_server(
+        lambda: Connection(config=config, server_state=server.server_state, app_state={}), sock=listener
+    )
 
 
 async def _announce(server: uvicorn.Server, ready: Callable[[], None]) -> None:

@@ -1,0 +1,113 @@
+"""Ask the boot service for a node's ISO as its BMC will, before anything is switched.
+
+Only the service knows whether it can make the ISO: it may have other programs and variables than the engine.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from typing import Final
+
+import msgspec
+
+from plasmatui.inventory.inventory import Inventory
+from plasmatui.inventory.machines import BootWay
+from plasmatui.model.operation import NodePlan
+from plasmatui.operations.runner.endings import NodeFailedError
+from plasmatui.pxe.iso import IsoError
+from plasmatui.pxe.iso.location import has_virtual_cd, iso_path, iso_urls
+from plasmatui.pxe.iso.script import iso_script
+from plasmatui.text import clean_line
+
+TIMEOUT: Final = 120.0
+"""Seconds for the answer. The service makes one ISO at a time, about ten in a second."""
+
+CONNECT_RETRIES: Final = 3
+"""They take 1.5 s together, in which the service begins to listen for a BMC that was just added to the inventory."""
+
+
+async def ready_iso(inventory: Inventory, node: str) -> str:
+    """Have the node's ISO made, and return the URL for its BMC.
+
+    Raises:
+        NodeFailedError: "refused".
+    """
+    try:
+        url = (await asyncio.to_thread(iso_urls, inventory, (node,)))[node]
+        await _request(url)
+    except IsoError as error:
+        raise NodeFailedError("refused", _refusal(node, error)) from None
+    return url
+
+
+async def with_isos(plans: Sequence[NodePlan], inventory: Inventory) -> tuple[NodePlan, ...]:
+    """Leave out the nodes with `boot: cd` that cannot get their ISO. The service is asked once for nodes that are
+    alike."""
+    nodes = [plan.node for plan in plans if not plan.skipped and inventory.boot_way(plan.node) is BootWay.CD]
+    errors: dict[str, IsoError | None] = {}
+    for node in nodes:
+        try:
+            iso_script(inventory, inventory.nodes[node])
+        except IsoError as error:
+            errors[node] = error
+    virtual = [node for node in nodes if node not in errors and has_virtual_cd(inventory, node)]
+    errors |= await _ask_service(inventory, virtual) if virtual else {}
+    by_hand = set(nodes).difference(virtual)
+
+    def checked(plan: NodePlan) -> NodePlan:
+        if (error := errors.get(plan.node)) is not None:
+            return NodePlan(plan.node, skipped=_refusal(plan.node, error), error="refused")
+        if plan.node not in by_hand:
+            return plan
+        note = f"no Redfish BMC can insert its ISO, so attach it yourself: plasmatui images iso {plan.node} -o FILE"
+        return msgspec.structs.replace(plan, notes=(*plan.notes, note))
+
+    return tuple(map(checked, plans))
+
+
+async def _ask_service(inventory: Inventory, nodes: Sequence[str]) -> dict[str, IsoError | None]:
+    try:
+        urls = await asyncio.to_thread(iso_urls, inventory, nodes)
+    except IsoError as error:
+        return dict.fromkeys(nodes, error)
+    answers: dict[object, IsoError | None] = {}
+    found = {}
+    for node, url in urls.items():
+        kind = url.removesuffix(iso_path(node)), inventory.bmcs[node].firmware, inventory.profile_of(node).arch
+        if kind not in answers:
+            try:
+                await _request(url)
+                answers[kind] = None
+            except IsoError as error:
+                answers[kind] = error
+        found[node] = answers[kind]
+    return found
+
+
+async def _request(url: str) -> None:
+    """Request the first byte, since the answer to HEAD would not say what is wrong. Raises IsoError."""
+    import httpx  # it takes a fifth of a second
+
+    transport = httpx.AsyncHTTPTransport(verify=False, retries=CONNECT_RETRIES)  # there is no TLS
+    timeout = httpx.Timeout(None, connect=3.0)
+    try:
+        async with (
+            asyncio.timeout(TIMEOUT),
+            httpx.AsyncClient(transport=transport, timeout=timeout, headers={"User-Agent": "plasmatui"}) as client,
+            client.stream("GET", url, headers={"Range": "bytes=0-0"}) as answer,
+        ):
+            text = await anext(answer.aiter_text(), "")
+    except (httpx.HTTPError, OSError):  # TimeoutError is an OSError
+        raise IsoError(f"nothing answers at {url}. Start plasmatui serve, or read its messages") from None
+    if answer.status_code == httpx.codes.SERVICE_UNAVAILABLE:
+        raise IsoError(clean_line(text, 600).strip())
+    if not answer.is_success:
+        raise IsoError(
+            f"{url} answers with status {answer.status_code}. Only plasmatui serve of this version makes ISOs: restart "
+            "it. Behind nginx, set pxe.boot_service and render nginx's file again"
+        )
+
+
+def _refusal(node: str, error: IsoError) -> str:
+    return f"{node}: it cannot boot from its ISO: {error}"

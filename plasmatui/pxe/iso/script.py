@@ -1,0 +1,65 @@
+"""Render the ISO's script, which gives a card the node's address and then runs the boot script of the server."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from plasmatui.inventory.inventory import Inventory
+from plasmatui.inventory.machines import BootWay
+from plasmatui.model.node import Node
+from plasmatui.pxe.addresses import OwnAddress, own_address, provisioning_address
+from plasmatui.pxe.builtin.status import Mode, last_status
+from plasmatui.pxe.iso import IsoError
+from plasmatui.pxe.render.quoting import IPXE, RefusedError, fill
+from plasmatui.pxe.render.site import SiteError, make_site
+
+TIMEOUT: Final = 5
+"""Seconds for one attempt to reach the server by one card."""
+
+TRIES: Final = 24
+"""Attempts with all cards together. A switch port with spanning tree forwards only 30 to 50 s after its link is up
+(IEEE 802.1D)."""
+
+DHCP_TRIES: Final = 8
+"""The same with DHCP, which waits for the link and for an answer by itself."""
+
+
+def iso_address(inventory: Inventory, node: Node) -> OwnAddress | None:
+    """Return the address that the ISO uses, or None if it asks for one by DHCP.
+
+    Beside a router, the address of the inventory is only the router's last lease. Another machine may have it by now.
+
+    Raises:
+        IsoError: the node has `boot: cd`, and the inventory does not give its address and network.
+    """
+    pxe = inventory.pxe
+    leased = pxe.proxy or pxe.dhcp == "dnsmasq-proxy" or (pxe.builtin and last_status(pxe).mode is Mode.PROXY)
+    address = own_address(inventory, node) if leased else provisioning_address(inventory, node)
+    if address is not None or inventory.boot_way(node.name) is not BootWay.CD:
+        return address
+    if not node.provisioning_ip:
+        raise IsoError("it boots from a CD without DHCP, and has no address. Give it a provisioning_ip")
+    raise IsoError(
+        f"its address {node.provisioning_ip} lies in no network of the inventory. Add that network to `networks`, with "
+        "its cidr and gateway"
+    )
+
+
+def iso_script(inventory: Inventory, node: Node) -> str:
+    """Return the script for a node. Without a MAC in the inventory, it tries every card.
+
+    Raises:
+        IsoError: the inventory lacks something.
+    """
+    address = iso_address(inventory, node)
+    try:
+        site = make_site(inventory)
+        if address is not None and address.gateway is None and site.server not in address.address.network:
+            raise IsoError(
+                f"it cannot reach the boot server {site.server} from {address.address.network}. Give that network a "
+                "gateway in `networks`"
+            )
+        tries = DHCP_TRIES if address is None else TRIES
+        return fill(IPXE, "iso.ipxe.j2", site=site, node=node, own=address, tries=tries, timeout=TIMEOUT * 1000)
+    except (SiteError, RefusedError) as error:
+        raise IsoError(str(error)) from None

@@ -1,0 +1,126 @@
+"""Orders for a node with `boot: cd` insert its ISO, and leave the drive empty however they end.
+
+The simulated machine takes any CD for an installer. tests/lab/test_virtual_media.py boots the real ISO.
+"""
+
+from __future__ import annotations
+
+import signal
+from collections.abc import Iterator
+
+import pytest
+
+from plasmatui.bmc.controller import BmcError
+from plasmatui.bmc.redfish import media
+from plasmatui.model import wire
+from plasmatui.model.bmc import Device
+from plasmatui.model.operation import BootOrder, ProvisionOrder
+from plasmatui.model.words import OperationState
+from plasmatui.operations.power import iso_check
+from plasmatui.operations.runner import runner
+from plasmatui.pxe.iso import IsoError
+from tests.support.operator import Operator, step_of, told
+from tests.support.quicksite import QuickSite, quick_site
+
+NODE = "node02"
+
+
+class Lab:
+    def __init__(self, site: QuickSite) -> None:
+        self.site, self.operator, self.machine = site, Operator(site), site.rack.rack.machines[NODE]
+        self.requests: list[str] = []
+        self.problem = ""
+
+    async def request(self, url: str) -> None:
+        self.requests.append(url)
+        if self.problem:
+            raise IsoError(self.problem)
+
+    def start_with_slow_machine(self) -> int:
+        """Return the operation when the ISO is inserted, and the machine has not got to its kernel."""
+        self.site.rack.hold(NODE)
+        number = self.operator.start(BootOrder(), NODE)
+        self.operator.wait(number, "the power order", lambda record: step_of(record.nodes[0], "wait-on"))
+        assert self.machine.medium == self.requests[-1]
+        return number
+
+
+@pytest.fixture
+def lab(monkeypatch) -> Iterator[Lab]:
+    with quick_site(nodes=2, voters=1, redfish=1, on=0, protocols=True, speed=20.0) as site:
+        text = site.inventory.read_text().replace("services: [plasmavmc, prismnet]", "services: []")
+        site.inventory.write_text(text.replace(f"  {NODE}:\n", f"  {NODE}:\n    boot: cd\n"))
+        lab = Lab(site)
+        monkeypatch.setattr(iso_check, "_request", lab.request)
+        site.engine()
+        site.consoles_open(2)
+        yield lab
+
+
+def test_provision_boots_the_iso_and_ejects_it_while_the_kernel_starts(lab: Lab) -> None:
+    number = lab.operator.start(ProvisionOrder(), NODE)
+    lab.operator.wait(number, "the insert", lambda _: lab.machine.medium)
+    assert lab.machine.medium.endswith(f"/boot/iso/{NODE}.iso")
+    record = lab.operator.wait(number, "the eject", lambda _: not lab.machine.medium)
+    assert lab.machine.booted is Device.CD
+    assert step_of(record.nodes[0], "wait-installer").result is None
+    record = lab.operator.ended(number)
+    assert (record.state, lab.machine.booted) == (OperationState.DONE, Device.DISK), told(record)
+
+
+def test_a_cancel_ejects_the_iso(lab: Lab) -> None:
+    number = lab.start_with_slow_machine()
+    lab.operator.ask(wire.CancelOperation(number))
+    assert lab.operator.ended(number).state is OperationState.CANCELLED
+    assert lab.machine.medium == ""
+
+
+def test_a_failure_ejects_the_iso_and_clears_the_override(lab: Lab) -> None:
+    lab.site.rack.fault(NODE, "power-stuck")
+    record = lab.operator.run(BootOrder(), NODE)
+    assert (record.state, step_of(record.nodes[0], "set-boot").result) == (OperationState.FAILED, "done")
+    assert (lab.machine.medium, lab.machine.flags.device) == ("", Device.NONE)
+
+
+@pytest.mark.parametrize("released", [True, False], ids=["resumed", "cancelled-while-held"])
+def test_the_next_engine_ejects_the_iso(lab: Lab, monkeypatch, released: bool) -> None:
+    number = lab.start_with_slow_machine()
+    lab.site.stop_engine(signal.SIGTERM if released else signal.SIGKILL)
+    if not released:
+        monkeypatch.setattr(runner, "STALE", -1.0)
+    lab.site.engine()
+    assert lab.machine.medium
+    if released:
+        lab.site.consoles_open(2)
+        lab.site.rack.release(NODE)
+    else:
+        lab.operator.ask(wire.CancelOperation(number))
+    record = lab.operator.ended(number)
+    assert record.state is (OperationState.DONE if released else OperationState.CANCELLED), told(record)
+    assert lab.machine.medium == ""
+
+
+def test_an_eject_that_fails_is_reported_and_does_not_fail_the_boot(lab: Lab, monkeypatch) -> None:
+    async def refuse(*_: object) -> None:
+        raise BmcError("rejected", "the drive is locked")
+
+    monkeypatch.setattr(media, "eject", refuse)
+    (node,) = lab.operator.run(BootOrder(), NODE).nodes
+    assert node.state is OperationState.DONE
+    assert f"(the drive is locked): plasmatui bootdev none {NODE} --eject" in node.message
+
+
+def test_nothing_is_switched_if_the_iso_cannot_be_made(lab: Lab) -> None:
+    plan = lab.operator.plan(BootOrder(), NODE)
+    lab.problem = "ipxe.efi is too old"
+    assert "ipxe.efi is too old" in lab.operator.plan(BootOrder(), NODE).nodes[0].skipped
+
+    (node,) = lab.operator.ended(lab.operator.begin(plan)).nodes  # confirmed before the service had the problem
+    assert (node.error, lab.problem in node.message) == ("refused", True)
+    assert (lab.machine.counters.boots, lab.machine.medium) == (0, "")
+
+
+def test_an_image_that_the_user_names_stays_in_the_drive(lab: Lab) -> None:
+    image = "http://192.0.2.1/installer.iso"  # the system may run from it
+    assert lab.operator.run(BootOrder(image=image), NODE).state is OperationState.DONE
+    assert (lab.machine.medium, lab.requests) == (image, [])

@@ -1,0 +1,150 @@
+"""The ISO of a node: which address and boot loaders it gets, and how the boot service hands it out."""
+
+from __future__ import annotations
+
+import base64
+import os
+import re
+from ipaddress import IPv4Interface
+from pathlib import Path
+
+import pytest
+
+from plasmatui.base.cards import Card
+from plasmatui.cli.main import run
+from plasmatui.inventory.inventory import InventoryError
+from plasmatui.inventory.loader import load
+from plasmatui.model.operation import NodePlan
+from plasmatui.operations.power.iso_check import with_isos
+from plasmatui.pxe.iso import IsoError, location, parts
+from plasmatui.pxe.iso.script import iso_script
+from plasmatui.pxe.service.machines import InventorySource
+from plasmatui.pxe.service.once import BootStates
+from tests.unit.pxe.service.support import client_of, write
+
+MACS = ("52:54:00:aa:00:01", "52:54:00:aa:00:02")
+INVENTORY = f"""version: 1
+cluster: {{name: lab}}
+pxe: {{dhcp: none, interface: lan0, server: 192.0.2.2}}
+networks:
+  provisioning: {{cidr: 192.0.2.0/24}}
+  rack: {{cidr: 203.0.113.0/25, gateway: 203.0.113.1, dns: [192.0.2.53]}}
+bmc_defaults: {{driver: redfish, username: admin, password: {{env: BMC}}}}
+profiles: {{worker: {{}}}}
+nodes:
+  node01: {{profile: worker, mac: ["{MACS[0]}", "{MACS[1]}"], provisioning_ip: 203.0.113.51, bmc: 198.51.100.51}}
+"""
+NEEDS = pytest.mark.needs("xorriso", "mformat", "/usr/lib/ISOLINUX/isolinux.bin")
+
+
+@pytest.fixture
+def site(tmp_path, monkeypatch):
+    """Return a function that writes the inventory with some texts replaced, and loads it."""
+    write(tmp_path, {"ipxe/ipxe.efi": b"MZ file:autoexec.ipxe", "ipxe/ipxe.lkrn": b"kernel"})
+    monkeypatch.setattr(parts, "IPXE_DIRECTORIES", ())
+    monkeypatch.setenv("PLASMATUI_IPXE", str(tmp_path / "ipxe"))
+
+    def make(*changes: tuple[str, str]):
+        text = INVENTORY
+        for old, new in changes:
+            assert old in text
+            text = text.replace(old, new)
+        return load(write(tmp_path, {"inventory.yaml": text}) / "inventory.yaml")
+
+    return make
+
+
+def script(inventory) -> str:
+    return iso_script(inventory, inventory.nodes["node01"])
+
+
+def test_only_a_node_that_boots_from_a_cd_may_lie_in_any_network(site) -> None:
+    assert "set net${card}/ip 203.0.113.51" in script(site())
+    with pytest.raises(InventoryError, match="lies outside the network provisioning"):
+        site(("worker: {}", "worker: {boot: pxe}"))
+
+
+def test_the_iso_does_not_take_an_address_that_a_router_has_lent(site) -> None:
+    text = script(site(("dhcp: none", "dhcp: builtin, proxy: true"), ("203.0.113.51", "192.0.2.51")))
+    assert "dhcp net${card}" in text
+    assert "192.0.2.51" not in text
+
+
+@pytest.mark.parametrize(
+    ("change", "remedy"),
+    [
+        (("provisioning_ip: 203.0.113.51, ", ""), "Give it a provisioning_ip"),
+        (("gateway: 203.0.113.1, ", ""), "Give that network a gateway"),
+    ],
+)
+async def test_a_node_that_could_not_reach_the_server_is_left_out(site, change, remedy) -> None:
+    (plan,) = await with_isos([NodePlan("node01")], site(change))
+    assert remedy in plan.skipped
+
+
+async def test_a_node_without_redfish_gets_its_iso_from_a_person(site) -> None:
+    (plan,) = await with_isos([NodePlan("node01")], site(("driver: redfish", "driver: ipmi")))
+    assert not plan.skipped
+    assert "plasmatui images iso node01" in plan.notes[0]
+
+
+def test_a_bmc_gets_the_address_of_the_card_that_leads_to_it(site, monkeypatch) -> None:
+    cards = Card("lan0", IPv4Interface("10.1.1.2/24")), Card("bmc0", IPv4Interface("198.51.100.2/24"))
+    monkeypatch.setattr(location, "cards", lambda: cards)
+    for own, host in (("198.51.100.2", "198.51.100.2"), ("10.1.1.2", "192.0.2.2"), ("", "192.0.2.2")):
+        monkeypatch.setattr(location, "_own_address_towards", lambda _, own=own: own)
+        assert location.iso_urls(site(), ["node01"]) == {"node01": f"http://{host}:8080/boot/iso/node01.iso"}
+
+
+async def test_the_installer_gets_the_address_on_the_card_that_booted(site, tmp_path) -> None:
+    netboot = (
+        "#!ipxe\nkernel bzImage init=/nix/store/0123456789abcdfghijklmnpqrsvwxyz-nixos/init\ninitrd initrd\nboot\n"
+    )
+    images = write(tmp_path / "images", {"nixos/worker/netboot.ipxe": netboot})
+    async with client_of(InventorySource(site().path, images)) as client:
+        text = (await client.get(f"/ipxe?mac={MACS[1]}")).text
+    (argument,) = set(re.findall(r"systemd.set_credential_binary=tmpfiles.extra:\S+", text))
+    manager, networkd = base64.b64decode(argument.rpartition(":")[2]).decode().splitlines()
+    assert manager.endswith(rf"{MACS[1]}\n[ipv4]\nmethod=manual\naddress1=203.0.113.51/25,203.0.113.1\ndns=192.0.2.53")
+    assert networkd.endswith(rf"{MACS[1]}\n[Network]\nAddress=203.0.113.51/25\nGateway=203.0.113.1\nDNS=192.0.2.53")
+    assert len(argument) < 540
+
+
+@NEEDS
+def test_an_old_ipxe_is_refused_unless_the_machine_has_a_bios(site, tmp_path) -> None:
+    (tmp_path / "ipxe/ipxe.efi").write_bytes(b"MZ 1.0.0+git-20190125")
+    with pytest.raises(IsoError, match=r"ipxe\.efi is too old"):
+        parts.find_parts(site(), "node01")
+    assert parts.find_parts(site(("worker: {}", "worker: {firmware: bios}")), "node01").uefi is None
+
+
+@NEEDS
+async def test_the_service_answers_with_parts_of_the_iso_or_with_the_reason(site, tmp_path) -> None:
+    images = write(tmp_path / "images", {"iso/own.iso": "a file of the site"})
+    source, states = InventorySource(site().path, images), BootStates(tmp_path / "states.json")
+    async with client_of(source, images, states) as client:
+        (tmp_path / "ipxe/ipxe.lkrn").rename(tmp_path / "away")
+        refused = await client.get("/boot/iso/node01.iso")
+        assert (refused.status_code, "ipxe.lkrn is not installed" in refused.text) == (503, True)
+        (tmp_path / "away").rename(tmp_path / "ipxe/ipxe.lkrn")
+
+        whole = (await client.get("/boot/iso/node01.iso")).content
+        assert script(source.inventory).encode() in whole
+        for kept in (tmp_path / "states.isos").iterdir():
+            kept.unlink()
+        rest = await client.get("/boot/iso/node01.iso", headers={"range": "bytes=512-"})
+        assert (rest.status_code, rest.content == whole[512:]) == (206, True)
+        assert (await client.get("/boot/iso/own.iso")).text == "a file of the site"
+
+
+@NEEDS
+@pytest.mark.parametrize(("arch", "loader"), [("x86-64", b"BOOTX64 EFI"), ("arm64", b"BOOTAA64EFI")])
+def test_the_command_writes_the_iso_and_no_device(site, tmp_path, capsys, arch, loader) -> None:
+    write(tmp_path, {"ipxe/ipxe-arm64.efi": b"MZ file:autoexec.ipxe"})
+    command = ["-i", str(site(("worker: {}", f"worker: {{arch: {arch}}}")).path), "images", "iso", "node01", "-o"]
+    assert run([*command, str(tmp_path / "node01.iso")]) == 0
+    content = Path(tmp_path / "node01.iso").read_bytes()
+    assert (content[0x8001:0x8006], content[510:512], loader in content) == (b"CD001", b"\x55\xaa", True)
+    assert "node01 takes the address 203.0.113.51/25, and boots from 192.0.2.2" in capsys.readouterr().out
+    os.mkfifo(tmp_path / "device")
+    assert run([*command, str(tmp_path / "device")]) == 2
