@@ -45,7 +45,8 @@ def prepare(root: Path) -> None:
     for name in ("nix/var/nix", "etc/nix"):  # without the first, nix would make a store in the home
         (root / name).mkdir(parents=True, exist_ok=True)
     run("chroot", root, "chown", "-R", "admin:", "/nix")
-    (root / "etc/nix/nix.conf").write_text(f"{(DEBIAN / 'root/etc/nix/nix.conf').read_text()}flake-registry =\n")
+    own = "flake-registry =\nbuild-hook = /usr/local/bin/nix __build-remote\n"
+    (root / "etc/nix/nix.conf").write_text((DEBIAN / "root/etc/nix/nix.conf").read_text() + own)
     modules = root / "opt/modules"
     shutil.copytree(NODE / "flake", modules / "lab")
     (modules / "lab/settings.json").write_text('{"loader": "grub"}')

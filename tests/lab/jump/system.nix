@@ -24,5 +24,9 @@ let
   };
 in
 {
-  system.build = lib.mkForce { inherit toplevel diskoScript; };
+  # A definition with mkForce would still evaluate the real ones.
+  options.system.build = lib.mkOption {
+    type = lib.types.submoduleWith { modules = [ ]; };
+    apply = build: build // { inherit toplevel diskoScript; };
+  };
 }
