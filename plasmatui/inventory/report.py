@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from plasmatui.inventory import catalogue
 from plasmatui.inventory.checks import CHECKS, CLUSTER_ACCESS, CREDENTIALS, FIRMWARE, Check
 from plasmatui.inventory.fields import Problems
 from plasmatui.inventory.inventory import Diagnostic, Inventory, InventoryError
@@ -78,7 +79,7 @@ def check(path: Path, others: Sequence[Check] = ()) -> CheckReport:
         each.run(inventory, reading.places, own)
         results.append(_result(each.id, each.title, own))
         found += own.diagnostics()
-    results.append(_documented(inventory))
+    results += [_documented(inventory), *_undefined_profiles(inventory)]
     if len(inventory.nodes) > ENGINE_NODES:
         text = f"an engine is made for {ENGINE_NODES} nodes, not {len(inventory.nodes)}: give some racks another one"
         results.append(CheckResult("size", False, "warning", text))
@@ -119,6 +120,22 @@ def _result(id_: str, title: str, problems: Problems) -> CheckResult:
         if count
     ]
     return CheckResult(id_, False, "error" if errors else "warning", f"{title}: {' and '.join(counted)}")
+
+
+def _undefined_profiles(inventory: Inventory) -> list[CheckResult]:
+    """Name the services that nodes get from a built-in profile. Its name does not show that it brings any."""
+    used = dict.fromkeys(inventory.profile_of(name).name for name in inventory.nodes)
+    built_in = [each for name, each in catalogue.PROFILES.items() if name in used and inventory.profiles[name] is each]
+    if not built_in:
+        return []
+    brings = " ".join(
+        f"The profile {each.name} is not defined, so its nodes are expected to run {', '.join(each.services)}"
+        f"{', and count as voters' if each.voter else ''}."
+        for each in built_in
+    )
+    without = ", ".join(f"{each.name}: {{}}" for each in built_in)
+    text = f"{brings} For no services, add `profiles: {{{without}}}` to the inventory."
+    return [CheckResult("built-in-profiles", True, "", text)]
 
 
 def _documented(inventory: Inventory) -> CheckResult:

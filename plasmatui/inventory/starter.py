@@ -24,6 +24,10 @@ bmc_defaults:
   username: admin
   password: {env: PLASMATUI_BMC_PASSWORD}
 
+# Kinds of nodes. A profile names the services whose health is checked, and which a drain empties.
+profiles:
+  worker: {}                    # no services; or {services: [kubernetes]}
+
 nodes:
   # One entry for several alike: addresses that end in + count up, so that node02's BMC is 192.0.2.12.
   node[01-03]:
@@ -32,7 +36,7 @@ nodes:
 
   # One machine with all that an installation needs:
   # node04:
-  #   profile: worker           # control-plane, worker or all-in-one
+  #   profile: worker
   #   mac: "52:54:00:12:34:56"  # of the card that it boots from
   #   bmc: {address: 192.0.2.14, driver: redfish, verify_tls: false}
   #   provisioning_ip: 198.51.100.14

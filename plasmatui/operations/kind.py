@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from enum import Enum
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Protocol, TypeVar
 
 from plasmatui.model.operation import NodePlan, Order, Step
 from plasmatui.model.step import with_phases
@@ -81,13 +81,29 @@ KINDS: dict[type, Kind] = {}
 """How each order is run, once its module is imported: see `operations/kinds.py`."""
 
 Act = TypeVar("Act", bound=Callable[..., Awaitable[None]])
+Properties = ParamSpec("Properties")
+Steps = Callable[[Any, str, "Site"], tuple[Step, ...]]
 
 
-def does(order: type[Order], steps: Callable[[Any, str, Site], tuple[Step, ...]], **more: Any) -> Callable[[Act], Act]:
-    """Mark the coroutine that runs one node's part of an order. For `more`, see `Kind`."""
+class Mark(Protocol):
+    def __call__(self, act: Act, /) -> Act: ...
 
-    def mark(act: Act) -> Act:
-        KINDS[order] = Kind(act, lambda given, node, site: with_phases(steps(given, node, site)), **more)
-        return act
 
-    return mark
+def _marking(
+    make: Callable[Concatenate[Any, Steps, Properties], Kind],
+) -> Callable[Concatenate[type[Order], Steps, Properties], Mark]:
+    """Return `does`. Made this way, its keywords are the fields of `Kind`, with their types."""
+
+    def does(order: type[Order], steps: Steps, /, *args: Properties.args, **more: Properties.kwargs) -> Mark:
+        """Mark the coroutine that runs one node's part of an order. For the keywords, see `Kind`."""
+
+        def mark(act: Act) -> Act:
+            KINDS[order] = make(act, lambda given, node, site: with_phases(steps(given, node, site)), *args, **more)
+            return act
+
+        return mark
+
+    return does
+
+
+does = _marking(Kind)

@@ -10,6 +10,7 @@ import pytest
 import yaml
 
 from plasmatui.inventory.loader import load
+from plasmatui.inventory.report import check
 from plasmatui.model.catalogue import Entry
 from plasmatui.ui.commands.keymap import load_keymap
 from plasmatui.ui.themes import read_theme
@@ -54,3 +55,4 @@ def test_example_loads(place, tmp_path):
     else:
         file.write_text(text + "".join(f"{key}: {value}\n" for key, value in REST.items() if key not in data))
         assert load(file).nodes
+        assert "built-in-profiles" not in [result.id for result in check(file).results]

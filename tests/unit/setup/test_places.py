@@ -60,7 +60,9 @@ def test_a_name_that_leads_to_the_internet_is_not_asked(host, monkeypatch):
 
 
 def test_a_plain_file_of_addresses_is_searched_and_those_that_are_silent_are_named(host):
-    Path("bmcs").write_bytes(b"\xef\xbb\xbf# rack 1\r\n198.51.100.51  # loud\r\n\r\nhttps://198.51.100.52\r\n198.51.100.9\r\n")
+    Path("bmcs").write_bytes(
+        b"\xef\xbb\xbf# rack 1\r\n198.51.100.51  # loud\r\n\r\nhttps://198.51.100.52\r\n198.51.100.9\r\n"
+    )
     assert host.setup(*OPTIONS, "--machines", "bmcs") == 0
     assert [bmc.address for bmc in load(host.inventory).bmcs.values()] == ["198.51.100.51", "198.51.100.52"]
     assert "left out: 198.51.100.9\n" in host.output
