@@ -174,9 +174,11 @@ class Reading:
         )
         self._answers = [m for m in facts.find(SignalKind.STAGE_DONE) if m.first.code == Stage.DISK_BOOT]
         named = any(m.first.host == self.node and m.first.code != "installer" for m in logins)
-        self.disk = (facts.has(SignalKind.DISK_LOADER) and not fetched) or (
-            not network and (named or (bool(self._answers) and not installer))
-        )
+        # Firmware that tries the network first gets the boot script, and no kernel. Without a console, only SSH shows
+        # that its disk has started.
+        answers = bool(self._answers) or (facts.fetched == 1 and facts.has(SignalKind.BOOT_ID))
+        from_disk = facts.has(SignalKind.DISK_LOADER) or (answers and not installer)
+        self.disk = (from_disk and not fetched) or (not network and (named or (bool(self._answers) and not installer)))
         # Only an installer says what it is. A system that is up without a sign of a network boot came from a disk.
         self._presumed = not (self.disk or network or installer) and facts.has(*_UP)
         self.disk = self.disk or self._presumed

@@ -63,13 +63,15 @@ def _listen(bmc: Bmc) -> int:
 
 
 def main() -> None:
-    """Run the emulator. Unlike most BMCs, it would not say that the console is available over IPMI."""
+    """Run the emulator. Unlike most BMCs, it would not say that the console is available over IPMI, and it would
+    be known as an emulator, which has none."""
     from sushy_tools.emulator import main as emulator
 
     @emulator.app.after_request
     def add_console(response):
-        if response.is_json and "PowerState" in (system := response.json) and "Boot" in system:
-            response.data = json.dumps(system | {"SerialConsole": {"IPMI": {"ServiceEnabled": True, "Port": 623}}})
+        if "Boot" in (system := response.get_json(silent=True) or {}):
+            console = {"IPMI": {"ServiceEnabled": True, "Port": 623}}
+            response.data = json.dumps(system | {"Manufacturer": "Lab", "SerialConsole": console})
         return response
 
     emulator.main()
