@@ -9,6 +9,7 @@ import re
 from collections.abc import Mapping as Dictionary
 from collections.abc import Sequence as Row
 from dataclasses import dataclass
+from itertools import groupby
 from pathlib import Path
 
 from plasmatui.base.files import sync_directory
@@ -165,6 +166,8 @@ class Editor:
         try:
             if len(self._entry(name).names) > 1:
                 self._split(name, drop=False)
+            if value is not None and (text := self._entry(name).unshared()) != self._text:
+                self._commit(text, set())
             self._set_own_field(name, key, value)
         except EditError:
             self._text, self._reading = before
@@ -201,21 +204,22 @@ class Editor:
             raise
 
     def fill_nodes(self, fields: Dictionary[str, Dictionary[str, Value]]) -> None:
-        """Add missing fields to nodes. Nodes outside ranges are changed together, in one step."""
-        before = self._text, self._reading
-        single = {entry.names[0]: entry for entry in self._entries() if len(entry.names) == 1}
-        changes = [
-            self._insertion(
-                single[name], single[name].mapping(), [f"{key}: {flow(value)}" for key, value in new.items()]
-            )
-            for name, new in fields.items()
-            if new and name in single
-        ]
+        """Add missing fields to nodes, in one step. Nodes within a range first get entries of their own."""
+        before, filled = (self._text, self._reading), {name for name, new in fields.items() if new}
+        if unknown := sorted(filled - self.nodes):
+            raise EditError(f"{shown(unknown[0])} is not in the inventory")
         try:
-            self._commit(spliced(self._text, 0, len(self._text), changes), set(fields) & set(single))
-            for name, new in fields.items():
-                for key, value in new.items() if name not in single else ():
-                    self.set_field(name, key, value)
+            for names in [entry.names for entry in self._entries()]:
+                if len(names) > 1 and filled.intersection(names):
+                    self._rewrite(self._entry(names[0]), _rows_apart(names, filled), filled)
+            changes = [
+                self._insertion(
+                    entry, entry.mapping(), [f"{key}: {flow(value)}" for key, value in fields[name].items()]
+                )
+                for entry in self._entries()
+                if (name := entry.names[0]) in filled
+            ]
+            self._commit(spliced(self._text, 0, len(self._text), changes), set(fields))
         except EditError:
             self._text, self._reading = before
             raise
@@ -309,7 +313,10 @@ class Editor:
         rows = [before, after] if drop else [before, [at], after]
         if drop and not entry.positional():
             rows = [before + after]
-        rows = [row for row in rows if row]
+        self._rewrite(entry, [row for row in rows if row], {name})
+
+    def _rewrite(self, entry: Entry, rows: list[list[int]], changed: set[str]) -> None:
+        """Replace a range with one entry for each row of indices into its names."""
         if self._nodes().flow:
             start, end, glue = entry.key.start, entry.value.end, ", "
         else:
@@ -317,7 +324,7 @@ class Editor:
         texts = entry.parts(rows, start, end)
         if not glue:
             texts = [text if text.endswith("\n") else text + self._break for text in texts]
-        self._commit(self._text[:start] + glue.join(texts) + self._text[end:], {name})
+        self._commit(self._text[:start] + glue.join(texts) + self._text[end:], changed)
 
     def _insertion(self, entry: Entry, mapping: Mapping | None, lines: Row[str]) -> tuple[int, int, str]:
         """Return where to insert further fields, and their text: begin and end of the replaced part, and the new
@@ -330,11 +337,15 @@ class Editor:
                 return start, end, f" {{{', '.join(lines)}}}"
             return start, end, f"{{{', '.join(lines)}}}"
         last = mapping.pairs[-1][1]
+        if mapping.flow and last.start < mapping.pairs[-1][0].end:  # an alias has the place of its anchor
+            alias = re.compile(r"\*[\w-]+").search(text, mapping.pairs[-1][0].end)
+            assert alias is not None
+            return alias.end(), alias.end(), "".join(f", {line}" for line in lines)
         if mapping.flow:
             return last.end, last.end, "".join(f", {line}" for line in lines)
         at = line_end(text, max(last.end, mapping.pairs[-1][0].end))
         lead = "" if text[at - 1] == "\n" else self._break
-        return at, at, lead + "".join(f"{' ' * (mapping.column - 1)}{line}{self._break}" for line in lines)
+        return at, at, lead + "".join(f"{' ' * (mapping.pairs[0][0].column - 1)}{line}{self._break}" for line in lines)
 
     def _without(self, entry: Entry, pairs: list[tuple[Node, Node]], index: int) -> str:
         text, mapping = self._text, entry.mapping()
@@ -402,6 +413,12 @@ def _said_of(inventory: Inventory, name: str) -> tuple[object, ...]:
         inventory.configurations.get(name),
         inventory.booting.get(name),
     )
+
+
+def _rows_apart(names: list[str], own: set[str]) -> list[list[int]]:
+    """Return the indices of `names` in rows: one for each of `own`, and one for each run of the others."""
+    runs = groupby(range(len(names)), lambda index: index if names[index] in own else None)
+    return [list(run) for _, run in runs]
 
 
 def _value_of(mapping: Mapping | None, key: str) -> Node | None:

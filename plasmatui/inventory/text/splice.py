@@ -25,6 +25,9 @@ SPREAD_KEYS = ("mac", "bmc", "console", "provisioning_ip", "production_ip", "ssh
 _COUNTING = ("address", "port")
 """Keys of these fields' mappings whose values may count up."""
 
+_ANCHOR = re.compile(r"&([\w-]+)")
+_ALIAS = re.compile(r"\s*:\s*(\*[\w-]+)")
+
 _PLAIN = re.compile(r"[A-Za-z/~][A-Za-z0-9 ./_+@=~-]*")
 
 
@@ -77,6 +80,26 @@ class Entry:
                 raise EditError(f"{self.key.text} is an alias of another entry; edit it by hand")
             return self.value
         return None
+
+    def unshared(self) -> str:
+        """Return the whole text so that new fields of this entry reach no other. An anchor that others use, or an
+        alias, moves below a merge key."""
+        text, value = self.text, self.value
+        if not isinstance(value, Mapping):
+            return text
+        if value.start < self.key.end:
+            alias = _ALIAS.match(text, self.key.end)
+            return text if alias is None else f"{text[: alias.start(1)]}{{<<: {alias[1]}}}{text[alias.end() :]}"
+        anchor = _ANCHOR.match(text, value.start)
+        if anchor is None or f"*{anchor[1]}" not in text:
+            return text
+        if value.flow:
+            return f"{text[: value.start]}{{<<: {self.source(value)}}}{text[value.end :]}"
+        newline, indent = "\r\n" if "\r\n" in text else "\n", " " * (value.pairs[0][0].column - 1)
+        end = line_end(text, max(value.end, value.pairs[-1][0].end))
+        first, *fields = text[value.start : end].splitlines(keepends=True)
+        deeper = "".join(f"  {line}" if line.strip() else line for line in fields)
+        return f"{text[: value.start].rstrip()}{newline}{indent}<<: {first}{deeper}{text[end:]}"
 
     def source(self, node: Node) -> str:
         return self.text[node.start : node.end]

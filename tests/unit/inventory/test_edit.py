@@ -247,13 +247,13 @@ def test_refuses_to_enrol_twice(inventory: Path) -> None:
         Editor(inventory).add_node("worker02", {})
 
 
-def test_refuses_an_alias(tmp_path: Path) -> None:
+def test_refuses_to_remove_what_an_alias_shares(tmp_path: Path) -> None:
     path = tmp_path / "i.yaml"
     path.write_text("version: 1\ncluster: {name: c}\nnodes:\n  a: &x {rack: r1}\n  b: *x\n")
     with pytest.raises(EditError, match="alias"):
-        Editor(path).set_field("b", "rack", "r2")
+        Editor(path).set_field("b", "rack", None)
     with pytest.raises(EditError, match="change b as well"):
-        Editor(path).set_field("a", "rack", "r2")
+        Editor(path).set_field("a", "rack", None)
     with pytest.raises(EditError, match="would not load"):
         Editor(path).remove_node("a")
 
