@@ -29,6 +29,15 @@ ACTS = (
 )
 
 
+async def test_an_order_takes_the_marked_nodes_that_a_filter_hides(cockpit) -> None:
+    async with cockpit() as ui:
+        await ui.press("space", "end", "space", "slash")
+        await ui.type("rack=r1")
+        await ui.press("enter")
+        assert "node12" not in ui.context.order
+        assert ui.context.targets() == ("node01", "node12")
+
+
 async def test_no_lower_case_key_ever_acts(cockpit) -> None:
     async with cockpit() as ui:
         for key in LOOKING:
