@@ -1,7 +1,8 @@
-"""Read the IPv4 address and the gateway of this host's network cards from the kernel."""
+"""Read the IPv4 address and the gateway of this host's network cards from the kernel, and its name servers."""
 
 from __future__ import annotations
 
+import contextlib
 import fcntl
 import socket
 import sys
@@ -14,6 +15,9 @@ _SIOCGIFFLAGS, _SIOCGIFADDR, _SIOCGIFNETMASK = 0x8913, 0x8915, 0x891B  # netdevi
 _IFF_RUNNING: Final = 0x40
 _IFNAMSIZ: Final = 16
 _ROUTES: Final = Path("/proc/net/route")
+_RESOLVERS: Final = ("/etc/resolv.conf", "/run/systemd/resolve/resolv.conf", "/run/NetworkManager/no-stub-resolv.conf")
+"""Where the first file names only a cache on this host, the others name the servers behind that."""
+_MAX_NAME_SERVERS: Final = 3  # MAXNS in resolv.conf(5)
 
 
 @dataclass(frozen=True)
@@ -47,6 +51,19 @@ def cards() -> tuple[Card, ...]:
     """Return the cards that have an IPv4 address, without loopback."""
     found = (read_card(name) for _, name in socket.if_nameindex())
     return tuple(card for card in found if card is not None and not card.address.is_loopback)
+
+
+def name_servers() -> tuple[IPv4Address, ...]:
+    """Return this host's IPv4 name servers, without those that only the host itself can reach."""
+    for path in _RESOLVERS:
+        found: list[IPv4Address] = []
+        with contextlib.suppress(OSError):
+            for words in map(str.split, Path(path).read_text("ascii", "replace").splitlines()):
+                with contextlib.suppress(ValueError, IndexError):
+                    found += [IPv4Address(words[1])] if words[0] == "nameserver" else []
+        if usable := [each for each in found if not (each.is_loopback or each.is_link_local or each.is_unspecified)]:
+            return tuple(dict.fromkeys(usable))[:_MAX_NAME_SERVERS]
+    return ()
 
 
 def _gateways(name: str) -> list[IPv4Address]:

@@ -31,7 +31,7 @@ from plasmatui.nix.tools import (
     parse_version,
     tool_path,
 )
-from plasmatui.pxe.builtin.status import read_status
+from plasmatui.pxe.builtin.status import Status, read_status, surveyed_status
 from plasmatui.text import clean_line
 
 VERSION_LIMIT = 20.0
@@ -205,10 +205,17 @@ async def log_recent(context: Context) -> Found:
     return together(found, "{} sources", _NO_LOGS)
 
 
+async def dhcp_port_after_survey(context: Context) -> Found:
+    """The same as `dhcp_port`, but the built-in servers first look for other DHCP servers again."""
+    if context.inventory.pxe.builtin:
+        return _builtin_servers(await surveyed_status(context.inventory.pxe, 0.0))
+    return await dhcp_port(context)
+
+
 async def dhcp_port(context: Context) -> Found:
     """Check that something listens on UDP port 67, if this host is the PXE server."""
     if context.inventory.pxe.builtin:
-        return await asyncio.to_thread(_builtin_servers, context.inventory)
+        return _builtin_servers(await asyncio.to_thread(read_status, context.inventory.pxe))
     server = context.inventory.pxe.server
     if server is None:
         return skipped("the inventory names no PXE server (pxe.server)")
@@ -226,8 +233,7 @@ async def dhcp_port(context: Context) -> Found:
     )
 
 
-def _builtin_servers(inventory: Inventory) -> Found:
-    status = read_status(inventory.pxe)
+def _builtin_servers(status: Status) -> Found:
     if (fault := status.error or next(iter(status.faults), None)) is not None:
         return Found(WARNING if fault.warning else FAILED, fault.cause, fault.remedy)
     return Found(OK, status.summary) if status.ready else Found(UNKNOWN, "it is looking for other DHCP servers")

@@ -46,7 +46,7 @@ WORK: Final[dict[str, Callable[[Context], Awaitable[Found]]]] = {
     "http-netboot": http.netboot,
     "http-ranges": http.ranges,
     "assets-served": http.assets,
-    "dhcp-port": host.dhcp_port,
+    "dhcp-port": host.dhcp_port_after_survey,
     "boot-service": http.boot_service,
     "clock-pxe": http.clock,
     "bmc-reachable": bmcs.reachable,

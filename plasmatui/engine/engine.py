@@ -44,6 +44,7 @@ from plasmatui.engine.process.rivals import engine_id, other_engine
 from plasmatui.engine.process.standstill import Standstills
 from plasmatui.engine.process.tasks import Tasks
 from plasmatui.engine.pxe import PxeRequests, boot_servers_notice
+from plasmatui.engine.router_addresses import with_router_addresses
 from plasmatui.engine.server.access import Gatekeeper
 from plasmatui.engine.server.requests import RequestHandler
 from plasmatui.engine.server.server import Server
@@ -309,6 +310,7 @@ class Engine:
             EngineStartError: the socket cannot be created, or what `policy.shared` names cannot be used.
         """
         await asyncio.to_thread(mask_all, inventory)
+        inventory = with_router_addresses(inventory)
         agreed = await open_shared_store(inventory)
         said: list[str] = []
         journal = SqliteJournal(paths.journal, said.append)
@@ -545,6 +547,8 @@ class Engine:
         self._store.notice("journal behind", self._journal.late)
         self._store.notice("another engine", self._other_engine())
         self._store.notice("boot servers", boot_servers_notice(self._inventory.current))
+        if self._inventory.has_new_addresses():
+            self._tasks.spawn(self._inventory.follow_addresses(), "addresses from a router")
         if self._watchdog and time.monotonic() - self._signalled >= self._watchdog:
             self._signalled = time.monotonic()
             notify("WATCHDOG=1")

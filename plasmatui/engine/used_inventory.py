@@ -13,12 +13,14 @@ from pathlib import Path
 from plasmatui.base.cards import read_card
 from plasmatui.engine.operations.ordered import OrderedNodes
 from plasmatui.engine.ports import ProblemError
+from plasmatui.engine.router_addresses import RouterAddresses, with_router_addresses
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory, InventoryError
 from plasmatui.inventory.loader import load
 from plasmatui.model.event import BmcChanged
 from plasmatui.model.node import BmcState
 from plasmatui.model.words import BmcStatus
+from plasmatui.pxe.builtin.observed import without_sightings
 
 log = logging.getLogger(__name__)
 
@@ -55,6 +57,7 @@ class UsedInventory:
         self._apply = apply
         self._retry = retry
         self._reloading = asyncio.Lock()
+        self._router = RouterAddresses(store)
 
     async def reload(self, changed: frozenset[str] = frozenset()) -> None:
         """Read the inventory again. If it is invalid, keep the old one and raise `ProblemError` "inventory".
@@ -130,8 +133,19 @@ class UsedInventory:
             if self.waits:
                 await self._use()
 
+    def has_new_addresses(self) -> bool:
+        """Whether the boot servers have seen a router give out an address since the last call."""
+        return self._router.have_changed(self.latest)
+
+    async def follow_addresses(self) -> None:
+        """Use these addresses, also for nodes that operations work on."""
+        async with self._reloading:
+            if with_router_addresses(self.current).nodes != self.current.nodes:
+                await self._use()
+
     def say(self) -> None:
-        """Tell the clients the inventory's warnings, and which nodes have no BMC."""
+        """Tell the clients the inventory's warnings, which nodes have no BMC, and which have another address."""
+        self._router.report(self.current)
         changed = self.current.policy.shared != self._shared
         text = "policy.shared has changed: the engine uses it when it is started again (plasmatui engine stop)"
         self._store.notice("policy.shared", text if changed else "")
@@ -144,7 +158,10 @@ class UsedInventory:
 
     async def _use(self, changed: frozenset[str] = frozenset()) -> None:
         """Apply the inventory that was read last."""
-        self.current = self._ordered.keep(self.latest, self.current, changed)
+        read = without_sightings(self.latest)
+        kept = self._ordered.keep(read, without_sightings(self.current), changed)
+        self.current = with_router_addresses(kept)
+        self.latest = self.current if kept is read else with_router_addresses(read)
         self._store.replace_nodes(self.current.nodes.values())
         self.say()
         await self._apply(self.current)

@@ -8,7 +8,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
-from plasmatui.base.cards import read_card
+from plasmatui.base.cards import name_servers, read_card
 from plasmatui.inventory.inventory import BUILTIN, Inventory, LogSource, Network, Pxe, Tftp
 from plasmatui.paths import NoHomeError, boot_states
 
@@ -67,7 +67,7 @@ def with_card(inventory: Inventory) -> Inventory:
     card = read_card(pxe.interface) if pxe.builtin else None
     if card is None:
         return inventory
-    networks = {"provisioning": Network("provisioning", card.address.network, gateway=card.gateway)}
+    networks = {"provisioning": Network("provisioning", card.address.network, gateway=card.gateway, dns=name_servers())}
     return replace(
         inventory, pxe=replace(pxe, server=pxe.server or card.address.ip), networks=networks | inventory.networks
     )

@@ -366,6 +366,7 @@ class Inventory:
         data_disks: by node name: disks that an installation does not touch, by mount point.
         configurations: by node name; only nodes that name their NixOS configuration.
         booting: by node name; only nodes with their own `serial_port` or `boot`.
+        moved: the `provisioning_ip` in the file, of nodes that have an observed address here in its place.
     """
 
     path: Path
@@ -399,6 +400,7 @@ class Inventory:
     configurations: dict[str, ConfigurationEntry] = field(default_factory=dict)
     install: Install = field(default_factory=Install)
     booting: dict[str, Booting] = field(default_factory=dict)
+    moved: dict[str, str] = field(default_factory=dict, kw_only=True)
 
     def profile_of(self, node: str) -> Profile:
         """Return a node's profile, or the defaults if it has none."""

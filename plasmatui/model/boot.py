@@ -7,6 +7,9 @@ import msgspec
 from plasmatui.model.node import Finding
 from plasmatui.model.words import Stage
 
+WAITING_SCRIPT = "waiting.ipxe"
+"""The name under which a machine asks the boot service again while an order decides about it. That is no loop."""
+
 
 class SignalKind(StrEnum):
     """Meaning of a log line or a piece of console text.

@@ -11,6 +11,7 @@ import sys
 from collections.abc import Awaitable, Callable
 
 from tests.bench import (
+    blank,
     bootservice,
     cockpit,
     commands,
@@ -39,6 +40,7 @@ from tests.bench.report import Report
 BENCHES: dict[str, Callable[[Report], Awaitable[None]]] = {
     "boot-scripts": bootservice.scripts,
     "initrds": bootservice.initrds,
+    "blank": blank.first_boot,
     "command": commands.power_status,
     "run": commands.run_action,
     "systemd": service.run_action,

@@ -19,7 +19,8 @@ from pathlib import Path
 
 from plasmatui.inventory.loader import load
 from plasmatui.paths import boot_states
-from plasmatui.pxe.builtin.status import Mode, Status, read_status
+from plasmatui.pxe.builtin.status import Mode, Status, read_status, surveyed_status
+from plasmatui.pxe.builtin.supervisor import RETRY
 from plasmatui.pxe.installers.arrivals import Arrivals
 from plasmatui.pxe.installers.offers import Offer, Offers
 from plasmatui.pxe.preflight.tftp import fetch
@@ -29,7 +30,7 @@ from tests.support.dhcp_lab import CLIENT_NIC, SERVER, ip
 from tests.support.pxe_clients import GOLDEN
 from tests.support.site import wait_for
 
-NODE, NEW = "52:54:00:aa:00:01", "52:54:00:aa:00:02"
+NODE, NEW, SPARE = "52:54:00:aa:00:01", "52:54:00:aa:00:02", "52:54:00:aa:00:09"
 UEFI = {str(code): data.hex() for code, data in GOLDEN[1].options.items()}
 WAKING = {"53": "03", "50": "0a0064cd"}
 """A device that wants to keep 10.0.100.205, which it has of another server."""
@@ -41,11 +42,11 @@ TRANSACTIONS = count(0x5000)
 inventory = Path("inventory.yaml")
 
 
-def write(pxe: str = "", node02: str = "") -> None:
+def write(pxe: str = "", node02: str = "", node01: str = NODE) -> None:
     new = inventory.with_suffix(".new")
     new.write_text(
         f"version: 1\ncluster: {{name: lab}}\npxe: {{dhcp: builtin, interface: eth0{pxe}}}\n"
-        f"nodes: {{node01: {{mac: '{NODE}', provisioning_ip: 10.0.100.51}}, node02: {{{node02}}}}}\n"
+        f"nodes: {{node01: {{mac: '{node01}', provisioning_ip: 10.0.100.51}}, node02: {{{node02}}}}}\n"
     )
     new.replace(inventory)
 
@@ -60,6 +61,11 @@ def fault(id_: str) -> Status:
 
 def ask(mac: str, options: dict[str, str], timeout: float = 20.0) -> dict | None:
     return dhcp_lab.ask({"mac": mac, "relay": "", "options": options}, next(TRANSACTIONS), timeout)
+
+
+def take(mac: str, address: str) -> dict | None:
+    """Request an address of our server."""
+    return ask(mac, {"53": "03", "50": socket.inet_aton(address).hex(), "54": socket.inet_aton(SERVER).hex()})
 
 
 def is_ignored(mac: str, options: dict[str, str]) -> bool:
@@ -131,6 +137,7 @@ def alone() -> None:
 
         order(waits=True)
         lent = ask(NEW, UEFI)["address"]
+        assert ask(NODE, UEFI)["address"] == "10.0.100.51", "a node's line wins against that for unknown machines"
         assert is_ignored(NEW, {})
         assert is_ignored(NEW, WAKING)
         order(waits=False)
@@ -138,18 +145,25 @@ def alone() -> None:
         write(node02=f"mac: '{NEW}', production_ip: {lent}")
         assert ask(NEW, {})["address"] != lent, "an address that the inventory uses is not given out"
 
+        assert take(NODE, "10.0.100.51")["options"]["51"] == "ffffffff"
+        write(node01=SPARE)
+        wait_for("the end of the old card's lease", lambda: (ask(SPARE, {}) or {}).get("address") == "10.0.100.51")
+
         os.kill(child_of(process), signal.SIGKILL)
-        fault("boot-servers-dnsmasq")
-        until("the restart", lambda status: status.ready)
+        assert ask(SPARE, {}, RETRY - 1) is not None
         directory = Path(load(inventory).pxe.directory)
         assert f"DHCPOFFER(eth0) 10.0.100.51 {NODE}" in (directory / "dhcp.log").read_text()
         assert "dnsmasq-tftp" in (directory / "tftp.log").read_text()
+        status = asyncio.run(surveyed_status(load(inventory).pxe, 0))
+        assert [each.id for each in status.faults] == ["boot-servers-lost-card"], "we are not our own second server"
+        assert " 02:" not in (directory / "dhcp.log").read_text(), "our own probe is no unknown machine"
 
         process.kill()
         fault("boot-servers-stopped")
         wait_for("the end of dnsmasq", lambda: ":0043 " not in Path("/proc/net/udp").read_text())
     with router(), serve():
-        assert "10.0.100.1" in fault("boot-servers-second-dhcp").error.cause
+        assert "10.0.100.1" in fault("boot-servers-second-dhcp").closed.cause
+        assert take(SPARE, "10.0.100.51")["address"] == "10.0.100.51"
         write(", proxy: true")
         until("the proxy", lambda status: status.ready and status.mode is Mode.PROXY)
 

@@ -22,7 +22,7 @@ def test_in_a_network_of_their_own(tmp_path: Path, scenario: str) -> None:
     namespaces = ("unshare", *user, "--net", "--pid", "--mount-proc", "--kill-child")
     done = subprocess.run(
         [*namespaces, sys.executable, "-m", "tests.lab.builtin_network", scenario, tmp_path],
-        env={**os.environ, "XDG_STATE_HOME": str(tmp_path / "state")},
+        env={**os.environ, "XDG_STATE_HOME": str(tmp_path / "zoë's state")},
         cwd=Path(__file__).parents[2],
         capture_output=True,
         text=True,

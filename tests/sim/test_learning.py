@@ -5,9 +5,11 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import json
 import os
 import re
 import shutil
+import time
 from collections.abc import Iterator
 from pathlib import Path
 from types import SimpleNamespace
@@ -21,13 +23,15 @@ from plasmatui.model import wire
 from plasmatui.model.bmc import Device
 from plasmatui.model.facts import Identity
 from plasmatui.model.identity import marks_of
-from plasmatui.model.operation import BootOrder, PowerOrder
+from plasmatui.model.operation import BootOrder, PowerOrder, RebootOrder
 from plasmatui.model.words import OperationState, PowerAction
+from plasmatui.operations.power import cards
 from plasmatui.operations.power.learning import Verdict, whose
 from plasmatui.paths import boot_states
 from plasmatui.pxe.builtin import status
+from plasmatui.pxe.builtin.observed import sightings_file
 from plasmatui.pxe.builtin.status import Fault, Mode, Status
-from plasmatui.pxe.installers.arrivals import Arrival
+from plasmatui.pxe.installers.arrivals import Arrival, Arrivals
 from plasmatui.pxe.service.files import Images
 from plasmatui.pxe.service.machines import InventorySource
 from plasmatui.pxe.service.once import BootStates
@@ -86,12 +90,14 @@ class Lab:
 
 
 @contextlib.contextmanager
-def started(changes: dict[str, dict[str, object]], mode: Mode = Mode.DHCP) -> Iterator[Lab]:
-    """A rack of two workers with the built-in servers. `changes`: fields of nodes, None to remove one."""
+def started(
+    changes: dict[str, dict[str, object]], mode: Mode = Mode.DHCP, nodes: int = 2, on: int = 0
+) -> Iterator[Lab]:
+    """A rack of workers with the built-in servers. `changes`: fields of nodes, None to remove one."""
     listener = listen(str(BOOT_SERVER), 0)
     port = listener.getsockname()[1]
     boot = ServiceOptions(boot_url=f"http://{BOOT_SERVER}:{port}/boot.ipxe")
-    with quick_site(nodes=2, on=0, boot=boot, speed=10.0) as site:
+    with quick_site(nodes=nodes, on=on, boot=boot, speed=10.0) as site:
         lab, images = Lab(site, port), make_images(site.directory / "http")
         (images / "nixos/worker").rename(images / "nixos/installer")
         shutil.rmtree(images / "nixos/control-plane")
@@ -101,7 +107,7 @@ def started(changes: dict[str, dict[str, object]], mode: Mode = Mode.DHCP) -> It
 
         def change() -> None:
             editor = Editor(site.inventory)
-            for node in ("node01", "node02"):
+            for node in lab.machines:
                 for key, value in {"profile": None, **changes.get(node, {})}.items():
                     editor.set_field(node, key, value)
             editor.edit().apply()
@@ -168,29 +174,87 @@ def test_a_stranger_that_boots_meanwhile_is_a_question_and_never_the_node() -> N
         assert lab.entry("node01") == ((), "")
 
 
-def test_a_card_is_taken_only_if_the_evidence_names_one_node() -> None:
-    uuid, other = "4c4c4544-0009-4a10-8031-b7c04f393509", "4c4c4544-0008-4a10-8031-b7c04f393508"
+UUID, OTHER = "4c4c4544-0009-4a10-8031-b7c04f393509", "4c4c4544-0008-4a10-8031-b7c04f393508"
+FILLER = "03000200-0400-0500-0006-000700080009"
 
-    def verdict(bmcs: tuple[str, str], shown_by: str = "", asked: str = uuid) -> Verdict:
-        marks = {
-            node: marks_of(Identity("bmc", 0.0, each)).get("uuid", "") for node, each in zip("ab", bmcs, strict=True)
-        }
-        console = {shown_by: Identity("console", 0.0, macs=(STRANGER,))}
-        site = SimpleNamespace(
-            inventory=lambda: SimpleNamespace(nodes="ab"),
-            identities=SimpleNamespace(marks=lambda node: (marks[node], "")),
-            state=lambda node: SimpleNamespace(facts=SimpleNamespace(identity=lambda _: console.get(node))),
-        )
-        return whose(Arrival(STRANGER, 0.0, uuid=asked), "a", site)[0]
 
-    assert verdict((uuid, other)) is Verdict.OURS
-    assert verdict((other, "")) is Verdict.UNKNOWN
-    assert verdict((other, ""), "a") is Verdict.OURS
-    assert verdict((other, uuid)) is Verdict.OTHER
-    assert verdict((uuid, uuid)) is Verdict.UNKNOWN
-    assert verdict((uuid, other), "b") is Verdict.CONTRADICTED
-    filler = "03000200-0400-0500-0006-000700080009"
-    assert verdict((filler, other), asked=filler) is Verdict.UNKNOWN
+@pytest.mark.parametrize(
+    ("bmcs", "shown_by", "asked", "verdict"),
+    [
+        ((UUID, OTHER), "", UUID, Verdict.OURS),
+        ((OTHER, ""), "", UUID, Verdict.UNKNOWN),
+        ((OTHER, ""), "a", UUID, Verdict.OURS),
+        ((OTHER, UUID), "", UUID, Verdict.OTHER),
+        ((UUID, UUID), "", UUID, Verdict.UNKNOWN),
+        ((UUID, OTHER), "b", UUID, Verdict.CONTRADICTED),
+        ((FILLER, OTHER), "", FILLER, Verdict.UNKNOWN),
+    ],
+)
+def test_a_card_is_taken_only_if_the_evidence_names_one_node(bmcs, shown_by, asked, verdict) -> None:
+    marks = {node: marks_of(Identity("bmc", 0.0, each)).get("uuid", "") for node, each in zip("ab", bmcs, strict=True)}
+    console = {shown_by: Identity("console", 0.0, macs=(STRANGER,))}
+    site = SimpleNamespace(
+        inventory=lambda: SimpleNamespace(nodes="ab"),
+        identities=SimpleNamespace(marks=lambda node: (marks[node], "")),
+        state=lambda node: SimpleNamespace(facts=SimpleNamespace(identity=lambda _: console.get(node))),
+    )
+    (evidence,) = cards.evidence_for([Arrival(STRANGER, 0.0, uuid=asked)], site).values()
+    assert whose(evidence, "a") is verdict
+
+
+@pytest.mark.parametrize("request_", ["from before the power order", "of another node's card"])
+def test_what_is_never_learnt_or_asked_about(request_: str) -> None:
+    with started({"node01": BLANK}) as lab:
+        lab.site.rack.fault("node01", "no-dhcp-answer")
+        arrivals = lab.inside(lambda: Arrivals(boot_states(lab.site.inventory)))
+        plan, uuid = lab.operator.plan(BootOrder(), "node01"), str(lab.machines["node01"].identity.guid)
+        if request_ == "from before the power order":
+            lab.inside(lambda: arrivals.add(Arrival(STRANGER, time.time(), uuid=uuid)))
+        number = lab.operator.begin(plan)
+        lab.operator.wait(number, "the boot", lambda now: any(s.id == "wait-installer" for s in now.nodes[0].steps))
+        if request_ == "of another node's card":
+            lab.inside(lambda: arrivals.add(Arrival(lab.truth("node02")[0][0], time.time())))
+        lab.site.do(asyncio.sleep(15))
+        assert (lab.operator.record(number).nodes[0].question, lab.entry("node01")) == ("", ((), ""))
+
+
+def test_the_cards_of_many_nodes_share_an_edit(monkeypatch: pytest.MonkeyPatch) -> None:
+    nodes, edits, apply = [f"node0{number}" for number in range(1, 5)], [], Edit.apply
+    with started(dict.fromkeys(nodes, BLANK), nodes=4) as lab:
+        monkeypatch.setattr(Edit, "apply", lambda edit: (edits.append(edit.nodes), apply(edit)))
+        monkeypatch.setattr(cards, "PAUSE_PER_NODE", 1.0)
+        lab.done(lab.operator.start(BootOrder(), *nodes))
+        assert [lab.entry(node) for node in nodes] == [lab.truth(node) for node in nodes]
+        assert len(edits) <= 2, edits
+
+
+def test_a_node_follows_its_router_and_no_other_machine_passes_for_it() -> None:
+    with started({"node01": {"production_ip": None, "ssh": None}}, Mode.PROXY, on=2) as lab:
+        (mac,), written = lab.truth("node01")
+
+        def moves_to_the_address_of(node: str) -> str:
+            address = str(lab.machines[node].identity.production)
+            sightings = {mac: {"address": address, "written": written}}
+            lab.inside(lambda: sightings_file(load(lab.site.inventory).pxe).write_text(json.dumps(sightings)))
+            lab.site.do(asyncio.sleep(3))
+            return address
+
+        address = moves_to_the_address_of("node01")
+        assert address in lab.site.cli("nodes", "--json").out
+        (finding,) = [each for each in lab.operator.states()["node01"].findings if each.id == "address-changed"]
+        assert address in finding.cause
+        assert written in finding.cause
+        lab.done(lab.operator.start(RebootOrder(), "node01", override="sim"))
+        lab.operator.ask(wire.Reload())
+        assert finding in lab.operator.states()["node01"].findings, "it is raised once"
+        assert lab.entry("node01")[1] == written
+
+        moves_to_the_address_of("node02")
+        boot = lab.machines["node02"].counters.boots
+        plan = lab.operator.plan(RebootOrder(), "node01")
+        if not plan.nodes[0].skipped:
+            assert lab.operator.ended(lab.operator.begin(plan, "sim")).state is OperationState.FAILED
+        assert lab.machines["node02"].counters.boots == boot
 
 
 def test_a_machine_without_bmc_is_switched_on_and_confirmed_by_a_person() -> None:
@@ -208,6 +272,16 @@ def test_a_machine_without_bmc_is_switched_on_and_confirmed_by_a_person() -> Non
         lab.answer(number, "node01", "yes")
         lab.done(number)
         assert lab.entry("node01") == lab.truth("node01")
+
+
+def test_a_machine_that_waits_for_an_answer_is_in_no_loop() -> None:
+    with started({"node01": BLANK}) as lab, pytest.MonkeyPatch.context() as patch:
+        patch.setattr(cards, "evidence_for", lambda each, _: dict.fromkeys(each, cards.Evidence(frozenset(), "")))
+        lab.question(lab.operator.start(BootOrder(), "node01"))
+        lab.site.do(asyncio.sleep(100))
+        log = lab.inside(lambda: Path(load(lab.site.inventory).pxe.directory, "http.log").read_text())
+        assert log.count("/waiting.ipxe") >= 4
+        assert "ipxe-loop" not in [finding.id for finding in lab.operator.boots("node01")[0].findings]
 
 
 def test_a_second_card_and_the_routers_address_are_taken() -> None:

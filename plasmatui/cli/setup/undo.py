@@ -13,7 +13,12 @@ from plasmatui.cli.setup.questions import Questions
 from plasmatui.cli.setup.services import run_as_root, show_script, stop_idle_engine
 from plasmatui.cli.setup.steps import inventory_place, reported
 from plasmatui.inventory import builtin
+from plasmatui.inventory.inventory import InventoryError
+from plasmatui.inventory.loader import load
+from plasmatui.inventory.nodesets import fold
 from plasmatui.paths import boot_states, engine_paths, is_there
+from plasmatui.pxe.builtin.leases import read_leases
+from plasmatui.pxe.builtin.status import Mode, last_status
 from plasmatui.setup.files import Files
 from plasmatui.setup.nix import profile
 from plasmatui.setup.services import Services
@@ -39,6 +44,12 @@ def undo_setup(settings: Settings, questions: Questions) -> int:
             note(clean(f"remove from {files.inventory}: {line}"))
         if servers is not None:
             note(clean(f"delete {servers}, with the images, leases and logs of the boot servers"))
+        if (servers is not None or units.installed()) and (nodes := _nodes_with_our_addresses(files.inventory)):
+            note(
+                f"\nWarning: this host's DHCP server gives an address to {nodes}. A system that asks for its address "
+                "has none after its next reboot. Give it a fixed one first; for a generated flake, run plasmatui "
+                "setup flake and plasmatui update."
+            )
         if not questions.confirm("Undo the set-up?", default=False):
             return FAILED
         if is_there(files.inventory):
@@ -57,6 +68,19 @@ def undo_setup(settings: Settings, questions: Questions) -> int:
         note(clean(f"nix stays installed, with the programs in {profile()}"))
     note(clean(f"the engine's history stays in {engine_paths(files.inventory).state}"))
     return DONE
+
+
+def _nodes_with_our_addresses(path: Path) -> str:
+    """Return the nodes that have a reservation or a lease of the built-in DHCP server, as a set in words."""
+    try:
+        inventory = load(path)
+    except (InventoryError, OSError):
+        return ""
+    if not inventory.pxe.builtin or last_status(inventory.pxe).mode is not Mode.DHCP:
+        return ""
+    leased = {lease.mac for lease in read_leases(Path(inventory.pxe.directory))}
+    nodes = inventory.nodes.values()
+    return fold([node.name for node in nodes if (node.macs and node.provisioning_ip) or leased.intersection(node.macs)])
 
 
 def _delete(path: Path) -> None:

@@ -174,12 +174,14 @@ class KnownMachines:
         ssh, entry = inventory.ssh_entries.get(name) or SshEntry(), inventory.bmcs.get(name)
         port = f":{ssh.port}" if ssh.port else ""
         bmc = f"{node.bmc_address} system {entry.system}" if entry and entry.system else node.bmc_address
-        system = ssh.address or node.production_ip or node.provisioning_ip
+        # An address that a router has changed is no correction by a person: the same machine must answer there.
+        written = inventory.moved.get(name, node.provisioning_ip)
+        system = ssh.address or node.production_ip or written
         return {
             "bmc": bmc,
             "console": f"{bmc} {inventory.consoles.get(name)}",
             "ssh": system and system + port,
-            "installer": (ssh.address or node.provisioning_ip) + port,
+            "installer": (ssh.address or written) + port,
             "dhcp": " ".join(node.macs),
         }
 

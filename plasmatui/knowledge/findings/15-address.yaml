@@ -99,3 +99,15 @@ findings:
     example:
       - 'dnsmasq-dhcp[22860]: 55077322 DHCPOFFER(br0) 10.44.7.208 52:54:00:a1:b2:01'
       - 'dhcpd[22859]: DHCPOFFER on 10.44.7.100 to 52:54:00:a1:b2:01 via br0'
+
+  - id: address-changed
+    severity: warning
+    cause: The router has given the node another address than the inventory has.
+    remedy: >-
+      plasmatui follows the node while `serve` runs. Reserve one address for the node's MAC on the router, and write it
+      as its `provisioning_ip`.
+    seen: >-
+      Beside a router, the built-in servers overhear the node's DHCP request for another address, or its card answers at
+      one when they start.
+    example:
+      - The router has given it 10.0.100.77, and the inventory has 10.0.100.147.

@@ -4,18 +4,22 @@ only likely becomes a note."""
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from ipaddress import IPv4Address
 from pathlib import Path
 from typing import Final
 
 import msgspec
 
-from plasmatui.inventory.inventory import Inventory
+from plasmatui import __version__
+from plasmatui.inventory.inventory import BUILTIN, Inventory
 from plasmatui.model.node import Node
 from plasmatui.model.operation import NodePlan, Order
 from plasmatui.operations.power.iso_check import with_isos
 from plasmatui.operations.power.netboot import offers_of
-from plasmatui.pxe.builtin.status import read_status
+from plasmatui.pxe.builtin import pool
+from plasmatui.pxe.builtin.leases import read_leases
+from plasmatui.pxe.builtin.status import FRESH, Fault, Mode, Status, other_version, read_status, surveyed_status
 from plasmatui.pxe.images.choice import image_fault, missing_image
 from plasmatui.pxe.render.ipxe import pending_in
 from plasmatui.pxe.render.site import SiteError, make_site
@@ -25,8 +29,20 @@ TIMEOUT: Final = 3.0
 MAX_SCRIPT_BYTES: Final = 8 << 20
 
 
+class _Health(msgspec.Struct):
+    """The part of the boot service's `/health` that tells which program answers."""
+
+    source: str
+    version: str = ""
+
+
 async def bootable(
-    order: Order, plans: Sequence[NodePlan], inventory: Inventory, *, boots: bool
+    order: Order,
+    plans: Sequence[NodePlan],
+    inventory: Inventory,
+    *,
+    boots: bool,
+    progress: Callable[[str], None] | None = None,
 ) -> tuple[tuple[NodePlan, ...], tuple[str, ...]]:
     """Return the plans of an order that `boots` an installer or only runs one, and notes on the whole."""
     if getattr(order, "disk", False) or getattr(order, "image", "") or all(plan.skipped for plan in plans):
@@ -36,7 +52,12 @@ async def bootable(
         plans = await asyncio.to_thread(lambda: [_with_usable_image(plan, inventory) for plan in plans])
         plans = await with_isos(plans, inventory)
     if inventory.pxe.builtin:
-        return await asyncio.to_thread(_from_builtin_servers, plans, inventory, chosen) if boots else (tuple(plans), ())
+        if not boots:
+            return tuple(plans), ()
+        status = await _status_for(plans, inventory, progress)
+        return await asyncio.to_thread(_from_builtin_servers, plans, inventory, status, chosen)
+    if boots and (fault := await _other_version(inventory)) is not None:
+        return tuple(plan if plan.skipped else _cannot_boot(plan, fault) for plan in plans), ()
     pending = pending_in(await _boot_script(inventory)) if boots else None
     if chosen and pending is not None:
         why = "its boot script is a file, which cannot choose an image. Set pxe.boot_service, and render again"
@@ -53,14 +74,31 @@ def _with_usable_image(plan: NodePlan, inventory: Inventory) -> NodePlan:
     return _refused(plan, fault) if fault else plan
 
 
-def _from_builtin_servers(
-    plans: Sequence[NodePlan], inventory: Inventory, chosen: bool
-) -> tuple[tuple[NodePlan, ...], tuple[str, ...]]:
-    status = read_status(inventory.pxe)
+def _needing_pool(plans: Sequence[NodePlan], inventory: Inventory, status: Status) -> list[str]:
+    """Return the nodes that would get a new address from the built-in DHCP server."""
+    if status.mode is Mode.PROXY or inventory.pxe.dhcp != BUILTIN:
+        return []
+    nodes = (plan.node for plan in plans if not plan.skipped and plan.node in inventory.nodes)
+    return [node for node in nodes if pool.needs_address(inventory, node)]
 
+
+async def _status_for(
+    plans: Sequence[NodePlan], inventory: Inventory, progress: Callable[[str], None] | None
+) -> Status:
+    status = await asyncio.to_thread(read_status, inventory.pxe)
+    if not _needing_pool(plans, inventory, status):
+        return status
+    if progress is not None:
+        progress(f"looking for other DHCP servers and for addresses in use on {inventory.pxe.interface}")
+    return await surveyed_status(inventory.pxe, FRESH)
+
+
+def _from_builtin_servers(
+    plans: Sequence[NodePlan], inventory: Inventory, status: Status, chosen: bool
+) -> tuple[tuple[NodePlan, ...], tuple[str, ...]]:
     def checked(plan: NodePlan) -> NodePlan:
         if status.error is not None:
-            return _refused(plan, f"it cannot boot from the network. {status.error}")
+            return _cannot_boot(plan, status.error)
         node = inventory.nodes.get(plan.node)
         if node is None or inventory.installer_of(node.name):
             return plan
@@ -68,8 +106,35 @@ def _from_builtin_servers(
             return _refused(plan, f"there is no installer to boot ({missing} is missing): plasmatui images fetch")
         return plan if node.macs else _noted(plan, "its MAC and address are learnt, and written into the inventory")
 
+    plans = tuple(plan if plan.skipped else checked(plan) for plan in plans)
+    without, notes = _without_address(_needing_pool(plans, inventory, status), inventory, status)
     warnings = tuple(str(fault) for fault in status.faults if fault.warning)
-    return tuple(plan if plan.skipped else checked(plan) for plan in plans), warnings
+    plans = tuple(_refused(plan, without[plan.node]) if plan.node in without else plan for plan in plans)
+    return plans, (*warnings, *notes)
+
+
+def _without_address(nodes: list[str], inventory: Inventory, status: Status) -> tuple[dict[str, str], tuple[str, ...]]:
+    """Return the nodes for which the pool certainly has no address, and why. A note says if more may get none."""
+    if not nodes:
+        return {}, ()
+    try:
+        site = make_site(inventory)
+    except SiteError:  # the card has just lost its address, which `serve` reports in a moment
+        return {}, ()
+    left = pool.supply(inventory, site, map(IPv4Address, status.in_use), read_leases(Path(inventory.pxe.directory)))
+    nodes = [node for node in nodes if node not in left.holders]
+    if status.closed is not None:
+        return dict.fromkeys(nodes, f"it would get no address. {status.closed}"), ()
+    # A node with an address of its own only borrows one until its MAC is learnt, so all such nodes can share one.
+    borrowing = [node for node in nodes if inventory.nodes[node].provisioning_ip]
+    keeping = [node for node in nodes if not inventory.nodes[node].provisioning_ip]
+    most = left.free + left.lent
+    without = keeping[most:] + (borrowing if len(keeping) >= most else [])
+    counts = f"The order needs {len(nodes)} of the DHCP pool's addresses, and the pool has {left.free} left."
+    if left.lent:
+        counts += f" Machines that are not in the inventory have {left.lent} more, until their leases end."
+    why = f"the DHCP pool has no address left for it. {pool.ENLARGE}"
+    return dict.fromkeys(without, why), (f"{counts} {pool.ENLARGE}",) if len(nodes) > left.free else ()
 
 
 def _from_own_servers(plan: NodePlan, inventory: Inventory, pending: frozenset[str] | None) -> NodePlan:
@@ -112,6 +177,24 @@ async def _boot_script(inventory: Inventory) -> str:
         url = make_site(inventory).script_url
     except SiteError:
         return ""
+    return await _get(url)
+
+
+async def _other_version(inventory: Inventory) -> Fault | None:
+    """Ask the boot service for its version, if orders reach one on this host."""
+    pxe = inventory.pxe
+    if offers_of(inventory) is None or not (pxe.boot_service or pxe.server):
+        return None
+    try:
+        answer = await _get(f"http://{pxe.boot_service or f'{pxe.server}:{pxe.http_port}'}/health")
+        health = msgspec.json.decode(answer, type=_Health)
+    except msgspec.DecodeError:
+        return None
+    return other_version(health.version) if health.source == "inventory" and health.version != __version__ else None
+
+
+async def _get(url: str) -> str:
+    """Return the body of an answer, or "" if there is none."""
     import httpx  # it takes a fifth of a second
 
     script = bytearray()
@@ -128,6 +211,10 @@ async def _boot_script(inventory: Inventory) -> str:
     except (httpx.HTTPError, OSError):  # TimeoutError is an OSError
         return ""
     return script.decode(errors="replace") if answer.is_success else ""
+
+
+def _cannot_boot(plan: NodePlan, fault: Fault) -> NodePlan:
+    return _refused(plan, f"it cannot boot from the network. {fault}")
 
 
 def _refused(plan: NodePlan, why: str) -> NodePlan:

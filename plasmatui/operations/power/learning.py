@@ -8,19 +8,21 @@ from __future__ import annotations
 
 import asyncio
 import time
+from collections.abc import Iterable
 from enum import Enum, auto
 from ipaddress import IPv4Address
+from operator import attrgetter
 from typing import Final
 
 from plasmatui.inventory.cards import cards_after_boot
+from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.text.edit import EditError
-from plasmatui.model.facts import Identity
-from plasmatui.model.identity import marks_of
 from plasmatui.operations.power import netboot
+from plasmatui.operations.power.cards import Evidence, Reading
 from plasmatui.operations.runner.endings import STOP, NodeLeftError
 from plasmatui.operations.runner.polling import Polls
-from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.work import NodeWork
+from plasmatui.pxe.builtin.observed import without_sightings
 from plasmatui.pxe.builtin.status import Mode, last_status
 from plasmatui.pxe.installers.arrivals import Arrival
 
@@ -39,26 +41,19 @@ class Verdict(Enum):
     CONTRADICTED = auto()
 
 
-def whose(arrival: Arrival, node: str, site: Site) -> tuple[Verdict, str]:
-    """Return whether a card that is not in the inventory belongs to a node, and the evidence in words."""
-    nodes = site.inventory().nodes
-    uuid = marks_of(Identity("dhcp", 0.0, arrival.uuid)).get("uuid", "")
-    by_uuid = [name for name in nodes if uuid and site.identities.marks(name)[0] == uuid]
-    by_uuid = by_uuid if len(by_uuid) == 1 else []  # a UUID that several boards have proves nothing
-    by_console = [name for name in nodes if arrival.mac in _console_macs(name, site)]
-    evidence = [
-        *(f"the BMC of {name} has its UUID" for name in by_uuid),
-        *(f"the console of {name} has shown it" for name in by_console),
-    ]
-    owners = {*by_uuid, *by_console}
-    if node in owners:
-        return Verdict.OURS if len(owners) == 1 else Verdict.CONTRADICTED, ", ".join(evidence)
-    return Verdict.OTHER if owners else Verdict.UNKNOWN, ", ".join(evidence) or "no BMC or console confirms it"
+def whose(evidence: Evidence, node: str) -> Verdict:
+    """Return whether a card that is not in the inventory belongs to a node."""
+    if node in evidence.owners:
+        return Verdict.OURS if len(evidence.owners) == 1 else Verdict.CONTRADICTED
+    return Verdict.OTHER if evidence.owners else Verdict.UNKNOWN
 
 
-def _console_macs(node: str, site: Site) -> tuple[str, ...]:
-    shown = site.state(node).facts.identity("console")
-    return shown.macs if shown is not None else ()
+def _is_open(arrival: Arrival, inventory: Inventory) -> bool:
+    """Whether a card waits, and belongs to no node yet."""
+    if not arrival.waits:
+        return False
+    nodes = inventory.nodes.values()
+    return not any(arrival.mac in node.macs for node in nodes)
 
 
 class Learner:
@@ -78,48 +73,55 @@ class Learner:
         Raises:
             NodeLeftError: a person stopped the node, or cancelled the operation during a question.
         """
-        undecided = []
-        for arrival in self._arrivals():
-            if arrival.mac in self._macs:
-                if arrival not in self._handled:
-                    self._handled.add(arrival)
-                    await self._write(arrival, "its card asked with it")
-            elif self._is_open(arrival):
-                verdict, evidence = whose(arrival, self._work.node, self._site)
-                if verdict is Verdict.OURS:
-                    await self._write(arrival, evidence)
-                elif verdict is Verdict.OTHER:
-                    await self._dismiss(arrival)
-                else:
-                    undecided.append((arrival, evidence))
-        now = time.monotonic()
-        for arrival, evidence in undecided:
-            if now - self._first_seen.setdefault(arrival.mac, now) < CONSOLE_WAIT or not self._is_open(arrival):
-                continue
-            if self._macs:  # the node can go on to the card that is known
-                await self._dismiss(arrival)
-            else:
-                await self._ask(arrival, evidence)
+        known = self._reading().by_mac
+        for arrival in self._of_this_boot(
+            sorted((known[mac] for mac in self._macs if mac in known), key=attrgetter("at"))
+        ):
+            if arrival not in self._handled:
+                self._handled.add(arrival)
+                await self._write(arrival, "its card asked with it")
+        undecided, foreign = [], []
+        for arrival, evidence in self._open().items():
+            verdict = whose(evidence, self._work.node)
+            if verdict is Verdict.OURS:
+                self._handled.add(arrival)
+                await self._write(arrival, evidence.text)
+            elif verdict is not Verdict.OTHER:
+                undecided.append(arrival)
+            elif not any(map(self._site.cards.looks, evidence.owners)):  # otherwise its own node takes it
+                foreign.append(arrival.mac)
+        await self._dismiss(*foreign)
+        await self._decide(undecided)
         return bool(undecided)
+
+    async def _decide(self, undecided: list[Arrival]) -> None:
+        """Deal with the cards about which the consoles have had time to speak."""
+        now = time.monotonic()
+        due = [each for each in undecided if now - self._first_seen.setdefault(each.mac, now) >= CONSOLE_WAIT]
+        if self._macs:  # the node can go on to the card that is known
+            await self._dismiss(*(arrival.mac for arrival in due))
+        elif due and (evidence := self._open().get(due[0])) is not None:
+            await self._ask(due[0], evidence.text)
 
     @property
     def _macs(self) -> tuple[str, ...]:
         return self._site.inventory().nodes[self._work.node].macs
 
-    def _arrivals(self) -> list[Arrival]:
-        arrivals = netboot.arrivals_of(self._site.inventory())
+    def _reading(self) -> Reading:
+        return self._site.cards.read(self._site, self._work.node, _is_open)
+
+    def _of_this_boot(self, arrivals: Iterable[Arrival]) -> list[Arrival]:
         return [each for each in arrivals if each.at >= self._since]
 
-    def _is_open(self, arrival: Arrival) -> bool:
-        """Whether a card waits, and belongs to no node yet."""
-        if not arrival.waits or arrival.mac in self._dismissed:
-            return False
-        nodes = (self._site.latest or self._site.inventory)().nodes.values()
-        return not any(arrival.mac in node.macs for node in nodes)
+    def _open(self) -> dict[Arrival, Evidence]:
+        """Return the cards that may still turn out to be this node's."""
+        waiting = self._reading().open
+        return {each: waiting[each] for each in self._of_this_boot(waiting) if each.mac not in self._dismissed}
 
-    async def _dismiss(self, arrival: Arrival) -> None:
-        self._dismissed.add(arrival.mac)
-        await netboot.dismiss(self._work, arrival.mac)
+    async def _dismiss(self, *macs: str) -> None:
+        if macs:
+            self._dismissed.update(macs)
+            await netboot.dismiss(self._work, *macs)
 
     async def _ask(self, arrival: Arrival, evidence: str) -> None:
         work = self._work
@@ -139,16 +141,12 @@ class Learner:
                 return
         finally:
             settled.cancel()
-        await (self._write(arrival, "a person confirmed it") if answer == YES else self._dismiss(arrival))
+        await (self._write(arrival, "a person confirmed it") if answer == YES else self._dismiss(arrival.mac))
 
     async def _withdraw_question(self, mac: str) -> None:
         """End the question when the machine has given up, or evidence has come."""
         async for _ in Polls(1.0):
-            waiting = {
-                each.mac: whose(each, self._work.node, self._site)[0]
-                for each in self._arrivals()
-                if self._is_open(each)
-            }
+            waiting = {each.mac: whose(evidence, self._work.node) for each, evidence in self._open().items()}
             needless = waiting.get(mac, Verdict.OTHER) is Verdict.OTHER or Verdict.OURS in waiting.values()
             if needless and self._work.answer(NO):
                 self._work.log(f"the question about {mac} is needless now")
@@ -156,14 +154,18 @@ class Learner:
 
     def _address(self, arrival: Arrival) -> str:
         """Return the address to write, "" for none. One that the inventory has stays, unless a router decides."""
-        inventory = self._site.inventory()
+        inventory = without_sightings(self._site.inventory())
         pxe, known = inventory.pxe, inventory.nodes[self._work.node].provisioning_ip
-        if arrival.address == known or (known and not (pxe.builtin and last_status(pxe).mode is Mode.PROXY)):
+        if arrival.address == known or (known and not _is_beside_router(inventory)):
             return ""
         try:
             address = IPv4Address(arrival.address)
         except ValueError:
             return ""
+        if _is_beside_router(inventory) and any(
+            each.provisioning_ip == str(address) for each in inventory.nodes.values()
+        ):
+            return ""  # another node had it before; the engine follows what the boot servers observe
         for name in ("provisioning", *pxe.relayed):
             if (network := inventory.networks.get(name)) is not None and address in network.cidr:
                 # A site's own server would give an address of its pool to others, too.
@@ -178,18 +180,29 @@ class Learner:
             return
         lines = [f"mac: [{', '.join(map(repr, macs))}]"] if macs != before.macs else []
         lines += [f"provisioning_ip: {address}"] if address else []
-        while True:
-            try:
-                with work.uncancelled():  # or the file would be written, and not read again
-                    await self._site.amend(lambda editor: editor.boots_with(work.node, arrival.mac, address))
-                break
-            except EditError as error:
-                question = (
-                    f"{work.node}: the inventory cannot be changed: {error}. Give {work.node} these lines by hand: "
-                    f"{' and '.join(lines)}. Then answer {CONTINUE}; or {STOP} to leave the node as it is"
-                )
-                if await work.ask(question, (CONTINUE, STOP)) == STOP:
-                    raise NodeLeftError(f"stopped; the inventory still lacks {' and '.join(lines)}") from None
+        with work.uncancelled():  # or the file would be written, and not read again
+            is_written = await self._site.cards.write(self._site, work.node, arrival.mac, address)
+        if not is_written:
+            await self._write_alone(arrival.mac, address, " and ".join(lines))
         was = ", ".join(filter(None, (*before.macs, before.provisioning_ip))) or "no MAC, no address"
         work.audit(f"learn MAC and address: {why}", before=was, after=", ".join(lines))
         work.log(f"written into the inventory, since {why}: {', '.join(lines)}")
+
+    async def _write_alone(self, mac: str, address: str, lines: str) -> None:
+        work = self._work
+        while True:
+            try:
+                with work.uncancelled():
+                    await self._site.amend(lambda editor: editor.boots_with(work.node, mac, address))
+                return
+            except EditError as error:
+                question = (
+                    f"{work.node}: the inventory cannot be changed: {error}. Give {work.node} these lines by hand: "
+                    f"{lines}. Then answer {CONTINUE}; or {STOP} to leave the node as it is"
+                )
+                if await work.ask(question, (CONTINUE, STOP)) == STOP:
+                    raise NodeLeftError(f"stopped; the inventory still lacks {lines}") from None
+
+
+def _is_beside_router(inventory: Inventory) -> bool:
+    return inventory.pxe.builtin and last_status(inventory.pxe).mode is Mode.PROXY

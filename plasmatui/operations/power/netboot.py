@@ -73,9 +73,9 @@ async def end_offer(work: NodeWork) -> None:
     await _change_offer(work, lambda _: None)
 
 
-async def dismiss(work: NodeWork, mac: str) -> None:
-    """Let the boot service know that a card is not the node's."""
-    await _change_offer(work, lambda offer: offer and msgspec.structs.replace(offer, dismissed=(*offer.dismissed, mac)))
+async def dismiss(work: NodeWork, *macs: str) -> None:
+    """Let the boot service know that cards are not the node's."""
+    await _change_offer(work, lambda offer: offer and msgspec.structs.replace(offer, dismissed=offer.dismissed + macs))
 
 
 async def _change_offer(work: NodeWork, change: Callable[[Offer | None], Offer | None]) -> None:

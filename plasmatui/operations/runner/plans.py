@@ -79,7 +79,7 @@ async def _plan(
     if kind.downloads or kind.vacant:
         from plasmatui.operations.power.boot_check import bootable
 
-        plans, boot_notes = await bootable(order, plans, site.inventory(), boots=kind.downloads)
+        plans, boot_notes = await bootable(order, plans, site.inventory(), boots=kind.downloads, progress=site.progress)
     if kind.downloads:
         from plasmatui.operations.power.secure_boot import with_secure_boot
 

@@ -13,6 +13,7 @@ from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.health import GroupState, NodeServices
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import Origin
+from plasmatui.operations.power.cards import Cards
 from plasmatui.operations.runner.pacing import Copies
 from plasmatui.operations.runner.ports import (
     Boots,
@@ -79,6 +80,7 @@ class Site:
         evaluated: nix's output by locked flake and command.
         writing: held while files of the flake are written.
         copies: limits copies of closures to nodes: how many at once, and how much bandwidth.
+        cards: the network cards that ask to boot, for the nodes that learn theirs.
     """
 
     machines: Machines
@@ -112,3 +114,4 @@ class Site:
     told: dict[tuple[str, int], str] = field(default_factory=dict)
     asking: asyncio.Lock = field(default_factory=asyncio.Lock)
     writing: asyncio.Lock = field(default_factory=asyncio.Lock)
+    cards: Cards = field(default_factory=Cards, kw_only=True)

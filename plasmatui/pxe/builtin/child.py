@@ -48,12 +48,16 @@ def find_dnsmasq(inventory: Inventory) -> str | None:
 
 
 def port_fault(site: Site, mode: Mode | None) -> Fault | None:
-    """Try the ports as dnsmasq opens them. dnsmasq itself would go on without TFTP if that port is taken."""
-    ports = [
-        ("DHCP", "", 67),
-        ("TFTP", str(site.server), 69),
-        *([("proxyDHCP", "", 4011)] if mode is Mode.PROXY else []),
-    ]
+    """Try the ports of DHCP as dnsmasq opens them."""
+    return _port_fault(site, [("DHCP", "", 67), *([("proxyDHCP", "", 4011)] if mode is Mode.PROXY else [])])
+
+
+def tftp_port_fault(site: Site) -> Fault | None:
+    """Try the port of TFTP. dnsmasq itself would go on without a word if it is taken."""
+    return _port_fault(site, [("TFTP", str(site.server), 69)])
+
+
+def _port_fault(site: Site, ports: list[tuple[str, str, int]]) -> Fault | None:
     for service, address, port in ports:
         try:
             with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
@@ -117,6 +121,10 @@ class Dnsmasq:
         """Whether it refused to start without a capability. Before 2.91, a DHCP server always needs CAP_NET_ADMIN."""
         return "missing required capability" in self.last_line
 
+    async def wait(self, timeout: float) -> None:
+        """Wait until it has ended, or for `timeout` seconds."""
+        await asyncio.wait((self._reader,), timeout=timeout)
+
     def reload_hosts(self) -> None:
         with contextlib.suppress(ProcessLookupError):
             self._process.send_signal(signal.SIGHUP)
@@ -125,7 +133,7 @@ class Dnsmasq:
         for stop in (self._process.terminate, self._process.kill):
             with contextlib.suppress(ProcessLookupError):
                 stop()
-            await asyncio.wait((self._reader,), timeout=TERMINATE_TIMEOUT)
+            await self.wait(TERMINATE_TIMEOUT)
 
     async def _read(self) -> None:
         assert self._process.stdout is not None

@@ -1,4 +1,4 @@
-"""Overhear which addresses booting nodes get from the network's own DHCP server.
+"""Overhear which addresses nodes get from the network's own DHCP server.
 
 That server may give firmware, iPXE and the installer three addresses, since each names itself differently. A proxy is
 not told, but a client broadcasts its choice (RFC 2131, section 3.1).
@@ -10,14 +10,15 @@ import asyncio
 import socket
 import time
 
+from plasmatui.pxe.builtin.observed import record
 from plasmatui.pxe.installers.arrivals import Arrival, Arrivals
-from plasmatui.pxe.preflight.dhcp import read_request
+from plasmatui.pxe.preflight.dhcp import is_from_boot_loader, read_request
 from plasmatui.pxe.service.machines import InventorySource
 from plasmatui.pxe.service.query import make_query
 
 
 class Requests(asyncio.DatagramProtocol):
-    """Reports the requests of known cards as arrivals."""
+    """Reports the requests of known cards as arrivals, and those of their systems as sightings."""
 
     def __init__(self, source: InventorySource, arrivals: Arrivals) -> None:
         self._source = source
@@ -26,6 +27,8 @@ class Requests(asyncio.DatagramProtocol):
     def datagram_received(self, data: bytes, addr: object) -> None:
         if (request := read_request(data)) is not None and self._source.node(make_query({"mac": request[0]})):
             self._arrivals.add(Arrival(request[0], time.time(), str(request[1])))
+            if not is_from_boot_loader(data):  # its address is of no use a moment later
+                record(self._source.inventory, {request[0]: request[1]})
 
     async def listen(self, interface: str) -> asyncio.BaseTransport:
         """Listen until the returned transport is closed. Raises OSError."""

@@ -2,19 +2,28 @@
 
 from __future__ import annotations
 
+import asyncio
 import fcntl
 import os
+import time
 from enum import StrEnum
 from pathlib import Path
 from typing import Final
 
 import msgspec
 
+from plasmatui import __version__
 from plasmatui.base.files import write_atomic
-from plasmatui.inventory.inventory import Pxe
+from plasmatui.inventory.inventory import BUILTIN, Pxe
 
 _STATUS: Final = "status.json"
 _LOCK: Final = "serve.lock"
+_SURVEY_WANTED: Final = "survey.wanted"
+
+FRESH: Final = 20.0
+"""Seconds for which a survey of the network holds for a new order. A plan and its confirmation can share one."""
+SURVEY_TIMEOUT: Final = 20.0
+"""Seconds that `serve` gets for a survey, which takes six."""
 
 
 class Mode(StrEnum):
@@ -43,6 +52,20 @@ NOT_RUNNING: Final = Fault(
 )
 
 
+def no_address(interface: str) -> Fault:
+    remedy = f"Give it one, such as with sudo ip address add 10.0.100.10/24 dev {interface}, or correct pxe.interface."
+    return Fault("boot-servers-card", f"{interface} has no IPv4 address.", remedy)
+
+
+def other_version(version: str) -> Fault:
+    """Return the fault for a `serve` of another version. Those up to 0.4.0 do not name theirs."""
+    return Fault(
+        "boot-servers-version",
+        f"plasmatui serve runs in {f'version {version}' if version else 'an older version'}, not in {__version__}.",
+        "Restart it: sudo systemctl restart plasmatui-serve. If it is the newer one, run plasmatui engine stop.",
+    )
+
+
 class Status(msgspec.Struct, frozen=True):
     """What the servers do.
 
@@ -50,6 +73,9 @@ class Status(msgspec.Struct, frozen=True):
         network: the one for which `mode` was chosen. The choice holds while the card is in this network.
         pool: first and last address, in the mode DHCP. routers: the other DHCP servers that the last probe found.
         ready: dnsmasq runs, or is not needed. Otherwise, if there is no fault, the servers are starting.
+        closed: why no new address is given out; None while the pool is open.
+        in_use: the addresses of the pool that other devices have.
+        surveyed: when `serve` last looked at the network, in Unix seconds. version: that of `serve`.
     """
 
     mode: Mode | None = None
@@ -58,6 +84,10 @@ class Status(msgspec.Struct, frozen=True):
     routers: tuple[str, ...] = ()
     ready: bool = False
     faults: tuple[Fault, ...] = ()
+    closed: Fault | None = None
+    in_use: tuple[str, ...] = ()
+    surveyed: float = 0.0
+    version: str = ""
 
     @property
     def error(self) -> Fault | None:
@@ -69,15 +99,43 @@ class Status(msgspec.Struct, frozen=True):
         """Where addresses come from, in words."""
         if self.mode is None:
             return "HTTP alone; no DHCP or TFTP request is answered"
+        if self.closed is not None:
+            return "DHCP for the nodes that have an address; new ones get none"
         if self.mode is Mode.DHCP:
             return f"DHCP for the inventory's nodes; new ones get an address of {'-'.join(self.pool)}"
         return f"proxyDHCP for the inventory's nodes; addresses come from {', '.join(self.routers) or 'another server'}"
 
 
 def read_status(pxe: Pxe) -> Status:
-    """Return the status now. If `serve` does not run, that is the only fault."""
-    status = last_status(pxe)
-    return status if _is_locked(pxe) else msgspec.structs.replace(status, ready=False, faults=(NOT_RUNNING,))
+    """Return the status now. If `serve` does not run, or in another version, that is the only fault."""
+    runs, status = _is_locked(pxe), last_status(pxe)
+    if runs and status.version == __version__:
+        return status
+    fault = other_version(status.version) if runs else NOT_RUNNING
+    return msgspec.structs.replace(status, ready=False, faults=(fault,))
+
+
+async def surveyed_status(pxe: Pxe, max_age: float) -> Status:
+    """Return the status after a survey that is at most `max_age` seconds old. If necessary, ask `serve` for one."""
+    status, wanted = read_status(pxe), survey_request(pxe)
+    if status.error is not None or 0 <= time.time() - status.surveyed <= max_age or pxe.dhcp != BUILTIN:
+        return status
+    try:
+        wanted.touch()
+        async with asyncio.timeout(SURVEY_TIMEOUT):
+            while wanted.exists() and status.error is None:
+                await asyncio.sleep(0.2)
+                status = read_status(pxe)
+    except OSError:  # TimeoutError is an OSError
+        cause = f"plasmatui serve did not look for other DHCP servers within {SURVEY_TIMEOUT:g} s."
+        late = Fault("boot-servers-survey", cause, "See sudo journalctl -u plasmatui-serve.", warning=True)
+        return msgspec.structs.replace(status, faults=(*status.faults, late))
+    return read_status(pxe)
+
+
+def survey_request(pxe: Pxe) -> Path:
+    """Return the file with which others ask for a survey. `serve` deletes it when it has published the result."""
+    return Path(pxe.directory) / _SURVEY_WANTED
 
 
 def last_status(pxe: Pxe) -> Status:
@@ -90,6 +148,7 @@ def last_status(pxe: Pxe) -> Status:
 
 def write_status(pxe: Pxe, status: Status) -> None:
     """Raises OSError."""
+    status = msgspec.structs.replace(status, version=__version__)
     write_atomic(Path(pxe.directory) / _STATUS, msgspec.json.encode(status))
 
 

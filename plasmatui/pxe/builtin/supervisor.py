@@ -1,24 +1,51 @@
-"""Keeps dnsmasq running with the configuration that the inventory and the network call for."""
+"""Keeps dnsmasq running with the configuration that the inventory and the network call for.
+
+Reservations are always served. Whatever else goes wrong closes the pool or refuses boots, and leaves dnsmasq running.
+"""
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
+import math
 import os
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final
+
+import msgspec
 
 from plasmatui.base.cards import read_card
 from plasmatui.base.files import write_atomic
 from plasmatui.inventory.builtin import log_file
-from plasmatui.inventory.inventory import Https, Inventory, Pxe
-from plasmatui.pxe.builtin import settings
-from plasmatui.pxe.builtin.child import NO_PRIVILEGE, Dnsmasq, find_dnsmasq, missing_programs, port_fault
+from plasmatui.inventory.inventory import Inventory, Pxe
+from plasmatui.pxe.builtin import observed, settings
+from plasmatui.pxe.builtin.assessment import assess, choose_mode
+from plasmatui.pxe.builtin.child import (
+    NO_PRIVILEGE,
+    Dnsmasq,
+    find_dnsmasq,
+    missing_programs,
+    port_fault,
+    tftp_port_fault,
+)
+from plasmatui.pxe.builtin.leases import Lease, end_lease, read_leases
+from plasmatui.pxe.builtin.lookout import Lookout, is_about_probe
+from plasmatui.pxe.builtin.lost_cards import LostCards
 from plasmatui.pxe.builtin.requests import Requests
-from plasmatui.pxe.builtin.status import Fault, Mode, Status, last_status, lock, write_status
-from plasmatui.pxe.builtin.survey import Survey, survey
+from plasmatui.pxe.builtin.status import (
+    FRESH,
+    Fault,
+    Mode,
+    Status,
+    last_status,
+    lock,
+    no_address,
+    write_status,
+)
+from plasmatui.pxe.builtin.survey import Survey
 from plasmatui.pxe.images.signing import open_signer, sign_loaders
 from plasmatui.pxe.images.store import StoreError
 from plasmatui.pxe.installers.arrivals import Arrivals
@@ -32,55 +59,41 @@ from plasmatui.pxe.service.once import StateFileError
 INTERVAL: Final = 0.5
 """Seconds between two comparisons of dnsmasq with the inventory and the running orders."""
 RETRY: Final = 5.0
-"""Seconds between two attempts to start dnsmasq."""
-RETRY_PROBE: Final = 30.0
-"""The same while another DHCP server is in the way. Each probe takes an address from it for a moment."""
+"""Seconds between two attempts to start a dnsmasq that cannot run, or ends again at once."""
 MAX_LOG_BYTES: Final = 32 << 20
 """Size at which a log is renamed to NAME.1, in place of the one before."""
 
+_RESTART: Final = Fault(
+    "boot-servers-restart",
+    "pxe.dhcp, interface, http_port, https or assets has changed since plasmatui serve started.",
+    "sudo systemctl restart plasmatui-serve",
+)
+
 
 class FaultError(Exception):
-    """dnsmasq cannot run now. `retry`: seconds until the next attempt."""
+    """dnsmasq cannot run now."""
 
-    def __init__(self, fault: Fault, retry: float = RETRY) -> None:
+    def __init__(self, fault: Fault) -> None:
         super().__init__(fault.cause)
         self.fault = fault
-        self.retry = retry
 
 
-def choose_mode(proxy: bool | None, kept: Mode | None, found: Survey) -> tuple[Mode, tuple[Fault, ...]]:
-    """Return the mode, with warnings. `proxy`: the inventory's wish. `kept`: the choice of an earlier start.
+@dataclass
+class _Run:
+    """One run of dnsmasq.
 
-    The choice is kept, because a router that is off today must not make this host the DHCP server.
-
-    Raises:
-        FaultError: another server has begun to give out addresses.
+    Attributes:
+        pxe: the settings at its start.
+        no_tftp: why it runs without TFTP. hosts: the file as it has read it, and `basis` what that was made of.
     """
-    card, others = found.card.name, ", ".join(map(str, found.routers))
-    mode = kept or (Mode.PROXY if others else Mode.DHCP)
-    if proxy is not None:
-        mode = Mode.PROXY if proxy else Mode.DHCP
-    faults = [
-        Fault(
-            "boot-servers-second-pxe",
-            f"{offer.server} also tells machines on {card} what to boot: {offer.boot_file}.",
-            "Remove the boot file from that server: a machine may follow either.",
-            warning=True,
-        )
-        for offer in found.offers or ()
-        if offer.boot_file
-    ][:1]
-    if mode is Mode.DHCP and others:
-        cause = f"{others} also gives out addresses on {card}."
-        remedy = "If that is your router, set pxe.proxy: true in the inventory. Otherwise stop that server."
-        faults.append(Fault("boot-servers-second-dhcp", cause, remedy, warning=proxy is not None))
-        if proxy is None:
-            raise FaultError(faults[-1], RETRY_PROBE)
-    if mode is Mode.PROXY and not others and proxy is None:
-        cause = f"The DHCP server that gave out addresses on {card} did not answer when the boot servers started."
-        remedy = "If it is gone for good, set pxe.proxy: false in the inventory."
-        faults.append(Fault("boot-servers-no-router", cause, remedy, warning=True))
-    return mode, tuple(faults)
+
+    mode: Mode
+    network: str
+    pxe: Pxe
+    no_tftp: Fault | None
+    configuration: str = ""
+    hosts: str | None = None
+    basis: tuple[object, ...] = ()
 
 
 class Supervisor:
@@ -94,23 +107,34 @@ class Supervisor:
         self._directory = Path(self._pxe.directory)
         last = last_status(self._pxe)
         self._status = Status(last.mode, last.network)
+        self._lookout = Lookout(self._pxe)
+        self._lost = LostCards(self._directory)
+        self._order_began = 0.0  # Unix seconds; 0 while no order waits
+        self._last_end = -math.inf  # of dnsmasq, on the monotonic clock
 
     async def run(self) -> None:
         """Run until cancelled. Raises OSError if the directory cannot be written."""
         write_status(self._pxe, self._status)
         with contextlib.ExitStack() as stack:
             stack.callback(os.close, lock(self._pxe))
+            stack.callback(self._lookout.forget)
             logs = {kind: AccessLog(log_file(self._pxe, kind)) for kind in ("dhcp", "tftp")}
+
+            def write(kind: str, line: str) -> None:
+                if not is_about_probe(line):
+                    logs[kind].write(line)
+
             async with asyncio.TaskGroup() as group:
                 for kind, log in logs.items():
                     stack.callback(log.close)
                     group.create_task(log.run(), name=f"{kind} log")
                 while True:
                     try:
-                        await self._run_once(lambda kind, line: logs[kind].write(line))
+                        await self._run_once(write)
                     except FaultError as error:
+                        self._lookout.forget()
                         self._publish(Status(self._status.mode, self._status.network, faults=(error.fault,)))
-                        await self._wait(error.retry)
+                        await self._wait(RETRY)
 
     async def _wait(self, seconds: float) -> None:
         """Wait until it is time to try again, or the inventory's `pxe` has changed."""
@@ -119,104 +143,179 @@ class Supervisor:
             await asyncio.sleep(INTERVAL)
 
     async def _run_once(self, log: Callable[[str, str], None]) -> None:
-        """Run dnsmasq until its configuration must change. Raises FaultError."""
+        """Run dnsmasq until it ends, or its configuration must change. Raises FaultError."""
         inventory, site = self._source.inventory, self._site()
         if inventory.pxe.http_only:
-            self._publish(Status(ready=True))
+            self._publish(Status(faults=(_RESTART,)) if self._is_outdated else Status(ready=True))
             await asyncio.sleep(INTERVAL)
             self._rotate_logs()
             return
-        program = find_dnsmasq(inventory) or "dnsmasq"
-        if fault := missing_programs(inventory) or port_fault(site, None):
+        program, missing = find_dnsmasq(inventory), missing_programs(inventory)
+        if fault := (missing if program is None else None) or port_fault(site, None):
             raise FaultError(fault)
-        await _sign_loaders(inventory.pxe)
-        status = await self._choose(inventory, site)
-        assert status.mode is not None
-        if fault := port_fault(site, status.mode):
+        run = _Run(*await self._choose(inventory), inventory.pxe, await self._tftp_fault())
+        if fault := port_fault(site, run.mode):
             raise FaultError(fault)
         try:
-            configuration = settings.configuration(site, status.mode, self._directory)
-            write_atomic(self._directory / settings.CONFIGURATION, configuration.encode(), durable=False)
-            hosts = self._write_hosts(status.mode, None)
-            child = await Dnsmasq.start(program, self._directory / settings.CONFIGURATION, log)
-            async with contextlib.AsyncExitStack() as stack:
-                stack.push_async_callback(child.stop)
-                if status.mode is Mode.PROXY:
-                    requests = Requests(self._source, Arrivals(self._offers.states))
-                    stack.callback((await requests.listen(site.interface)).close)
-                while child.exit_code is None:
-                    if child.started:
-                        self._publish(status)
-                        if hosts != (hosts := self._write_hosts(status.mode, hosts)):
-                            child.reload_hosts()
-                    await asyncio.sleep(INTERVAL)
-                    self._rotate_logs()
-                    if self._source.inventory.pxe.proxy != inventory.pxe.proxy or self._source.inventory.pxe.http_only:
-                        return
-                    if self._source.inventory.pxe.secure_boot != inventory.pxe.secure_boot:
-                        return
-                    if settings.configuration(self._site(), status.mode, self._directory) != configuration:
-                        return
-            if child.lacks_capability:
-                raise FaultError(NO_PRIVILEGE)
-            cause = f"dnsmasq ended with exit code {child.exit_code}: {child.last_line}"
+            run.configuration = self._configuration(run)
+            write_atomic(self._directory / settings.CONFIGURATION, os.fsencode(run.configuration), durable=False)
+            self._update(run, None)
+            child = await Dnsmasq.start(program or "dnsmasq", self._directory / settings.CONFIGURATION, log)
+            try:
+                await self._follow(run, child)
+                code = child.exit_code
+            finally:
+                await child.stop()
         except (OSError, RefusedError) as error:
-            cause = f"dnsmasq cannot run: {error}"
+            raise FaultError(self._dnsmasq_fault(f"dnsmasq cannot run: {error}.")) from None
+        if code is None:
+            self._lookout.forget()  # the network, the pool or the mode may be another one now
+        else:
+            self._ended(child, code, log)
+
+    async def _follow(self, run: _Run, child: Dnsmasq) -> None:
+        """Keep a running dnsmasq up to date. Return when it has ended, or needs another configuration."""
+        with contextlib.ExitStack() as stack:
+            if run.mode is Mode.PROXY:
+                requests = Requests(self._source, Arrivals(self._offers.states))
+                stack.callback((await requests.listen(self._pxe.interface)).close)
+            else:
+                observed.sightings_file(self._pxe).unlink(missing_ok=True)
+            next_try = time.monotonic() + RETRY
+            while child.exit_code is None:
+                if child.started:
+                    self._update(run, child)
+                await child.wait(INTERVAL)
+                self._rotate_logs()
+                pxe, found = self._source.inventory.pxe, self._lookout.found
+                if (
+                    (pxe.dhcp, pxe.proxy, pxe.secure_boot) != (run.pxe.dhcp, run.pxe.proxy, run.pxe.secure_boot)
+                    or (found is not None and str(found.card.address.network) != run.network)
+                    or self._configuration(run) != run.configuration
+                ):
+                    return
+                if run.no_tftp is not None and time.monotonic() >= next_try:
+                    next_try = time.monotonic() + RETRY
+                    if await self._tftp_fault() != run.no_tftp:
+                        return
+
+    def _ended(self, child: Dnsmasq, code: int, log: Callable[[str, str], None]) -> None:
+        """Report the end of dnsmasq. Raises FaultError if starting it again at once is of no use."""
+        if child.lacks_capability:
+            raise FaultError(NO_PRIVILEGE)
+        cause = f"dnsmasq ended with exit code {code}. Its last message: {child.last_line}"
+        log("dhcp", f"plasmatui serve: dnsmasq ended with exit code {code}")
+        before, self._last_end = self._last_end, time.monotonic()
+        if not child.started or self._last_end - before < RETRY:
+            raise FaultError(self._dnsmasq_fault(cause))
+        self._note(f"warning: {cause}")
+
+    def _dnsmasq_fault(self, cause: str) -> Fault:
         remedy = f"It is started again every {RETRY:g} s. Its messages are in {log_file(self._pxe, 'dhcp')}."
-        raise FaultError(Fault("boot-servers-dnsmasq", cause, remedy))
+        return Fault("boot-servers-dnsmasq", cause, remedy)
 
     def _site(self) -> Site:
         pxe, site = self._source.inventory.pxe, self._source.site
-        if not pxe.builtin or (pxe.interface, pxe.http_port, pxe.https, pxe.assets) != self._listening:
-            cause = "pxe.dhcp, interface, http_port, https or assets has changed since plasmatui serve started."
-            raise FaultError(Fault("boot-servers-restart", cause, "sudo systemctl restart plasmatui-serve"))
+        if not pxe.builtin or pxe.interface != self._pxe.interface:
+            raise FaultError(_RESTART)
         if site is None:
-            raise FaultError(_no_address(pxe.interface))
-        return site
+            raise FaultError(no_address(pxe.interface))
+        return replace(site, http_port=self._pxe.http_port, https=self._pxe.https)
 
     @property
-    def _listening(self) -> tuple[str, int, Https | None, str]:
-        return self._pxe.interface, self._pxe.http_port, self._pxe.https, self._pxe.assets
+    def _is_outdated(self) -> bool:
+        """Whether the inventory asks for what only a new start of the HTTP server gives."""
+        pxe = self._source.inventory.pxe
+        return (pxe.http_port, pxe.https, pxe.assets) != (self._pxe.http_port, self._pxe.https, self._pxe.assets)
 
-    async def _choose(self, inventory: Inventory, site: Site) -> Status:
-        """Probe the network, and return the status for the time that dnsmasq runs."""
-        if (card := read_card(site.interface)) is None:
-            raise FaultError(_no_address(site.interface))
-        network = str(card.address.network)
-        try:
-            found = await survey(card)
-        except OSError as error:
-            cause = f"No DHCP request can be sent on {card.name}: {error.strerror or error}."
-            remedy = f"See that the card is up: ip link show {card.name}."
-            raise FaultError(Fault("boot-servers-card", cause, remedy)) from None
-        if found.offers is None:
-            raise FaultError(NO_PRIVILEGE)
-        if not found.offers and not card.carrier:  # silence on a dead link says nothing about the network
-            raise FaultError(Fault("boot-servers-card", f"{card.name} has no link.", "Check its cable and switch."))
+    async def _tftp_fault(self) -> Fault | None:
+        """Prepare TFTP, and return why it cannot run."""
+        fault = missing_programs(self._source.inventory) or tftp_port_fault(self._site())
+        if fault is None:
+            try:
+                await _sign_loaders(self._source.inventory.pxe)
+            except FaultError as error:
+                return error.fault
+        return fault
+
+    def _configuration(self, run: _Run) -> str:
+        site = self._site() if run.no_tftp is None else replace(self._site(), tftp="")
+        return settings.configuration(site, run.mode, self._directory)
+
+    async def _choose(self, inventory: Inventory) -> tuple[Mode, str]:
+        """Return the mode and its network. Only the first choice in a network waits for a survey."""
+        if (card := read_card(self._pxe.interface)) is None:
+            raise FaultError(no_address(self._pxe.interface))
+        network, lookout = str(card.address.network), self._lookout
         kept = self._status.mode if self._status.network == network else None
-        mode, warnings = choose_mode(inventory.pxe.proxy, kept, found)
-        pool = settings.with_pool(site).subnets[0].pool if mode is Mode.DHCP else None
-        return Status(mode, network, tuple(map(str, pool or ())), tuple(map(str, found.routers)), True, warnings)
+        if kept is None and inventory.pxe.proxy is None:
+            await lookout.look(Mode.DHCP, inventory, self._site())
+            if isinstance(lookout.result, Fault):
+                raise FaultError(lookout.result)
+        return choose_mode(inventory.pxe.proxy, kept, lookout.found or Survey(card, ()))[0], network
 
-    def _write_hosts(self, mode: Mode, before: str | None) -> str:
+    # --- while dnsmasq runs -----------------------------------------------------------------------------------------
+
+    def _update(self, run: _Run, child: Dnsmasq | None) -> None:
+        """Bring the file of hosts up to date. With a `child`, let it read the file, and publish the status."""
+        inventory, lookout, strangers = self._source.inventory, self._lookout, self._order_waits()
+        leases = read_leases(self._directory) if run.mode is Mode.DHCP else ()
+        is_current = lookout.has_looked(self._order_began - FRESH)
+        basis = inventory, lookout.ended, is_current, strangers, leases
+        if basis != run.basis:
+            if run.mode is Mode.PROXY and lookout.found is not None and lookout.ended != self._status.surveyed:
+                observed.locate(inventory, lookout.found.answered)
+            self._lost.update(self._site())
+            site = self._lost.restored(self._site(), learning=strangers)
+            status = self._status_now(run, site, leases)
+            vetted = lookout.found if is_current and status.closed is None else None
+            hosts = settings.hosts(inventory, site, run.mode, strangers=strangers, vetted=vetted, leases=leases)
+            if child is None:
+                self._write_hosts(run, hosts, None)
+                return
+            with contextlib.suppress(OSError):  # a full disk must not stop DHCP
+                self._write_hosts(run, hosts, child)
+                run.basis = basis
+                for lease in settings.outdated(leases, site):
+                    end_lease(lease, site.interface, site.server)
+            self._publish(status)
+        lookout.poll(run.mode, inventory, self._site(), self._order_began, published=self._status.surveyed)
+
+    def _write_hosts(self, run: _Run, hosts: str, child: Dnsmasq | None) -> None:
+        if hosts != run.hosts:
+            write_atomic(self._directory / settings.HOSTS, hosts.encode(), durable=False)
+            run.hosts = hosts
+            if child is not None:
+                child.reload_hosts()
+
+    def _order_waits(self) -> bool:
         try:
             strangers = any(offer.learns for offer in self._offers.waiting().values())
         except StateFileError:
             strangers = False
-        hosts = settings.hosts(self._source.inventory, self._site(), mode, strangers=strangers)
-        if hosts != before:
-            write_atomic(self._directory / settings.HOSTS, hosts.encode(), durable=False)
-        return hosts
+        self._order_began = (self._order_began or time.time()) if strangers else 0.0
+        return strangers
+
+    def _status_now(self, run: _Run, site: Site, leases: Sequence[Lease]) -> Status:
+        errors = tuple(filter(None, (run.no_tftp, _RESTART if self._is_outdated else None)))
+        status = assess(run.mode, self._lookout.result, self._source.inventory, site, leases)
+        return msgspec.structs.replace(
+            status,
+            network=run.network,
+            ready=status.ready and not errors,
+            faults=(*errors, *status.faults, *self._lost.faults),
+            surveyed=self._lookout.ended,
+        )
 
     def _publish(self, status: Status) -> None:
-        if status == self._status:
+        before, self._status = self._status, status
+        if status == before:
             return
-        self._status = status
         with contextlib.suppress(OSError):  # a full disk must not stop boots
             write_status(self._pxe, status)
-        for fault in status.faults:
+        for fault in (fault for fault in status.faults if fault not in before.faults):
             self._note(f"{'warning' if fault.warning else 'error'}: {fault}")
-        if status.ready:
+        if status.ready and not (before.ready and before.summary == status.summary):
             self._note(f"{self._pxe.interface}: {status.summary}")
 
     def _rotate_logs(self) -> None:
@@ -236,8 +335,3 @@ async def _sign_loaders(pxe: Pxe) -> None:
         except (StoreError, OSError) as error:
             remedy = error.hint if isinstance(error, StoreError) else f"see that {pxe.signed_loaders} can be written"
             raise FaultError(Fault("boot-servers-signing", f"iPXE cannot be signed: {error}.", remedy)) from None
-
-
-def _no_address(interface: str) -> Fault:
-    remedy = f"Give it one, such as with sudo ip address add 10.0.100.10/24 dev {interface}, or correct pxe.interface."
-    return Fault("boot-servers-card", f"{interface} has no IPv4 address.", remedy)

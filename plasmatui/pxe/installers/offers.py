@@ -10,8 +10,9 @@ installer reports, the operation ends, or their time is over.
 from __future__ import annotations
 
 import hmac
+import os
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from enum import StrEnum
 from pathlib import Path
@@ -107,8 +108,17 @@ class Offers:
 
     def waiting(self) -> dict[str, Offer]:
         """Return the offers that wait for their node's next network boot, by node."""
-        found = {path.stem: self.get(path.stem) for path in self.states.with_suffix(".offers").glob("*.json")}
-        return {node: offer for node, offer in found.items() if offer is not None and offer.waits}
+        return dict(self.each_waiting())
+
+    def each_waiting(self) -> Iterator[tuple[str, Offer]]:
+        """The same as `waiting`, but each file is read only when it is needed."""
+        try:
+            names = os.listdir(self.states.with_suffix(".offers"))
+        except OSError:
+            return
+        for node in (name.removesuffix(".json") for name in names if name.endswith(".json")):
+            if (offer := self.get(node)) is not None and offer.waits:
+                yield node, offer
 
     def change(self, node: str, change: Callable[[Offer | None], Offer | None]) -> Offer | None:
         """Replace a node's offer with what `change` makes of it; None removes it. Return the offer from before."""

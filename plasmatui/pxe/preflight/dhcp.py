@@ -27,7 +27,7 @@ _HEADER: Final = struct.Struct("!BBBBIHH4s4s4s4s16s64s128s")
 _COOKIE: Final = b"\x63\x82\x53\x63"
 _TYPE, _SERVER, _VENDOR, _BOOT_FILE, _END = 53, 54, 60, 67, 255
 _REQUESTED = 50
-_DISCOVER, _OFFER, _REQUEST = 1, 2, 3
+_DISCOVER, _OFFER, _REQUEST, _RELEASE = 1, 2, 3, 7
 _CLIENT: Final = b"PXEClient:Arch:00007:UNDI:003016"
 
 
@@ -55,6 +55,13 @@ def discover(mac: bytes, transaction: int) -> bytes:
         _option(97, b"\0" + secrets.token_bytes(16)),
     )
     return header + _COOKIE + b"".join(options) + bytes([_END])
+
+
+def release(mac: str, address: IPv4Address, server: IPv4Address) -> bytes:
+    """Return the RELEASE with which a card gives its address back."""
+    card = bytes.fromhex(mac.replace(":", ""))
+    header = _HEADER.pack(1, 1, 6, 0, 0, 0, 0, address.packed, bytes(4), bytes(4), bytes(4), card, b"", b"")
+    return header + _COOKIE + _option(_TYPE, bytes([_RELEASE])) + _option(_SERVER, server.packed) + bytes([_END])
 
 
 def _option(code: int, value: bytes) -> bytes:
@@ -93,6 +100,12 @@ def read_request(data: bytes) -> tuple[str, IPv4Address] | None:
     return hardware[:6].hex(":"), IPv4Address(wanted)
 
 
+def is_from_boot_loader(data: bytes) -> bool:
+    """Whether a client's message comes from firmware or iPXE, which name their architecture (RFC 4578, section 2.1)."""
+    options = _options(data[_HEADER.size + 4 :])
+    return 93 in options or options.get(_VENDOR, b"").startswith((b"PXEClient", b"HTTPClient"))
+
+
 def _options(data: bytes) -> dict[int, bytes]:
     found: dict[int, bytes] = {}
     place = 0
@@ -106,7 +119,7 @@ def _options(data: bytes) -> dict[int, bytes]:
     return found
 
 
-async def probe(interface: str, *, listen: float = LISTEN) -> tuple[Offer, ...]:
+async def probe(interface: str, *, listen: float = LISTEN, transaction: int = 0) -> tuple[Offer, ...]:
     """Return every server that answers on an interface within `listen` seconds, each once.
 
     Raises:
@@ -114,7 +127,7 @@ async def probe(interface: str, *, listen: float = LISTEN) -> tuple[Offer, ...]:
         OSError: there is no such interface, or it is down.
     """
     mac = bytes([0x02, *secrets.token_bytes(5)])  # locally administered, so it is no real card's address
-    transaction = secrets.randbits(32)
+    transaction = transaction or secrets.randbits(32)
     packet = discover(mac, transaction)
     loop = asyncio.get_running_loop()
     found: dict[IPv4Address, Offer] = {}

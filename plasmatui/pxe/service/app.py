@@ -21,8 +21,9 @@ from starlette.responses import PlainTextResponse, Response
 from starlette.routing import Route
 from starlette.types import ASGIApp, Receive, Scope, Send
 
-from plasmatui import units
+from plasmatui import __version__, units
 from plasmatui.base.macs import parse_go_mac
+from plasmatui.model.boot import WAITING_SCRIPT
 from plasmatui.pxe.images.store import StoreError
 from plasmatui.pxe.installers.answers import ROUTE
 from plasmatui.pxe.installers.arrivals import Arrivals
@@ -93,6 +94,7 @@ class BootApp:
         }
         if source.kind == "inventory":
             plain[f"/boot/{SCRIPT}"] = self.bootstrap  # the name that rendered DHCP configurations contain
+            plain[f"/{WAITING_SCRIPT}"] = self.ipxe
         if isinstance(source, InventorySource) and source.inventory.pxe.builtin:
             plain["/boot/ipxe/{loader:path}"] = self.loader
         if isinstance(source, InventorySource) and self.states is not None:
@@ -285,6 +287,7 @@ class BootApp:
             "rules": self.source.rules,
             "problems": problems[:100],
             "uptime_seconds": round(time.time() - self.began, 1),
+            "version": __version__,
         }
         return Response(json.dumps(answer) + "\n", media_type=JSON)
 

@@ -12,6 +12,7 @@ import msgspec
 from starlette.requests import ClientDisconnect, Request
 from starlette.responses import PlainTextResponse, Response
 
+from plasmatui.model.boot import WAITING_SCRIPT
 from plasmatui.model.node import Node
 from plasmatui.pxe.installers.answers import REPORT, REPORT_FAILURE
 from plasmatui.pxe.installers.arrivals import HOLD
@@ -56,7 +57,7 @@ class Installations:
         await self._change(node, lambda offer: msgspec.structs.replace(offer, asked=asked))
         while (offer := self.offers.get(node.name)) is not None and is_mine(offer) and offer.phase is Phase.ANNOUNCED:
             if time.time() - asked >= HOLD:
-                again = f"echo {node.name} waits for its operation\nchain --replace /ipxe?mac={query.mac}"
+                again = f"echo {node.name} waits for its operation\nchain --replace /{WAITING_SCRIPT}?mac={query.mac}"
                 return PlainTextResponse(f"#!ipxe\n{again}\n", headers=_PRIVATE)
             await asyncio.sleep(INTERVAL)
 

@@ -86,10 +86,16 @@ class InventorySource:
     async def refresh(self) -> bool:
         if self._notices.changed():
             self._due = True
-        return await self.look() if self._due or self._lock.locked() else False
+        return await self._look() if self._due or self._lock.locked() else False
 
     async def look(self) -> bool:
+        self._due = True
+        return await self._look()
+
+    async def _look(self) -> bool:
         async with self._lock:
+            if not self._due:  # another request has read the file while this one waited
+                return False
             self._due = False
             state = await asyncio.to_thread(self._reread)
             changed = state != self._state

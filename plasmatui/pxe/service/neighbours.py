@@ -21,6 +21,12 @@ def card_of(address: str) -> str | None:
     return None
 
 
+def cards_on(interface: str) -> dict[str, str]:
+    """Return the MACs of the machines that have answered on a card, by their addresses. Raises OSError."""
+    rows = (line.split() for line in _ARP.read_text().splitlines()[1:])
+    return {row[0]: row[3] for row in rows if row[-1] == interface and int(row[2], 16) & _COMPLETE}
+
+
 def servers_here() -> dict[str, str]:
     """Return the state of the DHCP and the TFTP server: "running" if the port is in use, "not here", or "unknown".
 

@@ -5,12 +5,14 @@ from __future__ import annotations
 
 import asyncio
 import time
+from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Final
 
 from starlette.requests import Request
 from starlette.responses import PlainTextResponse, Response
 
+from plasmatui.model.boot import WAITING_SCRIPT
 from plasmatui.pxe.installers.arrivals import HOLD, Arrival, Arrivals
 from plasmatui.pxe.installers.offers import Offers
 from plasmatui.pxe.service.answers import BOOTSTRAP
@@ -22,7 +24,7 @@ from plasmatui.text import clean_line
 
 INTERVAL: Final = 0.25
 
-_ASK_AGAIN: Final = BOOTSTRAP.replace("chain ipxe?", "echo Waiting for plasmatui\nchain --replace /ipxe?")
+_ASK_AGAIN: Final = BOOTSTRAP.replace("chain ipxe?", f"echo Waiting for plasmatui\nchain --replace /{WAITING_SCRIPT}?")
 
 
 @dataclass(frozen=True)
@@ -45,20 +47,21 @@ class Newcomers:
             if address != node.provisioning_ip and (offer := self.offers.get(node.name)) is not None and offer.waits:
                 self.arrivals.add(Arrival(mac, time.time(), address))
             return None
-        if not self._undecided(mac):
+        if not any(self._undecided(mac)):
             return None
         began = time.time()
         uuid, serial = (clean_line(query.values.get(name, ""), 64) for name in ("uuid", "serial"))
         self.arrivals.add(Arrival(mac, began, address, uuid, serial))
-        while self.source.node(query) is None and (undecided := self._undecided(mac)):
+        while self.source.node(query) is None and any(self._undecided(mac)):
             if time.time() - began >= HOLD:
-                asks = any((node := self.source.named(name)) is not None and not node.macs for name in undecided)
+                asks = any(node is not None and not node.macs for node in map(self.source.named, self._undecided(mac)))
                 return PlainTextResponse(_ASK_AGAIN) if asks else None  # only then may a person be deciding
             await asyncio.sleep(INTERVAL)
             await self.source.refresh()
-        await self.source.look()  # the order may have written the MAC just before it ended
+        if self.source.node(query) is None:
+            await self.source.look()  # the order may have written the MAC just before it ended
         return None
 
-    def _undecided(self, mac: str) -> list[str]:
+    def _undecided(self, mac: str) -> Iterator[str]:
         """Return the nodes whose orders may still claim a card."""
-        return [name for name, offer in self.offers.waiting().items() if offer.learns and mac not in offer.dismissed]
+        return (name for name, offer in self.offers.each_waiting() if offer.learns and mac not in offer.dismissed)

@@ -3,7 +3,7 @@ TFTP, and loaders that do not start."""
 
 from __future__ import annotations
 
-from plasmatui.model.boot import SignalKind
+from plasmatui.model.boot import WAITING_SCRIPT, SignalKind
 from plasmatui.model.words import Stage
 from plasmatui.watch.names import Role, name_of
 from plasmatui.watch.rules import remedies
@@ -81,7 +81,9 @@ def _ipxe_loop(case: Case) -> Hit | None:
         scripts = [
             m
             for m in facts.find(K.HTTP_REQUEST, K.IPXE_FETCHED)
-            if reading.role(m.first.file) is Role.SCRIPT and (m.first.status or 200) < 300
+            if reading.role(m.first.file) is Role.SCRIPT
+            and (m.first.status or 200) < 300
+            and name_of(m.first.file) != WAITING_SCRIPT
         ]
         if reading.position() > ORDER[Stage.IPXE_SCRIPT] or not scripts or max(m.count for m in scripts) < 4:
             return None

@@ -6,6 +6,7 @@ bmcs      10.0.10.0/24    the jump host's eth1 (.2), the BMC (.51), and a mirror
 
 from __future__ import annotations
 
+import contextlib
 import os
 import select
 import shlex
@@ -105,6 +106,14 @@ def start_router() -> subprocess.Popen[bytes]:
     return start("router", *dnsmasq.split())
 
 
+def check_dnsmasq() -> None:
+    """End the lab if the jump host's dnsmasq has ended. `serve` starts it again, so only its log shows that."""
+    for log in ROOT.glob("home/*/.local/state/plasmatui/serve/*/dhcp.log"):
+        with contextlib.suppress(OSError):
+            if b"dnsmasq ended" in log.read_bytes():
+                sys.exit(f"the dnsmasq of the jump host has ended:\n{log.read_text()[-2000:]}")
+
+
 def main(directory: Path) -> None:
     if [name for _, name in socket.if_nameindex() if name.startswith(("eth", "en", "br"))] or os.getppid() != 1:
         sys.exit("not in namespaces of its own: start a lab with `python -m tests.lab.jump up`")
@@ -135,6 +144,7 @@ def main(directory: Path) -> None:
     try:
         while not (rack.tied and select.select([sys.stdin], [], [], 0)[0]):
             machine.step()
+            check_dnsmasq()
             if jump_host.poll() == 133:  # it reboots: systemd-nspawn(1), with --keep-unit
                 jump_host = boot_jump_host(rack)
             for daemon in (*daemons, jump_host):

@@ -118,4 +118,4 @@ async def test_an_announced_node_waits_and_only_its_newest_request_gets_the_scri
         assert await newest == "INSTALL"
         service.offer(Phase.ANNOUNCED)
         monkeypatch.setattr(installations, "HOLD", 0)
-        assert (await body(client, SCRIPT)).endswith(f"chain --replace {SCRIPT}\n")
+        assert (await body(client, SCRIPT)).endswith(f"chain --replace /waiting.ipxe?mac={MAC}\n")

@@ -1,0 +1,153 @@
+"""What the learners of all booting nodes share, so that the cost for each node does not grow with their number: one
+reading of the cards that ask, one judgement of whose they are, and one edit for all cards that are known by then."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import math
+import time
+from collections import defaultdict
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Final
+
+from plasmatui.inventory.inventory import Inventory
+from plasmatui.inventory.text.splice import EditError, Value
+from plasmatui.model.facts import Identity
+from plasmatui.model.identity import marks_of
+from plasmatui.operations.power import netboot
+from plasmatui.pxe.installers.arrivals import Arrival
+
+if TYPE_CHECKING:
+    from plasmatui.inventory.text.edit import Editor
+    from plasmatui.operations.runner.site import Site
+
+MAX_AGE: Final = 0.5
+"""Seconds for which one reading of the arrivals serves all nodes."""
+ACTIVE: Final = 5.0
+"""Seconds after its last poll for which a node is taken to look for its card."""
+PAUSE_PER_NODE: Final = 0.05
+MAX_PAUSE: Final = 8.0
+"""Seconds between two edits. Each takes time in proportion to the inventory, and so does the pause after it."""
+
+
+@dataclass(frozen=True)
+class Evidence:
+    """The nodes whose BMC or console says that a card is theirs, and that in words."""
+
+    owners: frozenset[str]
+    text: str
+
+
+@dataclass(frozen=True)
+class Reading:
+    """The arrivals at one time.
+
+    Attributes:
+        by_mac: all of them.
+        open: those that wait and belong to no node yet, with the evidence.
+    """
+
+    by_mac: Mapping[str, Arrival] = field(default_factory=dict)
+    open: Mapping[Arrival, Evidence] = field(default_factory=dict)
+
+
+@dataclass
+class _Card:
+    mac: str
+    address: str
+    written: bool = False
+
+
+class Cards:
+    """See the module. An engine has one."""
+
+    def __init__(self) -> None:
+        self._reading = Reading()
+        self._read_at = self._edited_at = -math.inf
+        self._read_with: Inventory | None = None
+        self._polled: dict[str, float] = {}
+        self._unwritten: dict[str, _Card] = {}
+        self._writing: set[str] = set()
+        self._lock = asyncio.Lock()
+
+    def read(self, site: Site, node: str, is_open: Callable[[Arrival, Inventory], bool]) -> Reading:
+        """Return the arrivals for a node that looks for its card."""
+        now, inventory = time.monotonic(), (site.latest or site.inventory)()
+        self._polled[node] = now
+        if now - self._read_at >= MAX_AGE or inventory is not self._read_with:
+            arrivals = netboot.arrivals_of(inventory)
+            waiting = [each for each in arrivals if is_open(each, inventory)]
+            self._reading = Reading(
+                {each.mac: each for each in arrivals}, evidence_for(waiting, site) if waiting else {}
+            )
+            self._read_at, self._read_with = now, inventory
+        return self._reading
+
+    def looks(self, node: str) -> bool:
+        """Whether an order boots a node now, and so deals with its card."""
+        return node in self._writing or time.monotonic() - self._polled.get(node, -math.inf) < ACTIVE
+
+    async def write(self, site: Site, node: str, mac: str, address: str) -> bool:
+        """Write a card into the inventory, in one edit with those that other nodes bring meanwhile.
+
+        Return False if the edit failed. Any of its nodes may be the cause.
+        """
+        card = self._unwritten[node] = _Card(mac, address)
+        self._writing.add(node)
+        try:
+            async with self._lock:
+                if self._unwritten.get(node) is card:
+                    await self._write_all(site)
+        finally:
+            self._unwritten.pop(node, None)
+            self._writing.discard(node)
+            self._polled[node] = time.monotonic()
+        return card.written
+
+    async def _write_all(self, site: Site) -> None:
+        pause = min(MAX_PAUSE, PAUSE_PER_NODE * len(site.inventory().nodes))
+        await asyncio.sleep(max(0.0, self._edited_at + pause - time.monotonic()))
+        cards, self._unwritten = self._unwritten, {}
+        inventory = site.inventory()
+        with contextlib.suppress(EditError):
+            await site.amend(lambda editor: _edit(editor, inventory, cards))
+            for card in cards.values():
+                card.written = True
+        self._edited_at = time.monotonic()
+
+
+def _edit(editor: Editor, inventory: Inventory, cards: Mapping[str, _Card]) -> None:
+    """Fill all blank nodes in one step, because the editor loads the whole inventory after each."""
+    blank: dict[str, dict[str, Value]] = {}
+    for name, card in cards.items():
+        node = inventory.nodes[name]
+        if len(cards) > 1 and name in editor.nodes and not node.macs and not (card.address and node.provisioning_ip):
+            blank[name] = {key: value for key, value in (("mac", card.mac), ("provisioning_ip", card.address)) if value}
+        else:
+            editor.boots_with(name, card.mac, card.address)
+    if blank:
+        editor.fill_nodes(blank)
+
+
+def evidence_for(arrivals: list[Arrival], site: Site) -> dict[Arrival, Evidence]:
+    """Return what BMCs and consoles say about these cards."""
+    by_uuid: dict[str, list[str]] = defaultdict(list)
+    by_console: dict[str, list[str]] = defaultdict(list)
+    for name in site.inventory().nodes:
+        by_uuid[site.identities.marks(name)[0]].append(name)
+        shown = site.state(name).facts.identity("console")
+        for mac in shown.macs if shown is not None else ():
+            by_console[mac].append(name)
+    found = {}
+    for arrival in arrivals:
+        uuid = marks_of(Identity("dhcp", 0.0, arrival.uuid)).get("uuid", "")
+        boards = by_uuid[uuid] if uuid and len(by_uuid[uuid]) == 1 else []  # a UUID of several boards proves nothing
+        consoles = by_console[arrival.mac]
+        facts = [
+            *(f"the BMC of {name} has its UUID" for name in boards),
+            *(f"the console of {name} has shown it" for name in consoles),
+        ]
+        found[arrival] = Evidence(frozenset((*boards, *consoles)), ", ".join(facts) or "no BMC or console confirms it")
+    return found

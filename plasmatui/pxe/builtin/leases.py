@@ -1,0 +1,47 @@
+"""The leases of the built-in dnsmasq: read its file, and end a lease without a restart."""
+
+from __future__ import annotations
+
+import contextlib
+import socket
+import time
+from dataclasses import dataclass
+from ipaddress import IPv4Address
+from pathlib import Path
+from typing import Final
+
+from plasmatui.base.macs import parse_mac
+from plasmatui.pxe.preflight.dhcp import release
+
+LEASES: Final = "dnsmasq.leases"
+
+
+@dataclass(frozen=True)
+class Lease:
+    """An address that a card has got. `infinite`: it was reserved for the card at that time."""
+
+    mac: str
+    address: IPv4Address
+    infinite: bool = False
+
+
+def read_leases(directory: Path) -> tuple[Lease, ...]:
+    """Return the leases that have not ended. dnsmasq rewrites the file in place, so a line may be incomplete."""
+    try:
+        lines = (directory / LEASES).read_text("ascii", "replace").splitlines()
+    except OSError:
+        return ()
+    leases, now = [], time.time()
+    for line in lines:
+        with contextlib.suppress(ValueError):
+            end, card, address, _name, *_ = line.split()
+            if (mac := parse_mac(card)) and not 0 < int(end) <= now:
+                leases.append(Lease(mac, IPv4Address(address), infinite=int(end) == 0))
+    return tuple(leases)
+
+
+def end_lease(lease: Lease, interface: str, server: IPv4Address) -> None:
+    """Send dnsmasq a RELEASE in the name of the card, as its own tool dhcp_release(1) does. Raises OSError."""
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, interface.encode())
+        sock.sendto(release(lease.mac, lease.address, server), (str(server), 67))

@@ -1,0 +1,121 @@
+"""The addresses that a router has given to nodes. `serve` writes what it observes to a file, and the engine uses that
+in place of the inventory's `provisioning_ip`, because the router may give a node another address at any time."""
+
+from __future__ import annotations
+
+import contextlib
+import time
+from collections.abc import Mapping
+from dataclasses import replace
+from ipaddress import IPv4Address
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from plasmatui.base.files import write_atomic
+from plasmatui.inventory.inventory import Inventory, Pxe
+from plasmatui.inventory.machines import BootWay
+from plasmatui.model.node import Node
+
+_RECENT: Final = 60.0
+"""Seconds for which a sighting is newer than what the kernel's neighbour table may say."""
+
+
+class Sighting(msgspec.Struct, frozen=True):
+    """Where a card was seen last.
+
+    Attributes:
+        address: empty if another node has got it since.
+        written: the node's `provisioning_ip` at that time. A later edit of that key ends the sighting.
+        since: when it was first seen there, in Unix seconds.
+    """
+
+    address: str
+    written: str
+    since: float = 0.0
+
+
+def sightings_file(pxe: Pxe) -> Path:
+    return Path(pxe.directory) / "addresses.json"
+
+
+def read_sightings(pxe: Pxe) -> dict[str, Sighting]:
+    """Return the sightings by MAC. A file that cannot be read counts as empty."""
+    try:
+        return msgspec.json.decode(sightings_file(pxe).read_bytes(), type=dict[str, Sighting])
+    except (OSError, msgspec.DecodeError, UnicodeError):
+        return {}
+
+
+def record(inventory: Inventory, seen: Mapping[str, IPv4Address]) -> None:
+    """Store the addresses of cards. Those of unknown cards, and those that no node can have, are left out."""
+    nodes = {mac: node for node in inventory.nodes.values() for mac in node.macs}
+    before = read_sightings(inventory.pxe)
+    new = {
+        mac: Sighting(str(address), nodes[mac].provisioning_ip, time.time())
+        for mac, address in seen.items()
+        if mac in nodes and _may_have(inventory, nodes[mac], address)
+    }
+    if all(
+        (old := before.get(mac)) and (old.address, old.written) == (each.address, each.written)
+        for mac, each in new.items()
+    ):
+        return
+    taken = {sighting.address for sighting in new.values()}
+    kept = {
+        mac: Sighting("", old.written) if old.address in taken else old for mac, old in before.items() if mac in nodes
+    }
+    with contextlib.suppress(OSError):  # a full disk must not stop the servers
+        write_atomic(sightings_file(inventory.pxe), msgspec.json.encode(kept | new), durable=False)
+
+
+def locate(inventory: Inventory, answered: Mapping[IPv4Address, str]) -> None:
+    """Store where cards have answered a sweep. A card with several addresses counts only if one is the expected one."""
+    sightings = read_sightings(inventory.pxe)
+    recent = {mac for mac, sighting in sightings.items() if time.time() - sighting.since < _RECENT}
+    seen = {}
+    for node in with_sightings(inventory, sightings).nodes.values():
+        for mac in set(node.macs) - recent:
+            found = [each for each, card in answered.items() if card == mac and _may_have(inventory, node, each)]
+            likely = [address for address in found if str(address) == node.provisioning_ip] or found
+            if len(likely) == 1:
+                seen[mac] = likely[0]
+    record(inventory, seen)
+
+
+def _may_have(inventory: Inventory, node: Node, address: IPv4Address) -> bool:
+    network = inventory.networks.get("provisioning")
+    return (
+        network is not None
+        and network.cidr.network_address < address < network.cidr.broadcast_address
+        and address not in (inventory.pxe.server, network.gateway)
+        and str(address) != node.production_ip
+    )
+
+
+def with_sightings(inventory: Inventory, sightings: Mapping[str, Sighting]) -> Inventory:
+    """Return the inventory with the observed addresses. A node whose address another node has got has none."""
+    seen: dict[str, str] = {}
+    for name, node in inventory.nodes.items():
+        valid = (each for mac in node.macs if (each := sightings.get(mac)) and each.written == node.provisioning_ip)
+        if (sighting := next(valid, None)) is not None and inventory.boot_way(name) is BootWay.PXE:
+            seen[name] = sighting.address
+    taken = set(seen.values())
+    lost = {name: "" for name, node in inventory.nodes.items() if node.provisioning_ip in taken}
+    changed = {name: new for name, new in (lost | seen).items() if new != inventory.nodes[name].provisioning_ip}
+    return _with_addresses(inventory, changed, {name: inventory.nodes[name].provisioning_ip for name in changed})
+
+
+def without_sightings(inventory: Inventory) -> Inventory:
+    """Return the inventory with the addresses of its file."""
+    return _with_addresses(inventory, inventory.moved, {})
+
+
+def _with_addresses(inventory: Inventory, addresses: Mapping[str, str], moved: dict[str, str]) -> Inventory:
+    if not addresses:
+        return inventory
+    nodes = {
+        name: msgspec.structs.replace(inventory.nodes[name], provisioning_ip=new) for name, new in addresses.items()
+    }
+    return replace(inventory, nodes=inventory.nodes | nodes, moved=moved)
