@@ -67,6 +67,7 @@ class Phase(StrEnum):
     POWER = "power"
     BOOT = "boot"
     WIPE = "wipe"
+    ERASE = "erase"
     INSTALL = "install"
     SWITCH = "switch"
     REBOOT = "reboot"

@@ -52,6 +52,7 @@ class Kind:
         leaves: returns how the order leaves a node.
         canary: the first node of each profile that it changes goes alone; see `rollout.Turns`.
         by_hand: returns whether a person switches a node on, so that it needs no BMC.
+        varies: returns the attributes that differ for an order with these options.
     """
 
     act: Callable[[Any, Any], Awaitable[None]]
@@ -75,6 +76,7 @@ class Kind:
     leaves: Callable[[Any], Leaves] = lambda _: Leaves.IN_SERVICE
     by_hand: Callable[[str, Site], bool] | None = None
     canary: bool = False
+    varies: Callable[[Any], dict[str, Any]] | None = None
 
 
 KINDS: dict[type, Kind] = {}

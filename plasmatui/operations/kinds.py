@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 import functools
 import importlib
 import pkgutil
@@ -37,7 +38,8 @@ def kind_for(order: type[Order]) -> Kind:
 
 def kind_of(order: Order) -> Kind:
     """Return how an order is planned and run."""
-    return kind_for(type(order))
+    kind = kind_for(type(order))
+    return kind if kind.varies is None else dataclasses.replace(kind, **kind.varies(order))
 
 
 def level_of(order: Order) -> int:

@@ -19,6 +19,7 @@ DEFAULTS: Final = {
     **dict.fromkeys((Phase.COPY, Phase.DRAIN, Phase.BACKUP, Phase.RESTORE), 60.0),
     **dict.fromkeys((Phase.BUILD, Phase.INSTALL, Phase.GO_BACK), 120.0),
     **dict.fromkeys((Phase.BOOT, Phase.REBOOT), 240.0),
+    Phase.ERASE: 3600.0,
 }
 """Seconds of a phase that has never run at this site. They are assumptions, not measurements: a server spends three
 minutes in its firmware and one in its boot, 6 GB cross a link of 1 Gbit/s in a minute, a build finds its packages in a

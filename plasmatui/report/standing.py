@@ -29,6 +29,7 @@ _DOING = {
     Phase.DRAIN: "draining",
     Phase.LEAVE: "leaving",
     Phase.WIPE: "partitioning",
+    Phase.ERASE: "erasing",
     Phase.INSTALL: "installing",
     Phase.SWITCH: "switching",
     Phase.REBOOT: "rebooting",

@@ -171,6 +171,7 @@ def test_published_installer_has_all_that_we_rely_on_and_is_like_the_stand_in(ev
     assert it.shell.endswith("/bin/sh")
     needed = {"coreutils-full", "gnugrep", "gnused", "findutils", "openssh", "systemd", "util-linux", "iproute2"}
     needed |= {"efibootmgr", "gptfdisk", "curl", "nix", "nixos-install", "nixos-generate-config"}
+    needed |= {"bash-interactive", "diffutils", "nvme-cli", "hdparm", "mdadm", "lvm2"}  # for erase.sh
     assert not needed - set(it.programs)
 
 
@@ -221,6 +222,13 @@ def test_cards_of_the_usual_configurations(evaluate):
     found = msgspec.convert(evaluate(f"let b = builtins; in [ {hosts} ]"), list[Networks | None])
     cards = [each and [each.may_set_up(CARD, [name]) for name in ("eno1", "eno2")] for each in found]
     assert dict(zip(cases, cards, strict=True)) == cases
+
+
+def test_generated_system_forwards_its_journal(evaluate, tmp_path):
+    rendered(tmp_path, inventory("policy: {syslog: logs.example.com}\n"))
+    found = evaluate("""with rendered.single.config; { drv = rendered.single.config.system.build.toplevel.drvPath;
+        inherit (services.journald) forwardToSyslog; inherit (services.rsyslogd) extraConfig; }""")
+    assert (found["forwardToSyslog"], 'target="logs.example.com"' in found["extraConfig"]) == (True, True)
 
 
 def test_package(evaluate):

@@ -68,6 +68,16 @@ findings:
     example:
       - 'node07: nvme0n1 is SAMSUNG MZQL21T9HCJR-00A07 (S622C9D086), which is not what was confirmed: INTEL SSDPE2KX010T8 (S62A9DF4B2)'
 
+  - id: erase-failed
+    severity: error
+    cause: A disk was not erased, so it may still have its data. The node stays in the inventory.
+    remedy: >-
+      `plasmatui audit NODE` has the result of each disk. Take out and destroy a disk that cannot be written, remove it
+      from `disks` or `data_disks`, and run `plasmatui decommission NODE --erase` again.
+    seen: A disk is missing or in use, all ways to erase it have failed, or a sample still had its data afterwards.
+    example:
+      - 'node07: 1 of 2 disks could not be erased, so it stays in the inventory'
+
   - id: data-disk-differs
     severity: error
     cause: A disk to be kept has other contents than the layout says, so its data might be lost.

@@ -5,7 +5,7 @@ from typing import Annotated
 import msgspec
 
 from plasmatui.model.order import Act, BaseOrder, Option, order
-from plasmatui.model.orders.boot import Firmware
+from plasmatui.model.orders.boot import Firmware, NodeDisks
 from plasmatui.model.system import Flake
 from plasmatui.model.words import Role
 
@@ -51,9 +51,23 @@ class ReprovisionOrder(BaseOrder, frozen=True, tag="reprovision"):
 class DecommissionOrder(BaseOrder, frozen=True, tag="decommission"):
     """Remove nodes from the cluster for good.
 
-    They are drained, removed from the raft groups, switched off, and removed from the inventory. Their disks are not
-    wiped.
+    They are drained, removed from the raft groups, switched off, and removed from the inventory. Their disks keep
+    their data, unless --erase is given.
     """
+
+    # The dialog has no key for it: a letter of a phrase that is typed too early could choose it.
+    erase: Annotated[
+        bool,
+        Option(
+            "--erase",
+            "Boot the installer and erase the disks first. This cannot be undone.",
+        ),
+    ] = False
+    disks: tuple[NodeDisks, ...] = ()
+    """Disks that were shown and confirmed, filled in by the plan."""
+
+    def brief(self) -> str:
+        return "decommission and erase" if self.erase else "decommission"
 
 
 @order("Accept hardware", "a new board, or a renamed host", level=2, paced=False, steps=("accept",))

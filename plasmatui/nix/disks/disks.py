@@ -44,6 +44,7 @@ class Disk(msgspec.Struct, frozen=True):
         virtual: virtual media of the BMC, which disappear when its session ends.
         signature: file system or other signature on the whole disk (xfs, crypto_LUKS ...). table: partition table type.
         parts: label and signature of each partition.
+        transport: as lsblk names it ("sata", "usb", "fc"); "" for volumes of most RAID controllers.
     """
 
     name: str
@@ -60,6 +61,7 @@ class Disk(msgspec.Struct, frozen=True):
     signature: str = ""
     table: str = ""
     parts: tuple[tuple[str, str], ...] = ()
+    transport: str = ""
 
     @property
     def title(self) -> str:
@@ -81,6 +83,7 @@ class _Block(msgspec.Struct):
     fstype: str | None = None
     table: str | None = msgspec.field(name="pttype", default=None)
     partlabel: str | None = None
+    tran: str | None = None
     children: list[_Block] = []
 
 
@@ -144,6 +147,7 @@ def _disk(block: _Block, names: dict[str, tuple[str, ...]]) -> Disk:
         parts=tuple(
             (clean_line(part.partlabel or "", 80), clean_line(part.fstype or "", 80)) for part in block.children
         ),
+        transport=clean_line(block.tran or "", 20),
     )
 
 

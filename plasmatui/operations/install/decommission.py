@@ -1,17 +1,21 @@
-"""Removes a node permanently: drain, leave the raft groups, power off, remove from the inventory."""
+"""Removes a node permanently: drain, leave the raft groups, erase if asked, power off, remove from the inventory."""
 
 from __future__ import annotations
 
 import asyncio
 from ipaddress import ip_address
 
+from msgspec.structs import replace
+
 from plasmatui.bmc.controller import BmcError
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.text.edit import Editor
 from plasmatui.model.event import LifecycleChanged
-from plasmatui.model.operation import DecommissionOrder, DrainOrder, NodePlan, Order, Step
+from plasmatui.model.operation import DecommissionOrder, DrainOrder, NodeDisks, NodePlan, Order, Step
 from plasmatui.model.step import Effect
 from plasmatui.model.words import Lifecycle, Power
+from plasmatui.operations.install.erase import STEP as ERASE
+from plasmatui.operations.install.erase import erase, erase_steps, runs_idle_installer, with_erased_disks
 from plasmatui.operations.install.inventory_changes import amend, amend_step, previewed
 from plasmatui.operations.install.provision import with_note
 from plasmatui.operations.kind import Leaves, does
@@ -20,6 +24,7 @@ from plasmatui.operations.members.members import leave_groups, leave_steps
 from plasmatui.operations.members.membership import CHECK_LIMIT
 from plasmatui.operations.members.start_again import out_or_running
 from plasmatui.operations.power.shutdown import off_steps, switch_off
+from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.ports import Absence
 from plasmatui.operations.runner.site import Change, Site
 from plasmatui.operations.runner.work import NodeWork
@@ -35,15 +40,14 @@ FORGET_KEY = Step(
 
 
 def steps(order: DecommissionOrder, node: str, site: Site) -> tuple[Step, ...]:
-    """Return the steps: drain, leave the groups, power off, remove from the inventory. If an earlier run already
-    removed the node from the inventory, only that last step is left."""
+    """Return the steps: drain, leave the groups, erase, power off, remove from the inventory. If an earlier run
+    already removed the node from the inventory, only that last step is left."""
     last = amend_step("Remove it from the inventory")
     if node not in site.inventory().nodes:
         return (last,)
     return (
-        Step("see-state", "Check whether there is anything to drain", f"power of {node}", CHECK_LIMIT),
-        *drain.drain_steps(DrainOrder(), node, site),
-        *leave_steps(node, site),
+        *_leaving_steps(node, site),
+        *(erase_steps(node, site) if order.erase else ()),
         *off_steps(node, site, soft=True),
         FORGET_KEY,
         Step("see-leftovers", "List what remains of it elsewhere: DNS, monitoring, certificates", "-", CHECK_LIMIT),
@@ -51,10 +55,21 @@ def steps(order: DecommissionOrder, node: str, site: Site) -> tuple[Step, ...]:
     )
 
 
+def _leaving_steps(node: str, site: Site) -> tuple[Step, ...]:
+    return (
+        Step("see-state", "Check whether there is anything to drain", f"power of {node}", CHECK_LIMIT),
+        *drain.drain_steps(DrainOrder(), node, site),
+        *leave_steps(node, site),
+    )
+
+
 async def look(order: DecommissionOrder, plans: tuple[NodePlan, ...], site: Site) -> tuple[Order, tuple[NodePlan, ...]]:
     """Add to each plan where VMs would move, how the inventory would change, and what must be removed by hand
     elsewhere."""
     plans = await drain.with_vms(plans, site)
+    if order.erase:
+        plans = tuple(await asyncio.gather(*(with_erased_disks(plan, site) for plan in plans)))
+        order = replace(order, disks=tuple(NodeDisks(plan.node, plan.disks) for plan in plans if plan.disks))
     return order, tuple(await asyncio.gather(*(_look(plan, site) for plan in plans)))
 
 
@@ -99,26 +114,50 @@ def leftovers(inventory: Inventory, node: str) -> tuple[str, ...]:
     return tuple(found)
 
 
-@does(DecommissionOrder, steps, bmc=False, look=look, absence=Absence.RETIRES, leaves=lambda _: Leaves.OFF)
+@does(
+    DecommissionOrder,
+    steps,
+    bmc=False,
+    look=look,
+    absence=Absence.RETIRES,
+    leaves=lambda _: Leaves.OFF,
+    varies=lambda order: {"bmc": True, "powers": True, "downloads": True, "verb": "erase"} if order.erase else {},
+)
 async def decommission(work: NodeWork, order: DecommissionOrder) -> None:
     """Remove the node."""
     node, site = work.node, work.site
     await work.check_records()
     if node in site.inventory().nodes:
-        if await work.look("see-state", lambda: _is_off(work)):
-            _skip_drain(work)
-            await leave_groups(work)
-        else:
-            async with out_or_running(work):
-                await drain.take_out(work)
-                await leave_groups(work)
+        confirmed = next((each.disks for each in order.disks if each.node == node), ())
+        if order.erase and not confirmed:
+            raise NodeFailedError("refused", f"{node}: its disks were not confirmed; give the order again for a plan")
+        await _leave_cluster(work)
+        if order.erase:
+            work.tell(LifecycleChanged(Lifecycle.RETIRED))  # also if the erase fails, it is no longer in service
+            await erase(work, confirmed)
         await switch_off(work, soft=True)
         await work.act(FORGET_KEY.id, lambda: site.hosts().keys.remove(node))
         await work.remember("see-leftovers", lambda: _leftovers(work), str)
         work.tell(LifecycleChanged(Lifecycle.RETIRED))
     await amend(work, _removal(node))
     seen = work.history.last("see-leftovers")
-    work.update(after="retired", message=seen.message if seen is not None else "")
+    work.update(
+        after="erased and retired" if order.erase else "retired", message=seen.message if seen is not None else ""
+    )
+
+
+async def _leave_cluster(work: NodeWork) -> None:
+    if work.history.was_begun("power-up") or work.history.was_begun(ERASE):  # its system no longer runs
+        for step in _leaving_steps(work.node, work.site):
+            if step.effect is not Effect.STARTS_SERVICE:
+                work.done_before(step.id)
+    elif idle := await work.look("see-state", lambda: _why_idle(work)):
+        _skip_drain(work, idle)
+        await leave_groups(work)
+    else:
+        async with out_or_running(work):
+            await drain.take_out(work)
+            await leave_groups(work)
 
 
 async def _leftovers(work: NodeWork) -> str:
@@ -128,19 +167,20 @@ async def _leftovers(work: NodeWork) -> str:
     return "; ".join(found)
 
 
-async def _is_off(work: NodeWork) -> bool:
-    """Whether the machine is off. Its services and VMs are then gone and need no drain."""
+async def _why_idle(work: NodeWork) -> str:
+    """Return why the machine's services and VMs are gone and need no drain, or "" if they may run."""
     try:
         off = await work.controller().power() is Power.OFF
     except BmcError as error:
         work.log(error.message)
-        return False
-    if off:
-        work.log(f"{work.node} is off: there is nothing to drain")
-    return off
+        return ""
+    why = "is off" if off else "runs its installer" if await runs_idle_installer(work) else ""
+    if why:
+        work.log(f"{work.node} {why}: there is nothing to drain")
+    return why
 
 
-def _skip_drain(work: NodeWork) -> None:
+def _skip_drain(work: NodeWork, why: str) -> None:
     for step in drain.drain_steps(DrainOrder(), work.node, work.site):
         if step.effect is not Effect.STARTS_SERVICE:
-            work.skip(step.id, "the machine is off")
+            work.skip(step.id, f"the machine {why}")

@@ -799,13 +799,13 @@ class NodeWork:
         """Record a new fact about the node."""
         self.site.ledger.tell(self.node, f"operation {self.number}", payload)
 
-    def audit(self, text: str, *, before: str, after: str) -> None:
+    def audit(self, text: str, *, before: str = "", after: str = "", result: str = "done") -> None:
         """Audit a change that no step of the plan could name."""
         self.site.ledger.audit(
             self.by,
             self.node,
             text,
-            "done",
+            result,
             origin=self._context.origin,
             operation=self.number,
             before=before,

@@ -36,6 +36,7 @@ class Disk:
         partitions: empty for a blank disk.
         system: the installed system.
         wipes: how often it was wiped.
+        unwritable: an erase fails.
     """
 
     by_id: str
@@ -47,6 +48,7 @@ class Disk:
     partitions: list[Partition] = field(default_factory=list)
     system: InstalledSystem | None = None
     wipes: int = 0
+    unwritable: bool = False
 
     @property
     def path(self) -> str:

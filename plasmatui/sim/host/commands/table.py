@@ -7,7 +7,19 @@ import itertools
 import posixpath
 
 from plasmatui.sim.host.builds import DiskoScript
-from plasmatui.sim.host.commands import archives, basic, curl, disks, files, hardware, install, journal, nixos, systemd
+from plasmatui.sim.host.commands import (
+    archives,
+    basic,
+    curl,
+    disks,
+    erase,
+    files,
+    hardware,
+    install,
+    journal,
+    nixos,
+    systemd,
+)
 from plasmatui.sim.host.commands.arguments import UsageError
 from plasmatui.sim.host.host import Host
 from plasmatui.sim.host.shell import Call, Command, Shell
@@ -86,6 +98,8 @@ async def _shell(call: Call) -> int:
             return await hardware.show_drivers(call)
         if _FENCE in script:
             return await _fenced(call, int(arguments[3]), arguments[4:])
+    elif arguments[:1] == [erase.SCRIPT]:
+        return await erase.run_script(call, call.arguments[1:])
     elif arguments:
         script = call.files.read(arguments[0]).decode(errors="replace")
     else:

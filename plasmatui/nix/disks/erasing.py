@@ -1,0 +1,222 @@
+"""Decide which disks of a machine are erased, and how. `erase.sh` does it in the installer."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Sequence
+from enum import StrEnum
+from importlib.resources import files
+from typing import Final
+
+import msgspec
+
+from plasmatui.model import system
+from plasmatui.nix.disks.disks import LASTING, Disk, find_disk
+from plasmatui.text import clean_line
+
+SCRIPT: Final = "/run/plasmatui-erase/erase.sh"
+"""Where the script lies in the installer. It keeps its jobs beside it."""
+
+SAMPLES: Final = 64
+"""Blocks that the script marks before an erase, and reads back after it."""
+
+_NETWORK: Final = ("fc", "fcoe", "iscsi", "srp")
+"""Transports of lsblk(8) whose disks are not in the machine."""
+
+
+class Method(StrEnum):
+    """What the script can try on a disk, by its name there."""
+
+    NVME_BLOCK = "nvme-block"
+    NVME_CRYPTO = "nvme-crypto"
+    NVME_FORMAT = "nvme-format"
+    ATA_UNLOCK = "ata-unlock"
+    ATA_BLOCK = "ata-block"
+    ATA_CRYPTO = "ata-crypto"
+    ATA_ENHANCED = "ata-enhanced"
+    ATA_SECURITY = "ata-security"
+    OVERWRITE = "overwrite"
+
+
+WORDS: Final[dict[str, str]] = {
+    Method.NVME_BLOCK: "NVMe sanitize (block erase)",
+    Method.NVME_CRYPTO: "NVMe sanitize (crypto erase)",
+    Method.NVME_FORMAT: "NVMe format (user data erase)",
+    Method.ATA_UNLOCK: "ATA security unlock",
+    Method.ATA_BLOCK: "ATA sanitize (block erase)",
+    Method.ATA_CRYPTO: "ATA sanitize (crypto scramble)",
+    Method.ATA_ENHANCED: "ATA enhanced security erase",
+    Method.ATA_SECURITY: "ATA security erase",
+    Method.OVERWRITE: "overwriting with zeros",
+}
+
+
+class Choice(msgspec.Struct, frozen=True):
+    """The disks of a machine, sorted for an erase.
+
+    Attributes:
+        named: those that the inventory names. unsure: those of them whose name may mean another disk in each boot.
+        others: disks in the machine that it does not name.
+        outside: other devices, each with what it is. They are never erased.
+        problems: why nothing may be erased.
+    """
+
+    named: tuple[Disk, ...]
+    unsure: tuple[Disk, ...]
+    others: tuple[Disk, ...]
+    outside: tuple[tuple[Disk, str], ...]
+    problems: tuple[str, ...]
+
+
+def choose(names: Sequence[str], confirmed: Iterable[system.Disk], there: Sequence[Disk]) -> Choice:
+    """Find the disks that the inventory names. One that the plan showed is found by its serial number, whatever the
+    kernel calls it now."""
+    shown = {disk.name: disk for disk in confirmed if disk.serial}
+    named: list[Disk] = []
+    unsure, problems = [], []
+    for name in names:
+        found = find_disk(name, there)
+        lasting = name.startswith(LASTING) or not name.startswith("/")
+        if (seen := shown.get(name)) is not None:
+            same = [each for each in there if (each.serial, each.size) == (seen.serial, seen.size)]
+            found = tuple(each for each in same if not lasting or each in found)
+        if len(found) != 1:
+            what = f"{name} ({seen.model}, serial {seen.serial})" if seen else name
+            problems.append(f"{what} {'means several disks' if found else 'is not in the machine'}")
+        elif objection := _objection(found[0], sure=lasting or seen is not None):
+            problems.append(f"{name} is {found[0].title}, which {objection}")
+        elif found[0] not in named:
+            named.append(found[0])
+            if not lasting and seen is None:
+                unsure.append(found[0])
+    rest = [(disk, _objection(disk, sure=False)) for disk in there if disk not in named and disk.size]
+    others = tuple(disk for disk, objection in rest if not objection)
+    return Choice(tuple(named), tuple(unsure), others, tuple(each for each in rest if each[1]), tuple(problems))
+
+
+def _objection(disk: Disk, *, sure: bool) -> str:
+    """Return why a device must not be erased. `sure`: a person has named it by more than its place."""
+    if disk.transport in _NETWORK:
+        return f"is reached over the network ({disk.transport}), where other machines may use it"
+    # Volumes of RAID controllers and disks of virtual machines are called virtual, too, but are not on USB.
+    if disk.transport == "usb" and disk.virtual:
+        return "is a virtual medium of the BMC"
+    if disk.transport == "usb" and not sure:
+        return "is a USB device that the inventory does not name by /dev/disk/by-id"
+    return ""
+
+
+class _Controller(msgspec.Struct):
+    """Fields of Identify Controller (NVMe Base Specification)."""
+
+    oacs: int = 0
+    fna: int = 0
+    sanicap: int = 0
+    nn: int = 0
+
+
+class _Namespaces(msgspec.Struct):
+    nsid_list: list[object]
+
+
+def nvme_methods(controller: bytes, attached: bytes, allocated: bytes) -> tuple[tuple[Method, ...], str]:
+    """Return the drive's own commands that reach only this namespace, the best first, or why there is none.
+
+    Args:
+        controller, attached, allocated: the JSON of `nvme id-ctrl`, `nvme list-ns` and `nvme list-ns --all`.
+    """
+    try:
+        drive = msgspec.json.decode(controller, type=_Controller)
+    except (ValueError, RecursionError, msgspec.MsgspecError):
+        return (), "nvme id-ctrl gave no answer"
+    try:
+        # Only a drive that manages namespaces can have some that are not attached, and only it lists them.
+        listed = msgspec.json.decode(allocated if drive.oacs & 8 else attached, type=_Namespaces)
+        alone = len(listed.nsid_list) == 1
+    except (ValueError, RecursionError, msgspec.MsgspecError):
+        alone = drive.nn == 1
+    # A sanitize always takes the whole drive, and a format does if bit 0 or 1 of FNA is set.
+    offered = (
+        (Method.NVME_BLOCK, drive.sanicap & 2, True),
+        (Method.NVME_CRYPTO, drive.sanicap & 1, True),
+        (Method.NVME_FORMAT, drive.oacs & 2, drive.fna & 3),
+    )
+    methods = tuple(method for method, has, whole in offered if has and (alone or not whole))
+    if not methods and any(has for _, has, _ in offered):
+        return (), "the drive's own commands might erase its other namespaces, too"
+    return methods, "" if methods else "the drive has no command to erase itself"
+
+
+def ata_methods(identity: bytes) -> tuple[tuple[Method, ...], str]:
+    """As `nvme_methods`, from the output of `hdparm -I`."""
+    text = identity.decode(errors="replace")
+    section = re.search(r"^Security:.*\n((?:[ \t].*\n)*)", text, re.MULTILINE)
+    security = {" ".join(line.split()) for line in (section[1] if section else "").splitlines()}
+    methods = [Method.ATA_UNLOCK] if "locked" in security else []
+    # Frozen security does not stop a sanitize.
+    methods += [Method.ATA_BLOCK] if "BLOCK_ERASE_EXT command" in text else []
+    methods += [Method.ATA_CRYPTO] if "CRYPTO_SCRAMBLE_EXT command" in text else []
+    if {"supported", "not frozen"} <= security:
+        methods.append(Method.ATA_ENHANCED if "supported: enhanced erase" in security else Method.ATA_SECURITY)
+    if methods:
+        return tuple(methods), ""
+    frozen = "frozen" in security
+    return (), "the firmware has frozen its ATA security" if frozen else "the drive has no command to erase itself"
+
+
+class Task(msgspec.Struct, frozen=True):
+    """A disk with the drive's own commands to try before it is overwritten. `why`: the reason that there is none."""
+
+    disk: Disk
+    methods: tuple[Method, ...] = ()
+    why: str = ""
+
+
+def script() -> bytes:
+    return files(__package__).joinpath("erase.sh").read_bytes()
+
+
+def start_arguments(tasks: Iterable[Task]) -> tuple[str, ...]:
+    """Return the script's arguments that erase these disks."""
+    words = ["start"]
+    for task in tasks:
+        disk = task.disk
+        title = f"{describe(disk)}{task.why and f' ({task.why})'}"
+        words += [disk.path, disk.serial, str(disk.size), ",".join((*task.methods, Method.OVERWRITE)), title]
+    return tuple(words)
+
+
+def describe(disk: Disk) -> str:
+    return f"{disk.path} {disk.title}{'' if disk.serial else ' without a serial number'}"
+
+
+class Job(msgspec.Struct, frozen=True):
+    """The erase of one disk.
+
+    Attributes:
+        state: "running", "erased", "failed", "stopped", or "vanished" if its process ended without a result.
+        method: the last one that was tried, in words; "" for none.
+        remarks: why methods have failed, for people.
+    """
+
+    state: str
+    method: str
+    percent: int | None
+    title: str
+    remarks: str
+
+
+def parse_status(output: bytes) -> tuple[Job, ...]:
+    """Return the jobs from the output of the script's `status`."""
+    rows = (line.split("\t", 4) for line in output.decode(errors="replace").split("\n"))
+    return tuple(
+        Job(
+            clean_line(row[0], 20),
+            WORDS.get(row[1], ""),
+            int(row[2]) if re.fullmatch("[0-9]{1,3}", row[2]) else None,
+            clean_line(row[3], 400),
+            clean_line(row[4], 1000).strip(" ."),
+        )
+        for row in rows
+        if len(row) == 5
+    )

@@ -1,0 +1,294 @@
+"""Boots a node's installer and erases its disks, for `decommission --erase`."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Final
+
+import msgspec
+
+from plasmatui.model.command import CommandError
+from plasmatui.model.operation import NodePlan, Step
+from plasmatui.model.step import Effect, Phase
+from plasmatui.model.system import Disk
+from plasmatui.nix.disks import disks as nix_disks
+from plasmatui.nix.disks import erasing
+from plasmatui.nix.disks.erasing import SAMPLES, SCRIPT, Job, Task, choose, describe
+from plasmatui.operations.install.disks import LIMIT, RUNNING_LIMIT, check_installer, read_disks
+from plasmatui.operations.power.boot import installer_device, power_steps, to_installer, watch_steps
+from plasmatui.operations.runner.endings import STOP, NodeFailedError, NodeLeftError
+from plasmatui.operations.runner.plans import is_off
+from plasmatui.operations.runner.polling import Polls
+from plasmatui.operations.runner.site import Site
+from plasmatui.operations.runner.ssh import installer
+from plasmatui.operations.runner.work import NodeWork
+
+if TYPE_CHECKING:
+    from plasmatui.remote.host import Host
+
+STEP: Final = "erase"
+FINDING: Final = "erase-failed"
+
+ERASE_TIMEOUT: Final = 7 * 24 * 3600.0
+"""Seconds for all disks, which are erased at once. A disk of 30 TB that writes 100 MB/s takes three and a half days."""
+
+CHECK_TIMEOUT: Final = 300.0
+"""Seconds for checking the installer, and again for asking all drives what they can do."""
+
+SILENCE: Final = 600.0
+"""Seconds for which the installer may be out of reach during an erase."""
+
+INTERVAL: Final = 2.0
+
+ERASE, KEEP = "erase", "keep"
+"""Answers about disks that the plan could not show."""
+
+
+def erase_steps(node: str, site: Site) -> tuple[Step, ...]:
+    """Return the steps: boot the installer, find the disks, erase them."""
+    return (
+        *power_steps(installer_device(None, ""), node, site),
+        *watch_steps(node),
+        Step(
+            "check-installer",
+            "Check that the node runs a NixOS installer",
+            f"ssh {node} (installer) cat /etc/os-release",
+            CHECK_TIMEOUT,
+        ),
+        Step(
+            "check-disks",
+            "Find the disks that were confirmed, and ask each drive how it can be erased",
+            f"ssh {node} (installer) lsblk --json ...; nvme id-ctrl ...; hdparm -I ...",
+            CHECK_TIMEOUT,
+        ),
+        Step(
+            STEP,
+            "Erase the disks, and read samples back",
+            f"ssh {node} (installer) nvme sanitize, nvme format, hdparm or dd",
+            ERASE_TIMEOUT,
+            settles=True,
+            proof=f"{SAMPLES} marks that were written to each disk are gone",
+            effect=Effect.DESTROYS,
+            phase=Phase.ERASE,
+            guarded=False,
+        ),
+    )
+
+
+def _names(node: str, site: Site) -> tuple[str, ...]:
+    inventory = site.inventory()
+    return (*inventory.nodes[node].disks, *inventory.data_disks.get(node, {}).values())
+
+
+async def with_erased_disks(plan: NodePlan, site: Site) -> NodePlan:
+    """Return the plan with the disks that would be erased, as the running system shows them if it answers."""
+    node = plan.node
+    if plan.skipped or node not in site.inventory().nodes:
+        return plan
+    if site.inventory().installer_of(node):
+        text = "its profile boots an installer with answers, and only the NixOS installer can erase disks"
+        return NodePlan(node, skipped=f"{node}: {text}: give it a profile without `install` first", error="refused")
+    names = _names(node, site)
+    if not names:
+        return NodePlan(node, skipped=f"{node}: the inventory names no disk of it; add `disks: [...]`", error="refused")
+    slow = "the erase can take far longer than estimated: up to a day and more for a disk that must be overwritten"
+    plan = msgspec.structs.replace(plan, notes=(*plan.notes, slow))
+    try:
+        async with asyncio.timeout(RUNNING_LIMIT):
+            there = await read_disks(node, site.hosts().system(node))
+    except (CommandError, NodeFailedError, TimeoutError):
+        note = "its disks are read in the installer; if it has others than these, you are asked about them"
+        return msgspec.structs.replace(plan, disks=tuple(map(Disk, names)), notes=(*plan.notes, note))
+    disks = tuple(_shown(name, nix_disks.find_disk(name, there)) for name in names)
+    choice = choose(names, disks, there)
+    if choice.problems:
+        return NodePlan(node, skipped=_refusal(node, choice.problems), error="refused")
+    notes = [f"you will be asked about {describe(disk)}, which the inventory does not name" for disk in choice.others]
+    return msgspec.structs.replace(plan, disks=disks, notes=(*plan.notes, *notes))
+
+
+def _shown(name: str, found: Sequence[nix_disks.Disk]) -> Disk:
+    if len(found) != 1:
+        return Disk(name)
+    return Disk(name, found[0].path, found[0].model, found[0].size, found[0].serial, found[0].contents)
+
+
+def _refusal(node: str, problems: Sequence[str]) -> str:
+    return f"{node}: no disk is erased, since {'; '.join(problems)}. Correct `disks` and `data_disks` in the inventory"
+
+
+async def erase(work: NodeWork, confirmed: tuple[Disk, ...]) -> None:
+    """Run the steps of `erase_steps`. An erase that was begun before is only followed to its end."""
+    tasks: tuple[Task, ...] = ()
+    if work.history.was_begun(STEP):
+        for step in erase_steps(work.node, work.site)[:-1]:
+            work.done_before(step.id)
+    else:
+        await to_installer(work, installer_device(None, ""))
+        await work.look("check-installer", lambda: check_installer(work))
+        tasks = await work.look("check-disks", lambda: _tasks(work, confirmed))
+    cancelled = asyncio.Event()
+
+    async def run() -> None:
+        if not tasks:
+            raise _unknown(work, "the engine was restarted as the erase ended")
+        await check_installer(work)  # a question may have waited for days
+        await start(installer(work), tasks)
+        await _follow(work, cancelled, len(tasks))
+
+    await work.act(STEP, run, seen=lambda: _follow(work, cancelled), stop=cancelled.set)
+
+
+async def _tasks(work: NodeWork, confirmed: tuple[Disk, ...]) -> tuple[Task, ...]:
+    """Return what to do with each disk. Ask about those that the plan did not show."""
+    node, host = work.node, installer(work)
+    choice = choose(_names(node, work.site), confirmed, await read_disks(node, host))
+    problems = [*choice.problems, *(f"{describe(disk)} is mounted" for disk in choice.named if disk.mounted)]
+    if problems or not choice.named:
+        raise NodeFailedError(FINDING, _refusal(node, problems or ["the inventory names none"]))
+    if choice.unsure:
+        await _ask(work, "the inventory names these disks by names that may change", choice.unsure)
+    disks, left = choice.named, list(choice.outside)
+    if choice.others:
+        if await _ask(work, "it also has disks that the inventory does not name", choice.others, keep=True) == ERASE:
+            disks += choice.others
+        else:
+            left += [(disk, "was kept by a person's answer") for disk in choice.others]
+    for disk, why in left:
+        _record(work, describe(disk), f"not erased: it {why}")
+    return tuple([await task_of(host, disk) for disk in disks])
+
+
+async def _ask(work: NodeWork, why: str, disks: Sequence[nix_disks.Disk], *, keep: bool = False) -> str:
+    listed = "; ".join(f"{describe(disk)}, now: {disk.contents}" for disk in disks)
+    kept = f", {KEEP} to erase only the named ones" if keep else ""
+    answer = await work.ask(
+        f"{work.node}: {why}: {listed}. Answer {ERASE} to erase them{kept}, {STOP} to erase nothing",
+        (ERASE, KEEP, STOP) if keep else (ERASE, STOP),
+    )
+    if answer == STOP:
+        raise NodeLeftError(f"left in its installer, with nothing erased: {why}, and the answer was stop")
+    return answer
+
+
+async def task_of(host: Host, disk: nix_disks.Disk) -> Task:
+    """Ask a drive how it can be erased. Controllers and USB bridges may pass an ATA erase on and then reset the drive
+    while it works, so only a drive on the machine's own SATA ports is asked."""
+
+    async def output(*argv: str) -> bytes:
+        ran = await host.run(argv, limit=LIMIT)
+        return ran.out if ran.status == 0 else b""
+
+    if disk.name.startswith("nvme"):
+        asked = (("id-ctrl",), ("list-ns",), ("list-ns", "--all"))
+        answers = [await output("nvme", *words, disk.path, "--output-format=json") for words in asked]
+        return Task(disk, *erasing.nvme_methods(*answers))
+    if disk.transport in ("sata", "ata"):
+        return Task(disk, *erasing.ata_methods(await output("hdparm", "-I", disk.path)))
+    return Task(disk, why="it is behind a controller, or on USB")
+
+
+async def start(host: Host, tasks: Sequence[Task]) -> None:
+    """Begin to erase disks. It goes on without the connection."""
+    await host.run(("mkdir", "-p", SCRIPT.rpartition("/")[0]), limit=LIMIT, check=True)
+    await host.put(erasing.script(), SCRIPT, mode=0o600, limit=LIMIT)
+    await host.run(("bash", SCRIPT, *erasing.start_arguments(tasks)), limit=CHECK_TIMEOUT, check=True)
+
+
+async def jobs_of(host: Host) -> tuple[Job, ...]:
+    """Return the erases that an installer has begun in this boot."""
+    return erasing.parse_status((await host.run(("bash", SCRIPT, "status"), limit=LIMIT)).out)
+
+
+async def _follow(work: NodeWork, cancelled: asyncio.Event, expected: int = 1) -> bool:
+    """Wait until at least `expected` disks, and all that were begun, are erased. Audit the result of each.
+
+    Raises:
+        NodeFailedError: a disk was not erased. CommandError: the installer is out of reach.
+        NodeLeftError: the operation was cancelled.
+    """
+    audited: set[int] = set()
+    answered, stopping = time.monotonic(), 0.0
+    async for _ in Polls(INTERVAL):
+        try:
+            if cancelled.is_set() and not stopping:
+                await installer(work).run(("bash", SCRIPT, "stop"), limit=LIMIT)
+                stopping = time.monotonic()
+            jobs = await jobs_of(installer(work))
+        except CommandError as error:
+            if cancelled.is_set():
+                raise NodeLeftError("cancelled while its installer did not answer: the erase may go on") from None
+            if error.id == "ssh-hostkey-changed":
+                raise _unknown(work, "another system answers at its address now") from None
+            if await is_off((work.node,), work.site):
+                raise _unknown(work, "the machine is off") from None
+            if time.monotonic() - answered > SILENCE:
+                raise CommandError("ssh-lost", f"{error.message}; the erase may go on, so leave the power on") from None
+            work.progress(f"SSH: {error.message}")
+            continue
+        answered = time.monotonic()
+        if len(jobs) < expected:
+            raise _unknown(work, "its installer has no record of the erase")
+        for number, job in enumerate(jobs):
+            if job.state != "running" and number not in audited:
+                audited.add(number)
+                _record(work, job.title, _result(job))
+        running = [job for job in jobs if job.state == "running"]
+        if stopping and running and answered - stopping > LIMIT:
+            titles = "; ".join(job.title for job in running)
+            raise NodeLeftError(
+                f"cancelled, but a drive's own command cannot be ended, so leave the power on: {titles}"
+            )
+        if not running:
+            break
+        slowest = min(running, key=lambda job: job.percent or 0)
+        work.progress(f"{len(audited)} of {len(jobs)} disks finished; {slowest.method or 'starting'}", slowest.percent)
+    left = [job for job in jobs if job.state != "erased"]
+    if left and stopping and all(job.state == "stopped" for job in left):
+        raise NodeLeftError(f"cancelled with {len(left)} of {len(jobs)} disks erased only in part")
+    if left:
+        evidence = tuple(f"{job.title}: {_result(job)}" for job in left)
+        text = f"{work.node}: {len(left)} of {len(jobs)} disks could not be erased, so it stays in the inventory"
+        raise NodeFailedError(FINDING, f"{text}: {evidence[0]}", evidence)
+    return True
+
+
+def _result(job: Job) -> str:
+    remarks = job.remarks and f"; {job.remarks}"
+    if job.state == "erased":
+        return f"erased by {job.method}, and {SAMPLES} samples were read back{remarks}"
+    ending = {"stopped": "cancelled", "vanished": "its process ended without a result"}.get(job.state, "failed")
+    return f"NOT erased: {ending}{job.method and f' during {job.method}'}{remarks}"
+
+
+def _record(work: NodeWork, disk: str, result: str) -> None:
+    work.log(f"{disk}: {result}")
+    work.audit(f"erase {disk}", result=result)
+
+
+def _unknown(work: NodeWork, why: str) -> NodeFailedError:
+    """Nobody is asked whether the step was done: that answer would retire a machine whose disks nobody has checked."""
+    again = f"plasmatui decommission {work.node} --erase begins again"
+    return NodeFailedError(FINDING, f"{work.node}: it is not known whether its disks are erased, since {why}: {again}")
+
+
+async def runs_idle_installer(work: NodeWork) -> bool:
+    """Whether the node runs its installer, as it does after an erase that has failed.
+
+    Raises:
+        NodeFailedError: it still erases a disk, which a cut of the power might leave locked.
+    """
+    boot = work.site.boots.current(work.node)
+    if boot is None or boot.outcome != "installer-up":
+        return False
+    try:
+        await check_installer(work)
+        jobs = await jobs_of(installer(work))
+    except (CommandError, NodeFailedError):
+        return False
+    if running := [job.title for job in jobs if job.state == "running"]:
+        text = f"{work.node} is still erasing {'; '.join(running)}. Give the order again when that has ended"
+        raise NodeFailedError("refused", text)
+    return True

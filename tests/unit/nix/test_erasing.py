@@ -1,0 +1,218 @@
+"""Which disks are erased, and how. The script runs on files, with stand-ins for lsblk, nvme and hdparm.
+
+The stand-ins print what hdparm 9.65 prints (hdparm.c, `sanitize_normal_output`; identify.c), and the Sanitize Status
+log of the NVMe Base Specification. `tests/lab/test_erase.py` runs the real programs on QEMU's drives.
+"""
+
+import fcntl
+import json
+import os
+import subprocess
+
+import pytest
+
+from plasmatui.model import system
+from plasmatui.nix.disks.disks import Disk
+from plasmatui.nix.disks.erasing import (
+    WORDS,
+    Method,
+    Task,
+    ata_methods,
+    choose,
+    nvme_methods,
+    parse_status,
+    script,
+    start_arguments,
+)
+from tests.support.site import wait_for
+
+BY_ID = "/dev/disk/by-id/"
+
+
+def disk(name, transport="sata", **more):
+    fields = {"links": (f"{BY_ID}{name}",), "serial": name.upper(), "size": 10**12} | more
+    return Disk(name, f"/dev/{name}", transport=transport, **fields)
+
+
+SATA, SECOND = disk("sda"), disk("sdb")
+RAID = disk("sdc", "", model="PERC Virtual Disk", virtual=True)
+STICK, MEDIUM, LUN = disk("sdd", "usb"), disk("sde", "usb", virtual=True), disk("sdf", "fc")
+ALL = (SATA, SECOND, RAID, STICK, MEDIUM, LUN, disk("sdg", size=0))
+
+
+def test_sticks_virtual_media_and_disks_of_the_network_are_not_even_offered():
+    choice = choose([f"{BY_ID}sda", "SDA"], (), ALL)
+    assert (choice.named, choice.unsure, choice.others, choice.problems) == ((SATA,), (), (SECOND, RAID), ())
+    assert [each for each, _ in choice.outside] == [STICK, MEDIUM, LUN]
+
+
+@pytest.mark.parametrize(
+    ("name", "problem"),
+    [
+        ("/dev/sdd", "is a USB device"),
+        (f"{BY_ID}sde", "virtual medium"),
+        (f"{BY_ID}sdf", "over the network"),
+        (f"{BY_ID}gone", "is not in the machine"),
+        (f"{BY_ID}sdd", ""),
+        (f"{BY_ID}sdc", ""),
+    ],
+)
+def test_what_the_inventory_may_name(name, problem):
+    choice = choose([name], (), ALL)
+    assert (len(choice.named), problem in "".join(choice.problems)) == (0 if problem else 1, True)
+
+
+def test_the_confirmed_disk_is_found_although_the_kernel_now_calls_another_one_so():
+    confirmed = system.Disk("/dev/sda", serial="SDB", size=SECOND.size)
+    assert choose(["/dev/sda"], [confirmed], ALL).named == (SECOND,)
+
+
+def test_volumes_with_one_serial_number_are_not_guessed_between():
+    twins = (disk("sda", serial="RAID"), disk("sdb", serial="RAID"))
+    confirmed = system.Disk("/dev/sda", serial="RAID", size=SATA.size)
+    assert "means several disks" in choose(["/dev/sda"], [confirmed], twins).problems[0]
+
+
+def listed(count):
+    return json.dumps({"nsid_list": [{"nsid": each + 1} for each in range(count)]}).encode() if count else b""
+
+
+@pytest.mark.parametrize(
+    ("controller", "attached", "allocated", "wanted"),
+    [
+        ({"oacs": 2, "sanicap": 3}, 1, 0, "nvme-block nvme-crypto nvme-format"),
+        ({"oacs": 10, "sanicap": 3}, 2, 2, "nvme-format"),
+        ({"oacs": 10, "sanicap": 3, "fna": 2}, 1, 2, ""),
+        ({"oacs": 2, "fna": 1}, 2, 0, ""),
+        ({"oacs": 10, "sanicap": 2, "fna": 3, "nn": 32}, 1, 0, ""),
+        ({"oacs": 2, "fna": 3, "nn": 1}, 0, 0, "nvme-format"),
+        ({"oacs": 0}, 1, 0, ""),
+    ],
+)
+def test_no_nvme_command_is_chosen_that_may_reach_another_namespace(controller, attached, allocated, wanted):
+    methods, why = nvme_methods(json.dumps(controller).encode(), listed(attached), listed(allocated))
+    assert (" ".join(methods), bool(why)) == (wanted, not wanted)
+
+
+def identity(*, frozen=False, locked=False, features=""):
+    def line(is_so, word):
+        return f"\t{'' if is_so else 'not'}\t{word}\n"
+
+    security = line(True, "supported") + line(locked, "enabled") + line(locked, "locked") + line(frozen, "frozen")
+    security += line(True, "supported: enhanced erase")
+    return f"Commands/features:\n{features}Security: \n{security}Checksum: correct\n".encode()
+
+
+def test_frozen_ata_security_is_not_tried_but_a_sanitize_is():
+    assert ata_methods(identity()) == ((Method.ATA_ENHANCED,), "")
+    assert ata_methods(identity(frozen=True)) == ((), "the firmware has frozen its ATA security")
+    assert ata_methods(identity(frozen=True, features="\t   *\tBLOCK_ERASE_EXT command\n"))[0] == (Method.ATA_BLOCK,)
+    assert ata_methods(identity(locked=True))[0] == (Method.ATA_UNLOCK, Method.ATA_ENHANCED)
+    assert ata_methods(b"")[0] == ()
+
+
+SIZE = (1 << 20) + 512
+OLD = b"old data" * (SIZE // 8)
+STAND_INS = {
+    "lsblk": f"""case $2 in
+        SERIAL) echo S1 ;; SIZE) echo {SIZE} ;; MOUNTPOINTS) echo "$MOUNT" ;;
+        *) echo "$3 disk"; echo $HOLDER | grep . ;;
+        esac""",
+    "nvme": """case $1 in
+        sanitize-log) printf "\\377\\377\\\\${SSTAT:-001}\\001" ;;
+        *) [ -n "$LIES" ] || scramble "$2" ;;
+        esac""",
+    "hdparm": """for disk; do :; done; case $* in
+        *--sanitize-status*) echo '    State:    SD0 Sanitize Idle'
+            echo "${ATA-    Last Sanitize Operation Completed Without Error}" ;;
+        *--security-erase*) [ -z "$FAILS" ] && scramble "$disk" ;;
+        *--sanitize-*) scramble "$disk" ;;
+        esac""",
+    "scramble": f'head -c {SIZE} /dev/urandom >"$1"',
+    "mdadm": "exit 1",
+    # Not every file system for temporary files has O_DIRECT.
+    "dd": """set -- "${@/=direct,/=}"; exec /bin/dd "${@/?flag=direct/status=none}" """,
+}
+
+
+class Installer:
+    def __init__(self, directory):
+        self.directory, self.disk = directory, directory / "disk"
+        self.disk.write_bytes(OLD)
+        (directory / "erase.sh").write_bytes(script().replace(b"samples=64", b"samples=3"))
+        for name, text in STAND_INS.items():
+            (directory / name).write_text(f'#!/usr/bin/env bash\necho {name} "$@" >>{directory}/calls\n{text}\n')
+            (directory / name).chmod(0o755)
+
+    def run(self, *words, **variables):
+        env = {"PATH": f"{self.directory}:{os.environ['PATH']}", **variables}
+        return subprocess.run(["bash", self.directory / "erase.sh", *words], env=env, capture_output=True)
+
+    def start(self, *methods, serial="S1", **variables):
+        task = Task(Disk("disk", str(self.disk), serial=serial, size=SIZE), methods)
+        return self.run(*start_arguments([task]), **variables).returncode
+
+    def result(self):
+        return wait_for("the end", lambda: [job for job in self.jobs() if job.state != "running"])[0]
+
+    def jobs(self):
+        return parse_status(self.run("status").stdout)
+
+    def calls(self):
+        return (self.directory / "calls").read_text()
+
+
+@pytest.fixture
+def installer(tmp_path):
+    return Installer(tmp_path)
+
+
+@pytest.mark.parametrize("method", [each for each in Method if each is not Method.ATA_UNLOCK])
+def test_each_method_erases_the_disk_once(installer, method):
+    assert installer.start(method) == 0
+    job = installer.result()
+    assert (job.state, job.method, job.remarks) == ("erased", WORDS[method], "")
+    assert (b"old data" in installer.disk.read_bytes(), installer.disk.stat().st_size) == (False, SIZE)
+    assert installer.start(method) != 0
+
+
+@pytest.mark.parametrize(
+    ("method", "variables", "remark", "call"),
+    [
+        (Method.NVME_FORMAT, {"LIES": "yes"}, "it reported success, but byte 0 still has its data", ""),
+        (Method.NVME_BLOCK, {"SSTAT": "003"}, "did not report success", "--sanact=1"),
+        (Method.ATA_BLOCK, {"ATA": ""}, "did not report success", ""),
+        (Method.ATA_ENHANCED, {"FAILS": "yes"}, "hdparm failed", "--security-disable plasmatui"),
+    ],
+)
+def test_a_disk_is_overwritten_if_its_own_command_fails_or_lies(installer, method, variables, remark, call):
+    installer.start(method, **variables)
+    job = installer.result()
+    assert (job.state, job.method, installer.disk.read_bytes()) == ("erased", WORDS[Method.OVERWRITE], bytes(SIZE))
+    assert (remark in job.remarks, call in installer.calls()) == (True, True)
+
+
+@pytest.mark.parametrize(
+    ("change", "remark"),
+    [({"serial": "S2"}, "another disk now"), ({"MOUNT": "/srv"}, "mounted"), ({"HOLDER": "/dev/md0 raid1"}, "in use")],
+)
+def test_another_disk_and_one_in_use_are_not_touched(installer, change, remark):
+    installer.start(Method.NVME_FORMAT, **change)
+    job = installer.result()
+    assert (job.state, remark in job.remarks, installer.disk.read_bytes() == OLD) == ("failed", True, True)
+
+
+def test_a_job_can_be_stopped(installer):
+    with installer.disk.open() as held:
+        fcntl.flock(held, fcntl.LOCK_EX)  # as udev does while it reads a disk
+        installer.start()
+        assert [job.state for job in installer.jobs()] == ["running"]
+        installer.run("stop")
+    assert (installer.result().state, installer.disk.read_bytes() == OLD) == ("stopped", True)
+
+
+def test_a_job_whose_process_has_ended_is_not_waited_for(installer):
+    (installer.directory / "setsid").write_text("#!/bin/sh\nexit 0\n")
+    (installer.directory / "setsid").chmod(0o755)
+    installer.start()
+    assert installer.result().state == "vanished"
