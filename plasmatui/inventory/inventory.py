@@ -92,6 +92,7 @@ class Pxe:
         proxy: whether the built-in server leaves addresses to another DHCP server; None: a probe decides.
         directory: of the built-in servers' files; empty without them.
         https: boot scripts and images are fetched over HTTPS. secure_boot: loaders and kernels are signed.
+        authoritative_given: the inventory states `authoritative`, so earlier files do not decide it.
     """
 
     server: IPv4Address | None = None
@@ -111,6 +112,7 @@ class Pxe:
     directory: str = ""
     https: Https | None = None
     secure_boot: SigningKey | None = None
+    authoritative_given: bool = False
 
     @property
     def signed_loaders(self) -> Path:
@@ -225,6 +227,7 @@ class Profile:
         arch: one of `catalogue.ARCHITECTURES`. build: one of `catalogue.BUILDERS`.
         bios: names and values of the BIOS settings that its machines should have.
         install: what installs its machines; None for NixOS from the flake.
+        disk_unlock: "ssh" or "console", for the layout `luks`; empty: as its rendered configuration has it.
     """
 
     name: str
@@ -237,6 +240,7 @@ class Profile:
     bios: tuple[tuple[str, str], ...] = ()
     install: Installer | None = None
     booting: Booting = field(default_factory=Booting)
+    disk_unlock: str = ""
 
     @property
     def serial_port(self) -> SerialPort:
@@ -273,7 +277,7 @@ class WorkloadSettings:
         wrapper: words before each call, such as `cephadm shell --`.
         timeout: seconds that the drain of one node may take.
         kubeconfig, context, force, delete_emptydir_data: as the options of `kubectl drain`.
-        drain, undrain, healthy: as the inventory's `hooks`.
+        drain, undrain, healthy, unlock: as the inventory's `hooks`.
     """
 
     ssh: tuple[str, ...] = ()
@@ -286,6 +290,7 @@ class WorkloadSettings:
     drain: OwnCommand | None = None
     undrain: OwnCommand | None = None
     healthy: OwnCommand | None = None
+    unlock: OwnCommand | None = None
 
 
 NO_UNIT = "none"
@@ -341,6 +346,15 @@ class Service:
     def hint(self, command: str) -> str:
         """Return where to look for a fault: `command`, such as "journalctl -u", with the unit if there is one."""
         return f"the log of {self.name}" if self.unit == NO_UNIT else f"`{command} {self.unit_name}`"
+
+
+@dataclass(frozen=True)
+class RenderChoices:
+    """The section `render`. An empty value keeps what the replaced file did; see `pxe/render/earlier.py`."""
+
+    address: str = ""
+    boot_script: str = ""
+    service_modules: str = ""
 
 
 @dataclass(frozen=True)
@@ -401,6 +415,7 @@ class Inventory:
     install: Install = field(default_factory=Install)
     booting: dict[str, Booting] = field(default_factory=dict)
     moved: dict[str, str] = field(default_factory=dict, kw_only=True)
+    render: RenderChoices = field(default_factory=RenderChoices)
 
     def profile_of(self, node: str) -> Profile:
         """Return a node's profile, or the defaults if it has none."""

@@ -17,6 +17,7 @@ from plasmatui.inventory.sections.nodes import NodeReader
 from plasmatui.inventory.sections.own import read_actions, read_hooks
 from plasmatui.inventory.sections.policy import read_policy
 from plasmatui.inventory.sections.pxe import DHCP_SERVERS, LOG_FORMATS, TFTP_SERVERS, read_logs, read_networks, read_pxe
+from plasmatui.inventory.sections.render import read_render
 from plasmatui.inventory.sections.services import read_profiles, read_services
 from plasmatui.inventory.sections.ssh import SSH_KEYS, read_ssh
 from plasmatui.inventory.source import Places, Source
@@ -34,7 +35,7 @@ MOST_VALUES = 500_000
 """Most values in the file: 25 for each of the most nodes."""
 TOP_KEYS = (
     "version", "cluster", "networks", "pxe", "logs", "bmc_defaults", "ssh", "flake", "builders", "tools", "secrets",
-    "policy", "profiles", "services", "actions", "hooks", "install", "nodes",
+    "policy", "profiles", "services", "actions", "hooks", "install", "render", "nodes",
 )  # fmt: skip
 CLUSTER_KEYS = ("name", "domain", "environment", "ca", "token")
 
@@ -185,6 +186,7 @@ def _read_inventory(path: Path, root: Node | None, source: Source, complete: boo
         tools=source.file(top, "tools"),
         secrets=source.file(top, "secrets"),
         install=read_install(top, source),
+        render=read_render(top, source),
         policy=read_policy(top, source),
         profiles=profiles,
         services=read_services(top, source, profiles, tuple(reader.nodes.values())),

@@ -69,7 +69,7 @@ class SignalKind(StrEnum):
     UNIT_FAILED = "unit-failed"
     REBOOT = "reboot"
     POWER_OFF = "power-off"
-    CONSOLE_WAITS = "console-waits"  # for input, `text` says which; `code`: "halted" if no key helps
+    CONSOLE_WAITS = "console-waits"  # for input; `text`: which; `code`: "passphrase", or "halted" if no key helps
     BOOT_ID = "boot-id"  # a new one was read over SSH; `text`: Unix seconds at which the one before was read, or ""
     STAGE_BEGUN = "stage-begun"  # reported by an operation of plasmatui; `code` is the stage
     STAGE_DONE = "stage-done"
@@ -157,6 +157,8 @@ class BootTimeline(msgspec.Struct, frozen=True):
         outcome: "installer-up", "healthy", "stopped" or "running".
         halted: its last sign is a panic or an emergency shell, whichever finding names the cause.
         nothing_boots: its last sign is that the firmware found nothing to boot.
+        passphrase_prompt: the question for a disk's passphrase, until the console shows that the boot went on.
+        programs_seen: the console has shown output of the initrd or the system, so it would show their prompts too.
         finished: in a replay, the program that installs or updates the machine reported its end, and nothing failed.
     """
 
@@ -170,6 +172,8 @@ class BootTimeline(msgspec.Struct, frozen=True):
     halted: bool = False
     finished: bool = False
     nothing_boots: bool = False
+    passphrase_prompt: str = ""
+    programs_seen: bool = False
 
 
 class UnknownClient(msgspec.Struct, frozen=True):

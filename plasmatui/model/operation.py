@@ -189,6 +189,7 @@ class NodeRecord(msgspec.Struct, frozen=True):
         wave: its turn, from 1; 0: the nodes do not take turns.
         behind: the operation that it waits for before it begins; 0: none.
         omitted: number of earlier steps that are left out of `steps`. Always 0 unless a summary was asked for.
+        patient_until: Unix seconds until which `--yes` leaves its question open, because it may resolve by itself.
     """
 
     node: str
@@ -208,6 +209,7 @@ class NodeRecord(msgspec.Struct, frozen=True):
     wave: int = 0
     omitted: int = 0
     behind: int = 0
+    patient_until: float = 0.0
 
     @property
     def disturbed(self) -> bool:

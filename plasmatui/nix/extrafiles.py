@@ -26,12 +26,13 @@ import msgspec
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
-from plasmatui.inventory import values
+from plasmatui.inventory import initrd, values
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.nix import placing
 from plasmatui.nix.job import remove_all
 from plasmatui.nix.keyplaces import KeyPlaces
 from plasmatui.nix.placing import File, Files
+from plasmatui.nix.recipients import ssh_public
 from plasmatui.text import clean_line
 
 SECRETS_AT: Final = "etc/nixos/secrets"
@@ -123,7 +124,7 @@ def inspect(
     source, secrets = _secrets(values.host_name(node), inventory, keys, reads)
     known = places or KeyPlaces()
     placed = placing.with_keys(extra, secrets, known)
-    problems = [*placing.unusable(placed, known)]
+    problems = [*placing.unusable(placed, known), *_unusable_passphrase(source, known)]
     if places is not None and inventory.install.check_keys:
         advice = f"put it into {source.directory} or `install.files`" if source.directory else "see `install.files`"
         found = [*placing.mismatches(placed, places, advice)]
@@ -136,6 +137,13 @@ def inspect(
     own = [msgspec.structs.replace(each, path=f"{secrets_at}/{each.path}") for each in source.manifest]
     source = msgspec.structs.replace(source, manifest=tuple(own), secrets_at=secrets_at)
     return _with(source, placed, known)
+
+
+def _unusable_passphrase(source: Source, places: KeyPlaces) -> Iterator[str]:
+    """Yield why the disk that this installation encrypts could never be opened at the prompt of its initrd."""
+    for path in (Path(here) for _, here in source.keys if initrd.HOST_KEY_PATH in places.initrd_host_keys):
+        if path.name == initrd.DISK_KEY and not initrd.passphrase_in(_read(path)):
+            yield f"{_name(path)} is not one line, so no prompt could take it: openssl rand -hex 32 > {_quoted(path)}"
 
 
 def _with(source: Source, files: Files, places: KeyPlaces) -> Source:
@@ -212,21 +220,40 @@ def _wrong_key(key: str, path: Path) -> Iterator[str]:
 
 def with_host_key(source: Source, places: KeyPlaces) -> Source:
     """Return the source with a new SSH host key if it has none, so that the system can be verified at its first boot.
-    The key is kept in the node's secrets, if there are any.
+    The key is kept in the node's secrets, if there are any. An initrd that unlocks over SSH gets one of its own.
 
     Raises:
         SecretsError: they cannot be written.
     """
+    if initrd.HOST_KEY_PATH in places.initrd_host_keys and source.directory:
+        key = File(0o600, initrd_host_key(Path(source.directory)))
+        source = _with(source, {places.stored(initrd.HOST_KEY_PATH): key}, places)
     path = next((path for path, kind in places.host_keys.items() if kind == "ed25519" and not places.is_lost(path)), "")
     if source.host_key or not path:
         return source
-    private = Ed25519PrivateKey.generate().private_bytes(
-        serialization.Encoding.PEM, serialization.PrivateFormat.OpenSSH, serialization.NoEncryption()
-    )
+    private = _new_key()
     name = path.rpartition("/")[2]
     if source.directory:
         private = _keep(Path(source.directory) / name, private)
     return _with(source, placing.with_keys({}, {name: private}, places), places)
+
+
+def initrd_host_key(directory: Path) -> bytes:
+    """Return the private host key of a node's initrd from its secrets, where it is made if it is missing.
+
+    Raises:
+        SecretsError: it cannot be written or read, or sshd could not use it.
+    """
+    private = _keep(directory / initrd.HOST_KEY, _new_key())
+    if not ssh_public(private):
+        raise SecretsError((f"{_name(directory / initrd.HOST_KEY)} is not an SSH private key without a passphrase",))
+    return private
+
+
+def _new_key() -> bytes:
+    return Ed25519PrivateKey.generate().private_bytes(
+        serialization.Encoding.PEM, serialization.PrivateFormat.OpenSSH, serialization.NoEncryption()
+    )
 
 
 def _keep(path: Path, private: bytes) -> bytes:

@@ -21,6 +21,7 @@ OPTIONS: Final = (
     *("services.openssh.hostKeys.*.path", "services.openssh.hostKeys.*.type", "fileSystems.*.fsType"),
     *("sops.secrets.*.sopsFile", "sops.age.sshKeyPaths", "sops.age.keyFile", "sops.gnupg.sshKeyPaths"),
     *("sops.gnupg.home", "age.secrets.*.file", "age.identityPaths", "preservation.enable"),
+    "boot.initrd.network.ssh.hostKeys",
     *(f"{store}.{part}" for store, parts in _STORES.items() for part in ("enable", "persistentStoragePath", *parts)),
 )
 """What `read_places` needs; see `evaluation.options_function`."""
@@ -45,13 +46,14 @@ class KeyPlaces:
 
     Attributes:
         host_keys: key type by path. kept: persistent storage by the path that is kept in it.
-        mounts: file system type by mount point.
+        mounts: file system type by mount point. initrd_host_keys: those of the sshd in its initrd.
     """
 
     host_keys: Mapping[str, str] = field(default_factory=lambda: {USUAL_HOST_KEY: "ed25519"})
     decryptions: tuple[Decryption, ...] = ()
     kept: Mapping[str, str] = field(default_factory=dict)
     mounts: Mapping[str, str] = field(default_factory=dict)
+    initrd_host_keys: tuple[str, ...] = ()
 
     @property
     def paths(self) -> tuple[str, ...]:
@@ -87,6 +89,7 @@ def read_places(options: Mapping[str, Any]) -> KeyPlaces:
         tuple(each for each in decryptions if each.keys and each.files),
         _kept(options),
         {mount: str(kind) for mount, kind in _named(options.get("fileSystems.*.fsType")).items()},
+        paths_of("boot.initrd.network.ssh.hostKeys"),
     )
 
 

@@ -71,6 +71,17 @@ class Hosts:
         """
         return self._host(node, _KEXEC, Pinned(frozenset((fingerprint_of(host_key),))))
 
+    def initrd(self, node: str, host_key: str, port: int) -> Host:
+        """Return the initrd of a node's system over a separate connection. Only `host_key` is trusted there, whatever
+        the host-key files say. The caller must close it (`shut`).
+
+        Raises:
+            CommandError: id "ssh-refused": the node is unknown.
+        """
+        system = target_of(self._inventory, node, Role.SYSTEM)
+        target = replace(system, user="root", sudo=False, port=port, unset=system.unset - {"user", "port"})
+        return Host(target, Pinned(frozenset((fingerprint_of(host_key),))), self._opener)
+
     async def offered(self, node: str, role: Role) -> Fingerprint:
         """Return the host key that a node presents now. It is not trusted yet: a person must compare it.
 

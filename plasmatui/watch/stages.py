@@ -414,9 +414,17 @@ class Reading:
                 if mark.last_order > self.facts.fetched_order and not is_boot_client(mark.last):
                     self._span(Stage.INITRD_START).finish(mark.last, mark.last_order)
 
+    def _is_sshd_of_initrd(self, mark: Mark) -> bool:
+        """Whether systemd has started sshd before it switched to the root file system, to have a disk unlocked."""
+        if mark.kind is not SignalKind.SSH_UP or not self.disk:
+            return False
+        by_systemd = any("systemd" in (each.first.text, each.last.text) for each in self.facts.find(SignalKind.INITRD))
+        return by_systemd and not any(each.first_order < mark.last_order for each in self.facts.find(SignalKind.STAGE2))
+
     def _up(self) -> None:
         find, finish = self.facts.find, self._finish
-        finish(self._last, find(SignalKind.LOGIN, SignalKind.HOST_KEY, SignalKind.SSH_UP))
+        signs = find(SignalKind.LOGIN, SignalKind.HOST_KEY, SignalKind.SSH_UP)
+        finish(self._last, [mark for mark in signs if not self._is_sshd_of_initrd(mark)])
         if self._last not in self.spans or not self.spans[self._last].done:
             finish(self._last, find(SignalKind.BOOT_ID) + (self._answers if self.disk else []))
         if not self.disk:  # a listening sshd does not prove a login

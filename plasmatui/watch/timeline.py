@@ -28,6 +28,7 @@ _NOBODY: frozenset[str] = frozenset()
 _WAITS = SignalKind.CONSOLE_WAITS
 _ADDRESSED = (SignalKind.DHCP_ACK, SignalKind.PXE_ADDRESS, SignalKind.IPXE_ADDRESS, SignalKind.HTTP_REQUEST)
 _ENDS = (SignalKind.POWER_OFF, SignalKind.REBOOT, SignalKind.PANIC, SignalKind.NO_BOOT_DEVICE, SignalKind.IPXE_SHELL)
+_PAST_PROMPT = (SignalKind.KERNEL, SignalKind.STAGE2, SignalKind.LOGIN, SignalKind.EMERGENCY, *_ENDS)
 _GOES_ON = frozenset(SignalKind) - LOGS - {SignalKind.NO_BOOT_DEVICE, SignalKind.FIRMWARE, _WAITS}
 
 
@@ -259,7 +260,17 @@ class Correlator:
             > case.after(SignalKind.LOGIN, SignalKind.SSH_UP, SignalKind.RECOVERED),
             findings=findings,
             nothing_boots=case.after(SignalKind.NO_BOOT_DEVICE) > case.after(*_GOES_ON),
+            passphrase_prompt=_passphrase_prompt(case),
+            programs_seen=facts.has(SignalKind.INITRD, SignalKind.STAGE2, SignalKind.SYSTEMD),
         )
+
+
+def _passphrase_prompt(case: Case) -> str:
+    """Return the prompt for a disk's passphrase if it is still open. An initrd goes on starting its network and sshd
+    meanwhile, so only what needs the disk, or ends the boot, closes it."""
+    prompts = [mark for mark in case.reading.facts.find(_WAITS) if mark.first.code == "passphrase"]
+    is_open = prompts and not case.reading.facts.ended and prompts[0].last_order > case.after(*_PAST_PROMPT)
+    return prompts[0].last.text if is_open else ""
 
 
 def _outcome(reading: Reading, *, findings_stop: bool, at_end: bool) -> str:

@@ -31,7 +31,7 @@ def hooks_of(inventory: Inventory, node: str) -> dict[str, Mapping[str, OwnComma
     for name in profile.services if profile is not None else ():
         if (service := inventory.services.get(name)) is not None and service.kind == "hooks":
             own = service.workload
-            given = {"drain": own.drain, "undrain": own.undrain, "healthy": own.healthy}
+            given = {"drain": own.drain, "undrain": own.undrain, "healthy": own.healthy, "unlock": own.unlock}
             found[name] = {hook: command for hook, command in given.items() if command is not None}
     return found
 

@@ -62,7 +62,7 @@ async def follow(watcher: Watcher, record: OperationRecord, *, unattended: bool 
 
 async def _decline(watcher: Watcher, record: OperationRecord) -> None:
     for node in record.nodes:
-        if node.state is OperationState.HELD and "stop" in node.answers:
+        if node.state is OperationState.HELD and "stop" in node.answers and time.time() >= node.patient_until:
             with contextlib.suppress(EngineError):  # it was answered meanwhile
                 await watcher.client.ask(wire.ReleaseOperation(record.number, node.node, "stop"))
                 note(f"{node.node}: answered stop, since --yes waits for nobody; to answer yourself, add --detach")

@@ -17,7 +17,7 @@ from plasmatui.model.node import Node as Machine
 
 ACTION_KEYS: Final = ("command", "help", "limit", "disruptive")
 HOOK_KEYS: Final = ("command", "limit")
-HOOKS: Final = ("drain", "undrain", "healthy", "installed")
+HOOKS: Final = ("drain", "undrain", "healthy", "installed", "unlock")
 
 
 def read_actions(top: Section, source: Source) -> dict[str, OwnCommand]:

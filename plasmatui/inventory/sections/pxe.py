@@ -80,6 +80,7 @@ def read_pxe(top: Section, source: Source, path: Path) -> Pxe:
         boot_service=section.get("boot_service", fields.as_text(values.socket), default.boot_service),
         deployed=section.get("deployed", fields.as_text(values.absolute_path), default.deployed),
         authoritative=section.get("authoritative", fields.boolean, default.authoritative),
+        authoritative_given=section.at("authoritative") is not None,
         proxy=section.get("proxy", fields.boolean, default.proxy),
         directory=default.directory,
         https=read_https(section, http_port, source),

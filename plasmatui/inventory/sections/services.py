@@ -18,7 +18,9 @@ from plasmatui.inventory.text.tree import Mapping, Scalar
 from plasmatui.inventory.text.tree import Node as TreeNode
 from plasmatui.model.node import Node
 
-PROFILE_KEYS = ("voter", "services", "disk_layout", "firmware", "arch", "build", "bios", "install", *booting.KEYS)
+PROFILE_KEYS = (
+    "voter", "services", "disk_layout", "disk_unlock", "firmware", "arch", "build", "bios", "install", *booting.KEYS,
+)  # fmt: skip
 _SERVICE_KEYS = ("kind", "port", "raft_port", "gossip_port", "health_port", "verify_tls", "data", "unit")
 _SERVICE_KEYS_OF = {
     "etcd": ("tls", "certificate", "key", "username", "password"),
@@ -41,6 +43,7 @@ def read_profiles(top: Section, source: Source) -> dict[str, Profile]:
             name=name,
             voter=entry.get("voter", fields.boolean, False),
             services=tuple(dict.fromkeys(service for service, _ in services)),
+            disk_unlock=entry.get("disk_unlock", fields.one_of(("ssh", "console")), ""),
             disk_layout=entry.get("disk_layout", fields.one_of(catalogue.DISK_LAYOUTS), ""),
             firmware=entry.get("firmware", fields.one_of(FIRMWARE_MODES), ""),
             arch=entry.get("arch", fields.one_of(tuple(catalogue.ARCHITECTURES)), "x86-64"),

@@ -20,7 +20,7 @@ KEYS: Final = {
     "kubernetes": (*_CLUSTER_KEYS, "kubeconfig", "context", "force", "delete_emptydir_data"),
     "slurm": _CLUSTER_KEYS,
     "ceph": _CLUSTER_KEYS,
-    "hooks": ("drain", "undrain", "healthy"),
+    "hooks": ("drain", "undrain", "healthy", "unlock"),
 }
 
 
@@ -52,6 +52,7 @@ def read_workload(
         drain=hook("drain"),
         undrain=hook("undrain"),
         healthy=hook("healthy"),
+        unlock=hook("unlock"),
     )
     return replace(base, unit=entry.get("unit", fields.as_text(values.unit_name), base.unit), workload=settings)
 

@@ -26,4 +26,21 @@ rules:
     match: '(?P<text>(?:[Pp]lease )?[Ee]nter (?:the )?[Pp]assphrase for (?!key )(?:disk |device )?[^:]+|^Passphrase for /\S+?|^Please unlock disk [^:]+)(?=: |: ?\()'
     phases: [system]
     early: true
+    code: passphrase
     example: 'Please unlock disk root:'
+
+  # systemd-cryptsetup with a recovery key or a PIN, and NixOS's import of an encrypted ZFS pool.
+  - signal: console-waits
+    match: '(?P<text>Please enter (?:(?:passphrase or )?recovery key for disk [^:]+|(?:LUKS2 token|security token|TPM2) PIN)|Enter key for [\w./-]+)(?=: |: ?\()'
+    phases: [system]
+    early: true
+    code: passphrase
+    example: 'Please enter passphrase or recovery key for disk root (crypted): '
+
+  # GRUB, where /boot is encrypted.
+  - signal: console-waits
+    match: '(?P<text>Enter passphrase for (?:hd|md|lvm)\S+ \([\da-f-]+\))(?=: )'
+    phases: [before-kernel]
+    early: true
+    code: passphrase
+    example: 'Enter passphrase for hd0,gpt2 (0b5a3d0c-7c1e-4c55-9d0e-3f6a1b2c4d5e): '

@@ -30,6 +30,17 @@ findings:
     example:
       - 'node04: no way back from its reboot: its /boot is on RAID, where GRUB cannot clear a choice for one boot'
 
+  - id: disk-locked
+    severity: error
+    command: console NODE
+    cause: The node waits for the passphrase of its encrypted disk, and a person ended the wait. Its power was not cut.
+    remedy: >-
+      Type the passphrase on its console, then repeat the order. For reboots that need nobody, let the layout `luks`
+      unlock over SSH, or add the hook `unlock`.
+    seen: The console shows the prompt, or the initrd has refused the passphrase that the engine holds.
+    example:
+      - 'node04 waits for the passphrase of its disk ("Please enter passphrase for disk crypted"), and was left so.'
+
   - id: generation-missing
     severity: error
     cause: The node does not have the generation that was asked for. Nothing was changed.

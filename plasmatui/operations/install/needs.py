@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
+from plasmatui.inventory import initrd
 from plasmatui.model.command import CommandError
 from plasmatui.model.operation import NodePlan
 from plasmatui.nix.configuration import Configuration
@@ -72,6 +73,8 @@ async def _with_needs(plan: NodePlan, nix: Nix, end: float, doubts: Doubts, *, b
         return NodePlan(plan.node, skipped=error.message, error=error.id)
     if configuration is not None and configuration.disk_keys():
         text = "the first boot asks for the disk's passphrase on the console, unless the configuration opens it"
+        if initrd.HOST_KEY_PATH in configuration.places.initrd_host_keys:
+            text = f"its disk is encrypted; the engine unlocks it over SSH, on port {initrd.PORT} of its initrd"
         plan = msgspec.structs.replace(plan, notes=(*plan.notes, text))
     return plan
 

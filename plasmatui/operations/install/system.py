@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import asyncio
-from collections.abc import Callable, Coroutine
-
 from plasmatui.model.command import CommandError
 from plasmatui.model.operation import Step
 from plasmatui.model.words import Stage
+from plasmatui.operations.members.passphrase import answers_while as answers_while  # released under this module
+from plasmatui.operations.members.passphrase import wait_for_system
 from plasmatui.operations.power.boot_after import boot_after
 from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.site import Site
@@ -44,37 +43,9 @@ async def wait_system(work: NodeWork, toplevel: str) -> None:
     Raises:
         NodeFailedError: "rebooted-to-network": the installer came up again; a boot's finding if the boot stopped.
     """
-    await work.look("wait-system", lambda: _back(work))
+    await work.look("wait-system", lambda: wait_for_system(work, BACK_LIMIT * 0.95, look=lambda: _look_at_boot(work)))
     await work.look("check-system", lambda: _check(work, toplevel))
     work.site.boots.stage(work.node, Stage.DISK_BOOT, "done", "the new system answers on SSH")
-
-
-async def _back(work: NodeWork) -> None:
-    await answers_while(work, _answers(work), lambda: _look_at_boot(work))
-
-
-async def answers_while(work: NodeWork, answers: Coroutine[object, object, None], look: Callable[[], None]) -> None:
-    """Wait until the machine answers, and check its boot whenever there is news about it.
-
-    Raises: whatever `answers` or `look` raises.
-    """
-    waiting = asyncio.create_task(answers, name=f"ssh to {work.node}")
-    try:
-        while not waiting.done():
-            look()
-            news = asyncio.create_task(work.site.boots.news(work.node, 1.0), name=f"news of {work.node}")
-            try:
-                await asyncio.wait({waiting, news}, return_when=asyncio.FIRST_COMPLETED)
-            finally:
-                news.cancel()
-        waiting.result()
-    finally:
-        waiting.cancel()
-        await asyncio.gather(waiting, return_exceptions=True)
-
-
-async def _answers(work: NodeWork) -> None:
-    await system(work).wait_up(BACK_LIMIT, on_try=lambda each: work.log_attempt(each.reason))
 
 
 def _look_at_boot(work: NodeWork) -> None:

@@ -29,6 +29,7 @@ class Repair(StrEnum):
     """Actions that may repair a node, from the smallest to the largest."""
 
     POWER_ON = "power-on"
+    UNLOCK = "unlock"
     RESTART = "restart-units"
     REBOOT = "reboot"
     ROLLBACK = "rollback"
@@ -52,6 +53,7 @@ class Condition:
         ssh: why its system does not answer, or "".
         units: failed units, and services of its profile that do not run. stopped: there is one of the latter.
         lives: SSH does not let us in, but sshd or a service answers.
+        disk_locked: it waits for the passphrase of its disk.
         ill: unhealthy services, each with what it reports.
         missed: raft groups in which it is not a healthy member, each with what they report.
         lost: a group that has a leader does not list the node at all.
@@ -67,6 +69,7 @@ class Condition:
     lost: bool = False
     stopped: bool = False
     lives: bool = False
+    disk_locked: bool = False
 
     @property
     def serves(self) -> bool:
@@ -82,6 +85,8 @@ class Condition:
         found = [f"power: {self.power}" + (f" ({self.bmc})" if self.bmc else "")]
         if self.boot:
             found.append(f"boot: {self.boot}")
+        if self.disk_locked:
+            found.append("disk: it waits for its passphrase")
         found.append(f"SSH: {self.ssh or 'answers'}")
         if self.units:
             found.append(f"units that do not run: {', '.join(self.units)}")
@@ -96,6 +101,8 @@ def next_repair(now: Condition, tried: frozenset[Repair] = frozenset()) -> Repai
         return None
     if now.power is Power.OFF:
         return Repair.POWER_ON if Repair.POWER_ON not in tried else Repair.PERSON
+    if now.disk_locked:
+        return Repair.UNLOCK if Repair.UNLOCK not in tried else Repair.PERSON
     if now.ssh and (now.lives or (now.serves and not now.boot)):
         return Repair.PERSON  # a reboot would disturb working services, and would not mend a login
     if now.units and not now.ssh and Repair.RESTART not in tried:
@@ -118,8 +125,9 @@ async def observe(node: str, site: Site) -> Condition:
         _power(node, site), _units(node, site), _services(node, site), groups_now(site)
     )
     missed, lost = _missed(groups, node, groups_of(node, site))
-    lives = bool(ssh) and (await signs_of(node, site)).life in (Life.LOCKED, Life.RUNS)
-    return Condition(power, bmc, _boot(node, site), ssh, units, ill, missed, lost, stopped, lives)
+    life = (await signs_of(node, site)).life if ssh else Life.ANSWERS
+    lives, disk_locked = life in (Life.LOCKED, Life.RUNS), life is Life.PASSPHRASE
+    return Condition(power, bmc, _boot(node, site), ssh, units, ill, missed, lost, stopped, lives, disk_locked)
 
 
 async def _power(node: str, site: Site) -> tuple[Power, str]:

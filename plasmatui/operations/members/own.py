@@ -160,12 +160,13 @@ async def healthy(work: NodeWork) -> str:
     """
     for place, own in health_hooks(work).items():
         _check(work, place, own)
-        if why := await _fails(work, own):
+        if why := await try_command(work, own):
             return why
     return ""
 
 
-async def _fails(work: NodeWork, own: OwnCommand) -> str:
+async def try_command(work: NodeWork, own: OwnCommand) -> str:
+    """Run a command once for the node. Return why it failed, or ""."""
     words = words_for(own, work.node, work.site.inventory())
     try:
         done = await process.run(words, timeout=own.limit, merged=True)

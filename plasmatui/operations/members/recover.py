@@ -26,6 +26,7 @@ from plasmatui.operations.members.silence import (
     restart_by_bmc,
     wait_for_life,
 )
+from plasmatui.operations.members.unlock import can_unlock
 from plasmatui.operations.power.boot_after import remember_boot
 from plasmatui.operations.runner.endings import NodeFailedError, NodeLeftError
 from plasmatui.operations.runner.limits import ASK_LIMIT
@@ -51,7 +52,7 @@ PACE = 2.0
 DIAGNOSE_LIMIT = 60.0
 RESTART_LIMIT = 300.0
 
-_REPAIRS = (Repair.POWER_ON, Repair.RESTART, Repair.REBOOT, Repair.ROLLBACK)
+_REPAIRS = (Repair.POWER_ON, Repair.UNLOCK, Repair.RESTART, Repair.REBOOT, Repair.ROLLBACK)
 
 _METHOD = Method(RebootRule.AUTO, True, SETTLE, confirm=90, purpose=Purpose.ATTEMPT, lifecycle=Lifecycle.ROLLING_BACK)
 
@@ -75,10 +76,18 @@ def steps(order: RecoverOrder, node: str, site: Site) -> tuple[Step, ...]:
         ),
         _see("see-power-on", "Wait until it is up, and check its health", BACK_LIMIT + SETTLE),
     )
+    unlock = Step(
+        "see-unlock",
+        "Open its encrypted disk, wait until it is up, and check its health",
+        "SSH into its initrd, or hooks.unlock",
+        BACK_LIMIT + SETTLE + DIAGNOSE_LIMIT,
+        precondition="it waits for the passphrase",
+    )
     by_bmc = ", else by the power button; the power is cut only if it is dead" if cycle else ""
     own = (
         Step("diagnose", "Check what is wrong with it", looks, DIAGNOSE_LIMIT, phase=Phase.PREPARE),
         *(power_on if on else ()),
+        *((unlock,) if can_unlock(site.inventory(), node) else ()),
         Step(
             "restart-units",
             "Start the units that do not run",
@@ -162,6 +171,7 @@ def _left_out(node: str, site: Site) -> tuple[str, ...]:
 def _words(repair: Repair, node: str, now: Condition) -> str:
     return {
         Repair.POWER_ON: "switching it on",
+        Repair.UNLOCK: f"the passphrase of its disk, by the inventory's means or on plasmatui console {node}",
         Repair.RESTART: "starting its units",
         Repair.REBOOT: "a boot",
         Repair.ROLLBACK: "its generation before",
@@ -197,7 +207,7 @@ async def recover(work: NodeWork, order: RecoverOrder) -> None:
         work.update(after=f"well after: {done}" if done else "well", message="; ".join(_left_out(work.node, work.site)))
         return
     text = f"{work.node} is still unhealthy after {done or 'a look'}; suggested: {_words(after, work.node, now)}"
-    if after in _REPAIRS:  # the step for it came before the one that made it necessary
+    if after in _REPAIRS and work.is_planned(f"see-{after}"):  # its step came before the one that led to it
         text += f", which plasmatui recover {work.node} does next"
     raise NodeFailedError("not-recovered", text, now.lines())
 
@@ -212,6 +222,8 @@ async def _repaired(work: NodeWork, repair: Repair, now: Condition) -> Condition
     """Run one action, then observe the node again."""
     if repair is Repair.REBOOT:
         return await _reboot(work, now)
+    if repair is Repair.UNLOCK:
+        return await _see_result(work, repair, "")
     if repair is Repair.POWER_ON:
         await work.act("power-on", lambda: _power_on(work))
     elif repair is Repair.RESTART:
@@ -337,4 +349,5 @@ def _tell(work: NodeWork, now: Condition) -> None:
 
 def _skip(work: NodeWork, repair: Repair, why: str) -> None:
     for id_ in ("read-generations" if repair is Repair.ROLLBACK else str(repair), f"see-{repair}"):
-        work.skip(id_, why)
+        if work.is_planned(id_):
+            work.skip(id_, why)

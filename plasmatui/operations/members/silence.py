@@ -12,6 +12,8 @@ from plasmatui.bmc.controller import BmcError
 from plasmatui.model.boot import BootTimeline
 from plasmatui.model.command import CommandError
 from plasmatui.model.words import Health, Power, PowerAction, Stage
+from plasmatui.operations.members.passphrase import wait_for_system
+from plasmatui.operations.members.unlock import is_in_initrd
 from plasmatui.operations.power.power import restart
 from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.limits import CYCLE_LIMIT
@@ -50,6 +52,9 @@ class Life(Enum):
     RUNS = "runs"
     """Its system runs, but not its SSH."""
 
+    PASSPHRASE = "passphrase"  # noqa: S105 - the name of a state
+    """It waits for the passphrase of its disk. A restart would end at the same prompt."""
+
     SILENT = "silent"
     DEAD = "dead"
     """Its boot has ended in a way that needs a reset, or it is off."""
@@ -65,7 +70,7 @@ class Signs:
 
 def has_ended(boot: BootTimeline | None) -> bool:
     """Whether the console or the logs show that a boot cannot go on."""
-    if boot is None or boot.outcome != "stopped" or not boot.findings:
+    if boot is None or boot.outcome != "stopped" or not boot.findings or boot.passphrase_prompt:
         return False
     return boot.halted or any(each.id.startswith(_ENDS) for each in boot.findings)
 
@@ -94,6 +99,8 @@ async def signs_of(node: str, site: Site) -> Signs:
     if await _power(node, site) is Power.OFF:
         return Signs(Life.DEAD, "it is off")
     boot = site.boots.current(node)
+    if (boot is not None and boot.passphrase_prompt) or await is_in_initrd(node, site):
+        return Signs(Life.PASSPHRASE, "it waits for the passphrase of its disk")
     if boot is not None and has_ended(boot):
         return Signs(Life.DEAD, boot.findings[0].cause)
     return Signs(Life.SILENT, "neither SSH nor a service answers")
@@ -112,11 +119,17 @@ async def wait_for_life(work: NodeWork, patience: float, silence: float) -> Sign
     Args:
         patience: seconds to wait for a node that lives, such as one whose timer will bring its old system back.
         silence: seconds to wait for one that shows nothing.
+
+    Raises: as `wait_for_system`, for a node that asks for the passphrase of its disk.
     """
     loop = asyncio.get_running_loop()
     begin = loop.time()
     async for poll in Polls(INTERVAL):
         signs = await signs_of(work.node, work.site)
+        if signs.life is Life.PASSPHRASE:
+            with work.unlimited():
+                await wait_for_system(work, SILENCE)
+            return Signs(Life.ANSWERS)
         left = begin + (silence if signs.life is Life.SILENT else patience) - loop.time()
         if signs.life in (Life.ANSWERS, Life.DEAD) or left <= 0:
             break

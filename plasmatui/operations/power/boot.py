@@ -18,6 +18,7 @@ from plasmatui.model.operation import BootOrder, NodePlan, Order, Step
 from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import Power, PowerAction, Severity, Stage, StepResult, without_node
 from plasmatui.operations.kind import does
+from plasmatui.operations.members.passphrase import while_unlocking
 from plasmatui.operations.power import chosen_image, netboot, virtual_cd
 from plasmatui.operations.power.architecture import check_architecture
 from plasmatui.operations.power.boot_after import boot_after, remember_boot
@@ -169,7 +170,7 @@ async def boot(work: NodeWork, order: BootOrder) -> None:
     """Boot the node and watch it come up."""
     if order.disk:
         await power_up(work, _device(order))
-        await work.look("wait-login", lambda: watch(work, "healthy"))
+        await work.look("wait-login", lambda: while_unlocking(work, watch(work, "healthy")))
         work.update(after="login prompt")
     elif order.netboot:
         init = await chosen_image.expected_init(work, order.netboot)

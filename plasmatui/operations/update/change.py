@@ -22,9 +22,10 @@ from plasmatui.model.words import RebootRule, StepResult
 from plasmatui.nix import generations, history, loader, trials
 from plasmatui.nix.generations import PROFILE
 from plasmatui.operations.members.gate import before_step, gate_step, remember_health, sample_of, wait_healthy
+from plasmatui.operations.members.passphrase import DISK_LOCKED
 from plasmatui.operations.members.verdict import NodeHealth, Problem, Sample, ailments, problems, regressions
 from plasmatui.operations.runner.endings import NodeFailedError, NodeLeftError
-from plasmatui.operations.runner.rolling import back_step, in_maintenance, out_steps, was_drained
+from plasmatui.operations.runner.rolling import LeftOutError, back_step, in_maintenance, out_steps, was_drained
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
@@ -39,6 +40,7 @@ from plasmatui.operations.update.boot_entries import (
 from plasmatui.operations.update.boot_state import NO_WAY_BACK, BootState, read_boot_state, refusal
 from plasmatui.operations.update.generations import LIMIT, mark, observe_nixos, read_history
 from plasmatui.operations.update.go_back import back_steps, go_back, restore_loader
+from plasmatui.operations.update.initrd_key import initrd_key_steps, send_initrd_key
 from plasmatui.operations.update.method import NO_HELP, Change, Method, OldSystem, Purpose, Target
 from plasmatui.operations.update.reboots import boot_new, only_if, reboot_steps
 from plasmatui.operations.update.trial import disarm, not_live, trial_steps, try_new
@@ -93,10 +95,11 @@ def change_steps(method: Method, node: str, site: Site) -> tuple[Step, ...]:
         Step("verify-system", "Read back what runs and what boots next", f"{ssh}realpath /run/current-system", LIMIT),
     )
     if method.next_boot:
-        return (read, *permanent)
+        return (read, *initrd_key_steps(node, site), *permanent)
     live = method.reboot is not RebootRule.INSTEAD
     return (
         read,
+        *initrd_key_steps(node, site),
         before_step(),
         *out_steps(method, node, site),
         Step(
@@ -174,6 +177,7 @@ async def change_system(
     if any(map(work.history.was_begun, _DISTURBING)):
         work.commit()
     start = await _remember_start(work, method, target, state, entry_limit)
+    await send_initrd_key(work)
     if method.next_boot:
         change = Change(method, start.old, target, start.runs, NodeHealth())
         try:
@@ -291,9 +295,12 @@ async def _start_services(work: NodeWork) -> None:
 
 
 async def _after_failure(work: NodeWork, change: Change, error: NodeFailedError) -> NodeFailedError:
-    """Roll the node back, with three exceptions. If the node is healthy and only its reboot was refused, it keeps the
-    new system. If the guard refused before the activation, it still runs the old one. And an activation that was
-    not begun has left nothing to undo."""
+    """Roll the node back, with four exceptions. If the node is healthy and only its reboot was refused, it keeps the
+    new system. If the guard refused before the activation, it still runs the old one. An activation that was
+    not begun has left nothing to undo. And a node that a person left at its passphrase prompt cannot be reached."""
+    if error.id == DISK_LOCKED:
+        work.update(after="not known")
+        return LeftOutError(error.id, f"{error.message} Once unlocked, it runs the new system until its next boot")
     if error.id == NOT_BEGUN:
         return await _leave_unchanged(work, change, error)
     if error.id != "refused":

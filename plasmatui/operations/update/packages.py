@@ -21,6 +21,7 @@ from plasmatui.nix.programs import run_local
 from plasmatui.nix.tools import OutputError, find_tool, nix_environment
 from plasmatui.operations.install.closures import builds_itself
 from plasmatui.operations.install.nix_calls import Nix, PlanProgress
+from plasmatui.operations.members.unlock import can_unlock
 from plasmatui.operations.runner.contract import Contract
 from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.site import Site
@@ -68,7 +69,8 @@ async def see_changes(
             for change in found.packages[:MOST_LOGGED]:
                 work.log(str(change))
         known = options if options is not None else await _read_options(work)
-        if warned := warnings(order, known, method.reboots(boot_changes), host.target.port):
+        unlocks = can_unlock(work.site.inventory(), work.node)
+        if warned := warnings(order, known, method.reboots(boot_changes), host.target.port, unlocks=unlocks):
             work.update(message="; ".join(warned))  # with -y nobody has read the plan
         return message
 
@@ -140,7 +142,8 @@ class _Preview:
                 plan = await self._with_packages(plan, built.toplevel)
         except (CommandError, NodeFailedError, OutputError, TimeoutError) as error:
             self._note(node, f"not compared: {_reason(error, node)}")
-        for text in warnings(self._order, options, plan.consequences.reboots, host.target.port):
+        unlocks = can_unlock(site.inventory(), node)
+        for text in warnings(self._order, options, plan.consequences.reboots, host.target.port, unlocks=unlocks):
             self._note(node, text)
         return plan
 

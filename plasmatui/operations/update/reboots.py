@@ -13,7 +13,7 @@ from plasmatui.model.operation import Step
 from plasmatui.model.step import Case, Effect, Phase
 from plasmatui.model.words import RebootRule, Stage
 from plasmatui.nix import grub, trials
-from plasmatui.operations.install.system import answers_while
+from plasmatui.operations.members.passphrase import wait_for_system
 from plasmatui.operations.members.silence import SILENCE, has_ended, kernel_started
 from plasmatui.operations.power.boot import why_stopped
 from plasmatui.operations.power.boot_after import boot_after, remember_boot
@@ -175,7 +175,8 @@ async def rebooted(work: NodeWork, before: str) -> bool:
 
 
 async def back_up(work: NodeWork, before: str, ordered: str) -> None:
-    """Wait until the machine answers with a boot id other than `before`, and watch its console meanwhile.
+    """Wait until the machine answers with a boot id other than `before`, and watch its console meanwhile. An
+    encrypted disk is opened, or holds the node: see `wait_for_system`.
 
     Args:
         ordered: the step that ordered the boot.
@@ -204,7 +205,7 @@ async def back_up(work: NodeWork, before: str, ordered: str) -> None:
         elif loop.time() - stopped >= _grace(boot):
             raise why_stopped(work, boot)
 
-    await answers_while(work, _answers(work, before), look)
+    await wait_for_system(work, BACK_LIMIT * 0.95, other_than=before, look=look)
 
 
 def _grace(boot: BootTimeline) -> float:
@@ -212,11 +213,6 @@ def _grace(boot: BootTimeline) -> float:
     if has_ended(boot):
         return GRACE
     return SILENCE if kernel_started(boot) else BACK_LIMIT
-
-
-async def _answers(work: NodeWork, before: str) -> None:
-    host = system(work)
-    await host.wait_up(BACK_LIMIT * 0.95, other_than=before, on_try=lambda each: work.log_attempt(each.reason))
 
 
 async def _check(work: NodeWork, change: Change) -> None:

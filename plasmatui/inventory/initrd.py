@@ -1,0 +1,40 @@
+"""What the engine agrees on with the initrd of the layout `luks`, which is `pxe/render/templates/unlock`."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from plasmatui.inventory.inventory import Inventory
+from plasmatui.model.node import Node
+
+OVER_SSH, ON_CONSOLE = "ssh", "console"
+
+PORT: Final = 2222
+"""Not the port of the system: its host key is another one, and `known_hosts` tells hosts apart by their port."""
+
+HOST_KEY, DISK_KEY = "initrd_host_ed25519_key", "disk.key"
+"""Names in a node's secrets. The host key ends up unencrypted in /boot, so it is never that of the system."""
+
+HOST_KEY_PATH: Final = f"/etc/nixos/secrets/{HOST_KEY}"
+"""Where the node keeps the host key. NixOS adds it to the initrd when it writes the boot loader's entries."""
+
+COMMAND: Final = "/bin/unlock-disk"
+"""Answers the prompt with the first line of its input. With `--asks`, it only says whether there is a prompt."""
+
+REJECTED, NOT_ASKED = 3, 4
+"""Its exit statuses."""
+
+
+def chosen_unlock(inventory: Inventory, node: Node) -> str:
+    """Return the `disk_unlock` of the node's profile, "" if it has none."""
+    profile = inventory.profiles.get(node.profile)
+    return profile.disk_unlock if profile is not None else ""
+
+
+def passphrase_in(content: bytes) -> bytes:
+    """Return the passphrase that disko makes of a `passwordFile`; nothing if no prompt could take it.
+
+    disko reads the file as `$(cat FILE)` (lib/types/luks.nix), which drops NUL bytes and the last line ends.
+    """
+    passphrase = content.replace(b"\0", b"").rstrip(b"\n")
+    return b"" if b"\n" in passphrase or b"\r" in passphrase else passphrase

@@ -1,0 +1,54 @@
+"""Gives a node that was installed without it the host key of its initrd, once its profile says `disk_unlock: ssh`.
+
+NixOS cannot write the boot loader's entries for a system whose initrd lacks that file (install-grub.pl: "failed to
+create initrd secrets").
+"""
+
+from __future__ import annotations
+
+import asyncio
+import posixpath
+from pathlib import Path
+
+from plasmatui.inventory import initrd
+from plasmatui.model.operation import Step
+from plasmatui.model.step import Effect
+from plasmatui.operations.runner.endings import NodeFailedError
+from plasmatui.operations.runner.site import Site
+from plasmatui.operations.runner.ssh import system
+from plasmatui.operations.runner.work import NodeWork
+from plasmatui.operations.update.generations import LIMIT
+
+_STEP = "initrd-key"
+
+
+def initrd_key_steps(node: str, site: Site) -> tuple[Step, ...]:
+    """Return the step of `send_initrd_key`, if the node needs it."""
+    inventory = site.inventory()
+    if not inventory.secrets or initrd.chosen_unlock(inventory, inventory.nodes[node]) != initrd.OVER_SSH:
+        return ()
+    text = "Give it the host key for unlocking its disk over SSH"
+    command = f"ssh {node} write {initrd.HOST_KEY_PATH}"
+    return (Step(_STEP, text, command, 2 * LIMIT, effect=Effect.HARMLESS, repeatable=True),)
+
+
+async def send_initrd_key(work: NodeWork) -> None:
+    """Run the step, unless the node is being changed already and may not answer.
+
+    Raises:
+        NodeFailedError: "secrets": the key cannot be kept on this host.
+    """
+    if work.is_planned(_STEP) and (work.history.was_done(_STEP) or not work.committed):
+        await work.act(_STEP, lambda: _send(work))
+
+
+async def _send(work: NodeWork) -> None:
+    from plasmatui.nix.extrafiles import SecretsError, initrd_host_key
+
+    try:
+        key = await asyncio.to_thread(initrd_host_key, Path(work.site.inventory().secrets, work.node))
+    except SecretsError as error:
+        raise NodeFailedError("secrets", f"{work.node}: {'; '.join(error.problems)}", error.problems) from error
+    host = system(work)
+    await host.run(("mkdir", "-p", "-m", "700", posixpath.dirname(initrd.HOST_KEY_PATH)), limit=LIMIT, check=True)
+    await host.put(key, initrd.HOST_KEY_PATH, mode=0o600, limit=LIMIT)
