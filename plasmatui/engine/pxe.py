@@ -234,7 +234,7 @@ def _compared(path: Path) -> tuple[Prepared, Path, tuple[Compared, ...], bool]:
                 f"{directory} is not a directory: correct `pxe.deployed`, or plasmatui render -o {directory}"
             )
         script = directory / f"{'server/' if is_rendered(directory) else ''}{script_path(prepared.site)}"
-        files, images = expected(prepared, read_deployed(script) or "")
+        files, images = expected(prepared, read_deployed(script) or "", deployed=(directory,))
         return prepared, directory, compare(files, directory), images
     except InventoryError as error:
         raise _NothingError(f"the inventory cannot be rendered: {error}") from None

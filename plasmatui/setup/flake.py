@@ -13,6 +13,7 @@ from plasmatui.certs.sshkeys import login_keys
 from plasmatui.nix.disks.disks import LINKS_ARGV, LSBLK_ARGV, SMALLEST, lasting_name, parse_disks
 from plasmatui.nix.tools import OutputError
 from plasmatui.paths import is_there
+from plasmatui.pxe.render.earlier import Notice
 from plasmatui.pxe.render.files import MANIFEST, write
 from plasmatui.pxe.render.output import Request, render
 from plasmatui.pxe.render.rendering import prepare
@@ -55,16 +56,19 @@ async def read_candidates(ssh: Sequence[str]) -> list[Candidate]:
     ]
 
 
-def generate(files: Files) -> None:
-    """Write the flake, or bring it up to date with the inventory. Files that a user added to it stay.
+def generate(files: Files) -> list[Notice]:
+    """Write the flake, or bring it up to date with the inventory. Files that a user added to it stay. Return what it
+    keeps of an earlier version's behaviour.
 
     Raises:
         InventoryError, RefusedError, WriteError, KeyFileError, OSError
     """
     prepared = prepare(files.inventory)
     keys = login_keys(prepared.inventory)
-    rendered = render(Request(prepared.inventory, prepared.site, {}, frozenset()), _OUTPUT)
+    request = Request(prepared.inventory, prepared.site).replacing(files.flake)
+    rendered = render(request, _OUTPUT)
     files.claim(files.flake, files.flake.parent / MANIFEST)
     write(rendered, files.flake.parent, _OUTPUT)
     if not is_there(authorized := files.flake / "authorized_keys"):
         write_atomic(authorized, "".join(f"{key}\n" for key in keys).encode(), 0o644)
+    return request.notices(_OUTPUT)

@@ -62,7 +62,8 @@ def _flake(text: str) -> str:
 
 def _generate(files: Files) -> None:
     try:
-        generate(files)
+        for kept in generate(files):
+            note(clean(str(kept)))
     except InventoryError as error:
         raise WrongInventoryError(error.diagnostics) from None
     except (RefusedError, WriteError) as error:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -16,7 +17,7 @@ if TYPE_CHECKING:
     from plasmatui.pxe.render.checkers import Checked
     from plasmatui.pxe.render.files import Written
     from plasmatui.pxe.render.netboot import Netboot
-    from plasmatui.pxe.render.output import File
+    from plasmatui.pxe.render.output import File, Request
     from plasmatui.pxe.render.site import Site
 
 
@@ -55,16 +56,21 @@ def render(
         raise Failure(USAGE, "nothing to do: neither -o nor --diff is given", "plasmatui render -o DIR")
     path = settings.inventory_path()
     inventory, site, warnings = _load(path, engine)
-    files = _render(inventory, site, only, images, pending)
+    request = _request(inventory, site, only, images, pending).replacing(*_replaced(inventory, site, output, diff))
+    files = _render(request, only)
+    kept = request.notices({file.name for file in files})
     written = _write(files, output, only) if output is not None else None
     checked = _check(files) if with_check else ()
     lines = _diff(files, diff) if diff is not None else ()
     if as_json:
-        print_json(_json(output, files, written, warnings, checked, lines if diff is not None else None))
+        answer = _json(output, files, written, warnings, checked, lines if diff is not None else None)
+        print_json(answer | {"kept": [{"key": each.key, "value": each.value, "message": str(each)} for each in kept]})
     else:
         _print(output, written, warnings, checked, lines)
+    for each in kept:
+        note(clean(str(each)))
     if any(file.name == "flake" for file in files):
-        _print_left_to_the_site(inventory)
+        _print_left_to_the_site(request)
     return FAILED if lines or any(each.ok is False for each in checked) else DONE
 
 
@@ -88,13 +94,11 @@ def _wrong(diagnostics: tuple[Diagnostic, ...]) -> Failure:
     return Failure(USAGE, f"nothing was rendered, the inventory is wrong:\n{lines}", "correct it and render again")
 
 
-def _render(
+def _request(
     inventory: Inventory, site: Site, only: tuple[str, ...], images: Path | None, pending: str | None
-) -> tuple[File, ...]:
+) -> Request:
     from plasmatui.cli.sets import pick
     from plasmatui.pxe.render.output import OF_OWN_SERVERS, OUTPUTS, Request
-    from plasmatui.pxe.render.output import render as render_files
-    from plasmatui.pxe.render.quoting import RefusedError
 
     unknown = [name for name in only if name not in OUTPUTS]
     if unknown:
@@ -103,7 +107,22 @@ def _render(
         hint = "for servers of your own, name their DHCP server with --engine"
         raise Failure(USAGE, f"--only {needless[0]}: the built-in servers need no such file", hint)
     waiting = frozenset(pick(pending, tuple(inventory.nodes.values()))) if pending else frozenset()
-    request = Request(inventory, site, _images(images, site) if images is not None else {}, waiting)
+    return Request(inventory, site, _images(images, site) if images is not None else {}, waiting)
+
+
+def _replaced(inventory: Inventory, site: Site, *named: Path | None) -> list[Path]:
+    """Return the directories whose files the new ones replace, now or when they are copied to the server."""
+    from plasmatui.base.cards import read_card
+
+    card = read_card(site.interface)
+    deployed = inventory.pxe.deployed or ("/" if card is not None and card.address.ip == site.server else "")
+    return [*filter(None, named), *([Path(os.path.expanduser(deployed))] if deployed else [])]
+
+
+def _render(request: Request, only: tuple[str, ...]) -> tuple[File, ...]:
+    from plasmatui.pxe.render.output import render as render_files
+    from plasmatui.pxe.render.quoting import RefusedError
+
     try:
         return render_files(request, only)
     except RefusedError as error:
@@ -173,10 +192,10 @@ def _print(
             note(each.message)
 
 
-def _print_left_to_the_site(inventory: Inventory) -> None:
+def _print_left_to_the_site(request: Request) -> None:
     from plasmatui.pxe.render.node_configs import left_to_the_site
 
-    if needs := left_to_the_site(inventory):
+    if needs := left_to_the_site(request.inventory, request.kept):
         note("The flake does not set up these services. Its modules/ or each node's local.nix must bring:")
         for each in needs:
             note(f"  {each}")

@@ -49,18 +49,21 @@ def look(directory: Path | None, nodes: Collection[str]) -> Deployed:
     """Read a flake's directory. Missing values are the same as in a first rendering."""
     if directory is None:
         return Deployed()
-    flake = _text(directory / "flake.nix")
+    flake = text_of(directory / "flake.nix")
     found = {name: re.search(_URL.format(name=name), flake) for name in INPUTS}
-    states = {name: _STATE.search(_text(directory / "nodes" / name / "configuration.nix")) for name in nodes}
+    states = {name: _STATE.search(text_of(directory / "nodes" / name / "configuration.nix")) for name in nodes}
     return Deployed(
         {name: match[1] if match else INPUTS[name] for name, match in found.items()},
         {name: match[1] for name, match in states.items() if match},
-        frozenset(name for name in nodes if _ONE_BOOT_DISK.search(_text(directory / "nodes" / name / "disko.nix"))),
+        frozenset(name for name in nodes if _ONE_BOOT_DISK.search(text_of(directory / "nodes" / name / "disko.nix"))),
     )
 
 
-def _text(path: Path) -> str:
+def text_of(path: Path) -> str:
+    """Return the text of a deployed file, or "" if it cannot be read."""
     try:
+        if not path.is_file():  # a pipe would block
+            return ""
         with path.open(encoding="utf-8", errors="replace") as file:
             return file.read(_LONGEST)
     except OSError:

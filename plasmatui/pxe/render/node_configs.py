@@ -8,11 +8,14 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from plasmatui.inventory import initrd
 from plasmatui.inventory.catalogue import ARCHITECTURES, DEFAULT_SSH_PORT, SERVICES
 from plasmatui.inventory.inventory import NO_UNIT, Inventory, Profile, Service, SshEntry
 from plasmatui.model.node import Node
+from plasmatui.pxe.addresses import own_address
 from plasmatui.pxe.render.arguments import consoles
 from plasmatui.pxe.render.deployed import Deployed, look
+from plasmatui.pxe.render.earlier import DEFAULTS_LINE, SSH_UNLOCK, STATIC_ADDRESS, Kept, defaults_of, find_kept
 from plasmatui.pxe.render.fingerprints import SCRIPT as FINGERPRINTS
 from plasmatui.pxe.render.ipxe import RESCUE
 from plasmatui.pxe.render.layouts import ALL, host_id, layout_of, misfit
@@ -40,8 +43,9 @@ def nodes_of(inventory: Inventory) -> tuple[Node, ...]:
     )
 
 
-def flake(inventory: Inventory, site: Site) -> dict[str, str]:
-    """Return the flake's files by path."""
+def flake(inventory: Inventory, site: Site, kept: Kept | None = None) -> dict[str, str]:
+    """Return the flake's files by path. Without `kept`, they keep what those of the inventory's flake did."""
+    kept = kept or find_kept(inventory, ())
     nodes = nodes_of(inventory)
     deployed = look(inventory.flake_directory, [node.name for node in nodes])
     profiles = tuple(dict.fromkeys((*site.profiles, RESCUE)))
@@ -64,8 +68,11 @@ def flake(inventory: Inventory, site: Site) -> dict[str, str]:
             files[f"disko/{layout}.nix"] = marked + (_TEMPLATES / "disko" / f"{layout}.nix").read_text("utf-8")
     if any(node.name in inventory.data_disks for node in nodes):
         files["disko/data.nix"] = marked + (_TEMPLATES / "disko" / "data.nix").read_text("utf-8")
+    if any(_unlocks_over_ssh(inventory, node, kept) for node in nodes):
+        files["unlock/default.nix"] = fill(NIX, "unlock/default.nix.j2", header=marked, initrd=initrd)
+        files["unlock/unlock-disk.sh"] = marked + (_TEMPLATES / "unlock" / "unlock-disk.sh").read_text("utf-8")
     for node in nodes:
-        files[f"nodes/{node.name}/configuration.nix"] = _configuration(inventory, site, node, deployed)
+        files[f"nodes/{node.name}/configuration.nix"] = _configuration(inventory, site, node, deployed, kept)
         files[f"nodes/{node.name}/disko.nix"] = marked + _disko(inventory, node, deployed)
     files["netboot/base.nix"] = fill(
         NIX,
@@ -113,15 +120,27 @@ def _disko(inventory: Inventory, node: Node, deployed: Deployed) -> str:
     return f"{{\n  imports = [\n    ({system})\n    ({kept})\n  ];\n}}\n"
 
 
-def _configuration(inventory: Inventory, site: Site, node: Node, deployed: Deployed) -> str:
+def _unlocks_over_ssh(inventory: Inventory, node: Node, kept: Kept) -> bool:
+    """Whether a node's initrd runs sshd. Its host key comes from the inventory's `secrets`."""
+    has_keys = bool(inventory.secrets or initrd.chosen_unlock(inventory, node))
+    return layout_of(inventory, node) == "luks" and has_keys and SSH_UNLOCK in defaults_of(inventory, node, kept)
+
+
+def _has_module(inventory: Inventory, service: str, kept: Kept) -> bool:
+    """Whether the nodes switch on the NixOS module that has a service's name."""
+    return service in SERVICES or service in kept.modules or inventory.render.service_modules == "all"
+
+
+def _configuration(inventory: Inventory, site: Site, node: Node, deployed: Deployed, kept: Kept) -> str:
     layout = layout_of(inventory, node)
     arm = bool(_systems(inventory, (node,)).get(node.name))
     own = inventory.ssh_entries.get(node.name, SshEntry())
     user = own.user or inventory.ssh.user
     sudo = inventory.ssh.sudo or bool(own.user) if own.sudo is None else own.sudo
     serial = inventory.serial_port(node.name)
-    netdevs, networks = networkd(inventory, node)
-    services = _services(inventory, node)
+    defaults = defaults_of(inventory, node, kept)
+    netdevs, networks = networkd(inventory, node, own_address(inventory, node) if STATIC_ADDRESS in defaults else None)
+    services = {name: _has_module(inventory, name, kept) for name in _services(inventory, node)}
     return fill(
         NIX,
         "configuration.nix.j2",
@@ -130,8 +149,10 @@ def _configuration(inventory: Inventory, site: Site, node: Node, deployed: Deplo
         domain=inventory.domain,
         netdevs=to_nix(netdevs, 6) if netdevs else "",
         networks=to_nix(networks, 6),
-        services=[(name, to_nix(_service(inventory, node, name), 6)) for name in services if name in SERVICES],
-        others=[Quoted(_needs(inventory.services[name])) for name in services if name not in SERVICES],
+        services=[(name, to_nix(_service(inventory, node, name), 6)) for name, ours in services.items() if ours],
+        others=[Quoted(_needs(inventory.services[name])) for name, ours in services.items() if not ours],
+        defaults=Quoted(" ".join((DEFAULTS_LINE, *defaults))),
+        unlock=_unlocks_over_ssh(inventory, node, kept),
         rules=_rules(inventory, node),
         syslog=inventory.policy.syslog,
         host_id=host_id(node.name) if layout == "zfs" else "",
@@ -154,10 +175,10 @@ def _services(inventory: Inventory, node: Node) -> tuple[str, ...]:
     return tuple(name for name in known if inventory.services[name].kind != "hooks")  # hooks run on this host
 
 
-def left_to_the_site(inventory: Inventory) -> list[str]:
+def left_to_the_site(inventory: Inventory, kept: Kept | None = None) -> list[str]:
     """Return what the site's modules must bring, for each service of a rendered node that is not the platform's."""
     names = dict.fromkeys(name for node in nodes_of(inventory) for name in _services(inventory, node))
-    return [_needs(inventory.services[name]) for name in names if name not in SERVICES]
+    return [_needs(inventory.services[name]) for name in names if not _has_module(inventory, name, kept or Kept())]
 
 
 def _needs(service: Service) -> str:

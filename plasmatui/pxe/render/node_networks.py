@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from plasmatui.inventory.inventory import Inventory, Links
 from plasmatui.model.node import Node
+from plasmatui.pxe.addresses import OwnAddress
 from plasmatui.pxe.render.nix import Value
 
 BOND = "bond0"
@@ -25,8 +26,8 @@ _EVERY_CARD: Value = {
 """The network of a node whose cards are not known yet. A card of the machine has no kind (systemd.network(5))."""
 
 
-def networkd(inventory: Inventory, node: Node) -> tuple[Units, Units]:
-    """Return `systemd.network.netdevs` and `systemd.network.networks`."""
+def networkd(inventory: Inventory, node: Node, own: OwnAddress | None = None) -> tuple[Units, Units]:
+    """Return `systemd.network.netdevs` and `systemd.network.networks`. `own`: the address that the node keeps."""
     if not node.macs:
         return {}, {"10-provisioning": _EVERY_CARD}
     links = inventory.links.get(node.name, Links())
@@ -35,24 +36,26 @@ def networkd(inventory: Inventory, node: Node) -> tuple[Units, Units]:
     first, last = (_match(node, links, mac) for mac in (node.macs[0], _uplink(node, links)))
     untagged = {} if "production" in links.vlans else address
     tagged: dict[str, Value] = {"vlan": [_vlan(inventory, name) for name in links.vlans]} if links.vlans else {}
-    networks["10-provisioning"] = {
+    provisioning: Units = {
         "matchConfig": first,
-        "networkConfig": {"DHCP": "ipv4"},
-        # The same identity as firmware and iPXE, hence the same lease.
-        "dhcpV4Config": {"ClientIdentifier": "mac", "UseGateway": not address, "UseDNS": not address},
+        **_dhcp(inventory, routes=not address, beside_own=own is not None),
         # Without any required link, systemd-networkd-wait-online would wait until its timeout, and fail.
         "linkConfig": {"RequiredForOnline": "no" if address and not (untagged and first == last) else "routable"},
         **({**untagged, **tagged} if first == last else {}),
     }
+    if own is not None:
+        shared = provisioning.get("address")
+        provisioning |= _own(own, shared if isinstance(shared, list) else [], routes=not address)
+    networks["10-provisioning"] = provisioning
     if first != last and (untagged or tagged):
         networks["20-production"] = {"matchConfig": last, **(untagged or _SILENT), **tagged}
-    for name, own in links.vlans.items():
+    for name, its_address in links.vlans.items():
         device = _vlan(inventory, name)
         netdevs[f"30-{name}"] = {
             "netdevConfig": {"Name": device, "Kind": "vlan"},
             "vlanConfig": {"Id": inventory.networks[name].vlan},
         }
-        static = address if name == "production" else _address(inventory, name, own, routes=False)
+        static = address if name == "production" else _address(inventory, name, its_address, routes=False)
         networks[f"30-{name}"] = {"matchConfig": {"Name": device}, **(static or _SILENT)}
     return netdevs, networks
 
@@ -62,6 +65,36 @@ _SILENT: dict[str, Value] = {
     "linkConfig": {"RequiredForOnline": "no"},
 }
 """Settings of an interface without an address: below a bond's VLANs, or for virtual machines."""
+
+
+def _dhcp(inventory: Inventory, *, routes: bool, beside_own: bool) -> Units:
+    """Return the DHCP client of the provisioning interface.
+
+    Beside a static address it listens only to the built-in server, so that the node is still reached after its address
+    was changed in the inventory. Without KeepConfiguration, systemd 257 gives the static address the lifetime of a
+    lease for the same address, and removes it for a moment when that lease ends.
+    """
+    # The same identity as firmware and iPXE, hence the same lease.
+    client: Units = {"ClientIdentifier": "mac", "UseGateway": routes, "UseDNS": routes}
+    if not beside_own:
+        return {"networkConfig": {"DHCP": "ipv4"}, "dhcpV4Config": client}
+    if not inventory.pxe.builtin or inventory.pxe.server is None:
+        return {}
+    return {
+        "networkConfig": {"DHCP": "ipv4", "KeepConfiguration": "dynamic"},
+        "dhcpV4Config": client | {"AllowList": str(inventory.pxe.server)},
+    }
+
+
+def _own(own: OwnAddress, others: list[Value], *, routes: bool) -> Units:
+    """Return the static provisioning address beside `others` on its card; with `routes`, also router and name
+    servers."""
+    found: Units = {"address": [str(own.address), *(each for each in others if each != str(own.address))]}
+    if routes and own.gateway is not None:
+        found["gateway"] = [str(own.gateway)]
+    if routes and own.name_servers:
+        found["dns"] = [str(each) for each in own.name_servers]
+    return found
 
 
 def _bond(node: Node, links: Links) -> tuple[Units, Units]:

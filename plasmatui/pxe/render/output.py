@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
+from pathlib import Path
 
 from plasmatui.inventory.inventory import BUILTIN, NO_DHCP, Inventory
 from plasmatui.pxe.render import (
@@ -20,6 +21,7 @@ from plasmatui.pxe.render import (
     tftp,
     zones,
 )
+from plasmatui.pxe.render.earlier import Kept, Notice, find_kept, notices
 from plasmatui.pxe.render.netboot import Netboot
 from plasmatui.pxe.render.site import SCRIPT, Site
 
@@ -54,12 +56,25 @@ class Request:
     Attributes:
         images: by profile, if a `netboot.ipxe` was given.
         pending: machines to install.
+        kept: what stays as in the files that are replaced; None to look only at the inventory's flake.
     """
 
     inventory: Inventory
     site: Site
     images: Mapping[str, Netboot] = field(default_factory=dict)
     pending: Collection[str] = ()
+    kept: Kept | None = None
+
+    def replacing(self, *directories: Path) -> Request:
+        """Return the request for files that replace those in these directories, and keep what they did."""
+        kept, site = find_kept(self.inventory, directories), self.site
+        authoritative, script_file = site.authoritative or kept.authoritative, site.script_file or kept.script_file
+        return replace(self, kept=kept, site=replace(site, authoritative=authoritative, script_file=script_file))
+
+    def notices(self, outputs: Collection[str]) -> list[Notice]:
+        """Return what these outputs keep of the files that they replace."""
+        found = notices(self.inventory, self.site, self.kept or Kept())
+        return [each for each in found if not set(each.outputs).isdisjoint(outputs)]
 
 
 Files = list[tuple[str, str, str]]
@@ -133,7 +148,8 @@ def _nixos(request: Request) -> Files:
 
 
 def _flake(request: Request) -> Files:
-    return [("flake", path, text) for path, text in node_configs.flake(request.inventory, request.site).items()]
+    files = node_configs.flake(request.inventory, request.site, request.kept)
+    return [("flake", path, text) for path, text in files.items()]
 
 
 def _secrets(request: Request) -> Files:
@@ -166,7 +182,7 @@ OF_OWN_SERVERS = ("dhcp", "tftp", "nginx", "ipxe", "nixos")
 
 
 def render(request: Request, only: Collection[str] = ()) -> tuple[File, ...]:
-    """Render all outputs, or the named ones. The same request always gives the same bytes.
+    """Render all outputs, or the named ones. The same request and earlier flake always give the same bytes.
 
     Raises:
         RefusedError: a text of the inventory cannot be written in a file's language.

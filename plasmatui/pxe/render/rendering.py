@@ -81,11 +81,13 @@ def active_images(site: Site) -> Path:
     return Path(os.path.expanduser(site.http_root)) / IMAGES
 
 
-def expected(prepared: Prepared, script: str, only: Collection[str] = ()) -> tuple[tuple[File, ...], bool]:
+def expected(
+    prepared: Prepared, script: str, only: Collection[str] = (), deployed: Collection[Path] = ()
+) -> tuple[tuple[File, ...], bool]:
     """Render every file as it should be deployed. Also return whether the boot script contains the active images.
 
     It does if the deployed script, whose text is `script`, contains images, which means that it was rendered with
-    `--images`.
+    `--images`. `deployed`: directories with the files that would be replaced.
 
     Raises:
         RefusedError: a text of the inventory cannot be written in a file's language.
@@ -93,7 +95,7 @@ def expected(prepared: Prepared, script: str, only: Collection[str] = ()) -> tup
     """
     site = prepared.site
     images = images_in(active_images(site), site) if "init=/" in script else {}
-    return render(Request(prepared.inventory, site, images), only), bool(images)
+    return render(Request(prepared.inventory, site, images).replacing(*deployed), only), bool(images)
 
 
 def script_path(site: Site) -> str:

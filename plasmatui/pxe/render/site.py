@@ -121,6 +121,7 @@ class Site:
     networks: tuple[IPv4Network, ...] = ()
     authoritative: bool = False
     https: Https | None = None
+    script_file: bool = False
 
     @property
     def unreserved(self) -> tuple[Machine, ...]:
@@ -196,6 +197,7 @@ def make_site(inventory: Inventory) -> Site:
         networks=tuple(network.cidr for network in inventory.networks.values()),
         authoritative=pxe.authoritative,
         https=pxe.https,
+        script_file=inventory.render.boot_script == "file",
     )
 
 

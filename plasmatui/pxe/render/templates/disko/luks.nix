@@ -1,6 +1,7 @@
 # One disk: EFI system partition, and ext4 in LUKS. plasmatui gives the installer SECRETS/NODE/disk.key as /tmp/disk.key;
 # by hand: nixos-anywhere --disk-encryption-keys /tmp/disk.key FILE
-# At boot the passphrase is asked for on the console, unless another way is set in the node's local.nix.
+# At boot the passphrase is asked for on the console. A node that imports ../unlock also takes it over SSH, and needs
+# the host key that is named there before it is installed; plasmatui makes that key.
 { disks }:
 {
   disko.devices.disk.main = {

@@ -1,0 +1,153 @@
+"""Keep what the files of an earlier version did, where a default has changed since.
+
+The inventory decides. Where it is silent, the file that is replaced does; the new default is only for new files. A kept
+behaviour is written again, so the next rendering finds it too.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterable, Iterator
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final
+
+from plasmatui.inventory import initrd
+from plasmatui.inventory.catalogue import SERVICES
+from plasmatui.inventory.inventory import Inventory
+from plasmatui.inventory.machines import BootWay
+from plasmatui.inventory.ranges import fold
+from plasmatui.model.node import Node
+from plasmatui.pxe.addresses import own_address
+from plasmatui.pxe.render.deployed import text_of
+from plasmatui.pxe.render.layouts import layout_of
+from plasmatui.pxe.render.quoting import GENERATED
+from plasmatui.pxe.render.site import HTTP_PREFIX, SCRIPT, Site
+
+STATIC_ADDRESS, SSH_UNLOCK = "static-address", "ssh-unlock"
+DEFAULTS_LINE: Final = "# plasmatui-defaults:"
+"""Lists in a node's configuration which of these two it has taken on. Its settings cannot show that: a new file has no
+static address either, as long as the node's address is not known."""
+
+_MODULE_FILE: Final = ("nixos", "pxe-server.nix")
+_DHCP_FILES: Final = ("etc/kea/kea-dhcp4.conf", "etc/dhcp/dhcpd.conf", "etc/dnsmasq.d/pxe.conf")
+_NGINX_FILE: Final = "etc/nginx/sites-available/pxe"
+_AUTHORITATIVE: Final = re.compile(
+    r'(?m)^\s*(?:"?authoritative"?\s*[:=]\s*true|authoritative;|dhcp-authoritative$|"?dhcp-authoritative"? = (?!false))'
+)
+_FORWARDS: Final = re.compile(r"\bproxy_pass\b|\bproxyPass\b")
+_MODULE: Final = re.compile(r'lib\.optionalAttrs \(options\.services \? "([^"]+)"\)')
+_LUKS: Final = "disko/luks.nix"
+
+
+@dataclass(frozen=True)
+class Kept:
+    """What stays as earlier files had it.
+
+    Attributes:
+        authoritative: DHCP serves every device. script_file: nginx serves the boot script as a file.
+        modules: services beside the platform's whose NixOS modules are switched on.
+        dhcp_only, console_unlock: nodes without a static address, and without SSH in their initrd.
+    """
+
+    authoritative: bool = False
+    script_file: bool = False
+    modules: frozenset[str] = frozenset()
+    dhcp_only: frozenset[str] = frozenset()
+    console_unlock: frozenset[str] = frozenset()
+
+
+@dataclass(frozen=True)
+class Notice:
+    """A behaviour that was kept in some outputs, with the key and value that choose the new one."""
+
+    outputs: tuple[str, ...]
+    kept: str
+    key: str
+    value: str
+    otherwise: str
+
+    def __str__(self) -> str:
+        return f"Kept from the earlier files: {self.kept}. With `{self.key}: {self.value}`, {self.otherwise}."
+
+
+def find_kept(inventory: Inventory, directories: Collection[Path]) -> Kept:
+    """Read the files that a rendering replaces: those in `directories`, and those of the inventory's flake.
+
+    Args:
+        directories: each was rendered into, or is the root of a server, or a flake.
+    """
+    module = _texts(directories, *_MODULE_FILE)
+    dhcp = [*module, *(text for path in _DHCP_FILES for text in _texts(directories, "server", path))]
+    nginx = [*module, *_texts(directories, "server", _NGINX_FILE)]
+    flakes = [*directories, *filter(None, (inventory.flake_directory,))]
+    systems = {name: _texts(flakes, "flake", f"nodes/{name}/configuration.nix") for name in inventory.nodes}
+    modules = {name for texts in systems.values() for text in texts for name in _MODULE.findall(text)}
+    choices = inventory.render
+    return Kept(
+        authoritative=not inventory.pxe.authoritative_given and any(map(_AUTHORITATIVE.search, dhcp)),
+        script_file=not choices.boot_script and any(map(_serves_script_file, nginx)),
+        modules=frozenset(() if choices.service_modules else modules & inventory.services.keys() - SERVICES.keys()),
+        dhcp_only=frozenset(
+            name
+            for name, texts in systems.items()
+            # Without DHCP, as with `boot: cd`, or without any network, there is nothing that worked.
+            if not choices.address
+            and inventory.boot_way(name) is not BootWay.CD
+            and any("DHCP = " in text.replace("useDHCP", "") for text in _lacking(STATIC_ADDRESS, texts))
+        ),
+        console_unlock=frozenset(
+            name
+            for name, texts in systems.items()
+            if any(_lacking(SSH_UNLOCK, texts))
+            and not initrd.chosen_unlock(inventory, inventory.nodes[name])
+            and any(_LUKS in text for text in _texts(flakes, "flake", f"nodes/{name}/disko.nix"))
+        ),
+    )
+
+
+def defaults_of(inventory: Inventory, node: Node, kept: Kept) -> tuple[str, ...]:
+    """Return the newer defaults that a node's configuration takes on, for `DEFAULTS_LINE`."""
+    taken = {
+        STATIC_ADDRESS: inventory.render.address != "dhcp" and node.name not in kept.dhcp_only,
+        SSH_UNLOCK: initrd.chosen_unlock(inventory, node) != initrd.ON_CONSOLE and node.name not in kept.console_unlock,
+    }
+    return tuple(name for name, is_taken in taken.items() if is_taken)
+
+
+def notices(inventory: Inventory, site: Site, kept: Kept) -> Iterator[Notice]:
+    """Yield what was kept, as far as the new default would have made a difference."""
+    if kept.authoritative and site.dhcp in ("kea", "dhcpd", "dnsmasq"):
+        new = "it answers only nodes and booting firmware"
+        yield Notice(("dhcp", "nixos"), "the DHCP server serves every device", "pxe.authoritative", "false", new)
+    if kept.script_file and site.boot_service:
+        new = "it asks the boot service, where every node is pending until `plasmatui serve installed @all`"
+        yield Notice(("nginx", "nixos"), "nginx serves the boot script as a file", "render.boot_script", "service", new)
+    if kept.modules:
+        old = f"the nodes switch on the NixOS module of {', '.join(sorted(kept.modules))}"
+        yield Notice(("flake",), old, "render.service_modules", "platform", "modules/ or local.nix must do that")
+    nodes = inventory.nodes.values()
+    if asking := [node.name for node in nodes if node.name in kept.dhcp_only and own_address(inventory, node)]:
+        old = f"the address of {fold(asking)} comes only by DHCP"
+        yield Notice(("flake",), old, "render.address", "static", "it also stays while this host is off")
+    locked = [node for node in nodes if node.name in kept.console_unlock and layout_of(inventory, node) == "luks"]
+    for profile in dict.fromkeys(node.profile for node in locked):
+        old = (
+            f"the disk of {fold([node.name for node in locked if node.profile == profile])} is unlocked on the console"
+        )
+        yield Notice(("flake",), old, f"profiles.{profile}.disk_unlock", "ssh", "reboots need nobody")
+
+
+def _texts(directories: Iterable[Path], place: str, path: str) -> list[str]:
+    """Return the texts of a rendered file, wherever it is found. A site's own file of that name is not replaced."""
+    found = (text_of(each) for directory in directories for each in (directory / place / path, directory / path))
+    return [text for text in found if GENERATED in text]
+
+
+def _serves_script_file(text: str) -> bool:
+    return bool(_FORWARDS.search(text)) and f"= {HTTP_PREFIX}{SCRIPT}" not in text
+
+
+def _lacking(default: str, texts: Iterable[str]) -> Iterator[str]:
+    """Yield the configurations that have not taken on a default."""
+    return (text for text in texts if default not in text.partition(DEFAULTS_LINE)[2].partition("\n")[0].split())

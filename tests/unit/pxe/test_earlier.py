@@ -1,0 +1,148 @@
+"""`render` keeps what the files of an earlier version did, until the inventory chooses.
+
+`rendered.tgz` has what the released versions wrote from the two inventories in it, as VERSION-ENGINE.
+"""
+
+import json
+import shutil
+import tarfile
+from pathlib import Path
+
+import pytest
+
+from plasmatui.cli.main import run
+from plasmatui.engine.pxe import _drift
+from plasmatui.model.pxe import DriftState
+from plasmatui.pxe.render.output import Request, render
+from plasmatui.pxe.render.rendering import prepare
+
+ARCHIVE = Path(__file__).parents[2] / "data/released/rendered.tgz"
+SERVES_EVERYBODY = {
+    "kea": ("etc/kea/kea-dhcp4.conf", '"authoritative": true'),
+    "dhcpd": ("etc/dhcp/dhcpd.conf", "\nauthoritative;"),
+    "dnsmasq": ("etc/dnsmasq.d/pxe.conf", "\ndhcp-authoritative\n"),
+}
+ASKS_THE_SERVICE = "= /boot/ipxe/boot.ipxe"
+NODE = "flake/nodes/node01/configuration.nix"
+NEW_CHOICES = "render: {boot_script: service, service_modules: platform, address: static}\n"
+ALL_KEYS = {"pxe.authoritative", "render.boot_script", "render.service_modules", "profiles.worker.disk_unlock"}
+
+
+@pytest.fixture
+def old(tmp_path):
+    with tarfile.open(ARCHIVE) as archive:
+        for member in filter(tarfile.TarInfo.isfile, archive):
+            (tmp_path / member.name).parent.mkdir(parents=True, exist_ok=True)
+            (tmp_path / member.name).write_bytes(archive.extractfile(member).read())
+    return tmp_path
+
+
+@pytest.fixture
+def rendering(capsys):
+    def rendering(inventory, output, *more):
+        """Return the keys that `render` names."""
+        assert run(["-i", str(inventory), "render", "-o", str(output), "--json", *more]) == 0
+        printed = capsys.readouterr()
+        kept = json.loads(printed.out)["kept"]
+        assert all(f"`{each['key']}: {each['value']}`" in printed.err for each in kept)
+        return {each["key"] for each in kept}
+
+    return rendering
+
+
+def edit(path, old, new):
+    assert old in path.read_text()
+    path.write_text(path.read_text().replace(old, new))
+
+
+def behaviour(directory, engine):
+    path, line = SERVES_EVERYBODY[engine]
+    module, node = (directory / "nixos/pxe-server.nix").read_text(), (directory / NODE).read_text()
+    return {
+        "serves everybody": line in (directory / "server" / path).read_text(),
+        "module serves everybody": "authoritative = true" in module,
+        "script is a file": ASKS_THE_SERVICE not in (directory / "server/etc/nginx/sites-available/pxe").read_text(),
+        "module's script is a file": ASKS_THE_SERVICE not in module,
+        "has the service": 'services."billing" = {' in node,
+        "unlocks only on the console": "../../unlock" not in node,
+    }
+
+
+@pytest.mark.parametrize("name", ["0.1.0-kea", "0.3.0-kea", "0.3.0-dhcpd", "0.3.0-dnsmasq"])
+def test_files_from_before_the_changed_defaults_do_the_same_until_the_inventory_chooses(old, rendering, name):
+    inventory, engine = old / "own-servers.yaml", name.partition("-")[2]
+    assert all(behaviour(old / name, engine).values())
+    for _ in range(2):
+        assert rendering(inventory, old / name, "--engine", engine) == ALL_KEYS
+        assert all(behaviour(old / name, engine).values())
+
+    edit(inventory, "pxe:\n", f"{NEW_CHOICES}pxe:\n  authoritative: false\n")
+    edit(inventory, "disk_layout: luks", "disk_layout: luks, disk_unlock: ssh")
+    assert rendering(inventory, old / name, "--engine", engine) == set()
+    assert not any(behaviour(old / name, engine).values())
+
+
+def test_new_site_gets_the_new_defaults_and_can_choose_the_old_ones(old, rendering):
+    inventory = old / "own-servers.yaml"
+    for _ in range(2):
+        assert rendering(inventory, old / "new") == set()
+        assert not any(behaviour(old / "new", "kea").values())
+
+    edit(inventory, "pxe:\n", "render: {boot_script: file, service_modules: all}\npxe:\n  authoritative: true\n")
+    edit(inventory, "disk_layout: luks", "disk_layout: luks, disk_unlock: console")
+    assert rendering(inventory, old / "new") == set()
+    assert all(behaviour(old / "new", "kea").values())
+
+
+def test_files_of_040_do_not_go_back_to_the_defaults_before_them(old, rendering):
+    before = behaviour(old / "0.4.0-kea", "kea")
+    assert rendering(old / "own-servers.yaml", old / "0.4.0-kea") == {"profiles.worker.disk_unlock"}
+    assert behaviour(old / "0.4.0-kea", "kea") == before
+
+
+def test_deployed_files_count_when_the_output_directory_is_new_and_show_no_drift_afterwards(old, rendering):
+    inventory, server = old / "own-servers.yaml", old / "0.3.0-kea/server"
+    edit(inventory, "pxe:\n", f"flake: {old}/0.3.0-kea/flake\npxe:\n  deployed: {server}\n")
+    assert rendering(inventory, old / "new") == ALL_KEYS
+    assert all(behaviour(old / "new", "kea").values())
+    shutil.copytree(old / "new/server", server, dirs_exist_ok=True)
+    assert _drift(inventory).counts.keys() == {DriftState.SAME}
+
+
+def test_file_that_the_site_wrote_itself_decides_nothing(old, rendering):
+    inventory, own = old / "own-servers.yaml", old / "server/etc/dhcp/dhcpd.conf"
+    own.parent.mkdir(parents=True)
+    own.write_text("authoritative;\n")
+    edit(inventory, "pxe:\n", f"pxe:\n  deployed: {old}/server\n")
+    assert rendering(inventory, old / "new") == set()
+
+
+def test_node_of_040_keeps_dhcp_alone_also_when_an_installation_generates_its_flake_again(old, rendering):
+    inventory, directory = old / "builtin.yaml", old / "0.4.0-builtin"
+    edit(inventory, "nodes:\n", f"flake: {directory}/flake\nnodes:\n")
+    edit(
+        inventory,
+        "  node01:",
+        '  node02: {mac: "52:54:00:00:00:02", provisioning_ip: 192.0.2.12, disks: [/dev/sda]}\n  node01:',
+    )
+    prepared = prepare(inventory)
+    files = {file.relative: file.text for file in render(Request(prepared.inventory, prepared.site), ["flake"])}
+    assert "192.0.2.11/24" not in files[NODE]
+    assert "192.0.2.12/24" in files[NODE.replace("node01", "node02")]  # it replaces no file
+
+    for _ in range(2):
+        assert "render.address" in rendering(inventory, directory, "--only", "flake")
+        assert "192.0.2.11/24" not in (directory / NODE).read_text()
+    edit(inventory, "nodes:\n", f"{NEW_CHOICES}nodes:\n")
+    assert "render.address" not in rendering(inventory, directory, "--only", "flake")
+    assert "192.0.2.11/24" in (directory / NODE).read_text()
+
+
+def test_new_node_gets_its_address_and_its_unlocking_once_address_and_secrets_are_known(old, rendering):
+    inventory, complete = old / "builtin.yaml", (old / "builtin.yaml").read_text()
+    inventory.write_text(complete.replace(" provisioning_ip: 192.0.2.11,", "").replace("secrets: secrets\n", ""))
+    rendering(inventory, old / "new")
+    assert "../../unlock" not in (old / "new" / NODE).read_text()
+    inventory.write_text(complete)
+    assert rendering(inventory, old / "new") == set()
+    assert all(text in (old / "new" / NODE).read_text() for text in ("192.0.2.11/24", "../../unlock"))
