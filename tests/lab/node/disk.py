@@ -7,6 +7,7 @@ import shutil
 import subprocess
 from pathlib import Path
 
+from tests.lab.node import luks
 from tests.lab.node.lab import ADDRESS, TOPLEVEL
 from tests.lab.node.machine import DEBIAN, DISK, OLD_DISK, TREE
 
@@ -56,12 +57,16 @@ def create_old_disk() -> None:
     run("mcopy", "-i", f"{OLD_DISK}@@1M", loader, "::EFI/BOOT/BOOTX64.EFI")
 
 
-def move_tree_to_disk() -> None:
+def move_tree_to_disk(*, encrypted: bool = False) -> None:
     """With the partitions that the flake's disko script makes."""
     run("sgdisk", f"--new=1:1M:+{BOOT_MIB}M", "--typecode=1:ef00", f"--new=2:0:+{ROOT_MIB}M", DISK)
     run("mkfs.vfat", "-F32", "-s1", f"--offset={MIB // 512}", DISK, str(BOOT_MIB * 1024))
     run("mcopy", "-s", "-i", f"{DISK}@@1M", *(TREE / "boot").iterdir(), "::")
     shutil.rmtree(TREE / "boot")
     shutil.copy(DEBIAN / "base.squashfs", TREE)
-    run("mkfs.ext4", "-qF", "-E", f"offset={(1 + BOOT_MIB) * MIB},nodiscard", "-d", TREE, DISK, f"{ROOT_MIB}M")
+    if encrypted:
+        run("sgdisk", f"--change-name=2:{luks.PARTITION}", DISK)
+        luks.write_root(TREE, DISK, 1 + BOOT_MIB)
+    else:
+        run("mkfs.ext4", "-qF", "-E", f"offset={(1 + BOOT_MIB) * MIB},nodiscard", "-d", TREE, DISK, f"{ROOT_MIB}M")
     shutil.rmtree(TREE)

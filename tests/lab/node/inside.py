@@ -14,7 +14,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from tests.lab.node import disk
+from tests.lab.node import disk, luks
 from tests.lab.node.debian import HERE
 from tests.lab.node.disk import run
 from tests.lab.node.lab import LOADERS, PLASMATUI, Lab, Setup
@@ -36,6 +36,7 @@ logs:
   - {kind: tftp, format: dnsmasq, file: "@DIR@/dnsmasq.log"}
   - {kind: http, format: plasmatui-serve, file: "@DIR@/access.log"}
 """
+BUILTIN = "pxe: {dhcp: builtin, interface: br0, server: 192.0.2.2, proxy: false}\n"
 
 
 def change_root(directory: Path, debian: str) -> None:
@@ -79,7 +80,7 @@ def write_files(lab: Lab, setup: Setup) -> None:
     """What an operator has: inventory, flake, keys, and settings of nix."""
     for name in ("home", "secrets", "secrets/node01"):
         Path(name).mkdir(mode=0o700)
-    inventory = (HERE / "inventory.yaml").read_text() + (PXE if setup.qemu else "")
+    inventory = (HERE / "inventory.yaml").read_text() + (BUILTIN if setup.builtin else PXE if setup.qemu else "")
     lab.inventory.write_text(inventory.replace("@DIR@", str(lab.directory)))
     Path("bmc-password").touch(mode=0o600)
     Path("bmc-password").write_text(BMC_PASSWORD)
@@ -87,6 +88,8 @@ def write_files(lab: Lab, setup: Setup) -> None:
     run("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", "lab", "-f", "key")
     shutil.copytree(HERE / "flake", "flake")
     shutil.copy("key.pub", "flake/authorized_keys")
+    if setup.luks:
+        luks.write_keys_and_initrd(lab.inventory, Path(setup.luks))
     lab.next_system()
     Path("/lab/registry.json").write_text('{"version": 2, "flakes": []}')
     settings = (DEBIAN / "root/etc/nix/nix.conf").read_text()
@@ -147,8 +150,8 @@ def main(directory: Path) -> None:
     if setup.qemu:
         disk.create_blank_disk()
         if not setup.blank:
-            disk.move_tree_to_disk()
-        daemons += start_pxe_servers(lab, setup)
+            disk.move_tree_to_disk(encrypted=bool(setup.luks))
+        daemons += [] if setup.builtin else start_pxe_servers(lab, setup)
     hardware = VirtualMachine() if setup.qemu else Container([Path(group) for group in setup.cgroups])
     machine = Machine(hardware, lab.bmc, lab.console)
     daemons.append(start("bmc", *lab.bmc.create(BMC_PASSWORD)))

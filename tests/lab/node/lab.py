@@ -16,9 +16,11 @@ from collections.abc import Callable
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
-from tests.lab.node import cgroups
+from plasmatui.inventory.loader import load
+from tests.lab.node import cgroups, luks
 from tests.lab.node.debian import DEBIAN, HERE
 from tests.lab.node.machine import FIRMWARE, VARIABLES, Bmc
+from tests.lab.node.units import provisioning_unit
 
 ADDRESS = "192.0.2.11"
 TOPLEVEL = "./flake#nixosConfigurations.node01.config.system.build.toplevel"
@@ -57,6 +59,9 @@ class Setup:
         installer: the installer's image is built and deployed.
         loader: "systemd-boot" or "grub".
         entry_limit: the `configurationLimit` of its systems' boot loader.
+        builtin: the inventory names the built-in boot servers, which a test starts if it needs them. The virtual
+            machine has the network that plasmatui renders.
+        luks: the file of `luks.build_initrd`. The root file system of that machine is then encrypted.
         tied: the lab ends with the process that started it, however that ends.
     """
 
@@ -65,6 +70,8 @@ class Setup:
     installer: bool = False
     loader: str = "systemd-boot"
     entry_limit: int = 100
+    builtin: bool = False
+    luks: str = ""
     tied: bool = True
     debian: str = str(DEBIAN)
     cgroups: list[str] = field(
@@ -172,6 +179,8 @@ class Lab:
         number = int(json.loads(file.read_text())["version"]) + 1 if file.exists() else 1
         usual = {"loader": setup.loader, "entryLimit": str(setup.entry_limit)}
         usual |= {"network": "DHCP=ipv4"} if setup.qemu else {}
+        usual |= {"networkUnit": provisioning_unit(load(self.inventory), "node01")} if setup.builtin else {}
+        usual |= luks.SETTINGS if setup.luks else {}
         file.write_text(json.dumps(usual | settings | {"version": str(number)}))
         return f"25.11.{number}"
 

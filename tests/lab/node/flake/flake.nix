@@ -12,6 +12,8 @@
         initrdTag = "0"; # another one makes another initrd, which needs a reboot
         kernelParams = ""; # "root=/dev/vdb9" panics
         network = "Address=192.0.2.11/24"; # lines of [Network], systemd.network(5)
+        networkUnit = ""; # a whole unit in place of the one with `network`
+        initrdFile = "${debian}/initrd";
         sshPort = "22";
         appHealthy = "1"; # "": app.service runs, and answers 404
         etcdFlags = "";
@@ -28,7 +30,7 @@
       script = name: text: run name "install ${builtins.toFile name "#!/bin/sh\nset -eux\n${text}"} $out";
 
       kernel = run "linux-6.12" "mkdir $out; cp ${debian}/bzImage $out/";
-      initrd = run "initrd-linux-6.12.${settings.initrdTag}" "mkdir $out; cp ${debian}/initrd $out/";
+      initrd = run "initrd-linux-6.12.${settings.initrdTag}" "mkdir $out; cp ${settings.initrdFile} $out/initrd";
       # All but the first two are for an emulated processor on a busy host.
       commonParams = toString [
         "console=ttyS0,115200n8" "loglevel=4" "mitigations=off" "no_timer_check" "cryptomgr.notests"

@@ -1,0 +1,24 @@
+"""The networkd units of a rendered node as text, without nixpkgs. test_whole_nixpkgs_systems.py compares the two."""
+
+from __future__ import annotations
+
+from plasmatui.inventory.inventory import Inventory
+from plasmatui.pxe.addresses import own_address
+from plasmatui.pxe.render.node_networks import networkd
+
+_SECTIONS = {"matchConfig": "Match", "linkConfig": "Link", "networkConfig": "Network", "dhcpV4Config": "DHCPv4"}
+_LISTS = {"address": "Address", "gateway": "Gateway", "dns": "DNS"}
+
+
+def provisioning_unit(inventory: Inventory, name: str) -> str:
+    node = inventory.nodes[name]
+    unit = networkd(inventory, node, own_address(inventory, node))[1]["10-provisioning"]
+    assert unit.keys() <= {*_SECTIONS, *_LISTS}
+    lines = []
+    for option, section in _SECTIONS.items():
+        settings = sorted(unit.get(option, {}).items())
+        if section == "Network":
+            settings += [(key, each) for name, key in _LISTS.items() for each in unit.get(name, ())]
+        words = [f"{key}={str(value).lower() if isinstance(value, bool) else value}" for key, value in settings]
+        lines += [f"[{section}]", *words] if words else []
+    return "".join(f"{line}\n" for line in lines)

@@ -1,0 +1,33 @@
+"""A node with the networkd unit that plasmatui renders needs nothing from the jump host to come back."""
+
+import subprocess
+
+import pytest
+
+from tests.lab.node.lab import ADDRESS, PLASMATUI
+from tests.lab.node.marks import REAL_NODE
+from tests.lab.test_node_vm import ON_REQUEST
+
+pytestmark = REAL_NODE
+
+
+@ON_REQUEST
+@pytest.mark.vm(builtin=True)
+def test_node_comes_back_at_its_address_after_serve_was_stopped(vm):
+    lab = vm.lab
+    command = lab.command("sh", "-c", 'echo $$ >serve.pid; exec "$@" >serve.out 2>&1', "sh", *PLASMATUI, "serve")
+    with subprocess.Popen(command, env=lab.environment(), stdin=subprocess.DEVNULL):
+        try:
+            leased = f"grep -qsx ADDRESS={ADDRESS} /run/systemd/netif/leases/*"
+            lab.wait_for(lambda: vm.succeeds(leased), "the lease of the built-in server")
+        finally:
+            lab.run("sh", "-c", "kill $(cat serve.pid)")
+    lab.wait_for(lambda: not lab.run("ss", "-Hlun", "sport = :67").stdout, "the end of the DHCP server")
+
+    before = vm.boot_id()
+    vm.succeeds("systemctl reboot")
+    lab.wait_for(lambda: vm.succeeds(f"! grep -q {before} /proc/sys/kernel/random/boot_id"), "the next boot")
+    vm.wait_until_healthy()  # its etcd starts only once the network is online
+    assert not vm.succeeds(leased)
+    assert f"{ADDRESS}/24" in vm.ssh("ip -4 -o address show dev eth0")
+    assert "via 192.0.2.1 " in vm.ssh("ip route show default")

@@ -1,0 +1,100 @@
+"""What a rendered node does at its boot, read from the system as a whole nixpkgs evaluates it: its address, and the
+unlocking of its disk. On request, as test_whole_nixpkgs.py."""
+
+import json
+
+import pytest
+
+from plasmatui.inventory import initrd
+from plasmatui.inventory.loader import load
+from plasmatui.nix.configuration import configuration_argv, parse_configuration
+from plasmatui.nix.flake import Location
+from tests.lab.node import luks
+from tests.lab.node.units import provisioning_unit
+from tests.lab.test_whole_nixpkgs import evaluate, pytestmark, rendered  # noqa: F401 - a fixture and the marks
+
+INVENTORY = """\
+version: 1
+cluster: {name: lab}
+networks:
+  provisioning: {cidr: 192.0.2.0/24, gateway: 192.0.2.1, dns: [192.0.2.53]}
+  production: {cidr: 198.51.100.0/24, gateway: 198.51.100.1, vlan: 20}
+pxe: {server: 192.0.2.2, interface: eth0, dhcp: builtin, proxy: false}
+secrets: secrets
+profiles:
+  encrypted: {disk_layout: luks}
+  typed: {disk_layout: luks, disk_unlock: console}
+nodes:
+  plain: {profile: encrypted, mac: "52:54:00:00:00:01", provisioning_ip: 192.0.2.11, disks: [/dev/disk/by-id/a]}
+  typed: {profile: typed, mac: "52:54:00:00:00:02", provisioning_ip: 192.0.2.12, disks: [/dev/disk/by-id/b]}
+  bonded:
+    profile: encrypted
+    mac: ["52:54:00:00:00:03", "52:54:00:00:00:04"]
+    provisioning_ip: 192.0.2.13
+    production_ip: 198.51.100.13
+    disks: [/dev/disk/by-id/c]
+    bond: 802.3ad
+    vlans: {production: }
+"""
+# It only checks nixpkgs' own scripts when they are built, and would have all of Hackage evaluated.
+WITHOUT_SHELLCHECK = "{ nixpkgs.overlays = [ (_: _: { shellcheck-minimal.compiler.bootstrapAvailable = false; }) ]; }"
+READ = """let it = rendered.NODE; c = it.config; stage1 = c.boot.initrd.systemd; b = builtins;
+  texts = b.mapAttrs (_: unit: unit.text);
+  files = b.attrNames (nixpkgs.lib.filterAttrs (_: file: file.enable) stage1.contents);
+in {
+  inherit files;
+  drv = system it;
+  units = texts c.systemd.network.units;
+  early = texts stage1.network.units;
+  programs = stage1.extraBin;
+  services = b.attrNames stage1.services;
+  secrets = c.boot.initrd.secrets;
+  sshd = stage1.contents."/etc/ssh/sshd_config".text or "";
+  keys = stage1.contents."/etc/ssh/authorized_keys.d/root".text or "";
+  crypttab = stage1.contents."/etc/crypttab".source.text;
+  root = c.fileSystems."/".device;
+  modules = c.boot.initrd.availableKernelModules;
+  read = (QUERY) c;
+}"""
+
+
+@pytest.fixture
+def system(evaluate, tmp_path):  # noqa: F811
+    rendered(tmp_path, INVENTORY)
+    (tmp_path / "flake/modules").mkdir()
+    (tmp_path / "flake/modules/default.nix").write_text(WITHOUT_SHELLCHECK)
+    query = configuration_argv("nix", Location("", ()), ())[-1]
+    return lambda node: evaluate(READ.replace("NODE", node).replace("QUERY", query))
+
+
+def test_encrypted_node_has_its_address_and_sshd_in_the_initrd(system, tmp_path):
+    found = system("plain")
+    unit = found["units"]["10-provisioning.network"]
+    assert unit.split() == provisioning_unit(load(tmp_path / "inventory.yaml"), "plain").split()
+    assert {"Address=192.0.2.11/24", "Gateway=192.0.2.1", "DNS=192.0.2.53", "AllowList=192.0.2.2"} <= {*unit.split()}
+    assert found["early"]["10-provisioning.network"] == unit
+    assert "/etc/systemd/network/10-provisioning.network" in found["files"]
+    assert {"sshd", "systemd-networkd", "initrd-nixos-copy-secrets"} <= {*found["services"]}
+
+    assert {*luks.SSHD_CONFIG.splitlines()} <= {*found["sshd"].splitlines()}
+    assert found["keys"].strip() == "ssh-ed25519 AAAA test"
+    assert found["secrets"] == {initrd.HOST_KEY_PATH: initrd.HOST_KEY_PATH}
+    assert not [name for name in found["files"] if name.startswith("/.initrd-secrets")]  # that would be in the store
+    assert parse_configuration(json.dumps(found["read"]).encode()).places.initrd_host_keys == (initrd.HOST_KEY_PATH,)
+
+    assert initrd.COMMAND.removeprefix("/bin/") in found["programs"]
+    assert found["programs"]["systemd-reply-password"].endswith("/lib/systemd/systemd-reply-password")
+    assert found["crypttab"].split() == luks.CRYPTTAB.split()
+    assert found["root"] == "/dev/mapper/crypted"  # any other name times out at the prompt (release notes of 26.05)
+
+
+def test_initrd_has_the_bond_and_vlan_of_the_system(system):
+    found = system("bonded")
+    assert {"05-bond.netdev", "30-production.netdev", "30-production.network"} <= found["early"].keys()
+    assert "Address=198.51.100.13/24" in found["early"]["30-production.network"]
+    assert {"bonding", "8021q"} <= {*found["modules"]}
+
+
+def test_node_that_is_unlocked_on_the_console_has_no_sshd_and_no_secret_in_its_initrd(system):
+    found = system("typed")
+    assert (found["sshd"], found["secrets"]) == ("", {})
