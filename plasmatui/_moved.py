@@ -249,6 +249,7 @@ _ELSEWHERE = {
     ),
     **{f"plasmatui.ui.nodes.{name}": f"plasmatui.report.{name}" for name in ("conditions", "standing", "systems")},
     "plasmatui.ui.dialogs.decision": "plasmatui.report.decision",
+    "plasmatui.report.progress": "plasmatui.model.progress",
     "plasmatui.ui.auditlines": "plasmatui.report.audit",
     "plasmatui.ui.glyphs": "plasmatui.report.glyphs",
     "plasmatui.ui.screens.boot": "plasmatui.ui.boot.view",

@@ -56,7 +56,7 @@ def together(found: Mapping[str, Found], well: str, nothing: str) -> Found:
         return Found(OK, well.format(len(looked)))
     groups: dict[tuple[CheckState, str], list[str]] = {}
     for name, each in wrong.items():
-        groups.setdefault((each.state, each.reason.replace(name, "NODE")), []).append(name)
+        groups.setdefault((each.state, each.reason.replace(name, "the node")), []).append(name)
     ordered = sorted(groups.items(), key=lambda item: _ORDER.index(item[0][0]))
     parts = [f"{fold(names)}: {reason if len(names) > 1 else wrong[names[0]].reason}" for (_, reason), names in ordered]
     more = f"; and {len(parts) - _MOST} more" if len(parts) > _MOST else ""

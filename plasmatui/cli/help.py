@@ -28,7 +28,7 @@ GROUPS: Final = {
         "ssh": "Open a shell on a node, or run a command there.",
         "timeline": "Show the boots of a node, and why one stopped.",
         "logs": "Print lines of DHCP, TFTP and HTTP logs and of consoles.",
-        "ops": "Show, follow, answer, cancel and retry operations.",
+        "ops": "List, follow, release, cancel and retry operations.",
     },
     "Maintain nodes": {
         "update": "Update to the systems in the flake, with a way back.",
@@ -40,12 +40,8 @@ GROUPS: Final = {
         "recover": "Find out what is wrong with a node, and repair it.",
         "run": "Run a command of your own for each node.",
     },
-    "Install NixOS (each wipes the disks; choose by the state of the machine)": {
-        "provision": "It is bare: boot, install, form or join the cluster.",
-        "add": "It is bare, and a cluster runs: check that, then provision.",
-        "install": "Its installer runs already: provision without the boot.",
-        "reprovision": "It is a member and runs: drain it, install it again.",
-        "replace": "It is a member and dead, or its hardware is new.",
+    "Install": {
+        "provision": "Boot the installer, wipe the disks and install a machine.",
     },
     "Hardware": {
         "boot": "Boot from the network and wait for the installer.",
@@ -75,6 +71,8 @@ GROUPS: Final = {
         "backup": "Take, list and verify backups.",
         "restore": "Replace the data of nodes with a backup.",
         "recover-cluster": "Restore a cluster whose voters have all lost their data.",
+        "reprovision": "Drain a member that runs, and wipe it for a new system.",
+        "replace": "Replace a member that is dead, or has new hardware.",
         "decommission": "Remove nodes for good.",
         "certs": "List, issue and rotate certificates.",
         "sshkeys": "Show and replace the provisioning key.",
@@ -90,6 +88,10 @@ GROUPS: Final = {
         "render": "Write the configuration of DHCP, TFTP and HTTP servers.",
         "images": "Fetch, build, check and publish netboot images.",
         "serve": "Serve boot scripts and images over HTTP.",
+    },
+    "Variants of provision, for scripts": {
+        "add": "First check that the cluster runs and can take the node.",
+        "install": "Skip the boot, because the installer runs already.",
     },
     "plasmatui itself": {
         "engine": "Start, stop, reload or ask the background process.",

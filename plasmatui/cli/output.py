@@ -165,7 +165,14 @@ def grouped(results: Mapping[str, str]) -> list[tuple[list[str], str]]:
         # An address that several nodes name is that of a server: it stays.
         own = re.sub(r"\b\d{1,3}(?:\.\d{1,3}){3}\b", "ADDRESS", text) if len(nodes) == 1 else text
         groups.setdefault(own, []).extend(nodes)
-    return [(nodes, clean(text if len(nodes) > 1 else results[nodes[0]])) for text, nodes in groups.items()]
+    return [(nodes, clean(for_several(text) if nodes[1:] else results[nodes[0]])) for text, nodes in groups.items()]
+
+
+def for_several(text: str) -> str:
+    """Return a message whose node is written NODE, for several nodes. The placeholder stays only in commands."""
+    import re
+
+    return re.sub(r"(^|[:;,.] |since )NODE\b", r"\1the node", text)
 
 
 class LiveLine:

@@ -42,6 +42,8 @@ def usual(root: click.Group, context: click.Context, arguments: Sequence[str]) -
         if word.startswith("-") and word != "-":
             name = word.partition("=")[0] if word.startswith("--") else word[:2]
             own = _option(command, name)
+            if name == "--dry-run" and own is None and _option(command, "--plan") and not context.resilient_parsing:
+                raise click.UsageError("There is no option --dry-run. Use --plan: it shows what would be done.")
             moves = command is root or (own is None and name in _ANYWHERE)
             option = _option(root, name) if moves else own
             taken = [word]

@@ -27,8 +27,11 @@ from plasmatui.engine.health.workloads import WorkloadWatch
 from plasmatui.engine.identity.known import KnownMachines
 from plasmatui.engine.identity.survey import Survey
 from plasmatui.engine.operations.amendments import Amendments
+from plasmatui.engine.operations.failed import FailedOperations
 from plasmatui.engine.operations.ledger import JournalLedger
+from plasmatui.engine.operations.lifecycles import Lifecycles
 from plasmatui.engine.operations.ordered import OrderedNodes
+from plasmatui.engine.operations.pending import PendingPlans
 from plasmatui.engine.operations.step_logs import OperationLogs, tidy
 from plasmatui.engine.operations.withheld import Withheld
 from plasmatui.engine.process.description import Description
@@ -211,6 +214,9 @@ class Engine:
         )
         self._marks.operations = self._runner.having
         self._withheld = Withheld(self._store, journal, locks, guard, self._runner.wake)
+        self._lifecycles = Lifecycles(self._store, self._coordinator.held)
+        self._failed = FailedOperations(self._store, self._memory)
+        self._pending = PendingPlans(self._store)
         self._health = HealthWatch(
             self._store,
             in_use,
@@ -253,6 +259,8 @@ class Engine:
             marks=self._marks,
             past=PastRequests(self._store, PastJournal(journal), self._watch.boots, self._consoles),
             looks=self._looks,
+            pending=self._pending,
+            failed=self._failed,
             shells=ShellRequests(self._store, in_use, lambda: self._systems.hosts, self._watch.boots.fingerprints),
         )
         gate = Gatekeeper(lambda: in_use().policy.access, self._refused)
@@ -267,7 +275,7 @@ class Engine:
         self._idleness = Idleness(
             idle,
             lambda: self._consoles.holds_engine,
-            lambda: bool(self._server.clients or self._runner.running),
+            lambda: bool(self._server.clients or self._runner.running or self._store.pending),
             self.stop,
         )
         self._description = Description(
@@ -333,6 +341,7 @@ class Engine:
         await self._memory.recall()
         await self._forwarder.retarget(self._inventory.current.policy.syslog)
         self._heritage.recall()
+        self._failed.recall()
         self._marks.recall()
         self._marks.share_again()
         self._guard.recall()
@@ -348,6 +357,7 @@ class Engine:
         self._begun = True
         kept = (self._paths.operations, self._paths.jobs)
         await self._heritage.take_up(self._runner, self._withheld, self._ledger, kept)
+        self._lifecycles.settle_all()
         self._tasks.spawn(self._coordinator.run(), "other engines")
         self._tasks.spawn(self._meter.run(), "meter")
         self._tasks.spawn(return_memory(), "memory")
@@ -383,6 +393,7 @@ class Engine:
         log.info("stopping: %s", self.reason)
         self._store.note(f"engine stops: {self.reason}")
         await self._tasks.cancel()
+        await self._pending.close()
         await self._runner.close()
         await self._coordinator.close()
         await self._logs.close()

@@ -199,6 +199,7 @@ class Policy:
         shared: store for coordination with engines on other hosts; None: this engine is the only one.
         nix_options: arguments for every nix that evaluates or builds a node's configuration.
         syslog: gets the engine's audit and findings, and the journal of generated nodes; None for no server.
+        phase_times: phases of operations, each with the seconds that it is expected to take until it is measured.
     """
 
     parallel: int = 16
@@ -215,6 +216,7 @@ class Policy:
     shared: SharedStore | None = None
     nix_options: tuple[str, ...] = ()
     syslog: LogServer | None = None
+    phase_times: tuple[tuple[str, float], ...] = ()
 
 
 @dataclass(frozen=True)

@@ -7,11 +7,13 @@ from plasmatui.model.bmc import BootDevice, FruField, SelEntry, SensorReading
 from plasmatui.model.boot import BootTimeline, LogLine, SourceState, UnknownClient
 from plasmatui.model.checks import Certificates, CheckAnswer
 from plasmatui.model.event import AuditLine, EventLine
+from plasmatui.model.failed import FailedOperation
 from plasmatui.model.health import GroupState, HealthLook, NodeServices, NodeSystem, Replication, Trend
 from plasmatui.model.node import ConsoleState, Node, NodeState
 from plasmatui.model.operation import NodeRecord, OperationRecord, OperationSummary, Plan
 from plasmatui.model.past import Past
 from plasmatui.model.pxe import ImageProgress, ImageVerified, PxeReply
+from plasmatui.model.requests import PlanOrder
 from plasmatui.model.system import Generation
 from plasmatui.model.words import Power, Role
 
@@ -65,6 +67,36 @@ class ClientInfo(msgspec.Struct, frozen=True):
     place: str = ""
 
 
+class PendingPlan(msgspec.Struct, frozen=True):
+    """A plan that the engine is still making, or that waits for an answer. It has changed no machine.
+
+    Attributes:
+        by: who asked for it. begin, end: Unix seconds; `end` is 0 while it is being made.
+        retry_of: the operation that it is to retry, 0 for none.
+        progress: what it waits for. problem: why nothing can be confirmed.
+        reboots: number of nodes that would reboot. seconds: how long the operation would take; 0: unknown.
+    """
+
+    number: int
+    request: PlanOrder
+    by: str
+    begin: float
+    retry_of: int = 0
+    progress: str = ""
+    end: float = 0.0
+    problem: str = ""
+    reboots: int = 0
+    seconds: float = 0.0
+
+
+class PlanKept(msgspec.Struct, frozen=True, tag="plan-kept"):
+    pending: PendingPlan
+
+
+class PlanOutput(msgspec.Struct, frozen=True, tag="plan-output"):
+    lines: tuple[str, ...]
+
+
 class Snapshot(msgspec.Struct, frozen=True, tag="snapshot"):
     """The complete state, which later `Changes` update."""
 
@@ -81,10 +113,13 @@ class Snapshot(msgspec.Struct, frozen=True, tag="snapshot"):
     look: HealthLook = HealthLook()
     clients: tuple[ClientInfo, ...] = ()
     systems: tuple[NodeSystem, ...] = ()
+    failed: tuple[FailedOperation, ...] = ()
+    pending: tuple[PendingPlan, ...] = ()
 
 
 class Operations(msgspec.Struct, frozen=True, tag="operations"):
     operations: tuple[OperationRecord, ...]
+    pending: tuple[PendingPlan, ...] = ()
 
 
 class Events(msgspec.Struct, frozen=True, tag="events"):
@@ -273,6 +308,8 @@ ReplyBody = (
     | Events
     | Audit
     | PlanReply
+    | PlanKept
+    | PlanOutput
     | PlanChanged
     | OperationReply
     | OperationLog
@@ -309,8 +346,8 @@ class Changes(msgspec.Struct, frozen=True, tag="changes"):
     """Changed values, pushed at most ten times a second. Each value is complete and replaces the previous one of the
     same key.
 
-    `nodes` is set only after the inventory was read again, and then has all nodes. `groups`, `clients` and `standing`
-    are complete if set. `notices` has only new ones, `standing` all that still apply.
+    `nodes` is set only after the inventory was read again, and then has all nodes. `groups`, `clients`, `standing`,
+    `failed` and `pending` are complete if set. `notices` has only new ones, `standing` all that still apply.
 
     On the wire `operations` has the headers that changed, and `rows` the nodes. `EngineClient` puts them together: its
     `on_changes` gets every changed operation with all of its nodes.
@@ -333,6 +370,8 @@ class Changes(msgspec.Struct, frozen=True, tag="changes"):
     systems: tuple[NodeSystem, ...] = ()
     standing: tuple[str, ...] | None = None
     rows: tuple[Row, ...] = ()
+    failed: tuple[FailedOperation, ...] | None = None
+    pending: tuple[PendingPlan, ...] | None = None
 
 
 class LogLines(msgspec.Struct, frozen=True, tag="log-lines"):

@@ -275,7 +275,7 @@ def machine_and_proof(name: str, rack: Rack) -> tuple[str, str]:
     elif ssh is not None and _is_named(name, ssh.hostname):
         proof = "its system has this name" + ("; its BMC is not confirmed" if own.routes.get("bmc") else "")
     else:
-        proof = "identity not confirmed"
+        proof = "BMC and system could not be compared"
     return machine, proof
 
 

@@ -188,4 +188,4 @@ class NodeState(msgspec.Struct, frozen=True):
     @property
     def is_draining(self) -> bool:
         """The same for a drain that has not ended well."""
-        return self.lifecycle is Lifecycle.DRAINING or Lifecycle.DRAINING in self.flags
+        return self.lifecycle in (Lifecycle.DRAINING, Lifecycle.MAINTENANCE) or Lifecycle.DRAINING in self.flags

@@ -19,6 +19,7 @@ from plasmatui.model.orders.members import DecommissionOrder as DecommissionOrde
 from plasmatui.model.orders.members import RecoverOrder as RecoverOrder
 from plasmatui.model.orders.members import ReplaceOrder as ReplaceOrder
 from plasmatui.model.orders.members import ReprovisionOrder as ReprovisionOrder
+from plasmatui.model.orders.own import OwnOrder
 from plasmatui.model.orders.power import BootDeviceOrder as BootDeviceOrder
 from plasmatui.model.orders.power import IdentifyOrder as IdentifyOrder
 from plasmatui.model.orders.power import PowerOrder as PowerOrder
@@ -39,6 +40,13 @@ class UnknownOrder(msgspec.Struct, frozen=True, tag="unknown"):
     """An order of another version that this one does not know. `word`: its name there."""
 
     word: str = ""
+
+
+def order_words(order: Order | UnknownOrder) -> str:
+    """Describe an order in a few words."""
+    if isinstance(order, OwnOrder):
+        return f"run {order.name}"
+    return order.word if isinstance(order, UnknownOrder) else order.brief()
 
 
 class Pace(msgspec.Struct, frozen=True):
@@ -158,6 +166,7 @@ class Plan(msgspec.Struct, frozen=True):
         notes: what the guard found, in words.
         locked: which nodes other users have locked, who and why; empty if none. Only an admin may continue anyway.
         own_locks: the same for locks of the user who asks. They refuse nothing.
+        routine: those of the `notes` that only explain why a healthy cluster can spare the nodes.
     """
 
     order: Order
@@ -171,6 +180,7 @@ class Plan(msgspec.Struct, frozen=True):
     locked: str = ""
     own_locks: str = ""
     verdict: GuardVerdict = GuardVerdict()
+    routine: tuple[str, ...] = ()
 
 
 class NodeRecord(msgspec.Struct, frozen=True):

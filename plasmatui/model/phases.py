@@ -1,6 +1,6 @@
 """Adds the steps of a node up to its phases."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 
 from msgspec.structs import replace
 
@@ -17,9 +17,15 @@ class Phases:
     Args:
         planned: the steps, each with its phase (`with_phases`).
         usual: returns the usual seconds of a step by its id, 0 if they are not known.
+        stated: the seconds that the inventory states for phases. They count until one has been measured.
     """
 
-    def __init__(self, planned: Sequence[Step] = (), usual: Callable[[str], float] = lambda _: 0.0) -> None:
+    def __init__(
+        self,
+        planned: Sequence[Step] = (),
+        usual: Callable[[str], float] = lambda _: 0.0,
+        stated: Iterable[tuple[str, float]] = (),
+    ) -> None:
         ordinary = [step for step in planned if not step.on_failure and step.effect is not Effect.QUEUES]
         self._index = {step.id: index for index, step in enumerate(planned) if not step.on_failure}
         self._last: dict[Phase, int] = {}
@@ -29,6 +35,10 @@ class Phases:
             self._last.pop(phase, None)
             self._last[phase] = self._index[step.id]
             self._usual[phase] = self._usual.get(phase, 0.0) + usual(step.id)
+        given = dict(stated)
+        for phase, seconds in self._usual.items():
+            known = seconds or given.get(phase, 0.0)
+            self._usual[phase] = known and max(known, sum(step.waits for step in ordinary if step.phase is phase))
 
     def of(self, steps: Sequence[StepRecord], state: OperationState) -> tuple[PhaseRecord, ...]:
         """Return the phases of a node that has begun `steps`. Those that no ordinary run has come last."""

@@ -50,6 +50,37 @@ class PlanOrder(msgspec.Struct, frozen=True, tag="plan"):
     retry: bool = False
 
 
+class KeepPlan(msgspec.Struct, frozen=True, tag="keep-plan"):
+    """Let this client's newest `PlanOrder` go on even if its request or connection ends. Reply: `PlanKept`, or `Done`
+    if that plan is no longer being made. `retry_of`: the operation that the plan is to retry."""
+
+    retry_of: int = 0
+
+
+class AskPlan(msgspec.Struct, frozen=True, tag="ask-plan"):
+    """Ask for a `PendingPlan` that is ready. Reply: `PlanReply`. It is started like any other plan."""
+
+    number: int
+
+
+class AskPlanOutput(msgspec.Struct, frozen=True, tag="plan-output"):
+    """Ask what the programs of a `PendingPlan` have printed last. Reply: `PlanOutput`."""
+
+    number: int
+
+
+class DropPlan(msgspec.Struct, frozen=True, tag="drop-plan"):
+    """Stop and forget a `PendingPlan`. Reply: `Done`."""
+
+    number: int
+
+
+class DismissOperation(msgspec.Struct, frozen=True, tag="dismiss-operation"):
+    """Take a failed operation off the list of problems, for all users. Reply: `Done`."""
+
+    number: int
+
+
 class StartOrder(msgspec.Struct, frozen=True, tag="start"):
     """Start an operation. Reply: `OperationReply`; its progress comes with `Changes` (after `Watch`).
 
@@ -380,6 +411,11 @@ RequestBody = (
     Watch
     | Query
     | PlanOrder
+    | KeepPlan
+    | AskPlan
+    | AskPlanOutput
+    | DropPlan
+    | DismissOperation
     | StartOrder
     | CancelOperation
     | HoldOperation

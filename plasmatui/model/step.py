@@ -126,6 +126,8 @@ class Step(msgspec.Struct, frozen=True):
     repeatable: bool = False
     guarded: bool = True
     case: Case | None = None
+    waits: float = 0.0
+    """Seconds that it takes on purpose, as when a canary is watched."""
 
     def __post_init__(self) -> None:
         if self.effect is not Effect.LOOKS:

@@ -56,6 +56,17 @@ class Lifecycle(StrEnum):
     MAINTENANCE = "maintenance"
     RESCUE = "rescue"
     RETIRED = "retired"
+    INSTALLED = "installed"
+
+    @property
+    def at_work(self) -> bool:
+        """Whether it says that an operation works on the machine. Such a phase ends with that operation."""
+        return self in _AT_WORK
+
+
+_AT_WORK = frozenset(
+    (Lifecycle.DEPLOYING, Lifecycle.JOINING, Lifecycle.DRAINING, Lifecycle.UPDATING, Lifecycle.ROLLING_BACK)
+)
 
 
 class Health(StrEnum):

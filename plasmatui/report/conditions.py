@@ -9,7 +9,7 @@ from typing import Final
 import msgspec
 
 from plasmatui.model.facts import SystemKind
-from plasmatui.model.node import NodeState
+from plasmatui.model.node import Finding, NodeState
 from plasmatui.model.operation import (
     AddOrder,
     BootOrder,
@@ -117,11 +117,22 @@ def works(operations: Mapping[int, OperationRecord]) -> dict[str, Work]:
     }
 
 
+def of_machine(state: NodeState) -> tuple[Finding, ...]:
+    """Return the findings that say something about the machine itself. That its console cannot be opened does not:
+    many virtual machines and some BMCs have none."""
+    if state.console.finding != "console-silent":
+        return state.findings
+    return tuple(each for each in state.findings if each.id != state.console.finding)
+
+
 def condition_of(state: NodeState, work: Work | None) -> Condition:
     """Return the most important condition: a question, an error, something that runs, a warning, the normal state."""
     if work is not None and (work.node.state is OperationState.HELD or work.held):
         return Condition.HELD
-    worst, workloads = glyphs.worst(state) if state.findings else None, state.facts.workloads
+    worst = (
+        max((each.severity for each in of_machine(state)), key=glyphs.rank, default=None) if state.findings else None
+    )
+    workloads = state.facts.workloads
     if worst is Severity.ERROR and not _is_retried(state, work):
         return Condition.FAILED
     if (moving := _moving(state, work)) is not None:
@@ -167,7 +178,12 @@ def _resting(state: NodeState) -> Condition:
         return Condition.HEALTHY
     if state.power.value is Power.UNKNOWN:
         return Condition.UNKNOWN
-    system = state.facts.system
+    return Condition.READY if runs_installer(state) else Condition.ON
+
+
+def runs_installer(state: NodeState) -> bool:
+    if state.power.value is Power.OFF:
+        return False
     if state.stage is not None:
-        return Condition.READY if state.stage.outcome == "installer-up" else Condition.ON
-    return Condition.READY if system is not None and system.kind is SystemKind.INSTALLER else Condition.ON
+        return state.stage.outcome == "installer-up"
+    return state.facts.system is not None and state.facts.system.kind is SystemKind.INSTALLER

@@ -1,5 +1,5 @@
-"""A plan as the decision that it asks for: what will happen, how long it takes, and to which machines. Dialogs and
-commands print these rows."""
+"""The details of a plan in labelled rows: what will happen, how long it takes, and to which machines. `brief` makes its
+few lines from the same parts."""
 
 from __future__ import annotations
 
@@ -11,21 +11,20 @@ from msgspec.structs import replace
 
 from plasmatui import units
 from plasmatui.inventory.ranges import fold
-from plasmatui.model.consequences import Change, Consequences, Loss, Reboot, WayBack, Work
-from plasmatui.model.operation import NodePlan, NodeRecord, Plan, Summary
+from plasmatui.model.consequences import Change, Consequences, Loss, LossKind, Reboot, WayBack, Work
+from plasmatui.model.operation import NodePlan, Plan
 from plasmatui.model.phases import BEFORE_THE_TURN
-from plasmatui.model.step import Phase, PhaseRecord
+from plasmatui.model.progress import estimate, expected
 from plasmatui.model.system import Disk, flake_of
 from plasmatui.model.words import Power, without_node
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import Part, TextLine, text_line
 from plasmatui.report.plan import pace_text
-from plasmatui.report.progress import estimate
 
 LABEL = 9
 """Width of the first column."""
 LISTED = 4
-"""More disks, machines, units or services are only counted in the summary."""
+"""More disks are only counted in the summary."""
 FEW = 2
 """Lines of one kind that the summary has each by itself."""
 NAMES = 32
@@ -39,47 +38,44 @@ Now = Callable[[str], list[Part]]
 """Describes a node as it is now."""
 
 
-def decision_lines(glyph: Glyphs, plan: Plan, now: Now | None = None, *, whole: bool = False) -> list[TextLine]:
-    """What will happen comes before what is only good to know. Nodes for which a line is the same share it. The
-    summary does not grow with the number of nodes; `whole` has everything about each."""
+def decision_lines(glyph: Glyphs, plan: Plan, now: Now | None = None) -> list[TextLine]:
+    """What will happen comes before what is only good to know. Nodes for which a line is the same share it."""
     taking = [node for node in plan.nodes if not node.skipped]
     alone, count = len(plan.nodes) == 1, len(taking)
-    many, rows = count > 1 and not whole, _shared if whole else _by_kind
     summaries = [(node.node, node.summary) for node in taking if node.summary is not None]
-    machines = [(name, each.agreement if many and count > LISTED else each.machine) for name, each in summaries]
-    disks = [_disk(node.node, disk, alone=alone, whole=whole) for node in taking for disk in node.disks]
     left_out = [(node.node, without_node(node.skipped, node.node)) for node in plan.nodes if node.skipped]
     notes = [(node.node, without_node(note, node.node)) for node in taking for note in node.notes]
     flake, guarded = flake_of(plan.order), any(step.disruptive for node in taking for step in node.steps)
 
     def each_node(words: Callable[[Consequences], str], style: str = "") -> list[Row]:
-        return rows([(node.node, text) for node in taking if (text := words(node.consequences))], style, count)
+        return _shared([(node.node, text) for node in taking if (text := words(node.consequences))], style, count)
 
     who = {
         "Node" if alone else "Nodes": [
-            *_nodes([node.node for node in taking], now or _power(taking), whole=whole),
-            *_interrupted(glyph, taking),
+            *_nodes([node.node for node in taking], now or _power(taking), whole=True),
+            *interrupted_rows(glyph, taking),
         ],
-        "Left out": rows(left_out, "role-warning", None),
+        "Left out": _shared(left_out, "role-warning", None),
     }
     what: dict[str, list[Row]] = {
-        "Erases": disks if whole or alone or len(disks) <= LISTED else [_many_disks(taking)],
+        "Erases": disk_rows(taking, alone=alone, whole=True),
         "Reboots": each_node(lambda known: _reboots(glyph, known), "bold"),
-        "Loses": _losses(summaries, count, whole=whole),
+        "Loses": _shared(
+            [(name, str(loss)) for name, each in summaries for loss in each.losses], "role-warning", count
+        ),
         "Moves": _moves(taking),
-        "Changes": each_node(lambda known: _changes(known, whole=whole)),
+        "Changes": each_node(_changes),
         "Edits": [[("the inventory file", "")]] if any(node.diff for node in plan.nodes) else [],
-        "Way back": each_node(_way_back, "bold role-error" if _without_way_back(taking) else ""),
+        "Way back": each_node(_way_back, "bold role-error" if lacks_way_back(taking) else ""),
         "Takes": _takes(plan, taking),
         "Quorum": _quorum(glyph, plan, guarded=guarded),
         "Locked": [[(text, "bold role-warning")] for text in (plan.own_locks and f"by you: {plan.own_locks}",) if text],
-        "Mind": [*rows(notes, "role-warning", count), *([] if guarded else [[(note, "")] for note in plan.notes])],
+        "Notes": [*_shared(notes, "role-warning", count), *([] if guarded else [[(note, "")] for note in plan.notes])],
     }
-    if plan.verdict.refused:  # a low dialog must not hide it
-        what = {"Quorum": what["Quorum"], **what}
+    running = [(name, "; ".join(each.running)) for name, each in summaries if each.power is not Power.OFF]
     where: dict[str, list[Row]] = {
-        "Running": _running(summaries, count, whole=whole),
-        "Machine": rows([each for each in machines if each[1]], "", count),
+        "Running": _shared([(name, text or "no service or VM was seen") for name, text in running], "", count),
+        "Machine": _shared([(name, each.machine) for name, each in summaries if each.machine], "", count),
         "Flake": [[(str(flake), "bold role-warning" if flake.dirty else "")]] if flake is not None else [],
     }
     return labelled(what | who | where if alone and taking else who | what | where)
@@ -119,7 +115,7 @@ def _power(taking: list[NodePlan]) -> Now:
     return lambda name: [(str(powers[name]), "")] if powers.get(name) in (Power.ON, Power.OFF) else []
 
 
-def _interrupted(glyph: Glyphs, taking: list[NodePlan]) -> list[Row]:
+def interrupted_rows(glyph: Glyphs, taking: list[NodePlan]) -> list[Row]:
     """Name the running machines if others in the plan are off, because they are easily overlooked."""
     on = (node for node in taking if node.summary is not None and node.summary.power is Power.ON)
     hit = [node.node for node in on if any(step.disruptive for step in node.steps)]
@@ -135,7 +131,7 @@ def _count(number: int, noun: str) -> str:
 
 def _reboots(glyph: Glyphs, known: Consequences) -> str:
     """That a node does not reboot is worth a row only if it gets another system."""
-    parts = ", ".join(_change(glyph, change) for change in known.boot_changes)
+    parts = ", ".join(change_words(glyph, change) for change in known.boot_changes)
     if known.reboots is Reboot.YES:
         return f"yes: {parts}" if parts else "yes"
     if known.reboots is Reboot.UNKNOWN:
@@ -145,18 +141,16 @@ def _reboots(glyph: Glyphs, known: Consequences) -> str:
     return "" if known.way_back is WayBack.NOT_NEEDED else "no"
 
 
-def _change(glyph: Glyphs, change: Change) -> str:
+def change_words(glyph: Glyphs, change: Change) -> str:
     versions = change.old and change.new and change.old != change.new
     return f"{change.part} {change.old} {glyph['arrow']} {change.new}" if versions else change.part
 
 
-def _changes(known: Consequences, *, whole: bool) -> str:
-    restarts = known.restarts or ()
-    named = whole or len(restarts) <= LISTED
+def _changes(known: Consequences) -> str:
     words = (
         "" if known.packages is None else _count(known.packages, "package") if known.packages else "no package",
         units.size(known.growth, signed=True) if known.growth else "",
-        f"restarts {', '.join(restarts) if named else _count(len(restarts), 'unit')}" if restarts else "",
+        f"restarts {', '.join(known.restarts)}" if known.restarts else "",
     )
     return "; ".join(filter(None, words))
 
@@ -172,7 +166,7 @@ def _way_back(known: Consequences) -> str:
     }[known.way_back]
 
 
-def _without_way_back(taking: list[NodePlan]) -> bool:
+def lacks_way_back(taking: list[NodePlan]) -> bool:
     return any(node.consequences.way_back is WayBack.NONE for node in taking)
 
 
@@ -185,44 +179,30 @@ def _total(work: Iterable[Work]) -> list[Work]:
     return [Work(count, noun, tuple(sorted(targets[noun]))) for noun, count in counts.items() if count]
 
 
+def moved(taking: list[NodePlan]) -> list[Work]:
+    """Return the work that the drains of a plan move."""
+    return _total(work for node in taking for work in node.consequences.moves)
+
+
 def _moves(taking: list[NodePlan]) -> list[Row]:
-    moved = _total(work for node in taking for work in node.consequences.moves)
-    text = "; ".join(f"{work} to {_briefly(work.to)}" if work.to else str(work) for work in moved)
+    text = "; ".join(f"{work} to {_briefly(work.to)}" if work.to else str(work) for work in moved(taking))
     return [[(text, "")]] if text else []
 
 
-def _losses(summaries: list[tuple[str, Summary]], count: int, *, whole: bool) -> list[Row]:
-    losses = [(name, loss) for name, each in summaries for loss in each.losses]
-    if whole:
-        return _shared([(name, str(loss)) for name, loss in losses], "role-warning", count)
+def loss_rows(taking: list[NodePlan], *, without: LossKind) -> list[Row]:
+    """Return what the nodes lose, with work of one kind added up."""
+    summaries = ((node.node, node.summary) for node in taking if node.summary is not None)
+    losses = [(name, loss) for name, each in summaries for loss in each.losses if loss.kind is not without]
     totals = {work.noun: work for work in _total(loss.work for _, loss in losses if loss.work is not None)}
 
     def added_up(loss: Loss) -> str:
         return str(loss if loss.work is None else replace(loss, work=totals.get(loss.work.noun, loss.work)))
 
-    found = _nodes_of((name, added_up(loss)) for name, loss in losses)
-    return [[_who(names, count), (text, "role-warning")] for text, names in _unnamed_first(found, count)]
-
-
-def _running(summaries: list[tuple[str, Summary]], count: int, *, whole: bool) -> list[Row]:
-    """Nothing runs on a machine that is off, and its row says that it is."""
-    on = [(name, each) for name, each in summaries if each.power is not Power.OFF]
-    if whole or count == 1:
-        return _shared([(name, "; ".join(each.running) or "nothing that is known") for name, each in on], "", count)
-    totals = {work.noun: str(work) for work in _total(work for _, each in on for work in each.work)}
-    texts: Texts = []
-    for name, each in on:
-        words = (
-            *(totals.get(work.noun, "") for work in each.work),
-            f"voter of {', '.join(each.votes)}" if each.votes else "",
-            ", ".join(each.services) if len(each.services) <= LISTED else _count(len(each.services), "service"),
-            each.system,
-        )
-        texts += [(name, text) for text in (list(filter(None, words)) or ["nothing that is known"])]
-    together: dict[tuple[str, ...], list[str]] = {}
-    for text, names in _unnamed_first(_nodes_of(texts), count):
-        together.setdefault(tuple(names), []).append(text)
-    return [[_who(names, count), ("; ".join(each), "")] for names, each in together.items()]
+    found = _unnamed_first(_nodes_of((name, added_up(loss)) for name, loss in losses), len(taking))
+    return [
+        [(text, "role-warning"), ("" if len(names) == len(taking) else f" ({_briefly(names)})", "bold")]
+        for text, names in found
+    ]
 
 
 def _unnamed_first(found: dict[str, dict[str, None]], everybody: int) -> list[tuple[str, dict[str, None]]]:
@@ -252,7 +232,7 @@ def _who(names: Collection[str], everybody: int | None) -> Part:
     return ("" if len(names) == everybody else f"{_briefly(names)}  ", "bold")
 
 
-def _by_kind(texts: Texts, style: str, everybody: int | None) -> list[Row]:
+def by_kind(texts: Texts, style: str, everybody: int | None) -> list[Row]:
     """As `_shared`, but of many texts that differ only in names and numbers, return the first. A rare one is never
     left out."""
     kinds: dict[str, Texts] = {}
@@ -267,6 +247,12 @@ def _by_kind(texts: Texts, style: str, everybody: int | None) -> list[Row]:
             more: Part = (f"  and {len(nodes) - 1} more like it", "role-muted")
             rows.append([_who(dict(kind), everybody), (kind[0][1], style), more])
     return rows
+
+
+def disk_rows(taking: list[NodePlan], *, alone: bool, whole: bool) -> list[Row]:
+    """Return the disks that are wiped. Many are only counted, unless the `whole` list is wanted."""
+    disks = [_disk(node.node, disk, alone=alone, whole=whole) for node in taking for disk in node.disks]
+    return disks if whole or alone or len(disks) <= LISTED else [_many_disks(taking)]
 
 
 def _disk(node: str, disk: Disk, *, alone: bool, whole: bool) -> Row:
@@ -302,36 +288,27 @@ def _quorum(glyph: Glyphs, plan: Plan, *, guarded: bool) -> list[Row]:
     if not guarded:
         return []
     rows: list[Row] = [[(note, "")] for note in plan.notes]
-    if plan.refused:
-        return rows
-    refused = _nodes_of((node, each.reason) for node, each in plan.verdict.refused.items())
-    if not refused and not rows and all(node.summary and node.summary.power is Power.OFF for node in plan.nodes):
+    if plan.refused or plan.verdict.refused:
+        return [*refused_rows(glyph, plan), *rows]
+    if not rows and all(node.summary and node.summary.power is Power.OFF for node in plan.nodes):
         return []
-    if not refused:
-        return [[(f"{glyph['ok']} safe  ", "role-ok"), *(rows[0] if rows else ())], *rows[1:]]
+    return [[(f"{glyph['ok']} safe  ", "role-ok"), *(rows[0] if rows else ())], *rows[1:]]
+
+
+def refused_rows(glyph: Glyphs, plan: Plan) -> list[Row]:
+    """Return the nodes that a guard will refuse at their turn, unless it refuses the whole plan."""
+    refused = {} if plan.refused else _nodes_of((node, each.reason) for node, each in plan.verdict.refused.items())
     return [
-        *(
-            [(f"{glyph['error']} {_briefly(names)} will be refused: ", "bold role-error"), (reason, "role-error")]
-            for reason, names in refused.items()
-        ),
-        *rows,
+        [(f"{glyph['error']} {_briefly(names)} will be refused: ", "bold role-error"), (reason, "role-error")]
+        for reason, names in refused.items()
     ]
 
 
-def _expected(node: NodePlan) -> NodeRecord:
-    """Return a node as its operation will begin, without the reboot that it will not need."""
-    known = node.consequences
-    stays_up = known.reboots is Reboot.NO and known.way_back is not WayBack.NOT_NEEDED
-    phases = (PhaseRecord(Phase(name), usual=usual) for name, usual in known.phases.items())
-    kept = tuple(each for each in phases if not (stays_up and each.phase is Phase.REBOOT))
-    return NodeRecord(node.node, phases=kept, wave=known.wave)
-
-
 def _takes(plan: Plan, taking: list[NodePlan]) -> list[Row]:
-    nodes = [_expected(node) for node in taking]
+    nodes = [expected(node) for node in taking]
     whole, words = estimate(nodes, 0.0, plan.pace), list[str]()
     if whole.total:
-        words.append(whole.words(whole.total))
+        words.append(whole.words(whole.total) + " (not measured yet)" * whole.guessed)
     away = [
         each for node, each in zip(taking, nodes, strict=True) if each.wave and node.consequences.reboots is Reboot.YES
     ]
@@ -341,11 +318,11 @@ def _takes(plan: Plan, taking: list[NodePlan]) -> list[Row]:
         words.append(
             f"{'each node ' if taking[1:] else ''}out of service for {out.words(out.total)}" if out.total else ""
         )
-    text = "; ".join(filter(None, (*words, _turns(plan, taking) if taking[1:] else "")))
+    text = "; ".join(filter(None, (*words, turns(plan, taking) if taking[1:] else "")))
     return [[(text, "")]] if text else []
 
 
-def _turns(plan: Plan, taking: list[NodePlan]) -> str:
+def turns(plan: Plan, taking: list[NodePlan]) -> str:
     waves = max(node.consequences.waves for node in taking)
     canary = next((node.node for node in taking if node.consequences.canary), "")
     if waves > 1:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable
 
 import msgspec
 
@@ -11,17 +12,15 @@ from plasmatui.inventory.ranges import fold
 from plasmatui.model.operation import (
     NodeRecord,
     OperationRecord,
-    Order,
     StepRecord,
-    UnknownOrder,
 )
-from plasmatui.model.orders.own import OwnOrder
+from plasmatui.model.operation import order_words as order_words
 from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import OperationState, StepResult, without_node
 from plasmatui.report import glyphs
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import Part, TextLine, text_line
-from plasmatui.report.usual import SLOW, slow
+from plasmatui.report.usual import is_late, slow
 
 _STORE_PATH = re.compile(r"'?/nix/store/[0-9a-z]{32}-([^'\s]+)'?")
 
@@ -63,13 +62,6 @@ def node_set(record: OperationRecord) -> str:
     return record.tally.nodes if record.tally else fold([node.node for node in record.nodes])
 
 
-def order_words(order: Order | UnknownOrder) -> str:
-    """Describe an order in a few words."""
-    if isinstance(order, OwnOrder):
-        return f"run {order.name}"
-    return order.word if isinstance(order, UnknownOrder) else order.brief()
-
-
 def order_text(record: OperationRecord) -> str:
     """Describe an operation in a few words."""
     again = f" (retry of {record.retry_of})" if record.retry_of else ""
@@ -109,7 +101,7 @@ def gives_up(step: StepRecord, now: float) -> str:
     spent = now - step.begin
     if spent >= step.limit:  # held for an answer, or about to end
         return ""
-    late = spent >= SLOW * step.usual if step.usual else spent >= NEAR * step.limit
+    late = is_late(spent, step.usual) if step.usual else spent >= NEAR * step.limit
     return f"times out in {units.duration(step.begin + step.limit - now)}" if step.limit and late else ""
 
 
@@ -152,6 +144,18 @@ def reason(node: NodeRecord) -> str:
         for text in filter(None, (hint, hint.replace("NODE", node.node))):
             message = message.replace(text, "").strip()
     return message or without_node(node.message, node.node)
+
+
+def by_reason(nodes: Iterable[NodeRecord]) -> list[tuple[str, list[str]]]:
+    """Return each reason for which nodes failed, with these nodes. A reason that several share names none of them."""
+    same: dict[str, list[NodeRecord]] = {}
+    for node in nodes:
+        own_name = rf"(?<![\w./-]){re.escape(node.node)}(?![\w/-])"
+        same.setdefault(re.sub(own_name, "the node", reason(node) or node.error), []).append(node)
+    return [
+        (text if rows[1:] else reason(rows[0]) or rows[0].error, [row.node for row in rows])
+        for text, rows in same.items()
+    ]
 
 
 def question(node: NodeRecord) -> str:
@@ -228,8 +232,13 @@ def help_lines(glyph: Glyphs, record: OperationRecord, node: NodeRecord, indent:
 
 def remedy(record: OperationRecord, node: NodeRecord) -> str:
     """Return what to do about a failed node."""
+    return remedy_of(record.number, node)
+
+
+def remedy_of(number: int, node: NodeRecord) -> str:
+    """Return what to do about a node that has failed in the operation with this number."""
     text = node.remedy or _usual_remedy(node.error)
-    return text.replace("NUMBER", str(record.number)).replace("NODE", node.node)
+    return text.replace("NUMBER", str(number)).replace("NODE", node.node)
 
 
 def _usual_remedy(error: str) -> str:

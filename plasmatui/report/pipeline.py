@@ -11,14 +11,14 @@ import msgspec
 from plasmatui import units
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.operation import NodeRecord, OperationRecord
+from plasmatui.model.progress import estimate, median, spent
 from plasmatui.model.step import Phase, PhaseRecord, PhaseState
 from plasmatui.model.words import OperationState, without_node
 from plasmatui.report import glyphs
 from plasmatui.report import operation as report
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import Part, TextLine, text_line
-from plasmatui.report.progress import estimate, median, spent
-from plasmatui.report.usual import SLOW, slow
+from plasmatui.report.usual import SLOW, is_late, slow
 
 _URGENCY: Final = {OperationState.HELD: 0, OperationState.FAILED: 1}
 _NAME: Final = 24
@@ -206,7 +206,7 @@ def _phase_sign(node: NodeRecord, phase: PhaseRecord, seconds: float) -> tuple[s
     if node.state is OperationState.HELD and phase.phase is current(node):
         return "warning", "bold role-warning"
     sign, role = glyphs.PHASE[phase.state]
-    if phase.state is not PhaseState.FAILED and phase.usual and seconds >= max(_NOTICED, SLOW * phase.usual):
+    if phase.state is not PhaseState.FAILED and is_late(seconds, phase.usual):
         role = "warning"
     return sign, f"{'bold ' if phase.state in (PhaseState.RUNNING, PhaseState.FAILED) else ''}role-{role}"
 
@@ -250,7 +250,8 @@ def strip(glyph: Glyphs, node: NodeRecord, now: float) -> list[Part]:
 def time_left(record: OperationRecord, now: float) -> tuple[float | None, str]:
     """Return the progress of a running operation, and `about 22m left`; "" while it waits for the user."""
     found = estimate(record.nodes, now, record.pace)
-    return found.fraction, f"{found.words(found.left)} left" if found.left and not report.is_held(record) else ""
+    text = f"{found.words(found.left)} left{' (a guess)' * found.guessed}"
+    return found.fraction, text if found.left and not report.is_held(record) else ""
 
 
 def time_chart(glyph: Glyphs, nodes: Sequence[NodeRecord], width: int) -> list[TextLine]:
@@ -266,7 +267,7 @@ def time_chart(glyph: Glyphs, nodes: Sequence[NodeRecord], width: int) -> list[T
     lines = []
     for phase, seconds in medians.items():
         (slowest, name), usual = max(times[phase], key=lambda each: each[0].seconds), times[phase][0][0].usual
-        late = slow(seconds, usual) if seconds >= _NOTICED else ""
+        late = slow(seconds, usual)
         offset = min(cells - 1, round(start * scale))
         length = min(cells - offset, max(1, round(seconds * scale)))
         start += seconds

@@ -7,22 +7,18 @@ import msgspec
 from plasmatui import units
 from plasmatui.model.health import ON_PURPOSE, state_word
 from plasmatui.model.node import Finding, NodeState, StageState
+from plasmatui.model.progress import OVERDUE, estimate, spent
 from plasmatui.model.step import Effect, Phase, StepRecord
-from plasmatui.model.words import BmcStatus, Health, Lifecycle, Power
+from plasmatui.model.words import BmcStatus, Health, Lifecycle, Power, without_node
 from plasmatui.report import glyphs
-from plasmatui.report.conditions import MOVING, Condition, Work, condition_of
+from plasmatui.report.conditions import MOVING, Condition, Work, condition_of, of_machine
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import Cell
 from plasmatui.report.operation import activity, asks, question, reason, running_step, watches_boot
-from plasmatui.report.progress import OVERDUE, estimate, spent
-from plasmatui.report.usual import SLOW, ratio_of, times
+from plasmatui.report.usual import is_late, ratio_of, times
 from plasmatui.text import clean_line
 
-_CHANGING = frozenset(
-    (Lifecycle.DEPLOYING, Lifecycle.JOINING, Lifecycle.DRAINING, Lifecycle.UPDATING, Lifecycle.ROLLING_BACK)
-)
-
-_USUAL = frozenset((Lifecycle.ACTIVE, Lifecycle.READY, Lifecycle.ENROLLED))
+_USUAL = frozenset((Lifecycle.ACTIVE, Lifecycle.READY, Lifecycle.ENROLLED, Lifecycle.INSTALLED))
 _DOING = {
     Phase.BUILD: "building",
     Phase.COPY: "copying system",
@@ -77,7 +73,7 @@ def lifecycle_cell(state: NodeState, glyph: Glyphs) -> Cell:
     locked = [LOCKED] if LOCKED in state.flags else []  # first, since the column is narrow
     text = " ".join((*locked, str(state.lifecycle), *flags))
     usual = state.lifecycle in _USUAL and not state.flags
-    busy = state.lifecycle in _CHANGING
+    busy = state.lifecycle.at_work
     return cell(text, "busy" if busy else "muted" if usual else "warning")
 
 
@@ -107,7 +103,7 @@ class Standing(msgspec.Struct, frozen=True):
 def standing(state: NodeState, glyph: Glyphs, now: float, work: Work | None = None) -> Standing:
     """`now`: Unix seconds, 0 for no times."""
     condition = condition_of(state, work)
-    worst = max(state.findings, key=lambda each: glyphs.rank(each.severity), default=None)
+    worst = max(of_machine(state), key=lambda each: glyphs.rank(each.severity), default=None)
     if condition in MOVING:
         return _running(condition, state, now, work)
     if work is not None and condition is Condition.HELD:
@@ -154,7 +150,7 @@ def _running(condition: Condition, state: NodeState, now: float, work: Work | No
         word = _doing(state, step) or word
     if stage is not None:
         ratio = ratio_of(stage, now) or 0.0
-        word, slow = stage.stage.words, ratio >= SLOW
+        word, slow = stage.stage.words, bool(ratio) and is_late(now - stage.since, stage.usual)
         detail = f"{times(ratio)}  {_amount(stage, now)}" if slow else _amount(stage, now)
     if step is not None and not detail and (stage is None or not watches_boot(step)):
         detail = activity(step) or ("" if stage is not None else step.text)
@@ -191,12 +187,17 @@ def _amount(stage: StageState, now: float) -> str:
     return f"{units.size(stage.bytes)}{of}{rate}"
 
 
+def last_event(state: NodeState) -> str:
+    """Return a node's last event for a place that names the node already."""
+    return without_node(clean_line(state.last_event, 240), state.name).replace(f": {state.name}: ", ": ", 1)
+
+
 def _quiet(condition: Condition, state: NodeState, glyph: Glyphs, now: float, *, failed: bool) -> Standing:
     """Return the standing of a node without findings or running work. Only unusual values are coloured. `failed`: its
     last operation has failed."""
     kind = state.last_event_kind
     repeats = kind in _REPEATED or (kind == "power" and not state.power.by)
-    event = "" if repeats else clean_line(state.last_event, 240).replace(f"{state.name}: ", "", 1)
+    event = "" if repeats else last_event(state)
     detail = cell(glyph.text(event), "warning" if failed and kind == "operation" else "muted")
     dated = event or condition is Condition.READY
     since = units.age(now - state.last_event_at) if dated and state.last_event_at and now else ""
@@ -216,6 +217,8 @@ def _quiet(condition: Condition, state: NodeState, glyph: Glyphs, now: float, *,
         word, style = f"services {state.health}", role(glyphs.HEALTH[state.health][1])
     elif condition is Condition.LOCKED:
         style = "role-mark"
+    elif state.lifecycle is Lifecycle.INSTALLED and condition is Condition.ON:
+        word, detail = "installed", cell("Its services have not answered yet.", "muted")
     elif state.lifecycle not in _USUAL or state.flags:
         word, style = lifecycle_cell(state, glyph).text, lifecycle_cell(state, glyph).style
     elif condition is Condition.UNKNOWN:

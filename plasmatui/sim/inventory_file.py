@@ -54,6 +54,13 @@ class Provisioning:
     secrets: Path
 
 
+_PHASE_SECONDS = {
+    "prepare": 2, "build": 20, "copy": 19, "drain": 6, "leave": 3, "power": 3, "boot": 36, "wipe": 8, "install": 30,
+    "switch": 6, "reboot": 33, "join": 10, "check": 9, "undrain": 1, "change": 2,
+}  # fmt: skip
+"""What phases take on a simulated machine at speed 1."""
+
+
 def voters(count: int) -> int:
     """Return how many of the first machines are voters: three, so that the number is odd, or one in smaller racks."""
     return 3 if count >= 3 else 1
@@ -79,9 +86,15 @@ def write_private(path: Path, text: str) -> None:
 
 
 def render(
-    entries: list[Entry], account: Account, services: BootServices, ports: Mapping[str, int], host: Provisioning
+    entries: list[Entry],
+    account: Account,
+    services: BootServices,
+    ports: Mapping[str, int],
+    host: Provisioning,
+    speed: float | None = None,
 ) -> str:
-    """Return the inventory's text. `ports` are those of the cluster's services."""
+    """Return the inventory's text. `ports` are those of the cluster's services. With the rack's `speed`, it states
+    the times of phases."""
     management, production = networks(entries[0].address)
     count = len(entries)
     lines = [
@@ -121,7 +134,7 @@ def render(
         f"install: {{kexec_port: {host.port}}}",
         f"tools: {_quoted(str(host.tools))}",
         f"secrets: {_quoted(str(host.secrets))}",
-        "policy: {parallel: 16, stagger: 0s}",
+        f"policy: {{parallel: 16, stagger: 0s{_phase_times(speed) if speed else ''}}}",
         "profiles:",
         f"  control-plane: {{voter: true, services: [{', '.join(services_of('control-plane'))}]}}",
         f"  worker: {{services: [{', '.join(services_of('worker'))}]}}",
@@ -132,6 +145,11 @@ def render(
     for entry in entries:
         lines += _node(entry, count)
     return "\n".join(lines) + "\n"
+
+
+def _phase_times(speed: float) -> str:
+    times = (f"{phase}: {max(1, round(seconds / speed))}s" for phase, seconds in _PHASE_SECONDS.items())
+    return f", phase_times: {{{', '.join(times)}}}"
 
 
 def _service(name: str, port: int) -> str:

@@ -61,6 +61,7 @@ class RackOptions:
         boot: the boot server on the machines' network.
         strangers: machines outside the inventory that send requests to the boot server from the start on.
         exit_when_idle: `serve` ends after so many seconds without an open BMC session; None: never.
+        states_times: the inventory says how long phases of operations take here, so that first estimates are right.
     """
 
     nodes: int = 12
@@ -80,6 +81,7 @@ class RackOptions:
     boot: ServiceOptions = field(default_factory=ServiceOptions)
     strangers: int = 0
     exit_when_idle: float | None = None
+    states_times: bool = False
 
 
 @dataclass
@@ -348,7 +350,8 @@ class Rack:
             self.provisioning.ssh_key, self._ssh_port, self.provisioning.known_hosts, self.provisioning.flake,
             self.provisioning.tools, self.provisioning.secrets,
         )  # fmt: skip
-        text = inventory_file.render(entries, account, self.services, self.cluster.ports, provisioning)
+        speed = self.options.speed if self.options.states_times else None
+        text = inventory_file.render(entries, account, self.services, self.cluster.ports, provisioning, speed)
         inventory_file.write_private(self.inventory_path, text)
 
     async def _stop(self) -> None:

@@ -28,7 +28,7 @@ from plasmatui.ui.terminal import crash
 from plasmatui.ui.terminal.ascii_filter import AsciiFilter
 from plasmatui.ui.terminal.hangup import leave_on_signals
 from plasmatui.ui.terminal.resume import resume_after_stops
-from plasmatui.ui.terminal.toasts import HeldToasts, Notice, too_many
+from plasmatui.ui.terminal.toasts import HeldToasts, Notice, shortened, too_many
 
 
 class PlasmatuiApp(ContextApp, inherit_bindings=False):  # a priority ctrl+q would never reach a console
@@ -89,7 +89,7 @@ class PlasmatuiApp(ContextApp, inherit_bindings=False):  # a priority ctrl+q wou
             resume_after_stops(self)
         for title, problems in (("Themes", self._theme_problems), ("Keymap", self._keymap_problems)):
             if problems:
-                self.notify("\n".join(problems[:6]), title=title, severity="warning", timeout=15, markup=False)
+                self.notify(f"{title}: " + "\n".join(problems[:6]), severity="warning", timeout=15, markup=False)
 
     def exit(self, result: int | None = None, return_code: int = 0, message: Any = None) -> None:
         """Store the state of the screen and exit."""
@@ -110,6 +110,8 @@ class PlasmatuiApp(ContextApp, inherit_bindings=False):  # a priority ctrl+q wou
         """Show a toast. Older ones are removed if there are too many; the list of notices keeps their text."""
         notification = event.notification
         self.context.notices.append(Notice(self.context.clock(), notification.severity, notification.message))
+        more = f" ... {self.context.keymap.first('global.notices')}: all"
+        notification.message = shortened(notification.message, self.size.width, more)
         for notification in too_many(self.toasts, self.size.height):
             self.remove_toast(notification)
 

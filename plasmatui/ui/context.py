@@ -13,6 +13,7 @@ from textual.dom import DOMNode
 from plasmatui.model.words import Role
 from plasmatui.report.conditions import Work, works
 from plasmatui.report.glyphs import Glyphs
+from plasmatui.report.problems import Problem, problems
 from plasmatui.ui import themes
 from plasmatui.ui.commands.action import Action
 from plasmatui.ui.commands.keymap import Keymap
@@ -52,9 +53,20 @@ class Context(Struct, eq=False):
     strayed: float = 0.0
     """When a character was typed that is no key of the view: text for something else, probably (monotonic)."""
     history: list[str] = field(default_factory=list)
+    searches: list[str] = field(default_factory=list)
     filters: dict[str, str] = field(default_factory=dict)
     notices: deque[Notice] = field(default_factory=lambda: deque(maxlen=KEPT))
     _work: tuple[int, Mapping[str, Work]] = field(default_factory=lambda: (-1, {}))
+    _problems: tuple[int, list[Problem]] = field(default_factory=lambda: (-1, []))
+
+    @property
+    def problems(self) -> list[Problem]:
+        """Return everything that is wrong, the most severe first."""
+        store = self.store
+        if self._problems[0] != store.changes:
+            found = problems(store.states, store.groups, store.running, store.failed, store.notices, self.clock())
+            self._problems = (store.changes, found)
+        return self._problems[1]
 
     @property
     def work(self) -> Mapping[str, Work]:

@@ -55,7 +55,12 @@ class Guide(Line):
         self._checked = monotonic()
         context = self._main.context
         self._missing = await asyncio.to_thread(self._find_missing, context.options.inventory)
-        parts = self._hint(self._missing) if self._may_supply else []
+        self.show_hint()
+
+    def show_hint(self) -> None:
+        """While an operation has failed, its line is the one that says what to do next."""
+        failed = self._main.context.store.failed
+        parts = self._hint(self._missing) if self._missing is not None and self._may_supply and not failed else []
         self.set_class(bool(parts), "on")
         self.say(parts)
 

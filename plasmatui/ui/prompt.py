@@ -28,6 +28,7 @@ class PromptUse(msgspec.Struct):
         cancel: called on escape.
         complete: returns completions of the whole text.
         history: earlier texts, oldest first.
+        selected: typing replaces `value`.
     """
 
     mark: str
@@ -37,6 +38,7 @@ class PromptUse(msgspec.Struct):
     complete: Callable[[str], list[str]] | None = None
     history: list[str] = msgspec.field(default_factory=list)
     value: str = ""
+    selected: bool = False
 
 
 class PromptInput(Input):
@@ -88,6 +90,8 @@ class Prompt(Horizontal):
         self.mark.update(use.mark)
         self.input.value = use.value
         self.input.cursor_position = len(use.value)
+        if use.selected:
+            self.input.select_all()
         self.add_class("on")
         self.screen.set_focus(self.input)  # at once, because the next keys are for the prompt
 

@@ -1,12 +1,20 @@
 """Introduction on a simulated rack: machines boot, one of them fails, and a line says what to press next, up to an
-installation, a drain and a rollback."""
+installation, a drain, an update and a rollback."""
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final, cast
 
 from plasmatui.model import wire
-from plasmatui.model.operation import BootOrder, DrainOrder, InstallOrder, ProvisionOrder, RollbackOrder, UndrainOrder
+from plasmatui.model.operation import (
+    BootOrder,
+    DrainOrder,
+    InstallOrder,
+    ProvisionOrder,
+    RollbackOrder,
+    UndrainOrder,
+    UpdateOrder,
+)
 from plasmatui.model.words import BmcStatus, Health
 from plasmatui.report.lines import Part
 from plasmatui.report.operation import order_words
@@ -24,6 +32,7 @@ LESSONS: Final = (
     ((InstallOrder, ProvisionOrder), "nodes.install", "{} runs the installer.", "install NixOS on it"),
     ((DrainOrder,), "nodes.drain", "Now take {} out of service.", "drain it: its VMs move away"),
     ((UndrainOrder,), "nodes.undrain", "{} is drained.", "undrain it"),
+    ((UpdateOrder,), "nodes.update", "The flake has a newer system for {}.", "update it"),
     ((RollbackOrder,), "nodes.rollback", "{} still has its earlier systems.", "roll it back"),
 )
 """After the boot: the orders that complete a lesson, the action that gives them, and the words for both."""
@@ -102,13 +111,21 @@ class Tour:
         first, records = context.keymap.first, context.store.operations.values()
         for kinds, action, text, verb in LESSONS:
             given = [each for each in records if isinstance(each.order, kinds) and each.begin >= self._begun]
-            if any(each.state.ended for each in given):
+            installs = kinds is LESSONS[0][0]
+            if given and kinds in (LESSONS[1][0], LESSONS[3][0]):  # the next lesson is about the node that was chosen
+                self._worker = next((row.node for row in given[-1].nodes), self._worker)
+            # An installation goes on beside the other lessons.
+            if any(each.state.ended or installs for each in given):
                 continue
             if given:
                 return _line(f"The {order_words(given[0].order)} runs.", (first("global.operations"), "see its phases"))
-            node = self._nodes[-1] if kinds is LESSONS[0][0] else self._choose_worker()
+            node = self._nodes[-1] if installs else self._choose_worker()
+            if kinds is LESSONS[2][0]:
+                node = next((name for name, state in context.store.states.items() if state.is_drained), "")
             if not node:
-                break
+                continue
+            if context.store.pending:
+                return _line("The plan is made in the background. Its line below says how far it is.")
             away = "" if context.targets() == (node,) else f" Select {node}."
             return _line(f"{text.format(node)}{away}", (first(action), verb))
         return []

@@ -126,7 +126,7 @@ def test_workers_are_drained_together_and_none_takes_the_others_vms(rack: Site, 
 
 def test_a_rollback_is_read_back_with_its_boot_loader(rack: Site, operator: Operator) -> None:
     plan = operator.plan(RollbackOrder(), "node03")
-    assert "generation 3 to 2" in plan.nodes[0].notes[0]
+    assert "generation 3 to 2" in plan.nodes[0].details[0]
     record = operator.run(RollbackOrder(soak=1), "node03")
     assert record.state is DONE, told(record)
     assert (record.nodes[0].before, record.nodes[0].after) == ("generation 3", "generation 2")

@@ -51,7 +51,7 @@ def test_workers_go_in_batches_behind_a_canary_and_voters_one_by_one(rack: Site,
     names = tuple(rack.rack.rack.nodes)[:7]
     order = UpdateOrder(batch=8, settle=30, soak=1, confirm=600)
     plan = operator.plan(order, *names)
-    notes = {node.node: node.notes for node in plan.nodes}
+    notes = {node.node: node.details for node in plan.nodes}
     turns = {
         node.node: (node.consequences.wave, node.consequences.waves, node.consequences.canary) for node in plan.nodes
     }

@@ -91,7 +91,7 @@ async def test_news_of_many_nodes_wait_for_each_other(cockpit, monkeypatch) -> N
         for number in (2, 3, 4, 5):
             ui.world.change(f"node0{number}", findings=(finding,))
         await ui.settle(lambda: ui.toasts())
-        assert "and 1 more" in ui.toasts()[0]
+        assert "and 3 more" in ui.toasts()[0]
         ui.world.change("node06", findings=(finding,))
         await ui.pilot.pause(0.4)
         ui.world.change("node08", findings=(finding,))

@@ -94,7 +94,13 @@ def test_no_two_conditions_have_the_same_sign(ascii_only: bool) -> None:
 
 
 @pytest.mark.parametrize(
-    ("count", "size", "shape"), [(12, (80, 24), Shape.CARD), (200, (80, 24), Shape.SIGN), (1000, (200, 60), Shape.SIGN)]
+    ("count", "size", "shape"),
+    [
+        (12, (80, 24), Shape.NAME),
+        (12, (120, 40), Shape.CARD),
+        (200, (80, 24), Shape.SIGN),
+        (1000, (200, 60), Shape.SIGN),
+    ],
 )
 async def test_all_nodes_are_in_sight(cockpit, count: int, size: tuple[int, int], shape: Shape) -> None:
     async with cockpit(fleet(count), size, grid=True) as ui:
@@ -205,7 +211,7 @@ async def test_the_margin_is_shown_while_no_finding_says_it(cockpit) -> None:
 
 async def test_the_key_line_offers_what_fits_the_node(cockpit) -> None:
     async with cockpit(fleet(12), grid=True) as ui:
-        await ui.settle(lambda: footer(ui).startswith(" D drain  O update  R roll back"))
+        await ui.settle(lambda: footer(ui).startswith(" D drain  O update  P reboot/power  R roll back"))
         ui.world.change("node001", lifecycle=Lifecycle.DRAINED)
         await ui.settle(lambda: footer(ui).startswith(" U undrain"))
         ui.world.change("node001", lifecycle=Lifecycle.ACTIVE, health=Health.FAILED)
@@ -259,7 +265,7 @@ async def test_what_happened_while_the_screen_was_closed_is_said(cockpit, tmp_pa
     write(tmp_path / "screen.json", Kept(seen=NOW - 600))
     async with cockpit(world, keep=tmp_path / "screen.json") as ui:
         await ui.settle(lambda: ui.toasts())
-        assert ui.toasts()[0].splitlines() == [
+        assert ui.context.notices[0].text.splitlines() == [
             "While you were away, since 22:03:20Z:",
             "node009: kernel-missing",
             "operation 2 rollback node004: done",

@@ -1,5 +1,5 @@
-"""A dialog begins with what will happen, in the rows of `--plan`. Its summary stays short for any number of nodes, and
-hides nothing that is rare."""
+"""A dialog is one sentence and what is unusual, as `--plan` begins. It stays short for any number of nodes, and hides
+nothing that is rare."""
 
 from __future__ import annotations
 
@@ -34,6 +34,7 @@ from plasmatui.model.operation import (
 )
 from plasmatui.model.system import Disk
 from plasmatui.model.words import OperationState, PowerAction
+from plasmatui.report.brief import brief_lines
 from plasmatui.report.decision import decision_lines
 from plasmatui.report.glyphs import PLAIN
 from plasmatui.workloads.programs import Programs
@@ -55,25 +56,33 @@ async def test_dialogs_of_the_real_planner(rack_cockpit) -> None:
     async with rack_cockpit((80, 24), nodes=7, on=5) as ui:
         await ui.settle(lambda: ui.context.store.state("node04").facts.workloads and ui.context.store.groups)
         rows = await dialog_of(ui, "reboot node04")
-        assert [row.split()[0] for row in rows[:3]] == ["Reboots", "Moves", "Takes"]
-        assert "out of service for perhaps" in rows[2]
-        assert squeezed(plan_lines(ui.dialog.plan))[1:4] == rows[:3], "--plan begins with the same rows"
+        assert re.fullmatch(r"Reboot node04\. About \d+m \(not measured yet\)\.", rows[0])
+        assert rows[1:] == ["2 VMs move."]
+        assert squeezed(plan_lines(ui.dialog.plan))[:3] == [*rows, ""], "--plan begins with the same lines"
         await ui.press("escape")
 
-        rows = await dialog_of(ui, "update node04")
-        assert rows[0] == "Reboots yes: Linux 6.12.41 → 6.12.58"
-        assert [row.split()[0] for row in rows[1:6]] == ["Moves", "Changes", "Way", "Takes", "Quorum"]
+        await dialog_of(ui, "update node[01-05]")
+        first, *rest = squeezed(brief_lines(PLAIN, ui.dialog.plan))
+        assert first.startswith("Update 5 nodes (node[01-05]), one at a time, node04 first. About ")
+        assert [re.sub(r"\d+ VMs", "N VMs", re.sub(r"node\d+", "nodeN", row)) for row in rest] == [
+            "Each reboots (Linux 6.12.41 -> 6.12.58). N VMs move.",
+            "A node that is not healthy goes back, and the rest stay as they are.",
+            "+ Quorum is safe. The leader, nodeN, goes last.",
+        ]
+        assert ui.dialog.query_one("#frame").size.height <= 8
+        assert "drain first" not in ui.text()
+        await ui.press("tab")
+        assert all(words in ui.text() for words in ("Way back", "drain first: yes"))
         await ui.press("escape")
 
         text = "\n".join(await dialog_of(ui, "power off node[02-07]"))
         assert "4 of 6 on, and will be interrupted: node[02-05]" in text
-        assert re.search(r"Loses node\[02-05\] \d+ VMs, stopped without a drain", text)
+        assert re.search(r"Loses \d+ VMs, stopped without a drain \(node\[02-05\]\)", text)
         assert "node03 will be refused" in ui.text()
         assert "safe" not in text
         await ui.press("escape")
 
-        text = "\n".join(await dialog_of(ui, "power on node[06-07]"))
-        assert [row.split()[0] for row in text.splitlines()] == ["Nodes", "Takes"]
+        assert len(await dialog_of(ui, "power on node[06-07]")) == 1
         await ui.press("escape")
 
         ui.main.orders.give("rollback", ("node06",))
@@ -147,16 +156,15 @@ def wipe(number: int) -> NodePlan:
 def test_a_summary_of_many_nodes_folds_what_is_alike_and_keeps_what_is_rare() -> None:
     nodes = [wipe(number) for number in range(1, 41)]
     nodes += [NodePlan(f"node{n:03d}", skipped=f"no answer from 10.0.0.{n}") for n in range(41, 61)]
-    rows = squeezed(decision_lines(PLAIN, Plan(InstallOrder(), tuple(nodes), Pace(), "", 3)))
+    rows = squeezed(brief_lines(PLAIN, Plan(InstallOrder(), tuple(nodes), Pace(), "", 3)))
     assert {
-        "Left out node[041-060] no answer from 10.0.0.41 and 19 more like it",
+        "Left out: node[041-060] no answer from 10.0.0.41 and 19 more like it",
         "Erases 40 disks, not empty on node[001-040]",
         "Loses 60 VMs, stopped without a drain",
-        "Mind disk sd1 may change its name and 39 more like it",
+        "disk sd1 may change its name and 39 more like it",
         "node033 its RAID is degraded",
-        "node[001-003] voter of chainfire",
     } <= set(rows)
-    assert len(rows) <= 11
+    assert len(rows) <= 7
 
 
 async def test_many_nodes_fit_into_80x24_and_tab_shows_each(rack_cockpit) -> None:
@@ -166,9 +174,9 @@ async def test_many_nodes_fit_into_80x24_and_tab_shows_each(rack_cockpit) -> Non
         assert all(words in ui.text() for words in ("node[01-16]", "16 disks", 'type "wipe 16"'))
         assert disk not in ui.dialog.body.text
         await ui.press("tab")
-        assert "On each of node" in ui.dialog.body.text
-        await ui.press("tab")
         assert disk in ui.dialog.body.text
+        await ui.press("tab")
+        assert "On each of node" in ui.dialog.body.text
         await ui.press("tab")
         assert "16 disks" in ui.text()
 

@@ -28,7 +28,8 @@ async def test_views_keys_and_tabs(cockpit) -> None:
         assert detail.tab == "details"
         await click(ui, ui.main.query_one("#keys"), "power")
         dialog = ui.dialog
-        await click(ui, dialog.query_one("#kinds"), "off")
+        await ui.pilot.click(dialog.body, (5, 3))
+        await ui.settle()
         assert ui.world.of(wire.PlanOrder)[-1].order.action == "off"
 
 

@@ -92,9 +92,9 @@ async def test_the_newest_operation_stays_open_when_it_failed(cockpit) -> None:
         nodes = tuple(node for node in install().nodes if node.state is not HELD)
         ended = msgspec.structs.replace(install(), state=FAILED, end=NOW, nodes=nodes)
         made.push(operations=(ended,))
-        await ui.settle(lambda: any("4: why; F on the node: try again" in toast for toast in ui.toasts()))
+        await ui.settle(lambda: any("install: failed" in toast for toast in ui.toasts()))
         await ui.settle(lambda: "no disk has this name" in "\n".join(rows(ui)))
-        (toast,) = (toast for toast in ui.toasts() if "try again" in toast)
+        (toast,) = (toast for toast in ui.toasts() if "install: failed" in toast)
         assert "node03: no disk has this name [/]" in toast
         assert "node03: node03" not in toast
 
@@ -127,7 +127,7 @@ async def test_more_operations_than_lines_are_counted(cockpit) -> None:
         made.operations[number] = OperationRecord(number, PowerOrder(PowerAction.ON), "bob", "plasmatui power",
                                                   NOW - 5, RUNNING, nodes, Pace())  # fmt: skip
     async with cockpit(made) as ui:
-        first, second = (line.plain for line in ui.main.bars.jobs)
+        first, second = (line.plain for line in ui.main.bars.jobs[:2])
         assert first.startswith(" operation 7 install"), "what waits for a person comes first"
         assert second.startswith(" operation 10 power on")
         assert "and 2 more: 4" in second
@@ -188,10 +188,10 @@ async def test_hold_and_let_go_on(cockpit, no_guard) -> None:
         await ui.press("H")
         assert "No other node or step begins" in ui.text()
         await ui.press("y")
-        await ui.settle(lambda: "held by anna  (H: continue)" in ui.text())
+        await ui.settle(lambda: "held by anna  (H: release)" in ui.text())
         assert ui.world.of(wire.HoldOperation) == [wire.HoldOperation(7)]
         await ui.press("H")
-        assert "Continue operation 7" in ui.text()
+        assert "Release operation 7" in ui.text()
         await ui.press("y")
         await ui.settle(lambda: ui.world.of(wire.ReleaseOperation))
         assert ui.world.of(wire.ReleaseOperation) == [wire.ReleaseOperation(7)]
@@ -203,7 +203,7 @@ async def test_what_another_version_began_can_only_be_cancelled(cockpit, no_guar
     made.operations[7] = replace(install(), order=order, state=HELD, held=why, program="9.1", unknown="migrate")
     async with cockpit(made) as ui:
         await open_view(ui)
-        assert f"{why}  (K: release its nodes)" in ui.text()
+        assert f"{why}  (K: cancel it, to free its nodes)" in ui.text()
         await ui.press("H")
         assert any(f"operation 7 is held: {why}" in toast for toast in ui.toasts())
         assert not ui.world.of(wire.ReleaseOperation)

@@ -105,7 +105,7 @@ def test_toasts_leave_most_of_the_screen_in_sight() -> None:
     shown = Notifications()
     for place, severity in enumerate(("error", "information", "warning", "information")):
         shown.add(Notification(str(place), severity=severity, raised_at=2e9 + place))
-    assert [each.message for each in too_many(shown, 24)] == ["1", "3", "2"]
+    assert [each.message for each in too_many(shown, 24)] == ["1", "3", "2", "0"]
     assert [each.message for each in too_many(shown, 40)] == ["1"]
     assert too_many(shown, 60) == []
 

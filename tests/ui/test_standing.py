@@ -17,7 +17,7 @@ ON, OFF = PowerState(Power.ON), PowerState(Power.OFF)
 SLOW = Finding("tftp-slow", Severity.WARNING, "The transfer is slow.", "Look.", NOW - 5)
 MISSING = Finding("kernel-missing", Severity.ERROR, "There is no kernel: 404", "Publish it.", NOW - 15)
 INITRD = StageState(Stage.HTTP_INITRD, NOW - 10, 50.0, begin=NOW - 20, whole=40.0, bytes=50_000_000, total=100_000_000)
-FIRMWARE = StageState(Stage.FIRMWARE, NOW - 10, usual=5.0, begin=NOW - 12)
+FIRMWARE = StageState(Stage.FIRMWARE, NOW - 20, usual=10.0, begin=NOW - 22)
 UP = StageState(Stage.INSTALLER_UP, NOW - 10, state="done", outcome="installer-up")
 
 
@@ -47,7 +47,7 @@ def told(state: NodeState, doing: Work | None = None) -> tuple[str, str, str]:
          ("◇ ready to install", "", "9s")),
         (NodeState("n1", ON, stage=INITRD, findings=(SLOW,)),
          ("◐ loading initrd", "━━━━──── 50% 50 MB of 100 MB, 5 MB/s", "20s of 40s")),
-        (NodeState("n1", ON, stage=FIRMWARE), ("◐ firmware", "2.0x usual", "12s")),
+        (NodeState("n1", ON, stage=FIRMWARE), ("◐ firmware", "2.0x usual", "22s")),
         (NodeState("n1", ON, stage=INITRD, findings=(SLOW, MISSING)),
          ("✗ kernel missing", "There is no kernel: 404", "for 15s")),
         (NodeState("n1", ON, health=Health.OK, findings=(SLOW,)), ("△ TFTP slow", "The transfer is slow.", "for 5s")),

@@ -74,7 +74,7 @@ async def test_each_key_opens_its_dialog_and_asks_for_the_plan(cockpit) -> None:
             ui.world.asked.clear()
             await ui.press(first)
             assert ui.dialog.focused.id == "cancel"
-            assert bool(ui.world.of(wire.PlanOrder)) is (first not in "BIX"), "of several orders none is chosen yet"
+            assert bool(ui.world.of(wire.PlanOrder)) is (first not in "BX"), "of several orders none is chosen yet"
             await ui.press(*choices)
             assert (asked(ui).order, asked(ui).nodes) == (order, ("node01", "node02"))
             await ui.press("escape")
@@ -135,7 +135,9 @@ async def test_a_generation_is_picked_from_what_the_node_has(cockpit) -> None:
         await ui.press("escape", "space", "space", "space", "R")
         await ui.settle(lambda: "connection refused" in ui.text())
         await ui.press("enter")
-        assert (asked(ui).order, len(asked(ui).nodes)) == (RollbackOrder(), 3), "the one before is the first choice"
+        assert (asked(ui).order, len(asked(ui).nodes)) == (RollbackOrder(reboot=True), 3), (
+            "the one before is the first choice"
+        )
 
 
 # What destroys data
@@ -183,15 +185,16 @@ async def test_a_phrase_that_is_typed_before_the_plan_is_there_does_nothing(rack
 async def test_a_replacement_shows_how_the_inventory_changes(rack_cockpit) -> None:
     async with rack_cockpit((80, 24), nodes=2, on=0, voters=1) as ui:
         await ui.plan("down", "X", "r")
+        await ui.press("shift+tab")
         for words in ("u boot mode", ": more (--mac, --bmc)", "[ esc: cancel ]"):
             assert words in ui.text(), "a long plan leaves room for options and answers"
-        await ui.press("shift+tab", "colon")
+        await ui.press("colon")
         await ui.settle(lambda: ui.main.prompt.is_open)
         await ui.type("52:54:00:aa:bb:cc")
         await ui.plan("enter")
         assert asked(ui).order == ReplaceOrder(mac="52:54:00:aa:bb:cc")
         assert "the inventory file" in ui.dialog.body.text
-        await ui.press("tab")
+        await ui.press("tab", "tab")
         assert any(line.split()[:1] == ["+"] and "aa:bb:cc" in line for line in ui.dialog.body.text.splitlines())
 
 
@@ -208,7 +211,7 @@ async def test_a_retry_wants_the_phrase_until_the_disks_are_wiped(rack_cockpit) 
         plan = await engines.plan(ProvisionOrder(), ("node01",))
         await rack.set_fault("node01", "disko-device-missing")
         await retry_of(engines.begin(plan))
-        assert "disko-device-missing" in ui.dialog.body.text
+        assert "is not on the node" in ui.dialog.body.text
         await rack.set_fault("node01", "install-no-space")
         await ui.press("y")
         assert not ui.world.of(wire.RetryOperation)

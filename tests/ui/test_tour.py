@@ -76,10 +76,11 @@ async def test_the_bottom_line_alone_leads_through_install_drain_and_rollback(
 
             with printing():
                 await follow("boot it again")
-                await follow("install NixOS", "i")
+                await follow("install NixOS")
                 await follow("drain it:")
                 await follow("undrain it")
+                await follow("update it")
                 await follow("roll it back", "enter")
                 await ui.settle(lambda: "The rack is yours" in _line(ui), 300)
-            ended = [(order_words(each.order), each.state) for each in world.operations.values()][3:]
-            assert ended == [(words, "done") for words in ("install", "drain", "undrain", "rollback")]
+            ended = [(order_words(each.order), each.state) for _, each in sorted(world.operations.items())][3:]
+            assert ended == [(words, "done") for words in ("install", "drain", "undrain", "update", "rollback")]

@@ -22,6 +22,7 @@ from plasmatui.model.operation import (
 )
 from plasmatui.model.system import Disk
 from plasmatui.report import plan as report
+from plasmatui.report.brief import brief_lines
 from plasmatui.report.decision import decision_lines, labelled
 from plasmatui.report.glyphs import PLAIN
 from plasmatui.report.lines import TextLine, text_line
@@ -102,8 +103,9 @@ def _disk_json(disk: Disk) -> dict[str, Any]:
 
 
 def plan_lines(plan: Plan) -> list[TextLine]:
-    """Return the plan with the exact command of every step, by node."""
-    lines = [text_line((clean(plan.cli), "")), *_decision(plan, whole=True)]
+    """Return the lines of the screen's dialog, then the details, and the exact command of every step, by node."""
+    lines = [*brief_lines(PLAIN, plan), *_refusals(plan), text_line(), text_line((clean(plan.cli), ""))]
+    lines += [*decision_lines(PLAIN, plan), *_targets(plan)]
     for node in plan.nodes:
         why = f" {report.skipped(node)}" if node.skipped else ""
         lines += [text_line((f"{node.node}:{why}", "")), *report.steps(node, whole=True)]
@@ -115,19 +117,21 @@ def plan_lines(plan: Plan) -> list[TextLine]:
     return lines
 
 
-def _decision(plan: Plan, *, whole: bool) -> list[TextLine]:
-    """Return the rows of the screen's dialog, every node that is disturbed, and what refuses the plan."""
+def _refusals(plan: Plan) -> list[TextLine]:
     refusals = filter(None, (plan.locked, plan.refused and f"Quorum guard refuses: {plan.refused}"))
-    lines = [text_line((f"{PLAIN['error']} {text}", "bold role-error")) for text in refusals]
+    return [text_line((f"{PLAIN['error']} {text}", "bold role-error")) for text in refusals]
+
+
+def _targets(plan: Plan) -> list[TextLine]:
+    """Name every node that is disturbed, because a range is easily misread."""
     names = report.targets(plan)
-    if plan.confirm >= 2 and names[1:]:  # a range is easily misread
-        lines.insert(0, labelled({"Targets": [[(" ".join(names), "bold")]]})[0])
-    return [*decision_lines(PLAIN, plan, whole=whole), *lines]
+    return labelled({"Targets": [[(" ".join(names), "bold")]]}) if plan.confirm >= 2 and names[1:] else []
 
 
 def _asked(plan: Plan) -> list[TextLine]:
     """Return the plan in short. What will happen stands last, next to the question; a wipe names every disk."""
-    return [*report.short_steps(plan), *report.inventory_changes(plan), *_decision(plan, whole=_wipes(plan))]
+    steps = [*report.short_steps(plan), *report.inventory_changes(plan), *_targets(plan)]
+    return [*steps, *brief_lines(PLAIN, plan, every_disk=True), *_refusals(plan)]
 
 
 def _left_out(plan: Plan) -> str:

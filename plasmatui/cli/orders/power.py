@@ -23,11 +23,11 @@ def power() -> None:
 
 
 @power.command()
-@click.argument("node_set", metavar="SET", shell_complete=complete_set)
+@click.argument("node_set", metavar="[SET]", default="@all", shell_complete=complete_set)
 @click.option("--json", "as_json", is_flag=True, help="Machine-readable output.")
 @click.pass_obj
 def status(settings: Settings, node_set: str, as_json: bool) -> int:
-    """Read the power state of SET from the BMCs now."""
+    """Read the power state of SET from the BMCs now. Without SET, read that of all nodes."""
     text, code = report(ask_nodes(settings, "power", node_set), as_json)
     verbatim(text)
     return code

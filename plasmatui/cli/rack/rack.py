@@ -25,6 +25,9 @@ ENGINE_IDLE = 900.0
 START_LIMIT = 60.0
 """Time limit in seconds for the start of a rack. A thousand BMCs take a while on a slow machine."""
 
+_SPEED = 2
+"""At this speed the tour of the screen takes less than five minutes."""
+
 _REDFISH_SHARE = 6
 """One in this many nodes has a Redfish BMC."""
 
@@ -90,7 +93,7 @@ def _start(nodes: int, directory: Path) -> None:
 
     command = own_command(
         "plasmatui", "sim", "--nodes", str(nodes), "--redfish", str(nodes // _REDFISH_SHARE),
-        "-o", str(directory), "--idle-exit", str(IDLE_EXIT), "--detached",
+        "-o", str(directory), "--idle-exit", str(IDLE_EXIT), "--speed", str(_SPEED), "--detached",
     )  # fmt: skip
     log = directory / "rack.log"
     with open(log, "wb") as errors:

@@ -134,6 +134,7 @@ def sim(
                         directory=directory,
                         password=_old_password(directory),
                         exit_when_idle=idle_exit,
+                        states_times=detached,
                     ),
                     ready,
                     _drills() if drill else None,

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import shutil
+import sys
 import time
 from collections import deque
 from collections.abc import Iterable, Mapping
@@ -27,6 +29,10 @@ from plasmatui.model.words import BmcStatus
 from plasmatui.report.conditions import works
 from plasmatui.report.node import HEADER, row
 
+_DISPENSABLE = ("WORKLOADS", "GEN", "ROLE", "LOAD", "TIME", "SYSTEM", "FINDINGS", "DETAIL")
+"""Columns that a narrow terminal loses, in this order."""
+_LAST_COLUMN = 16
+"""Fewest characters to which the last column is cut."""
 _NOT_ASKED_YET = (BmcStatus.UNKNOWN, BmcStatus.CONNECTING)
 
 
@@ -94,8 +100,27 @@ def _table(
     rows = [row(by_name[state.name], state, now, work.get(state.name), groups) for state in states]
     *first, detail = zip(HEADER, *rows, strict=True)
     columns = [*first, ("WORKLOADS", *map(workload_words, states)), detail]
-    header, *cells = zip(*(column for column in columns if any(column[1:]) or column is first[0]), strict=True)
+    shown = [column for column in columns if any(column[1:]) or column is first[0]]
+    if sys.stdout.isatty():
+        shown = _fitted(shown, shutil.get_terminal_size().columns)
+    header, *cells = zip(*shown, strict=True)
     return table(header, [[cell or "-" for cell in line] for line in cells])
+
+
+def _fitted(columns: list[tuple[str, ...]], width: int) -> list[tuple[str, ...]]:
+    """Return the columns for a terminal: the least important are left out, and the last one is cut."""
+
+    def room(kept: list[tuple[str, ...]]) -> int:
+        return width - sum(max(map(len, column)) + 2 for column in kept[:-1])
+
+    for title in _DISPENSABLE:
+        if room(columns) < min(_LAST_COLUMN, max(map(len, columns[-1]))):
+            columns = [column for column in columns if column[0] != title]
+    most = max(1, room(columns))
+    return [
+        *columns[:-1],
+        tuple(cell if len(cell) <= most else f"{cell[: max(0, most - 3)]}..." for cell in columns[-1]),
+    ]
 
 
 async def _first_answers(watcher: Watcher, names: tuple[str, ...]) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import socket
+import time
 
 import click
 import msgspec
@@ -13,22 +14,25 @@ from plasmatui.cli.failure import DONE
 from plasmatui.cli.orders.following import interrupted
 from plasmatui.cli.orders.order import follow_on, one_operation
 from plasmatui.cli.orders.records import held_words, operation_json, operation_lines, outcome_json, print_outcome
-from plasmatui.cli.output import coloured, note, print_json, result, table, verbatim
+from plasmatui.cli.output import clean, coloured, note, print_json, result, table, verbatim
 from plasmatui.cli.settings import Settings
 from plasmatui.cli.show.ops_acts import cancel, hold, release, resume, retry
 from plasmatui.cli.show.ops_log import log
 from plasmatui.model import wire
 from plasmatui.model.operation import OperationRecord, OperationSummary
 from plasmatui.model.rows import brief
+from plasmatui.report import pending
 
 PAGE = 500
 WHOLE_PAGE = 5
 """Operations per request: as summaries, and with all nodes and steps, of which `--json` needs the nodes."""
 
 
-@click.group()
-def ops() -> None:
-    """Show, follow, hold, answer, cancel and retry operations."""
+@click.group(invoke_without_command=True)
+@click.pass_context
+def ops(context: click.Context) -> int | None:
+    """Show, follow, hold, release, cancel and retry operations. Without a command, list them."""
+    return None if context.invoked_subcommand else int(context.invoke(list_))
 
 
 @ops.command(name="list")
@@ -56,7 +60,8 @@ async def _list(settings: Settings, limit: int, as_json: bool) -> int:
         while len(own) < limit:
             before = own[-1].number if own else 0
             asked = wire.ListOperations(min(WHOLE_PAGE if as_json else PAGE, limit - len(own)), 0, before, not as_json)
-            page = expect(await past.ask(asked), wire.Operations).operations
+            reply = expect(await past.ask(asked), wire.Operations)
+            page = reply.operations
             own += (msgspec.structs.replace(each, nodes=tuple(map(brief, each.nodes))) for each in page)
             if len(page) < asked.limit:
                 break
@@ -65,6 +70,10 @@ async def _list(settings: Settings, limit: int, as_json: bool) -> int:
         there = [{"host": host, **msgspec.to_builtins(each)} for host, each in others]
         print_json({"operations": [operation_json(record) for record in own], **({"others": there} if there else {})})
         return DONE
+    for plan in reply.pending:
+        note(
+            clean(f"The plan of {plan.by}, {pending.title(plan)}, {pending.state(plan, time.time())} (see the screen)")
+        )
     if not own and not others:
         note("no operations yet")
         return DONE

@@ -45,7 +45,11 @@ SKEW: Final = 5.0
 NOTABLE_SKEW: Final = 1.0
 """Clock differences are published only if they change by this many seconds: a `Date` header has whole seconds."""
 
-_AWAY: Final = frozenset(Lifecycle) - {Lifecycle.ACTIVE, Lifecycle.ENROLLED, Lifecycle.VERIFIED, Lifecycle.DISCOVERED}
+FIRST_START: Final = 300.0
+"""Seconds that the services of a newly installed node get to answer. An update gives them as long (`--settle`)."""
+
+_IN_SERVICE: Final = frozenset((Lifecycle.ACTIVE, Lifecycle.INSTALLED, Lifecycle.MAINTENANCE))
+_AWAY: Final = frozenset(Lifecycle) - _IN_SERVICE - {Lifecycle.ENROLLED, Lifecycle.VERIFIED, Lifecycle.DISCOVERED}
 """Lifecycles in which a node's services are expected to be down."""
 
 
@@ -55,7 +59,14 @@ def is_out(state: NodeState, operations: Rows) -> bool:
     return state.lifecycle is Lifecycle.DRAINED or (row is not None and row.disturbed)
 
 
-def silence_is_wrong(state: NodeState, answered: float | None) -> bool:
+def has_come_up(state: NodeState, health: Health) -> bool:
+    """Return whether a node that an installation has left behind is now in service. An installer may run services."""
+    installer = state.stage is not None and state.stage.outcome == "installer-up"
+    waits = state.lifecycle in (Lifecycle.INSTALLED, Lifecycle.READY) and not state.operation
+    return waits and health is Health.OK and not installer
+
+
+def silence_is_wrong(state: NodeState, answered: float | None, now: float = 0.0) -> bool:
     """Return whether a node's services should answer. They need not if the machine is off, boots, is being changed,
     is out of service, or never was in the cluster.
 
@@ -65,6 +76,8 @@ def silence_is_wrong(state: NodeState, answered: float | None) -> bool:
     if state.power.value is Power.OFF or state.operation or state.lifecycle in _AWAY:
         return False
     stage = state.stage
+    if state.lifecycle is Lifecycle.INSTALLED:
+        return stage is None or (stage.outcome != "installer-up" and now - stage.since >= FIRST_START)
     if stage is not None and stage.outcome != "healthy" and (answered or 0.0) <= stage.since:
         return False
     return is_member(state, answered)

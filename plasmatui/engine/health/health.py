@@ -27,7 +27,7 @@ from plasmatui.inventory import catalogue
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.journal.memory import Memory
 from plasmatui.model import wire
-from plasmatui.model.event import HealthSeen
+from plasmatui.model.event import HealthSeen, LifecycleChanged
 from plasmatui.model.health import ANSWERED, POWER_LOST, GroupState, HealthLook, NodeServices
 from plasmatui.model.node import NodeState
 from plasmatui.model.words import Health, Lifecycle, Power
@@ -327,6 +327,7 @@ class HealthWatch:
         from plasmatui.engine.health.facts import (
             SERVICE_FINDINGS,
             drain_findings,
+            has_come_up,
             is_member,
             reason,
             service_findings,
@@ -341,7 +342,7 @@ class HealthWatch:
         if before is not None and _statuses(before) != _statuses(after):
             self._changed[node] = time.monotonic()
         self._store.node_services(after)
-        wrong = silence_is_wrong(state, self._last_answer(node))
+        wrong = silence_is_wrong(state, self._last_answer(node), now)
         out = self._is_out(node)
         health = node_health(found)
         if out and health is not Health.OK:
@@ -362,6 +363,8 @@ class HealthWatch:
         self._raised.settle(node, (POWER_LOST,), self._power_loss.findings(state, member=member))
         if health is not state.health:
             self._store.tell(node, SOURCE, HealthSeen(health, reason(found) if health is not Health.UNKNOWN else ""))
+        if has_come_up(state, health):
+            self._store.tell(node, SOURCE, LifecycleChanged(Lifecycle.ACTIVE))
 
     def _is_off(self, node: str) -> bool:
         return node in self._store.states and self._store.states[node].power.value is Power.OFF

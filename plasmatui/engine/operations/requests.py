@@ -7,6 +7,8 @@ from typing import Any
 
 import msgspec
 
+from plasmatui.engine.operations.failed import FailedOperations
+from plasmatui.engine.operations.pending import PendingPlans, Show
 from plasmatui.engine.operations.step_logs import OperationLogs
 from plasmatui.engine.operations.withheld import Withheld
 from plasmatui.engine.ports import ProblemError, known_nodes
@@ -16,7 +18,7 @@ from plasmatui.engine.state.store import Store
 from plasmatui.journal.journal import Journal
 from plasmatui.model import wire
 from plasmatui.model.access import role_of_order
-from plasmatui.model.operation import OperationRecord, Order, Pace
+from plasmatui.model.operation import OperationRecord, Order, Pace, Plan
 from plasmatui.model.retries import failed_nodes, order_again, plan_of_retry
 from plasmatui.model.rows import summarized
 from plasmatui.model.system import flake_of
@@ -32,6 +34,9 @@ ACTING = (
     wire.HoldOperation,
     wire.ReleaseOperation,
     wire.RetryOperation,
+    wire.KeepPlan,
+    wire.DropPlan,
+    wire.DismissOperation,
 )
 
 Handler = Callable[[Session, int, Any], Awaitable[wire.ReplyBody]]
@@ -55,7 +60,10 @@ class OperationRequests:
         marks: MarkRequests,
         cluster: Callable[[], str],
         refresh: Callable[[], Awaitable[bool]],
+        pending: PendingPlans,
+        failed: FailedOperations,
     ) -> None:
+        self._pending = pending
         self._store = store
         self._runner = runner
         self._withheld = withheld
@@ -67,6 +75,11 @@ class OperationRequests:
         self._attached: dict[int, list[int]] = {}  # by client: its operations
         self.handlers: dict[type, Handler] = {
             wire.PlanOrder: self._plan,
+            wire.KeepPlan: pending.keep,
+            wire.AskPlan: self._pending_plan,
+            wire.AskPlanOutput: pending.output,
+            wire.DropPlan: pending.drop,
+            wire.DismissOperation: failed.dismiss,
             wire.StartOrder: self._start,
             wire.CancelOperation: self._cancel,
             wire.HoldOperation: self._hold,
@@ -87,12 +100,24 @@ class OperationRequests:
         return wire.OperationReply(record)
 
     async def _plan(self, session: Session, number: int, body: wire.PlanOrder) -> wire.ReplyBody:
-        await self._refresh()
-        nodes = self._known(body.nodes)
-        await self._marks.refresh()
-        progress = None if body.unattended else lambda text: session.item(number, wire.PlanProgress(text))
-        plan = await self._runner.plan(body.order, nodes, body.pace, body.choice, progress, retry=body.retry)
+        async def planner(progress: Show, output: Show) -> Plan:
+            await self._refresh()
+            nodes = self._known(body.nodes)
+            await self._marks.refresh()
+            shown = None if body.unattended else progress
+            return await self._runner.plan(
+                body.order, nodes, body.pace, body.choice, shown, retry=body.retry, output=output
+            )
+
+        def show(text: str) -> None:
+            session.item(number, wire.PlanProgress(text))
+
+        plan = await self._pending.make(session, body, planner, show)
         return wire.PlanReply(self._marks.with_locks(plan, session, to_start=body.to_start))
+
+    async def _pending_plan(self, session: Session, _: int, body: wire.AskPlan) -> wire.ReplyBody:
+        await self._marks.refresh()
+        return wire.PlanReply(self._marks.with_locks(self._pending.plan(body.number), session, to_start=False))
 
     async def _start(self, session: Session, _: int, body: wire.StartOrder) -> wire.ReplyBody:
         await self._refresh()
@@ -254,7 +279,7 @@ class OperationRequests:
                 elif not record.state.ended or number not in records or not records[number].state.ended:
                     records[number] = record
         newest = sorted(records.values(), key=lambda record: record.number, reverse=True)
-        return wire.Operations(tuple(newest[:limit]))
+        return wire.Operations(tuple(newest[:limit]), self._store.pending)
 
     async def ended(self) -> dict[int, OperationRecord]:
         """Return the whole records of the ended operations that the store has summaries of."""

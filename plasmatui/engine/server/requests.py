@@ -12,6 +12,8 @@ from plasmatui.engine.consoles.consoles import ConsoleHub
 from plasmatui.engine.health.checks import ChecksRequests
 from plasmatui.engine.health.health import HealthWatch
 from plasmatui.engine.health.system_looks import SystemLooks
+from plasmatui.engine.operations.failed import FailedOperations
+from plasmatui.engine.operations.pending import PendingPlans
 from plasmatui.engine.operations.requests import ACTING, OperationRequests
 from plasmatui.engine.operations.step_logs import OperationLogs
 from plasmatui.engine.operations.withheld import Withheld
@@ -124,6 +126,8 @@ class RequestHandler:
         marks: MarkRequests,
         looks: SystemLooks,
         shells: ShellRequests,
+        pending: PendingPlans,
+        failed: FailedOperations,
     ) -> None:
         self._store = store
         self._bmcs = bmcs
@@ -137,7 +141,7 @@ class RequestHandler:
             store, watch, journal, Collector(watch, consoles, store, journal, logs), control
         )
         self._operation_requests = OperationRequests(
-            store, runner, withheld, journal, logs, marks, cluster, control.refresh
+            store, runner, withheld, journal, logs, marks, cluster, control.refresh, pending, failed
         )
         self._handlers: dict[type, Callable[[Session, int, Any], Awaitable[wire.ReplyBody]]] = {
             wire.Watch: self._watch,

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from plasmatui.model import wire
 from plasmatui.model.boot import BootTimeline, SourceState, UnknownClient
 from plasmatui.model.event import AuditLine, EventLine
+from plasmatui.model.failed import FailedOperation
 from plasmatui.model.health import GroupState, HealthLook, NodeServices, NodeSystem
 from plasmatui.model.node import Node, NodeState
 from plasmatui.model.operation import NodeRecord, OperationRecord
@@ -39,6 +40,8 @@ class Batch:
     clients: tuple[wire.ClientInfo, ...] | None = None
     systems: dict[str, NodeSystem] = field(default_factory=dict)
     standing: tuple[str, ...] | None = None
+    failed: tuple[FailedOperation, ...] | None = None
+    pending: tuple[wire.PendingPlan, ...] | None = None
 
     def __bool__(self) -> bool:
         return (
@@ -50,6 +53,8 @@ class Batch:
             or self.look is not None
             or self.clients is not None
             or self.standing is not None
+            or self.failed is not None
+            or self.pending is not None
         )
 
     def merge(self, changes: wire.Changes) -> None:
@@ -74,6 +79,8 @@ class Batch:
         self.clients = self.clients if changes.clients is None else changes.clients
         self.systems.update((each.node, each) for each in changes.systems)
         self.standing = self.standing if changes.standing is None else changes.standing
+        self.failed = self.failed if changes.failed is None else changes.failed
+        self.pending = self.pending if changes.pending is None else changes.pending
 
     def add_row(self, number: int, row: NodeRecord) -> None:
         self.rows[number, row.node] = merged(self.rows.get((number, row.node)), row)
@@ -97,4 +104,6 @@ class Batch:
             tuple(self.systems.values()),
             self.standing,
             tuple(wire.Row(number, row) for (number, _), row in self.rows.items()),
+            failed=self.failed,
+            pending=self.pending,
         )

@@ -29,6 +29,7 @@ from plasmatui.model.event import (
     ServicesSeen,
     StageSeen,
 )
+from plasmatui.model.failed import FailedOperation
 from plasmatui.model.health import GroupState, HealthLook, NodeServices, NodeSystem
 from plasmatui.model.node import Finding, Node, NodeState, StageState
 from plasmatui.model.operation import NOWHERE, NodeRecord, OperationRecord, Origin
@@ -87,11 +88,14 @@ class Store:
         self.look = HealthLook()
         self.clients: tuple[wire.ClientInfo, ...] = ()
         self.systems: dict[str, NodeSystem] = {}
+        self.failed: tuple[FailedOperation, ...] = ()
+        self.pending: tuple[wire.PendingPlan, ...] = ()
         self.seq = 0
         # Called with each event of a node and its previous state, and with the header and each changed
         # row of an operation.
         self.on_event: Callable[[NodeState, Event], None] = lambda _, __: None
         self.on_identity: Callable[[str], None] = lambda _: None
+        self.on_header: Callable[[OperationRecord], None] = lambda _: None
         self.on_row: list[Callable[[OperationRecord, NodeRecord], None]] = []
         self._on_line = on_line
         self._on_audit = on_audit
@@ -201,6 +205,7 @@ class Store:
             self.operations.put(header := replace(header, tally=tally_of(rows, fold([row.node for row in rows]))))
             self.operations.settle(whole=number)  # those who followed it ask for it next
         self._batch.operations[number] = header
+        self.on_header(header)
         self._schedule()
         return header
 
@@ -315,6 +320,16 @@ class Store:
             self.look = self._batch.look = look
             self._schedule()
 
+    def set_failed(self, failed: tuple[FailedOperation, ...]) -> None:
+        if failed != self.failed:
+            self.failed = self._batch.failed = failed
+            self._schedule()
+
+    def set_pending(self, pending: tuple[wire.PendingPlan, ...]) -> None:
+        if pending != self.pending:
+            self.pending = self._batch.pending = pending
+            self._schedule()
+
     def attached(self, clients: tuple[wire.ClientInfo, ...]) -> None:
         """Update the connected clients."""
         if clients != self.clients:
@@ -365,6 +380,8 @@ class Store:
             self.look,
             self.clients,
             tuple(self.systems.values()),
+            failed=self.failed,
+            pending=self.pending,
         )
 
     def subscribe(self, subscriber: Subscriber) -> Callable[[], None]:

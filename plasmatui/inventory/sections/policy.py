@@ -10,6 +10,7 @@ from plasmatui.inventory.inventory import Access, LogServer, Policy, SharedStore
 from plasmatui.inventory.source import Source
 from plasmatui.inventory.text.tree import Sequence
 from plasmatui.inventory.windows import window
+from plasmatui.model.step import Phase
 from plasmatui.model.words import Role
 
 _POLICY_KEYS = (
@@ -27,6 +28,7 @@ _POLICY_KEYS = (
     "shared",
     "nix_options",
     "syslog",
+    "phase_times",
 )
 _SHARED_KEYS = ("etcd", "ca", "certificate", "key", "username", "password")
 
@@ -50,6 +52,15 @@ def read_policy(top: Section, source: Source) -> Policy:
         shared=_shared(section, source),
         nix_options=tuple(found for found, _ in section.each("nix_options", text)),
         syslog=section.get("syslog", fields.as_text(_log_server), None),
+        phase_times=_phase_times(section, source),
+    )
+
+
+def _phase_times(policy: Section, source: Source) -> tuple[tuple[str, float], ...]:
+    names = tuple(phase.value for phase in Phase)
+    entry = source.section(policy, "phase_times", names)
+    return tuple(
+        (name, seconds) for name in names if (seconds := entry.get(name, fields.as_text(values.duration), 0.0))
     )
 
 

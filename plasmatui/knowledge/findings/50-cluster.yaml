@@ -5,8 +5,8 @@ findings:
     severity: error
     cause: A service of the cluster does not answer.
     remedy: >-
-      Look at `systemctl status SERVICE.service` and its journal on the node, at the firewall, and at the port under
-      `services` in the inventory.
+      Run `plasmatui ssh NODE systemctl --failed` and read the journal of the service. If it runs, check the firewall
+      and the port under `services` in the inventory.
     seen: >-
       A service's health URL does not answer, although the node is on, was in the cluster, and is in no boot or
       operation.
@@ -29,7 +29,7 @@ findings:
   - id: service-unhealthy
     severity: error
     cause: A cluster service reports a fault.
-    remedy: Read what it says in the node's details and `journalctl -u SERVICE.service` on the node.
+    remedy: Read what it says in the node's details, and its journal (`u` in the Health view).
     seen: The health URL answers with the status degraded or failed.
     example:
       - 'plasmavmc: degraded, HTTP 503'

@@ -24,7 +24,7 @@ Image = Annotated[
 ]  # fmt: skip
 
 INSTALL = Act(
-    "install", "Install, provision or add", "wipes disks",
+    "install", "Install", "wipes disks; proposes the way that fits the state of the node",
     "I", "install",
 )  # fmt: skip
 

@@ -7,7 +7,7 @@ from plasmatui.model.order import BaseOrder, Option, order
 from plasmatui.model.words import PowerAction
 
 
-@order("Power", "on, off, soft, cycle, reset", level=2, key="P", footer="power")
+@order("Power", "reboot, on, off, soft, cycle, reset", level=2, key="P", footer="power")
 class PowerOrder(BaseOrder, frozen=True, tag="power"):
     """Change the power state of SET and wait until the BMC confirms it."""
 

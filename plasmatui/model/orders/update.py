@@ -43,7 +43,7 @@ WithoutWayBack = Annotated[
     Option(
         "--without-way-back",
         "Reboot also a node whose boot loader cannot boot a system once. If it does not boot, you need its console.",
-        title="without a way back", keys="u", choices={False: "no", True: "yes"},
+        title="way back", keys="u", choices={False: "required", True: "not required"},
     ),
 ]  # fmt: skip
 

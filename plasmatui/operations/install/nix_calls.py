@@ -61,6 +61,7 @@ class PlanProgress:
         self.built = 0
         self._systems = systems
         self._show = site.progress
+        self._output = site.output
         self._shown = float("-inf")
 
     def progress(self, text: str, percent: float | None = None) -> None:
@@ -69,7 +70,7 @@ class PlanProgress:
             self._show(clean_line(f"{self.built} of {self._systems} systems built; {text}" if self._systems else text))
 
     def log(self, text: str) -> None:
-        """Drop a line of nix. If it fails, its error explains why."""
+        self._output(text)
 
     def unlimited(self) -> AbstractContextManager[None]:
         return contextlib.nullcontext()

@@ -72,6 +72,7 @@ def gate_step(id_: str, site: Site, settle: int, soak: int, *, case: Case | None
         precondition=case or "",
         phase=None if case is Case.UNHEALTHY else Phase.CHECK,
         case=case,
+        waits=soak,
     )
 
 

@@ -152,7 +152,7 @@ async def look(order: RecoverOrder, plans: tuple[NodePlan, ...], site: Site) -> 
 
 async def _look(plan: NodePlan, site: Site) -> NodePlan:
     node = plan.node
-    if was_drained(node, site) or site.state(node).lifecycle is Lifecycle.DRAINING:
+    if was_drained(node, site) or site.state(node).is_draining:
         return NodePlan(node, skipped=f"{node} is out of service on purpose; plasmatui undrain {node} brings it back")
     now = await observe(node, site)
     repair = next_repair(now)

@@ -23,13 +23,14 @@ class Outlook:
         self._site = site
         self._ends_off = kind_of(order).leaves(order) is Leaves.OFF
         self._usual = partial(site.ledger.usual, word_of(order))
-        self._phases: dict[tuple[str, ...], dict[str, float]] = {}  # most nodes have the same steps
+        self._phases: dict[tuple[object, ...], dict[str, float]] = {}  # most nodes have the same steps
 
     def added(self, plan: NodePlan) -> NodePlan:
         """Return the plan with them. An order that has looked at the node's system knows better whether it reboots."""
-        key = tuple(step.id for step in plan.steps)
+        key = tuple((step.id, step.waits) for step in plan.steps)
         if key not in self._phases:
-            phases = Phases(with_phases(plan.steps), self._usual).of((), OperationState.PLANNED)
+            stated = self._site.inventory().policy.phase_times
+            phases = Phases(with_phases(plan.steps), self._usual, stated).of((), OperationState.PLANNED)
             self._phases[key] = {each.phase.value: each.usual for each in phases}
         known = plan.consequences
         reboots = known.reboots if known.reboots is not Reboot.NO or known.way_back is not WayBack.NOT_NEEDED else None

@@ -15,14 +15,14 @@ from plasmatui.model.operation import NodePlan, Order, Pace, PaceChoice, Plan
 from plasmatui.model.order import command_line as written
 from plasmatui.model.system import flake_of
 from plasmatui.model.wire import Problem
-from plasmatui.model.words import Power
+from plasmatui.model.words import Health, Power
 from plasmatui.operations.kind import Kind, Leaves
 from plasmatui.operations.kinds import kind_of, level_of, word_of
 from plasmatui.operations.runner.claims import Access, Claim
 from plasmatui.operations.runner.contract import Contract, entry_is_outdated
 from plasmatui.operations.runner.locking import building_from, locked, with_flake
 from plasmatui.operations.runner.outlook import Outlook
-from plasmatui.operations.runner.ports import Judgement
+from plasmatui.operations.runner.ports import Absence, Judgement
 from plasmatui.operations.runner.records import unwritable
 from plasmatui.operations.runner.site import Site
 from plasmatui.paths import agents
@@ -86,6 +86,7 @@ async def _plan(
         plans = await with_secure_boot(order, plans, site)
     disturbed = tuple(plan.node for plan in plans if any(step.disruptive for step in plan.steps))
     refused, notes, verdict = await _judged(order, plans, disturbed, site)
+    routine = notes if _is_routine(kind, site) else ()
     if (disturbed or kind.powers) and (other := site.other_engine()):
         notes = (other, *notes)
     notes += boot_notes
@@ -97,7 +98,16 @@ async def _plan(
     level = level_of(order)
     taking = tuple(plan.node for plan in plans if plan.steps)
     phrase = "" if level < 3 else site.inventory().cluster if kind.by_cluster else phrase_of(kind, order, taking)
-    return Plan(order, plans, pace, command_line(order, nodes), level, refused, phrase, notes, verdict=verdict)
+    return Plan(
+        order, plans, pace, command_line(order, nodes), level, refused, phrase, notes, verdict=verdict, routine=routine
+    )
+
+
+def _is_routine(kind: Kind, site: Site) -> bool:
+    """Return whether the usual guards judge an order that keeps the members of raft groups that are all well."""
+    groups = site.groups()
+    well = all(group.health is Health.OK for group in groups) and bool(groups or not site.inventory().raft_services)
+    return well and kind.judge is None and kind.absence is not Absence.RETIRES
 
 
 async def _judged(order: Order, plans: tuple[NodePlan, ...], disturbed: tuple[str, ...], site: Site) -> Judgement:

@@ -123,16 +123,18 @@ async def _noted(
     """Return the plans with their turns and drains. `facts` has the nodes that are drained."""
     found = {plan.node: plan for plan in plans}
     for number, wave in enumerate(turns, 1):
-        vms = await site.workloads.placements([node for node in wave if node in facts], frozenset(wave))
+        vms = await site.workloads.placements(
+            [node for node in wave if node in facts and not was_drained(node, site)], frozenset(wave)
+        )
         canary = number == len(wave) == 1 and len(turns) > 1
         for node in wave:
             plan = with_drain(found[node], vms.get(node), facts.get(node, ()))
             turn = msgspec.structs.replace(plan.consequences, wave=number, waves=len(turns), canary=canary)
-            notes = plan.notes
+            details = plan.details
             if node in leads:
                 how = HANDED_OVER if set(leads[node]) <= set(_etcds(node, site)) else HANDOVER
-                notes += (f"{node} leads {' and '.join(leads[node])}, and goes last: {how}",)
-            found[node] = msgspec.structs.replace(plan, notes=notes, consequences=turn)
+                details += (f"{node} leads {' and '.join(leads[node])}, and goes last: {how}",)
+            found[node] = msgspec.structs.replace(plan, details=details, consequences=turn)
     return tuple(found.values())
 
 

@@ -126,10 +126,11 @@ class Runner:
         progress: Callable[[str], None] | None = lambda _: None,
         *,
         retry: bool = False,
+        output: Callable[[str], None] = lambda _: None,
     ) -> Plan:
-        """Return what `start` would do, or `retry`. For `progress`, see `Site`."""
+        """Return what `start` would do, or `retry`. For `progress` and `output`, see `Site`."""
         chosen = msgspec.structs.replace(self._pace_for(order, pace), **msgspec.to_builtins(choice))
-        site = dataclasses.replace(self._site, progress=progress)
+        site = dataclasses.replace(self._site, progress=progress, output=output)
         claims = self._claims(order, nodes)
         queues = {node: self._queue(node, claim) for node, claim in claims.items() if claim.holder}
         plan = await make_plan(order, nodes, self._pace_for(order, chosen), site, claims, retry=retry)
@@ -266,7 +267,7 @@ class Runner:
         held = record.held
         if away > STALE and not held:
             gone = f"{away / 60:.0f} min" if math.isfinite(away) else "an unknown time, since the clock was set back"
-            held = f"no engine ran for {gone}; plasmatui ops release {record.number} continues it"
+            held = f"no engine ran for {gone}; plasmatui ops release {record.number} lets it go on"
         record = msgspec.structs.replace(record, nodes=nodes, state=OperationState.RUNNING, held=held)
         text = f"{record.cli} (operation {record.number})"
         self._site.ledger.audit(record.by, "", text, "resumed", origin=record.origin, operation=record.number)
@@ -310,7 +311,7 @@ class Runner:
         """Start no further node and no further step until `release`. Raises `UnknownOperationError`."""
         run = self._run(number)
         self._site.ledger.audit(by, "", f"hold operation {number}", "done", origin=origin, operation=number)
-        run.hold(f"held by {by}; plasmatui ops release {number} continues it")
+        run.hold(f"held by {by}; plasmatui ops release {number} lets it go on")
         return run.record
 
     def release(
@@ -331,7 +332,7 @@ class Runner:
         for number, run in self._runs.items():
             if seconds > STALE and not run.header.held:
                 run.hold(
-                    f"this host stood still for {seconds / 60:.0f} min; plasmatui ops release {number} continues it"
+                    f"this host stood still for {seconds / 60:.0f} min; plasmatui ops release {number} lets it go on"
                 )
 
     async def close(self, limit: float = CLOSE_LIMIT) -> None:
@@ -459,7 +460,8 @@ class Runner:
         if confirmed is None:
             text = f"{node} was left out of the plan that was confirmed; give the order again for it"
             return NodeRecord(node, OperationState.FAILED, error="refused", message=text)
-        phases = Phases(contract.steps_of(node), functools.partial(self._site.ledger.usual, word_of(order)))
+        usual = functools.partial(self._site.ledger.usual, word_of(order))
+        phases = Phases(contract.steps_of(node), usual, self._site.inventory().policy.phase_times)
         state = OperationState.WAITING
         return NodeRecord(node, state, basis=contract.completed(node, confirmed), phases=phases.of((), state))
 

@@ -146,7 +146,11 @@ class NodeWork:
 
     def _plan(self, steps: tuple[Step, ...]) -> None:
         self._steps = {step.id: step for step in steps}
-        self._phases = Phases(steps, functools.partial(self.site.ledger.usual, self._context.word))
+        self._phases = Phases(
+            steps,
+            functools.partial(self.site.ledger.usual, self._context.word),
+            self.site.inventory().policy.phase_times,
+        )
         self._switching = [step for step in steps if step.phase is Phase.SWITCH and self._context.contract.on_system]
 
     # --- for the orders --------------------------------------------------------------------------------------------
@@ -449,7 +453,7 @@ class NodeWork:
     async def _begin(self, step: Step, begin: float = 0.0) -> StepRecord:
         await self._open_gate()
         usual = self.site.ledger.usual(self._context.word, step.id)
-        started = record_of(step, begin or time.time(), usual)
+        started = record_of(step, begin or time.time(), usual and max(usual, step.waits))
         self._reported = 0.0
         self._said = self._risk = ""
         self._printed.clear()

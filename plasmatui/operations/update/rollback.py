@@ -34,7 +34,7 @@ from plasmatui.operations.update.reboots import BACK_LIMIT
 
 _MARKS = {
     Mark.GOOD: "it ran healthy",
-    Mark.NONE: "it is not known how it ran",
+    Mark.NONE: "plasmatui has not checked its health",
     Mark.UNTRIED: "it never ended its trial",
     Mark.REJECTED: "it was REJECTED as unhealthy",
 }
@@ -125,10 +125,13 @@ async def _look(
         return NodePlan(node, skipped=text, error="refused"), stored, False
     target = RollbackTarget(node, 0 if entry.profile else entry.number, entry.system)
     to = entry if entry.profile else entry.number
-    notes = [f"{node}: generation {facts.generation} to {to} ({entry.system.partition('-')[2]}; {_MARKS[entry.mark]})"]
+    chosen = f"{node}: generation {facts.generation} to {to} ({entry.system.partition('-')[2]}; {_MARKS[entry.mark]})"
+    doubtful = bool(entry.profile) or entry.mark in (Mark.REJECTED, Mark.UNTRIED)
+    notes = [chosen] if doubtful else []
     if wrong:
         notes.append(f"{node} is unhealthy, so it goes first and at once: {wrong[0].text}")
-    plan = msgspec.structs.replace(plan, notes=(*plan.notes, *notes))
+    details = plan.details if doubtful else (*plan.details, chosen)
+    plan = msgspec.structs.replace(plan, notes=(*plan.notes, *notes), details=details)
     method = _method(msgspec.structs.replace(order, unhealthy=(node,) if wrong else ()), node)
     return with_consequences(plan, method, state), target, bool(wrong)
 

@@ -92,7 +92,6 @@ def order_actions(scope: str, which: str = "the marked nodes") -> tuple[Action, 
             "all_actions",
             confirm=1,
             dialog="FinderDialog",
-            footer="all",
         ),
     )
 
@@ -139,7 +138,7 @@ def step_actions(scope: str) -> tuple[Action, ...]:
             confirm=2,
             dialog="ConfirmDialog",
             word="ops cancel NUMBER",
-            help="The other nodes of its operation go on.",
+            help="The other nodes of its operation go on. Also cancels a plan that is being prepared.",
         ),
     )
 

@@ -10,7 +10,14 @@ from plasmatui.inventory.ranges import fold
 from plasmatui.model.orders.own import OwnOrder
 from plasmatui.model.words import Role
 from plasmatui.report.operation import asks
-from plasmatui.ui.nodes.remedies import command_of, failed_work, needs_recovery, to_fix, worst_of
+from plasmatui.ui.nodes.remedies import (
+    command_of,
+    failed_operation_to_retry,
+    failed_work,
+    needs_recovery,
+    to_fix,
+    worst_of,
+)
 from plasmatui.ui.operations.progress import at_work
 
 if TYPE_CHECKING:
@@ -42,6 +49,9 @@ class NodeActions:
         """Retry what failed on the node, else run the command of its finding's remedy. Both ask first."""
         context = self._main.context
         node = to_fix(context, self._main.view.copy_source(), self._targets())
+        if number := failed_operation_to_retry(context, node):
+            self._main.spawn(self._main.operations.retry_number(number), f"operation {number}")
+            return
         if not node:
             return
         worst, stage = worst_of(context, node), context.store.state(node).stage
@@ -59,24 +69,24 @@ class NodeActions:
             self._main.tell(f"nothing failed on {node}")
 
     def action_cancel(self) -> None:
-        """Cancel what an operation does on these nodes."""
+        """Cancel what an operation does on these nodes, or a pending plan."""
         targets, work = self._targets(), at_work(self._main.context.store)
         busy = [name for name in targets if name in work]
-        if busy:
-            record = work[busy[0]][0]
-            self._main.operations.cancel(record, tuple(name for name in busy if work[name][0] is record))
+        record = work[busy[0]][0] if busy else None
+        if record is not None or self._main.context.store.pending:
+            self._main.operations.plans.cancel(record, *(name for name in busy if work[name][0] is record))
         else:
             self._main.refused = monotonic()
             self._main.tell(f"no operation works on {fold(targets) or 'this'}", "warning")
 
     def action_answer(self) -> None:
-        """Open the question of the selected node, else of the first one that has one."""
+        """Open the question of the selected node, else of the first one that has one, else a plan that is ready."""
         targets, running = self._targets(), self._main.context.store.running
         asking = [(record, node.node) for record in running for node in record.nodes if asks(node)]
         asking += [(record, "") for record in running if record.held]
         if asking:
             self._main.operations.answer(*min(asking, key=lambda each: each[1] not in targets))
-        else:
+        elif not self._main.operations.plans.answer():
             self._main.refused = monotonic()
             self._main.tell("no node needs an answer", "warning")
 
@@ -91,7 +101,7 @@ class NodeActions:
         self._main.people.note(self._targets())
 
     def action_all_actions(self) -> None:
-        self._main.action_help(orders_first=True)
+        self._main.action_help()
 
     async def action_console(self) -> None:
         await self._main.open_consoles()

@@ -11,7 +11,8 @@ from plasmatui.model.operation import BootOrder, OperationRecord, Order, PowerOr
 from plasmatui.model.retries import failed_nodes, order_again
 from plasmatui.model.step import Phase, PhaseState
 from plasmatui.model.words import OperationState, PowerAction
-from plasmatui.report.operation import asks, counts, order_text, reason
+from plasmatui.report.operation import asks, by_reason, counts, order_text
+from plasmatui.ui.commands.pending import PendingPlans
 from plasmatui.ui.screens.messages import OrderRequested, Verb
 
 if TYPE_CHECKING:
@@ -29,6 +30,7 @@ class OperationActions:
     def __init__(self, main: Host, bell: Bell) -> None:
         self._bell = bell
         self._main = main
+        self.plans = PendingPlans(main, self, bell)
         self._running: set[int] = set()
         self.followed: set[int] = set()
         """Operations whose end `look` reports."""
@@ -37,10 +39,13 @@ class OperationActions:
 
     # Beginning
 
-    def start(self, request: wire.StartOrder | wire.RetryOperation | None) -> None:
-        """Start the order that a dialog returned, None if it was cancelled."""
-        if request is not None:
-            self._main.spawn(self._begin(request), "start")
+    def start(self, outcome: wire.StartOrder | wire.RetryOperation | wire.PendingPlan | None) -> None:
+        """Start the order that a dialog returned. It returns None if it was cancelled, and its plan if that goes on in
+        the background."""
+        if isinstance(outcome, wire.PendingPlan):
+            self.plans.left_dialog(outcome)
+        elif outcome is not None:
+            self._main.spawn(self._begin(outcome), "start")
 
     async def _begin(self, request: wire.StartOrder | wire.RetryOperation) -> None:
         reply = await self._main.context.link.ask(request)
@@ -125,6 +130,11 @@ class OperationActions:
         """The dialog must know every failed node, and which of their disks were wiped."""
         self.retry(await self._main.context.link.load_operation(record.number) or record, loaded=True)
 
+    async def retry_number(self, number: int) -> None:
+        """Ask whether to retry an operation that the store may no longer have."""
+        if (record := await self._main.context.link.load_operation(number)) is not None:
+            self.retry(record, loaded=True)
+
     def retry_soon(self, record: OperationRecord) -> None:
         """Do the same as soon as the operation gives up a boot that has stopped."""
         self._again = record.number
@@ -199,11 +209,6 @@ class OperationActions:
                 if failed and [node.node for node in record.nodes] == [self._main.view.explained()]:
                     self._bell.ended(record, text)
                     continue  # the reason is below the list
-                if counts(record).failed:
-                    keys = self._main.context.keymap
-                    text += (
-                        f"\n{keys.first('global.operations')}: why; {keys.first('nodes.retry')} on the node: try again"
-                    )
                 self._main.tell(text, "error" if failed else "information")
                 self._bell.ended(record, text)
         self._running |= {record.number for record in store.running}
@@ -216,7 +221,7 @@ class OperationActions:
         for record in self._main.context.store.running:
             if record.held:
                 text = f"operation {record.number} {order_text(record)} is held: {record.held}"
-                held[(record.number, "", record.held)] = f"{text}  ({key}: answer)"
+                held[(record.number, "", record.held)] = f"{text}  ({key}: release)"
             for node in record.nodes:
                 if asks(node):
                     text = f"operation {record.number} waits for you: {node.question}"
@@ -259,11 +264,8 @@ def ending(record: OperationRecord, arrow: str) -> str:
     changes = {f"{node.before} {arrow} {node.after}" for node in record.nodes if node.before and node.after}
     if len(changes) == 1 and record.state is OperationState.DONE:
         lines[0] += f", {changes.pop()}"
-    bad = [node for node in record.nodes if node.state is OperationState.FAILED]
-    why: dict[str, list[str]] = {}
-    for node in bad:
-        why.setdefault((reason(node) or node.error).replace(node.node, "NODE"), []).append(node.node)
-    lines += [f"{fold(names)}: {text}" for text, names in list(why.items())[:TOLD]]
+    why = by_reason(node for node in record.nodes if node.state is OperationState.FAILED)
+    lines += [f"{fold(names)}: {text}" for text, names in why[:TOLD]]
     if len(why) > TOLD:
         lines.append(f"and {len(why) - TOLD} more reasons")
     return "\n".join(lines)

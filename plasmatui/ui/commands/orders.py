@@ -19,6 +19,7 @@ from plasmatui.model.words import Power
 from plasmatui.report.conditions import Condition, condition_of
 from plasmatui.report.operation import is_queued, order_text
 from plasmatui.ui.dialogs.act import ActDialog
+from plasmatui.ui.nodes.next_steps import fitting_installation
 from plasmatui.ui.operations.progress import at_work
 from plasmatui.ui.prompt import PromptUse
 
@@ -54,10 +55,15 @@ class Orders:
             self._main.tell(why, "warning")
         elif act == "rollback" and order is None and targets:
             self._pick_generation(targets)
+        elif act == "install" and order is None:
+            self._propose(act, targets, fitting_installation(self._main.context, targets))
         elif order is None and targets and (needed := needs(ACTS[act])):
             self._ask_for(act, needed, targets)
         else:
             self._ask(targets, lambda hidden: ActDialog(ACTS[act], targets, hidden, order))
+
+    def _propose(self, act: str, targets: tuple[str, ...], order: BaseOrder) -> None:
+        self._ask(targets, lambda hidden: ActDialog(ACTS[act], targets, hidden, order, proposed=True))
 
     def _without_generations(self, targets: tuple[str, ...]) -> str:
         """Return why none of these nodes can list its generations now, "" if one may."""
@@ -81,7 +87,8 @@ class Orders:
 
         def picked(number: str | None) -> None:
             if number is not None:
-                self.give("rollback", targets, RollbackOrder(int(number)))
+                # An update reboots where the kernel differs, so its rollback does, too.
+                self._propose("rollback", targets, RollbackOrder(int(number), reboot=True))
 
         self._main.app.push_screen(GenerationsDialog(targets), picked)
 

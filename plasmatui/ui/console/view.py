@@ -288,6 +288,20 @@ class ConsolesView(View):
             self.tell("nothing to search for; / begins a search", "warning")
         self.refresh_bars()
 
+    def action_copy(self) -> None:
+        from plasmatui.ui.dialogs.menu import MenuDialog, MenuItem
+
+        console = self.tile.console
+        texts = {"the lines in sight": console.visible_text().strip("\n"), "all lines": console.all_text().lstrip("\n")}
+        items = [MenuItem(key, key, f"{len(text.splitlines())} lines") for key, text in texts.items()]
+
+        def chosen(key: str | None) -> None:
+            if key:
+                self.copy(texts[key])
+
+        if self.tile.node:
+            self.app.push_screen(MenuDialog(f"Copy from the console of {self.tile.node}", items), chosen)
+
     def action_save(self) -> None:
         if self.tile.node:
             self.spawn(self.tile.save(self.tell), f"save {self.tile.node}")

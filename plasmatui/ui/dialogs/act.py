@@ -1,21 +1,49 @@
-"""Dialog of an order: offers its declared options and shows the plan."""
+"""Dialog of an order: offers its kinds and declared options, and shows the plan."""
 
 from __future__ import annotations
 
-from typing import Any
+from dataclasses import dataclass, field
+from typing import Any, Final
+
+from textual.widgets import Input
 
 from plasmatui.inventory.ranges import fold
+from plasmatui.model.operation import PowerOrder, RebootOrder, ReplaceOrder, ReprovisionOrder, RollbackOrder
 from plasmatui.model.order import Act, BaseOrder, Setting, filled, settings
 from plasmatui.model.orders import ORDERS, orders_of
+from plasmatui.model.words import Power, PowerAction
 from plasmatui.report.lines import Part
 from plasmatui.report.node import boot_words
 from plasmatui.report.standing import standing
-from plasmatui.ui.dialogs.order import Option, OrderDialog
+from plasmatui.ui.dialogs.option import Option
+from plasmatui.ui.dialogs.order import OrderDialog
 from plasmatui.ui.paragraph import Unit
 from plasmatui.ui.screens.messages import CommandRequested
 
 TYPE = ":"
 """Key that continues in the `:` line, for options whose values are typed."""
+
+
+@dataclass(frozen=True)
+class Variant:
+    """One thing that a dialog can order: a kind of order, with the `values` that tell it from the other variants."""
+
+    letter: str
+    word: str
+    kind: type[BaseOrder]
+    values: dict[Any, Any] = field(default_factory=dict)
+    note: str = ""
+
+
+_REBOOT: Final = Variant("b", "reboot", RebootOrder, note="Move its work away, restart it, and check its health.")
+_OF_MEMBERS: Final = (Variant("r", "drain and reinstall", ReprovisionOrder), Variant("x", "replace", ReplaceOrder))
+_POWER_NOTES: Final = {
+    PowerAction.ON: "Switch it on.",
+    PowerAction.OFF: "Cut the power at once.",
+    PowerAction.SOFT: "Ask the system to shut down.",
+    PowerAction.CYCLE: "Cut the power and restore it.",
+    PowerAction.RESET: "Restart it at once, without a shutdown.",
+}
 
 
 class Choice:
@@ -38,20 +66,53 @@ class Choice:
 
 
 class ActDialog(OrderDialog):
-    """Asks for the options of an order and for confirmation. `given` contains preset options."""
+    """Asks for the options of an order and for confirmation.
+
+    Args:
+        given: contains preset options.
+        proposed: the screen has chosen `given`, not the user.
+    """
 
     def __init__(
-        self, act: Act, targets: tuple[str, ...], hidden: frozenset[str], given: BaseOrder | None = None
+        self,
+        act: Act,
+        targets: tuple[str, ...],
+        hidden: frozenset[str],
+        given: BaseOrder | None = None,
+        *,
+        proposed: bool = False,
     ) -> None:
         self.act = act
-        self._kinds = orders_of(act)
         self._given = given
-        about = [ORDERS[kind] for kind in self._kinds]
-        self.PACED = all(each.paced for each in about)
+        self._proposed = proposed
         super().__init__(f"{act.title}{self._fixed()}", targets, hidden)
-        chosen = 0 if len(about) == 1 else -1 if given is None else self._kinds.index(type(given))
-        self.what = Option("", tuple(each.choice for each in about), "".join(each.letter for each in about), chosen)
-        self.choices = {kind: self._choices(kind) for kind in self._kinds}
+        self.choices: dict[type[BaseOrder], list[Choice]] = {}
+        self._variants, chosen = self._find_variants()
+        for variant in self._variants:
+            self.choices.setdefault(variant.kind, self._choices(variant.kind))
+        words, notes = (tuple(getattr(each, name) for each in self._variants) for name in ("word", "note"))
+        self.what = Option("", words, "".join(each.letter for each in self._variants), chosen, notes)
+
+    def _find_variants(self) -> tuple[list[Variant], int]:
+        """Return the variants and the chosen one, -1 for none. They are the act's orders or, if it has only one, the
+        values of the option that has to be chosen: on or off, installer or system."""
+        kinds = orders_of(self.act)
+        if kinds[1:]:
+            variants = [Variant(ORDERS[kind].letter, ORDERS[kind].choice, kind) for kind in kinds]
+            variants += _OF_MEMBERS if self.act.id == "install" else ()
+            return variants, next((at for at, each in enumerate(variants) if each.kind is type(self._given)), -1)
+        choices = self._choices(kinds[0])
+        if not choices or len(choices[0].option.letters) == 1:
+            return [Variant("", "", kinds[0])], 0
+        first, *self.choices[kinds[0]] = choices
+        notes = _POWER_NOTES if kinds[0] is PowerOrder else {}
+        variants = [
+            Variant(letter, word, kinds[0], {first.path: value}, notes.get(value, ""))
+            for letter, word, value in zip(first.option.letters, first.option.values, first.values, strict=True)
+        ]
+        if kinds[0] is PowerOrder:
+            return [_REBOOT, *variants], first.option.chosen + (first.option.chosen >= 0)
+        return variants, first.option.chosen
 
     def _choices(self, kind: type[BaseOrder]) -> list[Choice]:
         given = self._given if isinstance(self._given, kind) else None
@@ -65,17 +126,50 @@ class ActDialog(OrderDialog):
         shown = [(option, value) for option, value, usual in found if option.title and value != usual]
         return "".join(f" {option.title} {value}" for option, value in shown if not option.keys)
 
+    def on_mount(self) -> None:
+        states = (self.context.store.state(name) for name in self.targets)
+        if self.act.id == "power" and all(state.power.value is Power.OFF for state in states):
+            self.what.proposed = self.what.values.index(PowerAction.ON)
+
+    @property
+    def _kind(self) -> type[BaseOrder] | None:
+        return self._variants[self.what.chosen].kind if self.what.chosen >= 0 else None
+
     def kinds(self) -> list[Option]:
-        return [self.what] if len(self._kinds) > 1 else []
+        return [self.what] if self._variants[1:] else []
+
+    def is_paced(self) -> bool:
+        return self._kind is None or ORDERS[self._kind].paced
 
     def options(self) -> list[Option]:
-        chosen = self.choices[self._kinds[self.what.chosen]] if self.what.chosen >= 0 else []
-        return [choice.option for choice in chosen]
+        only, *others = orders_of(self.act)
+        kind = self._kind or (None if others else only)
+        return [choice.option for choice in self.choices[kind]] if kind is not None else []
+
+    def option_pressed(self, key: str) -> bool:
+        """A reboot that the screen has proposed is not for a rollback that takes effect at the next boot."""
+        if not super().option_pressed(key):
+            return False
+        if self._proposed and self._kind is RollbackOrder:
+            later, reboot = (choice.option for choice in self.choices[RollbackOrder][:2])
+            reboot.chosen = reboot.chosen if reboot.changed else 1 - later.chosen
+        return True
+
+    def on_input_changed(self, event: Input.Changed) -> None:
+        """People and scripts press the letter of a kind after the key, as earlier versions required. If the proposed
+        plan was quicker, that letter has landed in the field for the phrase."""
+        typed, letters = event.value, [ORDERS[kind].letter for kind in orders_of(self.act)]
+        if not self._proposed or self.what.changed or self.phrase.startswith(typed) or typed[0] not in letters:
+            return
+        same = self.what.letters[self.what.chosen] == typed[0]
+        self.what.press(typed[0])
+        self.phrase_input.value = typed[1:] if same else ""
+        if not same:
+            self._changed()
 
     def _typed_options(self) -> list[str]:
         """Return the flags of the chosen order whose values have to be typed."""
-        found = settings(self._kinds[self.what.chosen]) if self.what.chosen >= 0 else ()
-        options = (setting.options[0] for setting in found)
+        options = (setting.options[0] for setting in (settings(self._kind) if self._kind is not None else ()))
         return [option.flags.split(",")[-1] for option in options if option.flags and option.value and not option.keys]
 
     def more_options(self) -> list[Unit]:
@@ -85,9 +179,9 @@ class ActDialog(OrderDialog):
         )
 
     async def pressed(self, key: str) -> bool:
-        if key != TYPE or not (flags := self._typed_options()):
+        if key != TYPE or self._kind is None or not (flags := self._typed_options()):
             return await super().pressed(key)
-        words = f"{ORDERS[self._kinds[self.what.chosen]].words} {fold(self.targets)}"
+        words = f"{ORDERS[self._kind].words} {fold(self.targets)}"
         command = words if self.plan is None else self.plan.cli.removeprefix("plasmatui ")
         below = self.app.screen_stack[-2]
         self.cancel()
@@ -95,14 +189,11 @@ class ActDialog(OrderDialog):
         return True
 
     def order(self) -> BaseOrder | None:
-        if self.what.chosen < 0:
+        if self._kind is None or self.to_choose() is not None:
             return None
-        kind = self._kinds[self.what.chosen]
-        choices = self.choices[kind]
-        if any(choice.option.chosen < 0 for choice in choices):
-            return None
-        values = {choice.path: choice.values[choice.option.chosen] for choice in choices}
-        return filled(kind, values, self._given if isinstance(self._given, kind) else None)
+        values = {choice.path: choice.values[choice.option.chosen] for choice in self.choices[self._kind]}
+        given = self._given if isinstance(self._given, self._kind) else None
+        return filled(self._kind, values | self._variants[self.what.chosen].values, given)
 
     def now(self, name: str) -> Part:
         state = self.context.store.state(name)

@@ -19,6 +19,7 @@ from plasmatui.report.lines import Part, TextLine, text_line
 from plasmatui.text import clean_line
 from plasmatui.ui.commands.keymap import typed
 from plasmatui.ui.context import Context, app_of, context_of
+from plasmatui.ui.dialogs.option import Option
 from plasmatui.ui.lines import Line, LinesPane
 from plasmatui.ui.paragraph import Paragraph
 from plasmatui.ui.terminal.internals import TypedInput
@@ -29,7 +30,7 @@ GUARD = 0.5
 """Seconds during which a level 2 question ignores `y`, so that a key meant for the previous screen does nothing."""
 
 ROOMY = 24
-"""Terminal height in lines from which on the text has a blank line before and after it."""
+"""Terminal height in lines from which on the text has a blank line before it."""
 AROUND = 5
 """Lines of a dialog besides its text and paragraphs: frame, phrase, choices."""
 
@@ -181,7 +182,7 @@ class Confirm(Dialog[Answer]):
         """Give the text the remaining lines, so that question and answers always stay visible."""
         cramped = self.app.size.height < ROOMY
         self.set_class(cramped, "cramped")
-        around = AROUND + 2 * (not cramped) + sum(each.height for each in self.paragraphs() if each.display)
+        around = AROUND + (not cramped) + sum(each.height for each in self.paragraphs() if each.display)
         self.body.styles.max_height = max(3, int(self.app.size.height * 0.9) - around)
 
     def question(
@@ -217,6 +218,22 @@ class Confirm(Dialog[Answer]):
         elif self.focused in (None, self.phrase_input):  # a dialog's own fields keep the focus
             self.query_one("#cancel").focus()
 
+    def to_choose(self) -> Option | None:
+        """Return the option that must be chosen before there is a question."""
+        return None
+
+    def offer(self, lines: Sequence[TextLine]) -> None:
+        """Show the values of `to_choose` as a list below these lines. Enter presses the letter of the selected one."""
+        option = self.to_choose()
+        assert option is not None
+        self.question([*lines, *option.lines()], 1, missing="Choose with the arrows and enter, or press a letter.")
+        self.body.choose(option.letters[option.proposed])
+
+    async def on_lines_pane_chosen(self, event: LinesPane.Chosen) -> None:
+        if self.to_choose() is not None:
+            event.stop()
+            await self.pressed(event.key)
+
     def _verdict(self) -> list[Part]:
         if self.blocked:
             return [(f"{self.context.glyphs['error']} {self.blocked}", "bold role-error")]
@@ -239,6 +256,10 @@ class Confirm(Dialog[Answer]):
         if key == "y":
             if self.level < 3:
                 self._accept()
+        elif key in ("up", "down") and self.to_choose() is not None:
+            self.body.move(-1 if key == "up" else 1)
+        elif key == "enter" and self.to_choose() is not None:
+            await self.pressed(self.body.cursor)
         elif key == "enter":
             self.cancel()
         elif key in ("tab", "shift+tab") and self.phrase_input.display:

@@ -38,14 +38,14 @@ def score(words: list[str], action: Action) -> int:
 
 
 class FinderDialog(Dialog[Action]):
-    """Returns the chosen action. `nodes`: those that orders would go to. `orders_first`: list orders first."""
+    """Returns the chosen action. `nodes`: those that orders would go to. The orders are listed first."""
 
     INPUT_KEYS: ClassVar[frozenset[str]] = frozenset(("escape", "up", "down", "pageup", "pagedown"))
 
-    def __init__(self, scope: str, nodes: tuple[str, ...], *, orders_first: bool = False) -> None:
+    def __init__(self, scope: str, nodes: tuple[str, ...]) -> None:
         super().__init__("Keys and actions   type to search, enter: run, esc: close")
         self.add_class("tall")
-        self._scope, self._targets, self._orders_first = scope, nodes, orders_first
+        self._scope, self._targets = scope, nodes
         self._search = Input(
             placeholder="What do you want to do? For example: reboot, sort, ssh", id="search", select_on_focus=False
         )
@@ -83,7 +83,7 @@ class FinderDialog(Dialog[Action]):
         looks = {SCOPES.get(scope, ""): [action for action in own if not action.acts]}
         others = ("global", *(("writing",) if scope == "consoles" else ()), "dialog")
         rest = {SCOPES[each]: [action for action in ACTIONS if action.scope == each] for each in others}
-        return (acts | looks if self._orders_first else looks | acts) | rest
+        return acts | looks | rest
 
     def _fill(self) -> None:
         sections, words = self._sections(), self._search.value.lower().split()

@@ -1,9 +1,8 @@
-"""Dialogs that confirm an order: the decision in a few lines, the steps one key away, focus on Cancel."""
+"""Dialogs that confirm an order: the plan in a few lines, details and steps one key away, focus on Cancel."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 from time import monotonic
 
 from textual.widget import Widget
@@ -19,10 +18,12 @@ from plasmatui.model.starting import start_request
 from plasmatui.model.words import Role
 from plasmatui.report import glyphs
 from plasmatui.report import plan as report
+from plasmatui.report.brief import brief_lines
 from plasmatui.report.decision import LABEL, decision_lines, detail_lines, target_lines
 from plasmatui.report.lines import Part, TextLine, text_line
 from plasmatui.report.operation import order_words, without_store_paths
 from plasmatui.ui.dialogs.base import Confirm
+from plasmatui.ui.dialogs.option import Option
 from plasmatui.ui.paragraph import Paragraph, Unit
 from plasmatui.ui.screens.work import spawn
 
@@ -43,12 +44,17 @@ OVERRIDE = "v"
 
 PLANNING = "Asking the engine for the plan ..."
 
+ANSWERED = "Somebody else has confirmed or cancelled this plan. Nothing was started from here."
+
 PATIENCE = 2.0
 """Seconds after which the dialog shows how long the plan takes."""
 
+LEAVES_AFTER = 4.0
+"""Seconds without a plan or a key after which the dialog closes, and the engine goes on with the plan alone."""
+
 STEPS = "tab"
-"""Key for the next page: the decision, the steps with their commands, and what the decision has left out."""
-SUMMARY, STEP_LIST, DETAILS = range(3)
+"""Key for the next page: the summary, the details with the options, and the steps with their commands."""
+SUMMARY, DETAILS, STEP_LIST = range(3)
 EVERY = "e"
 """Key to list the commands of every node, even if they differ only in the node."""
 
@@ -56,49 +62,18 @@ SAME = "="
 """Key to copy the equivalent command line."""
 
 Request = wire.StartOrder | wire.RetryOperation
+Outcome = Request | wire.PendingPlan
 
 
-@dataclass
-class Option:
-    """Option with several values, each with a letter, or one value that its letter changes."""
-
-    name: str
-    values: tuple[str, ...]
-    letters: str
-    chosen: int = 0
-
-    def press(self, key: str) -> bool:
-        """Handle a key. Return False if it is not one of this option."""
-        if key not in self.letters or not key:
-            return False
-        if len(self.letters) == 1:
-            self.chosen = (self.chosen + 1) % len(self.values)
-        else:
-            self.chosen = self.letters.index(key)
-        return True
-
-    def units(self, *, named: bool = True) -> list[Unit]:
-        """Return the text of the option: each value with its letter."""
-        if len(self.letters) == 1:
-            name: Part = (f" {self.name}: ", "")
-            return [((f" {self.letters}", "bold role-busy"), name, (self.values[self.chosen], "bold"), ("  ", ""))]
-        units: list[Unit] = [((f" {self.name}:", ""),)] if self.name and named else []
-        for place, value in enumerate(self.values):
-            here = place == self.chosen
-            shown: Part = (f"({value})", "reverse") if here else (f" {value} ", "")
-            units.append(((f" {self.letters[place]} ", "bold role-busy"), shown))
-        return units
-
-
-class OrderDialog(Confirm[Request]):
+class OrderDialog(Confirm[Outcome]):
     """Requests the plan of the selected options, shows it, and returns the request that starts it.
 
     If the quorum guard refuses a plan, the user must press a separate key and type the cluster's name to accept it.
     If only workloads refuse it, their names are typed instead, and every other guard stays in force.
     """
 
-    PACED = True
-    """Whether the user can choose the pace."""
+    retry_of = 0
+    """The operation that the dialog retries."""
 
     retries = False
     """See `wire.PlanOrder.retry`."""
@@ -123,10 +98,20 @@ class OrderDialog(Confirm[Request]):
         self._page = SUMMARY
         self._waits_for = ""
         self._early = False
-        self._asked_at = 0.0
+        self._asked_at = self._keyed_at = 0.0
+        self._leaving = False
+        self._pending: wire.PendingPlan | None = None
+
+    def resume(self, pending: wire.PendingPlan) -> None:
+        """Begin with a plan that the engine has made in the background. Call it before the dialog is shown."""
+        self._pending, choice = pending, pending.request.choice
+        self.parallel.chosen = PARALLEL.index(choice.parallel or 0)
+        self.stagger.chosen = STAGGER.index(choice.stagger or 0.0)
+        self.per_rack.chosen = PER_RACK.index(choice.per_rack or 0)
 
     def contents(self) -> Sequence[Widget]:
-        return (*self._option_lines, *super().contents())
+        body, *rest = super().contents()
+        return (body, *self._option_lines, *rest)
 
     def paragraphs(self) -> Sequence[Paragraph]:
         return (*self._option_lines, *super().paragraphs())
@@ -137,9 +122,34 @@ class OrderDialog(Confirm[Request]):
 
     def _say_how_long(self) -> None:
         """A plan may take long: the engine asks the nodes, and for some orders evaluates the flake."""
+        if not self._is_planning:
+            return
         took = monotonic() - self._asked_at
-        if (took >= PATIENCE or self._waits_for) and self._planning is not None and not self._planning.is_finished:
+        if took >= PATIENCE or self._waits_for:
             self.verdict.say([(f"{self._waits_for or PLANNING} {units.age(took)}", "bold role-busy")])
+        if min(took, monotonic() - self._keyed_at) >= LEAVES_AFTER and not self._leaving:
+            self._leaving = True
+            spawn(self, self._leave(), "keep plan")
+
+    @property
+    def _is_planning(self) -> bool:
+        return self._planning is not None and not self._planning.is_finished
+
+    async def _leave(self) -> None:
+        """Let the engine go on with the plan, and close."""
+        planning, keyed_at = self._planning, self._keyed_at
+        try:
+            reply = await self.context.link.ask(wire.KeepPlan(self.retry_of))
+            if not isinstance(reply, wire.PlanKept):
+                return
+            if planning is self._planning and self._is_planning and keyed_at == self._keyed_at:
+                self.dismiss(reply.pending)
+            else:  # the plan or a key has come meanwhile
+                await self.context.link.ask(wire.DropPlan(reply.pending.number))
+                if self._is_planning or self.plan is None:
+                    self._changed()
+        except (EngineError, EngineUnreachableError) as error:
+            self.say(str(error))
 
     def _progress(self, text: str) -> None:
         self._waits_for = without_store_paths(text)
@@ -148,6 +158,18 @@ class OrderDialog(Confirm[Request]):
     def kinds(self) -> list[Option]:
         """Return the choice between several orders, if there is one."""
         return []
+
+    def is_paced(self) -> bool:
+        """Return whether the user can choose the pace."""
+        return False
+
+    def to_choose(self) -> Option | None:
+        return next((option for option in (*self.kinds(), *self.options()) if option.chosen < 0), None)
+
+    def option_pressed(self, key: str) -> bool:
+        """Let the options handle a key. The letter of the chosen kind is left to its options, and chooses nothing."""
+        kinds = [each for each in self.kinds() if each.chosen < 0 or each.letters[each.chosen] != key]
+        return any(option.press(key) for option in (*kinds, *self.options(), *self._paces()))
 
     def options(self) -> list[Option]:
         """Return the options of the order, without the pace."""
@@ -159,7 +181,7 @@ class OrderDialog(Confirm[Request]):
 
     def _paces(self) -> list[Option]:
         """Return the options for the pace. The limit per rack is offered if several nodes share a rack."""
-        if not self.PACED or len(self.targets) < 2:
+        if not self.is_paced() or len(self.targets) < 2:
             return []
         racks = [node.rack for name in self.targets if (node := self.context.store.nodes.get(name)) and node.rack]
         return [self.parallel, self.stagger, *([self.per_rack] if len(set(racks)) < len(racks) else [])]
@@ -184,9 +206,10 @@ class OrderDialog(Confirm[Request]):
         return PaceChoice(parallel or None, stagger or None, PER_RACK[self.per_rack.chosen] or None)
 
     async def pressed(self, key: str) -> bool:
+        self._keyed_at = monotonic()
         if self._too_early(key):
             return True
-        if any(option.press(key) for option in (*self.kinds(), *self.options(), *self._paces())):
+        if self.option_pressed(key):
             self._changed()
             return True
         if key == OVERRIDE and self.plan is not None and self._may_override(self.plan):
@@ -196,6 +219,7 @@ class OrderDialog(Confirm[Request]):
         if key in (EVERY, STEPS) and self.plan is not None and not (key == STEPS and self._left_field):
             self._every = key == EVERY and not self._every
             self._page = STEP_LIST if key == EVERY else (self._page + 1) % len(self._pages(self.plan))
+            self._show_options()
             self.body.begin(follow=False)
             self.body.set_lines(self._plan_lines(self.plan))
             self._offer_steps(self.plan)
@@ -207,13 +231,16 @@ class OrderDialog(Confirm[Request]):
             self._break_lock = True
             self._show_plan(self.plan)
             return True
-        return await super().pressed(key)
+        handled = await super().pressed(key)
+        if key in ("tab", "shift+tab"):
+            self._show_options()
+        return handled
 
     def _too_early(self, key: str) -> bool:
         """Ignore a phrase that is typed before the plan is there. Its letters would choose options, and an `n` would
         close the dialog: the rest would be keys of the screen below."""
-        order, planning = self.order(), self._planning is not None and not self._planning.is_finished
-        if not planning or key == "esc":
+        order = self.order()
+        if not self._is_planning or key == "esc":
             self._early = False
         elif key == "n" and order is not None and ORDERS[type(order)].level == 3:
             self._early = True
@@ -232,26 +259,29 @@ class OrderDialog(Confirm[Request]):
     def _may_break(self, plan: Plan) -> bool:
         return bool(plan.locked) and not self._break_lock and self.context.role is Role.ADMIN
 
-    def _changed(self) -> None:
-        """Discard the shown plan after an option changed."""
-        what, options = self.kinds(), self.options()
-        if not what and options and len(options[0].letters) > 1:  # it has to be chosen: on or off, installer or system
-            what, options = options[:1], options[1:]
-        rows = {"What": what, "Options": options, "Pace": self._paces()}
+    def _show_options(self) -> None:
+        """The summary has only the options that the user has changed. Their letters work on every page."""
+        every = self.plan is None or self._page == DETAILS or self._left_field or not report.targets(self.plan)
+        rows = {"What": self.kinds(), "Options": self.options(), "Pace": self._paces()}
         for line, (label, row) in zip(self._option_lines, rows.items(), strict=True):
-            units_ = [unit for option in row for unit in option.units(named=label != "What")]
-            units_ += self.more_options() if label == "Options" else []
+            shown = [option for option in row if option.chosen >= 0 and (every or (option.changed and label != "What"))]
+            units_ = [unit for option in shown for unit in option.units(named=label != "What")]
+            units_ += self.more_options() if label == "Options" and every else []
             line.display = bool(units_)
             line.say_units([((f"{label:<{LABEL - 1}}", "role-muted"),), *units_])
         self._fit()
+
+    def _changed(self) -> None:
+        """Discard the shown plan after an option changed."""
         self.plan, self._overriding, self._override, self._break_lock = None, False, "", False
-        self._guards = ()
+        self._guards, self._leaving = (), False
+        self._show_options()
         self.more.say([])
         order = self.order()
         if self._planning is not None:
             self._planning.cancel()
         if order is None:
-            self.question(self._targets(), 1, missing="Press a letter above to choose.")
+            self.offer(self._targets())
             return
         if problem := order.wrong():
             self.question(self._targets(), 1, blocked=problem)
@@ -275,6 +305,11 @@ class OrderDialog(Confirm[Request]):
     async def ask_plan(self, order: Order) -> Plan:
         """Raises as `Link.ask`."""
         request = wire.PlanOrder(order, self.targets, choice=self.pace(), retry=self.retries)
+        if self._pending is not None and self._pending.request == request:
+            reply = await self.context.link.ask(wire.AskPlan(self._pending.number))
+            assert isinstance(reply, wire.PlanReply)
+            return reply.plan
+        self._pending = None
         return await self.context.link.plan(request, self._progress)
 
     def seen(self, plan: Plan) -> Plan:
@@ -286,6 +321,7 @@ class OrderDialog(Confirm[Request]):
         refuses it."""
         lines = self._plan_lines(plan)
         self._offer_steps(plan)
+        self._show_options()
         welcome = self.context.store.welcome
         cluster = welcome.cluster if welcome is not None else ""
         workloads = _refusing_workloads(plan)
@@ -328,21 +364,20 @@ class OrderDialog(Confirm[Request]):
 
     def _pages(self, plan: Plan) -> list[str]:
         count = max((len(node.steps) for node in plan.nodes), default=0)
-        short, whole = (self._decision(plan, whole=each) for each in (False, True))
-        return ["summary", f"{count} step{'s' * (count != 1)}", *(["details"] if short != whole else [])]
+        options = " and options" if self.kinds() or self.options() or self._paces() else ""
+        return ["summary", f"details{options}", *([f"{count} step{'s' * (count != 1)}"] if count else [])]
 
     def _offer_steps(self, plan: Plan) -> None:
-        words = ", ".join(self._pages(plan)[self._page + 1 :]) or "summary"
-        self.more.say([], [(f" {STEPS}", "bold role-busy"), (f" {words} ", "")] if words != "0 steps" else [])
+        pages = self._pages(plan)
+        self.more.say([], [(f" {STEPS}", "bold role-busy"), (f" {pages[(self._page + 1) % len(pages)]} ", "")])
 
     def _plan_lines(self, plan: Plan) -> list[TextLine]:
+        glyph = self.context.glyphs
         if self._page == STEP_LIST:
             return self._step_lines(plan)
-        return [*self.reason_lines(), *self._decision(plan, whole=self._page == DETAILS)]
-
-    def _decision(self, plan: Plan, *, whole: bool) -> list[TextLine]:
-        lines = decision_lines(self.context.glyphs, plan, self._now, whole=whole)
-        return [*lines, *detail_lines(plan)] if whole else lines
+        if self._page == DETAILS:
+            return [*decision_lines(glyph, plan, self._now), *detail_lines(plan)]
+        return [*self.reason_lines(), *brief_lines(glyph, plan)]
 
     def reason_lines(self) -> list[TextLine]:
         """Return why the question is asked, if the user has not just chosen the order."""
@@ -365,6 +400,11 @@ class OrderDialog(Confirm[Request]):
     def accepted(self) -> None:
         plan = self.plan
         if plan is None:
+            return
+        if self._pending is not None and all(
+            each.number != self._pending.number for each in self.context.store.pending
+        ):
+            self.question(self._plan_lines(plan), plan.confirm, blocked=ANSWERED)
             return
         if self._overriding and not self._override:
             self._override, self._guards = self.phrase, _refusing_workloads(plan)

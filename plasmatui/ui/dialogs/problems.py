@@ -1,57 +1,50 @@
-"""List all findings, the most severe first, with links to node, log lines and remedy. The selected one is explained
-below the list."""
+"""List all problems, the most severe first, with links to node, operation, log lines and remedy. The selected one is
+explained below the list."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-import msgspec
 from textual.widget import Widget
 
 from plasmatui import units
 from plasmatui.inventory.ranges import fold
-from plasmatui.model.node import Finding
+from plasmatui.model import wire
 from plasmatui.report import glyphs
-from plasmatui.report.finding import finding_lines, of_node
+from plasmatui.report.finding import finding_lines
 from plasmatui.report.health import group_lines
 from plasmatui.report.lines import TextLine, text_line
+from plasmatui.report.problems import Problem, Source
+from plasmatui.ui.commands.actions import BY_ID
 from plasmatui.ui.dialogs.lists import ListDialog
 from plasmatui.ui.lines import LinesPane
+from plasmatui.ui.screens.work import spawn
 from plasmatui.ui.terminal import clipboard
 from plasmatui.ui.widgets.drawing import fit
 
 NAMES = 18
 """Most cells for the names of nodes."""
+MANY = 10
+"""Problems that fit into a dialog of their own height."""
+RETRY, DISMISS = "F", "D"
+"""Keys for a failed operation."""
 
 
 @dataclass(frozen=True)
 class Jump:
-    """Where to go: the node, or its log lines at the time (Unix seconds) of the finding."""
+    """Where to go: to the problem's node or operation, to its log lines, or to the retry of its operation."""
 
-    node: str
-    since: float
+    problem: Problem
     logs: bool = False
-
-
-@dataclass(frozen=True)
-class Problem:
-    """The same finding on one or more nodes, with the evidence of all of them."""
-
-    names: list[str]
-    finding: Finding
-    evidence: dict[str, None]
-
-
-MANY = 10
-"""Problems that fit into a dialog of their own height."""
+    retry: bool = False
 
 
 class ProblemsDialog(ListDialog[Jump]):
     """See the module."""
 
     def __init__(self) -> None:
-        super().__init__("Problems   enter: node  l: log lines  y: copy remedy  esc: close")
+        super().__init__("Problems   enter: open  l: log lines  y: copy remedy  esc: close")
         self.about = LinesPane(id="about", wrap=True)
         self.about.can_focus = False
 
@@ -59,83 +52,86 @@ class ProblemsDialog(ListDialog[Jump]):
         return (self.pane, self.about)
 
     def on_mount(self) -> None:
-        self.set_class(len(self._problems()) > MANY, "tall")
-        self.pane.set_lines(self.lines())
-        self.pane.ends(-1)
-        self._explain()
+        self._update()
 
     def _update(self) -> None:
         super()._update()
-        self.set_class(len(self._problems()) > MANY, "tall")
+        self.pane.set_lines(self.lines())
+        self.set_class(len(self.context.problems) > MANY, "tall")
+        if not self.pane.cursor:
+            self.pane.ends(-1)
         self._explain()
 
-    def _problems(self) -> dict[str, Problem]:
-        """Return the findings by line key. Equal ones on several nodes are one problem."""
-        found = [(state.name, finding) for state in self.context.store.states.values() for finding in state.findings]
-        found.sort(key=lambda pair: (-glyphs.rank(pair[1].severity), pair[0], pair[1].id))
-        same: dict[tuple[str, str], Problem] = {}
-        for name, finding in found:
-            problem = same.setdefault((finding.id, finding.cause.replace(name, "NODE")), Problem([], finding, {}))
-            problem.names.append(name)
-            problem.evidence.update(dict.fromkeys(finding.evidence))
-        return {f"{each.names[0]} {each.finding.id}": each for each in same.values()}
+    def _selected(self) -> Problem | None:
+        return next((each for each in self.context.problems if each.key == self.pane.cursor), None)
 
     def chosen(self) -> Jump | None:
-        found = self._problems().get(self.pane.cursor)
-        return Jump(found.names[0], found.finding.since) if found is not None else None
+        problem = self._selected()
+        return Jump(problem) if problem is not None else None
 
     async def pressed(self, key: str) -> bool:
-        found = self._problems().get(self.pane.cursor)
-        if key == "l" and found is not None:
-            self.dismiss(Jump(found.names[0], found.finding.since, logs=True))
-        elif key == "y" and found is not None:
-            self.say(clipboard.copy(self.app, of_node(found.finding, fold(found.names)).remedy))
+        problem = self._selected()
+        if key == "l" and problem is not None:
+            self.dismiss(Jump(problem, logs=True))
+        elif key == "y" and problem is not None:
+            self.say(clipboard.copy(self.app, problem.finding.remedy or problem.finding.cause))
+        elif key in (RETRY, DISMISS) and problem is not None and problem.source is Source.FAILED:
+            if refusal := self.context.disabled(BY_ID["nodes.retry"]):
+                self.say(refusal)
+            elif key == RETRY:
+                self.dismiss(Jump(problem, retry=True))
+            else:
+                spawn(self, self._dismiss(problem.operation), "dismiss")
         else:
             handled = await super().pressed(key)
             self._explain()
             return handled
         return True
 
+    async def _dismiss(self, number: int) -> None:
+        await self.context.link.ask(wire.DismissOperation(number))
+        self.say(f"Operation {number} is dismissed. The Operations view still has it.")
+
     def on_lines_pane_chosen(self, event: LinesPane.Chosen) -> None:
         event.stop()
         self._explain()
 
     def lines(self) -> list[TextLine]:
-        store, glyph = self.context.store, self.context.glyphs
-        lines: list[TextLine] = []
-        if not store.link.online:
-            reason = (f"{glyph['error']} engine not connected: ", "role-error")
-            lines.append(text_line(reason, (store.link.reason, "")))
-        lines += [self._line(key, problem) for key, problem in self._problems().items()]
-        for group in store.groups:  # a node's finding is left out while an operation has the missing voter
-            if (group.at_risk or group.lost) and not any(
-                key.partition(" ")[2].startswith("quorum") for key in self._problems()
-            ):
-                lines += group_lines(glyph, (group,), {}, members=False)[:2]
-        for notice in store.notices:
-            lines.append(text_line((f"{glyph['warning']} notice   ", "role-warning"), (notice, "")))
+        link, glyph = self.context.store.link, self.context.glyphs
+        lines = [self._line(problem) for problem in self.context.problems]
+        if not link.online:
+            lines.insert(0, text_line((f"{glyph['error']} engine not connected: ", "role-error"), (link.reason, "")))
         return lines or [text_line((f"{glyph['ok']} No problems", "role-ok"))]
 
-    def _line(self, key: str, problem: Problem) -> TextLine:
-        finding, now = problem.finding, self.context.clock()
+    def _line(self, problem: Problem) -> TextLine:
+        finding = problem.finding
         sign, role = glyphs.SEVERITY[finding.severity]
+        age = units.age(self.context.clock() - finding.since) if finding.since else ""
+        state = finding.id if problem.source is Source.NODE else f"{problem.state} {problem.scope}".strip()
         parts = [
             (f"{self.context.glyphs[sign]} ", f"role-{role}"),
-            (f"{fit(fold(problem.names), NAMES)} ", "bold"),
-            (f"{units.age(now - finding.since):>4}  ", "role-muted"),
-            (f"{finding.id}: ", f"role-{role}"),
+            (f"{fit(problem.subject, NAMES)} ", "bold"),
+            (f"{age:>4}  ", "role-muted"),
+            (state and f"{state}: ", f"role-{role}"),
             (finding.cause, ""),
         ]
-        return text_line(*parts, key=key, cut=True)
+        return text_line(*parts, key=problem.key, cut=True)
 
     def _explain(self) -> None:
         """Show the selected problem in full."""
-        problem = self._problems().get(self.pane.cursor)
+        problem, glyph = self._selected(), self.context.glyphs
         self.about.display = problem is not None
         if problem is None:
             return
-        finding = msgspec.structs.replace(problem.finding, evidence=tuple(problem.evidence))
-        lines = finding_lines(self.context.glyphs, of_node(finding, fold(problem.names)))
-        if len(problem.names) > 1:
-            lines.append(text_line((f"   {len(problem.names)} nodes: {fold(problem.names)}", "role-muted")))
+        lines = finding_lines(glyph, problem.finding)
+        if problem.source is Source.NOTICE:
+            lines = [text_line((f" {problem.finding.cause}", ""), hang=1)]
+        elif problem.source is Source.GROUP:
+            groups = [group for group in self.context.store.groups if group.name == problem.subject]
+            lines += group_lines(glyph, groups, {}, members=False)[:2]
+        if problem.nodes[1:]:
+            lines.append(text_line((f"   {len(problem.nodes)} nodes: {fold(problem.nodes)}", "role-muted")))
+        if problem.source is Source.FAILED:
+            key = "bold role-write"
+            lines.insert(0, text_line((f" {RETRY}", key), (" retry ", ""), (f" {DISMISS}", key), (" dismiss", "")))
         self.about.set_lines(lines)

@@ -11,16 +11,21 @@ from plasmatui.model import wire
 from plasmatui.model.operation import NodeRecord, OperationRecord, Order, Plan
 from plasmatui.model.retries import failed_nodes, plan_of_retry
 from plasmatui.model.starting import retry_request
+from plasmatui.model.words import OperationState
 from plasmatui.report.decision import LABEL, Row, labelled
-from plasmatui.report.lines import TextLine
-from plasmatui.report.operation import order_text, order_words, question, reason, running_step
+from plasmatui.report.lines import TextLine, text_line
+from plasmatui.report.operation import by_reason, order_text, order_words, question, running_step
 from plasmatui.ui.context import Context
 from plasmatui.ui.dialogs.base import Confirm, ConfirmDialog
-from plasmatui.ui.dialogs.order import Option, OrderDialog, Request
+from plasmatui.ui.dialogs.option import Option
+from plasmatui.ui.dialogs.order import OrderDialog, Request
 from plasmatui.ui.paragraph import Paragraph
 
 DESTROYING = frozenset(("again", "replace", "wipe"))
 """Answers that may delete data. The user must type the node's name."""
+
+REASONS = 3
+"""Most reasons of a failure that the dialog of its retry repeats."""
 
 _MEANINGS = {
     "again": "do the step again",
@@ -48,7 +53,12 @@ class AnswerDialog(Confirm[wire.ReleaseOperation]):
     def __init__(self, record: OperationRecord, node: NodeRecord) -> None:
         super().__init__(f"{node.node} asks (operation {record.number}: {order_text(record)})")
         self._number, self._node = record.number, node
-        self.answer = Option("answer", node.answers, _letters(node.answers), -1)
+        meanings = tuple(
+            _MEANINGS.get(each, "as the question says") + "; may delete data" * (each in DESTROYING)
+            for each in node.answers
+        )
+        safest = node.answers.index("stop") if "stop" in node.answers else 0
+        self.answer = Option("answer", node.answers, _letters(node.answers), -1, meanings, safest)
         self._options = Paragraph(id="options")
 
     def contents(self) -> Sequence[Widget]:
@@ -60,31 +70,28 @@ class AnswerDialog(Confirm[wire.ReleaseOperation]):
     def on_mount(self) -> None:
         self._ask()
 
+    def to_choose(self) -> Option | None:
+        return self.answer if self.answer.chosen < 0 else None
+
     def _ask(self) -> None:
         self._options.say_units([((f"{'What':<{LABEL - 1}}", "role-muted"),), *self.answer.units(named=False)])
+        self._options.display = self.answer.chosen >= 0
         if self.answer.chosen < 0:
-            self.question(self._lines(), 1, missing="Press a letter above to choose.")
+            self.offer([*self._lines(), text_line()])
             return
         answer = self._node.answers[self.answer.chosen]
         level = 3 if answer in DESTROYING else 1 if answer == "stop" else 2
         self.question(self._lines(), level, phrase=self._node.node, yes=f"answer {answer}")
 
     def _lines(self) -> list[TextLine]:
-        node, width = self._node, max(map(len, self._node.answers), default=0)
-        answers: list[Row] = [
-            [
-                (f"{answer:<{width}}  ", "bold"),
-                (_MEANINGS.get(answer, "as the question says"), ""),
-                ("  may delete data" if answer in DESTROYING else "", "bold role-error"),
-            ]
-            for answer in node.answers
-        ]
+        node, chosen = self._node, self.answer.chosen
+        answers: list[Row] = [[(f"{node.answers[chosen]}  ", "bold"), (self.answer.notes[chosen], "")]] * (chosen >= 0)
         steps = [f"{step.text}: {step.message or step.result}" for step in node.steps[-3:] if step.result]
         command = self.context.cli("ops", "release", str(self._number), node.node, "ANSWER")
         return labelled(
             {
                 "Asks": [[(question(node), "bold role-warning")]],
-                "Answers": answers,
+                "Answer": answers,
                 "Seen": [[(line, "role-muted")] for line in node.evidence],
                 "Before": [[(line, "role-muted")] for line in steps],
                 "Same as": [[(command, "role-muted")]],
@@ -107,12 +114,10 @@ class AnswerDialog(Confirm[wire.ReleaseOperation]):
 class RetryDialog(OrderDialog):
     """Retries the failed nodes: shows their plan, with the same confirmation as the original order."""
 
-    PACED = False
-
     def __init__(self, record: OperationRecord, order: Order) -> None:
         self._record = record
         self._order = order
-        self.retries = record.state.ended
+        self.retries, self.retry_of = record.state.ended, record.number
         targets = tuple(node.node for node in failed_nodes(record))
         super().__init__(f"Try operation {record.number} ({order_text(record)}) again", targets, frozenset())
 
@@ -130,23 +135,15 @@ class RetryDialog(OrderDialog):
         return plan_of_retry(plan, {node.node: node for node in self._record.nodes}, self._record.number)
 
     def reason_lines(self) -> list[TextLine]:
-        why: dict[str, list[str]] = {}
-        for node in self._record.nodes:
-            if node.node in self.targets:
-                why.setdefault(f"{node.error}: {reason(node)}".strip(": ").replace(node.node, "NODE"), []).append(
-                    node.node
-                )
-        rows = [
-            [(f"{fold(names)}  ", "bold"), (text.replace("NODE", names[0]) if len(names) == 1 else text, "role-error")]
-            for text, names in why.items()
+        failed = (node for node in self._record.nodes if node.state is OperationState.FAILED)
+        return [
+            text_line((f"{fold(names)} failed: ", "bold role-error"), (why, "role-error"), hang=2)
+            for why, names in by_reason(failed)[:REASONS]
         ]
-        return labelled({"Failed": rows})
 
 
 class ChangedDialog(OrderDialog):
     """Asks again, because the engine found that the confirmed plan no longer holds. `before`: what was confirmed."""
-
-    PACED = False
 
     def __init__(self, changed: wire.PlanChanged, before: Request) -> None:
         self._reply, self._before = changed, before
@@ -200,16 +197,16 @@ def cancel_dialog(context: Context, record: OperationRecord, only: tuple[str, ..
 
 def hold_dialog(context: Context, record: OperationRecord) -> ConfirmDialog:
     """Ask whether to hold an operation."""
-    note = "No other node or step begins; steps in progress are finished. The same key continues it."
+    note = "No other node or step begins; steps in progress are finished. The same key releases it."
     lines = _about(context, record, {"Effect": [[(note, "")]]}, "hold")
     return ConfirmDialog(f"Hold operation {record.number}", lines, level=1, yes="hold it", no="keep running")
 
 
 def release_dialog(context: Context, record: OperationRecord) -> ConfirmDialog:
-    """Ask whether to continue a held operation."""
+    """Ask whether to release a held operation."""
     waiting = fold(node.node for node in record.nodes if not node.state.ended)
     lines = _about(context, record, {"Goes on": [[(waiting or "nothing", "bold")]]}, "release")
-    return ConfirmDialog(f"Continue operation {record.number}", lines, level=2, yes="continue", no="keep holding")
+    return ConfirmDialog(f"Release operation {record.number}", lines, level=2, yes="release it", no="keep holding")
 
 
 def _about(

@@ -46,6 +46,9 @@ WIDE = 100
 ERRORS = r"\b(error|fail(ed|ure)?|fatal|panic|denied|refused|no such file)\b|pxe-e\d\d"
 """Words of lines that count as errors. In lower case, so that the search ignores the case."""
 
+SEARCHES = 50
+"""Earlier searches that the prompt offers."""
+
 
 class LogsView(View):
     """The engine sends no lines while the view is hidden."""
@@ -408,15 +411,20 @@ class LogsView(View):
     # Search
 
     def action_search(self) -> None:
+        searches = self.context.searches
+
         def accept(text: str) -> str:
             problem = wrong(text)
             if not problem and text:
+                searches[:] = [*(each for each in searches[-SEARCHES:] if each != text), text]
                 self.spawn(self._search(text, go=True), "search logs")
             elif not text:
                 self._forget_search()
             return problem
 
-        self.request(PromptRequested(PromptUse("/", accept)))
+        self.request(
+            PromptRequested(PromptUse("/", accept, history=list(searches), value="".join(searches[-1:]), selected=True))
+        )
 
     def action_hit(self, step: int) -> None:
         self._go_among(self.search.hits, step, "nothing to search for; / begins a search")

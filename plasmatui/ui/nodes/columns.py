@@ -20,7 +20,7 @@ from plasmatui.report.conditions import MOVING, Work, sign_of
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.node import boot_words, finding_words, system_words
 from plasmatui.report.standing import Standing as Standing
-from plasmatui.report.standing import bmc_cell, cell, health_cell, lifecycle_cell, standing
+from plasmatui.report.standing import bmc_cell, cell, health_cell, last_event, lifecycle_cell, standing
 from plasmatui.report.standing import role as role
 from plasmatui.report.systems import load_of, revision_of, role_of
 from plasmatui.text import clean_line
@@ -102,8 +102,7 @@ def _place(node: Node, state: NodeState, glyph: Glyphs) -> Cell:
 
 
 def _event(node: Node, state: NodeState, glyph: Glyphs) -> Cell:
-    text = clean_line(state.last_event, 240).replace(f"{node.name}: ", "", 1)  # its row has the name already
-    return cell(glyph.text(text) or glyph["none"], "muted")
+    return cell(glyph.text(last_event(state)) or glyph["none"], "muted")
 
 
 def _number(state: NodeState) -> int:

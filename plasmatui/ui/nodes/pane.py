@@ -30,7 +30,10 @@ _SECTIONS = {"boot": "status", "operation": "status", "events": "history", "audi
     QUERIES, "hardware"
 )
 """The tab that has a subject."""
-_TOPICS = {"status": {Topic.BOOTS, Topic.OPERATIONS, Topic.HEALTH}, "history": {Topic.EVENTS, Topic.AUDIT}}
+_TOPICS = {
+    "status": {Topic.BOOTS, Topic.OPERATIONS, Topic.HEALTH, Topic.FAILED},
+    "history": {Topic.EVENTS, Topic.AUDIT},
+}
 AGES = 2.0
 """Seconds between two updates of ages."""
 Asked = tuple[wire.RequestBody, float, float]

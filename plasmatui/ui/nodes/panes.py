@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from textual.app import ComposeResult
-from textual.containers import Horizontal, Vertical
+from textual.containers import Container
 
 from plasmatui.report.conditions import Condition
 from plasmatui.ui.context import context_of
@@ -15,14 +15,18 @@ from plasmatui.ui.nodes.tiles import Tiles
 from plasmatui.ui.state.store import Dirt, Topic
 
 WIDE = 110
-"""Columns from which on consoles have their own place."""
+"""Columns from which on consoles stand beside the node. With fewer, a console and the tail stand below it."""
+NARROWEST = 76
+"""Columns below which there is only the node."""
 LEFT_LEAST, LEFT_MOST = 55, 84
 """Width of the node and the tail beside the consoles."""
 DETAIL_LEAST, TAIL_LEAST = 10, 5
 """Fewest lines of both. With less room there is no tail."""
+STRIP_LEAST = 4
+"""Fewest lines of the console and the tail below the node."""
 
 
-class Panes(Horizontal):
+class Panes(Container):
     """Reads consoles and logs only between `show` and `close`."""
 
     def __init__(self, conditions: Mapping[str, Condition], *, id: str | None = None) -> None:  # noqa: A002 - Textual's word
@@ -30,25 +34,29 @@ class Panes(Horizontal):
         self.detail = NodeDetail(id="detail")
         self.tail = Tail(id="tail")
         self.tiles = Tiles(id="consoles-beside")
-        self._left = Vertical(self.detail, self.tail)
         self._conditions = conditions
         self._room = (0, 0)
         self._open = False
 
     def compose(self) -> ComposeResult:
-        yield self._left
-        yield self.tiles
+        yield from (self.detail, self.tiles, self.tail)
 
     def share(self, width: int, height: int) -> None:
         """Divide this room."""
         wide = width >= WIDE and height >= DETAIL_LEAST
-        left = min(LEFT_MOST, max(LEFT_LEAST, width // 2 if width < 150 else width * 2 // 5)) if wide else width
-        self._left.styles.width = left
-        self._room = (width - left, height)
-        self.tiles.display = wide
+        below = not wide and width >= NARROWEST and height >= DETAIL_LEAST + STRIP_LEAST
+        tail = below or height >= DETAIL_LEAST + TAIL_LEAST
+        left = min(LEFT_MOST, max(LEFT_LEAST, width // 2 if width < 150 else width * 2 // 5)) if wide else width // 2
+        strip = max(STRIP_LEAST, height // 3) if below else max(TAIL_LEAST, height * 2 // 5)
+        self._room = (width - left, strip if below else height)
+        self.tiles.display, self.tail.display = wide or below, tail
+        self.tail.set_class(below, "beside-console")
         self.detail.offer_console(not wide)
-        self.tail.display = height >= DETAIL_LEAST + TAIL_LEAST
-        self.tail.styles.height = max(TAIL_LEAST, height * 2 // 5)
+        self.styles.grid_size_columns, self.styles.grid_size_rows = 1 + (wide or below), 1 + tail
+        self.styles.grid_columns = f"{left} 1fr" if wide or below else "1fr"
+        self.styles.grid_rows = f"1fr {strip}" if tail else "1fr"
+        self.detail.styles.column_span = 1 + below
+        self.tiles.styles.row_span = 1 + (wide and tail)
 
     def show(self, name: str) -> None:
         self._open = True

@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from plasmatui.model.node import Finding
 from plasmatui.model.words import Health, Lifecycle, OperationState
 from plasmatui.report import glyphs
+from plasmatui.report.problems import Source
 from plasmatui.ui.context import Context
 from plasmatui.ui.operations.progress import last_work
 
@@ -54,6 +55,15 @@ def way_out(context: Context, node: str) -> str:
     if worst is not None and state.stage is not None and state.stage.outcome == "stopped":
         return "boot it again"
     return "recover" if needs_recovery(context, node) else ""
+
+
+def failed_operation_to_retry(context: Context, node: str) -> int:
+    """Return the operation from the list of problems that the retry key is for: one that failed on this node, else the
+    newest. Return 0 if something else is wrong with the node."""
+    failed = [each for each in context.problems if each.source is Source.FAILED]
+    if not failed or (node in context.store.nodes and way_out(context, node)):
+        return 0
+    return next((each for each in failed if node in each.nodes), failed[0]).operation
 
 
 def to_fix(context: Context, selected: str, targets: Sequence[str]) -> str:

@@ -16,6 +16,7 @@ from plasmatui.report.finding import finding_lines, of_node
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import Part, TextLine, text_line
 from plasmatui.report.operation import order_text
+from plasmatui.report.problems import Problem, Source, finding_of
 from plasmatui.report.usual import slow
 from plasmatui.ui.context import Context
 from plasmatui.ui.lines import wrapped
@@ -46,7 +47,10 @@ def status_lines(
     if found and way:
         found.append(text_line((f"   {context.keymap.first('nodes.retry')}", "bold role-busy"), (f" {way}", "bold")))
     last = last_work(context.store, name)
-    told = last is not None and last[1].error in of_boot
+    of_operations = [each for each in context.problems if each.operation and name in each.nodes]
+    found += [line for each in of_operations for line in _operation_lines(context, each, name)]
+    listed = {each.operation for each in of_operations}
+    told = last is not None and (last[1].error in of_boot or last[0].number in listed)
     work = part_lines(context, name, short=short, cause=not told) if last is not None else []
     if short and last is not None and isinstance(last[0].order, BootOrder) and boot and not last[1].question:
         work = work[:1]  # its steps only repeat the boot
@@ -61,6 +65,18 @@ def status_lines(
     lines = [line for section in sections if section for line in (_BLANK, *section)][1:]
     lines += _last_events(context, name, height - sum(len(wrapped(line, width - 1)) for line in lines) - 4)
     return lines if width >= NARROW else [_without_column(line) for line in lines]
+
+
+def _operation_lines(context: Context, problem: Problem, name: str) -> list[TextLine]:
+    """Return why an operation has failed on this node, or what it waits for. A question stands with its operation."""
+    if problem.source is Source.HELD:
+        return []
+    if problem.source is not Source.FAILED:
+        return finding_lines(context.glyphs, problem.finding)
+    failure = next(each for each in context.store.failed if each.number == problem.operation)
+    own = finding_of([row for row in failure.nodes if row.node == name], failure.number, failure.end)
+    head = text_line((f" {problem.subject} {problem.state} ", "bold role-error"), (problem.scope, ""), cut=True)
+    return [head, *finding_lines(context.glyphs, own)]
 
 
 def _last_events(context: Context, name: str, room: int) -> list[TextLine]:
@@ -189,7 +205,7 @@ def part_lines(context: Context, name: str, *, short: bool = False, cause: bool 
     `short`: only the last step. `cause`: explain a failure."""
     chosen = last_work(context.store, name)
     if chosen is None:
-        return [text_line((" No operations on this node yet. A: actions", "role-muted"))]
+        return [text_line((" No operations on this node yet.", "role-muted"))]
     record, node = chosen
     lines = [text_line(*_head(context, record, node), cut=True)]
     if record.held and not record.state.ended:

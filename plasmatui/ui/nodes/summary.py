@@ -8,16 +8,14 @@ from collections.abc import Iterable
 from rich.cells import cell_len
 
 from plasmatui import units
-from plasmatui.inventory.ranges import fold
 from plasmatui.model.facts import WorkloadFacts, total_load
 from plasmatui.model.health import GroupState
-from plasmatui.model.node import Finding
-from plasmatui.model.words import Health, without_node
+from plasmatui.model.words import Health, Lifecycle, Power, without_node
 from plasmatui.report import glyphs
 from plasmatui.report.conditions import URGENT, Condition, sign_of, style_of
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import Part, TextLine, text_line
-from plasmatui.report.standing import words_of
+from plasmatui.report.problems import Source
 from plasmatui.report.systems import revisions
 from plasmatui.ui.context import Context
 
@@ -46,28 +44,38 @@ def count_parts(glyph: Glyphs, conditions: Iterable[Condition], chosen: Conditio
 
 
 def health_lines(context: Context, width: int, height: int) -> list[TextLine]:
-    """Return raft groups, services, workloads and systems, and as many problems as fit below them."""
-    store, glyph = context.store, context.glyphs
-    lines = [_group(glyph, group, width) for group in store.groups]
-    lines += [*_services(context), *workload_lines(context, width)]
-    found = revisions(store.states.values())
-    for index, (revision, count) in enumerate(found[:_REVISIONS]):
-        style = "role-warning" if index else ""
-        more = f", {len(found) - _REVISIONS} more" if index == _REVISIONS - 1 and found[_REVISIONS:] else ""
-        sign: Part = (
-            (" ", "") if index else (glyph["ok"], "role-ok") if len(found) == 1 else (glyph["busy"], "role-warning")
-        )
-        lines.append(_row(sign, "" if index else "system", (revision, style), (f" on {count}{more}", "role-muted")))
+    """Return raft groups, services, workloads and systems, and as many problems as fit below them. The problems always
+    get a line: rows that are well make room for it."""
     problems = _problems(context, width)
+    lines = [_group(context.glyphs, group, width) for group in context.store.groups]
+    lines += [*_services(context), *workload_lines(context, width)]
+    lines += _systems(context, height - len(lines) - min(2, len(problems)))
+    while len(lines) >= max(1, height) and problems:
+        well = [line for line in lines if line.parts[0][1] == "role-ok"]
+        lines.remove((well or lines)[-1])
     room = max(1, height - len(lines))
     if lines and len(problems) < room:
         lines.append(text_line())
-    if len(problems) > room:
+    if len(problems) > room > 1:
         key = context.keymap.first("global.problems")
         more_line = text_line((f" {key}", "bold role-busy"), (f" {len(problems) - room + 1} more problems", ""))
         problems[room - 1 :] = [more_line]
-    lines += problems
+    lines += problems[:room]
     return lines + (_events(context, height - len(lines) - 1) if width >= _ROOMY else [])
+
+
+def _systems(context: Context, room: int) -> list[TextLine]:
+    """Return a line for each revision that nodes run, or one for all if there is no `room` for that."""
+    glyph, found = context.glyphs, revisions(context.store.states.values())
+    sign: Part = (glyph["ok"], "role-ok") if len(found) == 1 else (glyph["busy"], "role-warning")
+    if min(len(found), _REVISIONS) > max(1, room):
+        return [_row(sign, "system", (f"{len(found)} revisions", "role-warning"))]
+    lines = []
+    for index, (revision, count) in enumerate(found[:_REVISIONS]):
+        more = f", {len(found) - _REVISIONS} more" if index == _REVISIONS - 1 and found[_REVISIONS:] else ""
+        parts: list[Part] = [(revision, "role-warning" if index else ""), (f" on {count}{more}", "role-muted")]
+        lines.append(_row((" ", ""), "", *parts) if index else _row(sign, "system", *parts))
+    return lines
 
 
 def _events(context: Context, room: int) -> list[TextLine]:
@@ -107,13 +115,24 @@ def _group(glyph: Glyphs, group: GroupState, width: int) -> TextLine:
 
 
 def _services(context: Context) -> list[TextLine]:
-    counts = Counter(each.status for node in context.store.services.values() for each in node.services if each.askable)
-    bad = [health for health in (Health.FAILED, Health.DEGRADED) if counts[health]]
+    """Count the services that should answer. Those of a machine that is off, boots or is drained need not."""
+    counts = Counter[Health]()
+    for name, node in context.store.services.items():
+        state = context.store.state(name)
+        missed = {finding.id for finding in state.findings}
+        serves = state.health is not Health.UNKNOWN or (
+            state.lifecycle is Lifecycle.INSTALLED and state.power.value is not Power.OFF
+        )
+        for each in node.services:
+            if each.askable and (each.status is not Health.UNKNOWN or serves or each.finding in missed):
+                counts[each.status] += 1
     if not counts:
         return []
-    name, role = glyphs.HEALTH[bad[0] if bad else Health.OK if counts[Health.OK] else Health.UNKNOWN]
-    parts: list[Part] = [(f"{counts[health]} {health}  ", f"role-{glyphs.HEALTH[health][1]}") for health in bad]
-    return [_row((context.glyphs[name], f"role-{role}"), "services", *parts, (f"{counts[Health.OK]} ok", "role-muted"))]
+    well, total = counts[Health.OK], counts.total()
+    if well == total:
+        return [_row((context.glyphs["ok"], "role-ok"), "services", (f"{well} ok", "role-muted"))]
+    name, role = glyphs.HEALTH[Health.FAILED if counts[Health.FAILED] else Health.DEGRADED]
+    return [_row((context.glyphs[name], f"role-{role}"), "services", (f"{well} of {total} ok", f"role-{role}"))]
 
 
 def workload_lines(context: Context, width: int) -> list[TextLine]:
@@ -135,22 +154,17 @@ def workload_lines(context: Context, width: int) -> list[TextLine]:
 
 
 def _problems(context: Context, width: int) -> list[TextLine]:
-    """Return the findings, the most severe first, each with all nodes that have it."""
-    nodes: dict[tuple[int, str], list[str]] = {}
-    first: dict[str, Finding] = {}
-    for name, state in context.store.states.items():
-        for finding in state.findings:
-            nodes.setdefault((-glyphs.rank(finding.severity), finding.id), []).append(name)
-            first.setdefault(finding.id, finding)
     lines = []
-    for (_, id_), names in sorted(nodes.items()):
-        sign, role = glyphs.SEVERITY[first[id_].severity]
-        who = fold(names)
-        who = who if len(names) == 1 or len(who) + len(id_) + 5 < width else f"{len(names)} nodes"
-        cause = f"  {first[id_].cause}" if width >= _ROOMY + len(who) else ""
+    for problem in context.problems:
+        sign, role = glyphs.SEVERITY[problem.finding.severity]
+        who = problem.subject
+        if problem.source is Source.NODE and problem.nodes[1:] and len(who) + len(problem.state) + 5 >= width:
+            who = f"{len(problem.nodes)} nodes"
+        shows_cause = width >= _ROOMY + len(who) or not problem.state
+        cause = f"{'  ' * bool(problem.state)}{problem.finding.cause}" if shows_cause else ""
         head: Part = (f" {context.glyphs[sign]} ", f"role-{role}")
         lines.append(
-            text_line(head, (f"{who} ", "bold"), (words_of(id_), f"role-{role}"), (cause, "role-muted"), cut=True)
+            text_line(head, (f"{who} ", "bold"), (problem.state, f"role-{role}"), (cause, "role-muted"), cut=True)
         )
     if lines or any(group.health is not Health.OK for group in context.store.groups):
         return lines

@@ -18,7 +18,7 @@ from plasmatui.report.standing import standing
 from plasmatui.report.systems import load_of, revision_of, role_of
 from plasmatui.ui.lines import Clicked, Line, LinesPane
 from plasmatui.ui.nodes import columns
-from plasmatui.ui.nodes.panes import WIDE, Panes
+from plasmatui.ui.nodes.panes import NARROWEST, WIDE, Panes
 from plasmatui.ui.nodes.summary import count_parts, health_lines
 from plasmatui.ui.nodes.table import Table
 from plasmatui.ui.noengine import no_engine_lines
@@ -38,6 +38,8 @@ PANE_LEAST = 20
 PANE_SHORTEST = 6
 SIDE_LEAST, SIDE_MOST, SIDE_LINES = 29, 90, 8
 """Width of the health pane, and its fewest lines."""
+LOW, LOW_GRID = 30, 5
+"""On a terminal with fewer lines, the grid gets only so many if every node keeps its name or number in them."""
 TALL = 48
 """Terminal height from which on cards have a third line."""
 ROOMY = 150
@@ -154,9 +156,12 @@ class NodesView(FilteringView):
             )
         names = list(self.context.store.nodes)
         needed, left = len(names) + 1, width
-        if not self.as_table:
+        groups = self._grouped(names, "rack" if self.grouping == "state" else self.grouping)
+        if panes and (compact := self._compact_lines(groups, min(most, LOW_GRID) if height < LOW else most)):
+            side, needed, left = SIDE_LEAST, compact, width - SIDE_LEAST
+        elif not self.as_table:
             whole = arrange(
-                self._grouped(names, "rack" if self.grouping == "state" else self.grouping),
+                groups,
                 width - side,
                 most,
                 tall=height >= TALL,
@@ -177,6 +182,16 @@ class NodesView(FilteringView):
         self._place()
         self._summarise()
         self._show_panes()
+
+    def _compact_lines(self, groups: list[Group], most: int) -> int:
+        """On a small terminal, return the lines for the grid with the health beside it. Return 0 if that would leave
+        only a sign of each node."""
+        width, height = self.app.size
+        if self.as_table or self.grouping == "state" or width < NARROWEST or (width >= WIDE and height >= LOW):
+            return 0
+        most = min(most, (height - AROUND) // 3)
+        layout = arrange(groups, width - SIDE_LEAST, most, tall=False)
+        return 0 if layout.shape.is_sign or layout.height > most else max(layout.height, min(most, SIDE_LINES))
 
     def _place(self) -> None:
         if self.as_table:
@@ -220,8 +235,9 @@ class NodesView(FilteringView):
         self.table.update(names)
         self.cells.renew(names)
         self._summary_due = True
-        if changed or Topic.HEALTH in dirt.topics:
-            self._summarise(health=Topic.HEALTH in dirt.topics or len(self.conditions) <= FEW)
+        of_all = not dirt.topics.isdisjoint((Topic.HEALTH, Topic.FAILED, Topic.NOTICES))
+        if changed or of_all:
+            self._summarise(health=of_all or len(self.conditions) <= FEW)
         self.panes.update(dirt, conditions_changed=changed)
         if changed:  # the footer depends on the conditions, and the timer of the bars may have run before ours
             self.refresh_bars()
@@ -520,11 +536,16 @@ class NodesView(FilteringView):
         self.catch_up()
         here = self._order.index(self.grid.cursor_key) if self.grid.cursor_key in self._order else 0
         around = [self._order[(here + step * (1 + index)) % len(self._order)] for index in range(len(self._order))]
-        urgent = [name for name in around if self.conditions.get(name) in URGENT]
+        listed = self._of_operations()
+        urgent = [name for name in around if self.conditions.get(name) in URGENT or name in listed]
         if urgent:
             self._go(min(urgent, key=lambda name: self.conditions[name] is Condition.WARNING))
         else:
             self.tell("no node needs attention")
+
+    def _of_operations(self) -> set[str]:
+        """Return the nodes that are in the list of problems because of an operation. They may be healthy."""
+        return {name for problem in self.context.problems if problem.operation for name in problem.nodes}
 
     def action_mark(self) -> None:
         self.grid.toggle_mark()
@@ -585,7 +606,9 @@ class NodesView(FilteringView):
         return self.detail.name_shown if self.detail.tab == "status" else ""
 
     def idle(self) -> frozenset[str]:
-        return frozenset(() if URGENT.intersection(self.conditions.values()) else ("nodes.attention",))
+        return frozenset(
+            () if URGENT.intersection(self.conditions.values()) or self._of_operations() else ("nodes.attention",)
+        )
 
     def action_pane(self) -> None:
         if self.app.size.height < PANE_LEAST:

@@ -1,4 +1,5 @@
-"""The bar of running operations: one line for each of the most urgent ones, in every view."""
+"""The bar of running operations: one line for each of the most urgent ones, in every view. A pending plan and the
+newest failed operation have a line there, too."""
 
 from __future__ import annotations
 
@@ -6,6 +7,7 @@ from plasmatui import units
 from plasmatui.model.operation import NodeRecord, OperationRecord
 from plasmatui.model.step import Effect
 from plasmatui.model.words import OperationState
+from plasmatui.report import pending
 from plasmatui.report.lines import Part
 from plasmatui.report.operation import (
     asks,
@@ -19,8 +21,10 @@ from plasmatui.report.operation import (
     watches_boot,
 )
 from plasmatui.report.pipeline import time_left
+from plasmatui.report.problems import Source
 from plasmatui.report.usual import slow
 from plasmatui.ui.context import Context
+from plasmatui.ui.nodes.remedies import failed_operation_to_retry, failed_work
 
 JOBS_SHOWN = 2
 CELLS = 10
@@ -50,6 +54,39 @@ def job_lines(context: Context, width: int) -> list[tuple[list[Part], list[Part]
         room = width - sum(len(text) for text, _ in (*left, *right))
         lines.append((left + _foremost_parts(context, record, room), right))
     return lines
+
+
+def pending_lines(context: Context) -> list[tuple[list[Part], list[Part]]]:
+    """Return the line of the oldest plan that is ready, else of the oldest one."""
+    plans, glyph, first = context.store.pending, context.glyphs, context.keymap.first
+    if not plans:
+        return []
+    plan = min(plans, key=lambda each: not each.end)
+    title, state = pending.title(plan), pending.state(plan, context.clock())
+    if plan.end:
+        sign, style = ("error", "bold role-error") if plan.problem else ("warning", "bold role-warning")
+        left: list[Part] = [(f" {glyph[sign]} {title} ", style), (state, "")]
+        keys = _keys((first("global.answer"), "look" if plan.problem else "look and confirm"))
+    else:
+        left = [(f" {title} ", "bold role-busy"), (state, "")]
+        keys = _keys((first("global.operations"), "output"), (first("nodes.cancel"), "cancel"))
+    return [(left, [(f"  and {len(plans) - 1} more" if plans[1:] else "", "role-muted"), *keys])]
+
+
+def failed_lines(context: Context, node: str) -> list[tuple[list[Part], list[Part]]]:
+    """Return the line of the newest failed operation. `node`: the one that the retry key is for."""
+    problem = next((each for each in context.problems if each.source is Source.FAILED), None)
+    if problem is None:
+        return []
+    first = context.keymap.first
+    retries = (failed_operation_to_retry(context, node) or failed_work(context, node)) == problem.operation
+    keys = _keys((first("nodes.retry") * retries, "retry"), (first("global.problems"), "why"))
+    head: Part = (f" {context.glyphs['error']} {problem.subject} {problem.state} ", "bold role-error")
+    return [([head, (problem.scope, ""), (f": {problem.finding.cause}", "role-muted")], keys)]
+
+
+def _keys(*named: tuple[str, str]) -> list[Part]:
+    return [part for key, word in named if key for part in ((f"  {key}", "bold role-busy"), (f" {word} ", ""))]
 
 
 def job_parts(context: Context, record: OperationRecord) -> list[Part]:

@@ -90,9 +90,9 @@ def operation_lines(
             what = (f"{order} ", "bold"), (f"{nodes.rstrip()}  ", "")
         lines.append(_head(context, record, what, record.number in rows, width))
         if not record.state.ended and record.held:
-            way_on = f"{context.keymap.first('operations.hold')}: continue"
+            way_on = f"{context.keymap.first('operations.hold')}: release"
             if record.unknown:
-                way_on = f"{context.keymap.first('operations.cancel')}: release its nodes"
+                way_on = f"{context.keymap.first('operations.cancel')}: cancel it, to free its nodes"
             lines.append(text_line((f"   {record.held}  ({way_on})", "bold role-warning")))
         if record.number in rows:
             lines += _pipeline(context, record, rows[record.number], chosen, width)

@@ -22,12 +22,14 @@ from plasmatui.ui.lines import Line, LinesPane
 from plasmatui.ui.operations.lines import Opened, about_lines, key_of, operation_lines, parse_key
 from plasmatui.ui.operations.log_panel import OperationLogPanel
 from plasmatui.ui.operations.output import StepOutput
+from plasmatui.ui.operations.plan_output import PlanOutput
 from plasmatui.ui.prompt import PromptUse
 from plasmatui.ui.screens.base import View
 from plasmatui.ui.screens.messages import (
     ConsolesRequested,
     NodeRequested,
     OperationRequested,
+    PendingRequested,
     PromptRequested,
 )
 from plasmatui.ui.state.store import AUDIT_KEPT, OPERATIONS_KEPT, Dirt, Topic
@@ -81,6 +83,8 @@ class OperationsView(View):
         self._fetched = -1.0
         self._resting: Timer | None = None
         yield from (self.pane, self.title, self.about, self.output, self.tile.console, self.log_panel)
+        self.plan_output = PlanOutput()
+        yield self.plan_output
 
     def on_mount(self) -> None:
         self.set_interval(TICK, self._tick, name="operation-ages")
@@ -100,6 +104,7 @@ class OperationsView(View):
         self._asked.clear()
         self._fetch_once()
         self.log_panel.seen(self.in_log)
+        self.plan_output.poll()
         self._redraw()
 
     def hidden(self) -> None:
@@ -137,6 +142,8 @@ class OperationsView(View):
             self.spawn(load(record.number), f"operation {record.number}")
 
     def _tick(self) -> None:
+        if self.is_in_sight and not self.context.frozen:
+            self.plan_output.poll()
         if self.is_in_sight and self.context.store.running and not self.context.frozen and not self.in_log:
             self._redraw()
 
@@ -523,9 +530,12 @@ class OperationsView(View):
     # Acting
 
     def action_cancel(self) -> None:
-        if (record := self.record()) is not None:
-            name = parse_key(self.pane.cursor)[1]
-            self.request(OperationRequested("cancel", record, "" if name.startswith("@") else name))
+        record, name = self.record(), parse_key(self.pane.cursor)[1]
+        node = "" if name.startswith("@") else name
+        if self.context.store.pending:
+            self.request(PendingRequested(cancel=True, record=record, node=node))
+        elif record is not None:
+            self.request(OperationRequested("cancel", record, node))
 
     def action_hold(self) -> None:
         if (record := self.record()) is not None:
@@ -540,7 +550,10 @@ class OperationsView(View):
             self.request(OperationRequested("undo", record))
 
     def action_answer(self) -> None:
-        if (record := self.record()) is not None:
+        record = self.record()
+        if self.context.store.pending and (record is None or not is_held(record)):
+            self.request(PendingRequested())
+        elif record is not None:
             name = parse_key(self.pane.cursor)[1]
             self.request(OperationRequested("answer", record, "" if name.startswith("@") else name))
 

@@ -7,7 +7,8 @@ from textual.screen import Screen
 
 from plasmatui.ui.context import Context
 from plasmatui.ui.lines import Line
-from plasmatui.ui.operations.jobs import JOBS_SHOWN, job_lines
+from plasmatui.ui.nodes.remedies import to_fix
+from plasmatui.ui.operations.jobs import JOBS_SHOWN, failed_lines, job_lines, pending_lines
 from plasmatui.ui.screens import bars
 from plasmatui.ui.screens.base import View
 
@@ -21,7 +22,7 @@ class Bars:
         self._banner = Line(id="banner")
         self._crumbs = Line(id="crumbs")
         self.above = (self._status, self._banner, self._crumbs)
-        self.jobs = [Line(classes="job") for _ in range(JOBS_SHOWN)]
+        self.jobs = [Line(classes="job") for _ in range(JOBS_SHOWN + 1)]
         self.keys = Line(id="keys")
 
     def say_status(self, context: Context, fresh: int) -> None:
@@ -51,7 +52,11 @@ class Bars:
 
     def say_jobs(self, context: Context, view: View) -> None:
         """Show the running operations, the most urgent first. The view of operations has them itself."""
-        lines = [] if view.SCOPE == "operations" else job_lines(context, self._screen.size.width)
+        lines = pending_lines(context)
+        if view.SCOPE != "operations":
+            lines += job_lines(context, self._screen.size.width)
+            if len(lines) < JOBS_SHOWN:
+                lines += failed_lines(context, to_fix(context, view.copy_source(), view.targets()))
         for place, line in enumerate(self.jobs):
             line.set_class(place < len(lines), "on")
             line.say(*(lines[place] if place < len(lines) else ([], [])))

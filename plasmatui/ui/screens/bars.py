@@ -13,6 +13,7 @@ from plasmatui.model.words import Power, Role, Severity
 from plasmatui.report import glyphs
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import Part
+from plasmatui.report.problems import Source
 from plasmatui.text import clean_line
 from plasmatui.ui.commands.action import Action
 from plasmatui.ui.commands.actions import ACTIONS, BY_ID, PREFIX, TYPING
@@ -42,12 +43,7 @@ def status_parts(context: Context, fresh: int, width: int) -> tuple[list[Part], 
     if width >= WIDE:
         left.append((f" {len(store.nodes)} node{'s' * (len(store.nodes) != 1)} ", ""))
     left += quorum_parts(context.glyphs, store.groups)
-    severities = Counter(finding.severity for state in store.states.values() for finding in state.findings)
-    for severity in reversed(glyphs.SEVERITY):
-        if severities[severity]:
-            name, role = glyphs.SEVERITY[severity]
-            many = "s" if severities[severity] > 1 and severity is not Severity.INFO else ""
-            left.append((f"  {glyph[name]} {severities[severity]} {severity}{many}", f"bold role-{role}"))
+    left += problem_parts(context)
     right: list[Part] = held_chip(context, wide=width >= WIDE)
     if others := len(store.others):
         right.append((f" {others + 1} users ", "role-busy"))
@@ -67,6 +63,21 @@ def status_parts(context: Context, fresh: int, width: int) -> tuple[list[Part], 
         name, role = glyphs.POWER[power]
         counts += [(f"  {glyph[name]}", f"role-{role}"), (f" {powers[power]} {power}", "")]
     return [*left, *(counts if sum(cell_len(text) for text, _ in counts) <= room else ())], right
+
+
+def problem_parts(context: Context) -> list[Part]:
+    """Name the newest failed operation, and count the other problems. Quorum and holds have their own places."""
+    glyph, parts, severities = context.glyphs, list[Part](), Counter[Severity]()
+    for problem in context.problems:
+        if problem.source is Source.FAILED and not parts:
+            parts.append((f"  {glyph['error']} {problem.subject} {problem.state}", "bold role-error"))
+        elif problem.source not in (Source.GROUP, Source.HELD):
+            severities[problem.finding.severity] += len(problem.nodes) if problem.source is Source.NODE else 1
+    for severity in filter(severities.get, reversed(glyphs.SEVERITY)):
+        name, role = glyphs.SEVERITY[severity]
+        many = "s" if severities[severity] > 1 and severity is not Severity.INFO else ""
+        parts.append((f"  {glyph[name]} {severities[severity]} {severity}{many}", f"bold role-{role}"))
+    return parts
 
 
 def quorum_parts(glyph: Glyphs, groups: Sequence[GroupState]) -> list[Part]:
@@ -154,7 +165,7 @@ def _views(context: Context, shown: str, words: dict[str, str]) -> list[Part]:
     return parts
 
 
-LATER = ("shell", "open", "all")
+LATER = ("shell", "open")
 """Words of the footer that are left out first."""
 STEPS = 4
 """Most keys for the selected nodes that come before those of the view."""
@@ -174,16 +185,16 @@ def key_parts(
     parts: list[Part] = []
     last = _keys_of(context, "global")
     steps = _steps(context, scope, nodes, selected)
-    entries = [*steps, *_keys_of(context, scope, idle)]
+    entries = [*steps, *(entry for entry in _keys_of(context, scope, idle) if entry not in steps)]
     if scope == "writing":
         parts = [(f" {TYPING} ", "reverse role-write"), (f" {PREFIX}, then ", "bold role-write")]
         *entries, help_entry = _keys_of(context, scope)
         last = [help_entry]
     room = width - sum(len(text) for entry in [parts, *last] for text, _ in entry)
-    first = (STEPS if width >= WIDE else STEPS - 1) if scope in ("nodes", "node") else 1
+    first = STEPS if scope in ("nodes", "node") else 1
     fits = set()
     for place in sorted(
-        range(len(entries)), key=lambda at: entries[at][1][0].strip() in LATER or first <= at < len(steps)
+        range(len(entries)), key=lambda at: first <= at if at < len(steps) else entries[at][1][0].strip() in LATER
     ):
         size = sum(len(text) for text, _ in entries[place])
         if size <= room:

@@ -81,3 +81,12 @@ class OperationRequested(Message):
     verb: Verb
     record: OperationRecord
     node: str = ""
+
+
+@dataclass
+class PendingRequested(Message):
+    """Answer a pending plan, or `cancel` one. `record` and `node` could be meant instead of the plan."""
+
+    cancel: bool = False
+    record: OperationRecord | None = None
+    node: str = ""

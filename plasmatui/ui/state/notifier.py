@@ -13,7 +13,7 @@ from plasmatui.model.words import Health, Severity
 from plasmatui.ui.context import Context
 
 SHOWN = 3
-"""Lines in one toast. Further lines are only counted."""
+"""Most news that one toast names."""
 
 APART = 5.0
 """Shortest time in seconds between toasts while many nodes have news. Each toast lays out the whole screen."""
@@ -65,7 +65,8 @@ class Notifier:
 
     def is_only_about(self, toast: str, node: str) -> bool:
         """Return whether a toast has findings of this node, and no other news."""
-        return self._toasts.get(node) == toast
+        whole = self._toasts.get(node, "")
+        return bool(whole) and whole.startswith(toast.partition("\n")[0])
 
     def _compare(self, names: Iterable[str], explained: str) -> None:
         """Add what is new of these nodes to the waiting lines."""
@@ -128,5 +129,5 @@ def _seen(state: NodeState, since: float) -> _Seen:
 
 
 def _text(lines: list[str]) -> str:
-    more = [f"and {len(lines) - SHOWN} more"] if len(lines) > SHOWN else []
-    return "\n".join([*lines[:SHOWN], *more])
+    """A toast has two lines, so of many only the first is named."""
+    return "\n".join(lines if len(lines) <= SHOWN else (lines[0], f"and {len(lines) - 1} more"))

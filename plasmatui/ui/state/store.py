@@ -17,6 +17,7 @@ from msgspec import field
 from plasmatui.model import wire
 from plasmatui.model.boot import BootTimeline, SourceState, UnknownClient
 from plasmatui.model.event import AuditLine, EventLine
+from plasmatui.model.failed import FailedOperation
 from plasmatui.model.health import GroupState, HealthLook, NodeServices, NodeSystem
 from plasmatui.model.node import Node, NodeState
 from plasmatui.model.operation import OperationRecord
@@ -50,6 +51,8 @@ class Topic(Enum):
     CLIENTS = "clients"
     HEALTH = "health"
     PXE = "pxe"
+    FAILED = "failed"
+    PENDING = "pending"
 
 
 class Dirt(msgspec.Struct, frozen=True):
@@ -127,6 +130,8 @@ class Store(msgspec.Struct, eq=False):
     systems: dict[str, NodeSystem] = field(default_factory=dict)
     boots: dict[str, tuple[BootTimeline, ...]] = field(default_factory=dict)
     clients: tuple[wire.ClientInfo, ...] = ()
+    failed: tuple[FailedOperation, ...] = ()
+    pending: tuple[wire.PendingPlan, ...] = ()
     checklist: Checklist = field(default_factory=Checklist)
     pxe: PxeSide = field(default_factory=PxeSide)
     past: wire.Past | None = None
@@ -134,6 +139,8 @@ class Store(msgspec.Struct, eq=False):
     seq: int = 0
     operations_seq: int = 0
     """Grows with each change of `operations`."""
+    changes: int = 0
+    """Grows with each change of anything."""
     _whole: list[int] = field(default_factory=list)
     _watchers: list[Watcher] = field(default_factory=list)
 
@@ -172,7 +179,8 @@ class Store(msgspec.Struct, eq=False):
         self.operations = {record.number: record for record in past.operations}
         self.events = deque(past.events, maxlen=EVENTS_KEPT)
         self.audit = deque((line for line in self.audit if line.wall <= past.at), maxlen=AUDIT_KEPT)
-        self.sources, self.unknown = {}, ()
+        self.sources, self.unknown, self.pending = {}, (), ()
+        self.failed = tuple(each for each in self.failed if each.end <= past.at)
         self.services = {each.node: each for each in past.services if each.node in self.nodes}
         self.groups = past.groups
         self.look, self.systems = HealthLook(), {}
@@ -199,7 +207,7 @@ class Store(msgspec.Struct, eq=False):
             self.notices = snapshot.notices
         self.sources = {source.name: source for source in snapshot.sources}
         self.unknown = snapshot.unknown
-        self.clients = snapshot.clients
+        self.clients, self.failed, self.pending = snapshot.clients, snapshot.failed, snapshot.pending
         self.services = {each.node: each for each in snapshot.services}
         self.groups, self.look = snapshot.groups, snapshot.look
         self.systems = {each.node: each for each in snapshot.systems}
@@ -247,12 +255,24 @@ class Store(msgspec.Struct, eq=False):
         if changes.clients is not None:
             self.clients = changes.clients
             topics.add(Topic.CLIENTS)
+        topics |= self._take_lists(changes)
         for boot in changes.timelines:
             self._take_boots((boot,))
             topics.add(Topic.BOOTS)
         self.seq = changes.seq
         self.link = LinkState(True, "", self.link.since, 0.0, self.clock())
         self._tell(frozenset(state.name for state in changes.states), frozenset(topics))
+
+    def _take_lists(self, changes: wire.Changes) -> set[Topic]:
+        """Update the failed operations and the pending plans. Return which of them changed."""
+        topics = set()
+        if changes.failed is not None:
+            self.failed = changes.failed
+            topics.add(Topic.FAILED)
+        if changes.pending is not None:
+            self.pending = changes.pending
+            topics.add(Topic.PENDING)
+        return topics
 
     def _take_health(self, changes: wire.Changes) -> bool:
         """Update services and raft groups. Return whether they changed."""
@@ -365,6 +385,7 @@ class Store(msgspec.Struct, eq=False):
         self._tell(frozenset(self.nodes), frozenset(Topic) - {Topic.LINK, Topic.NOTICES})
 
     def _tell(self, names: frozenset[str], topics: frozenset[Topic]) -> None:
+        self.changes += 1
         self.operations_seq += Topic.OPERATIONS in topics
         for watcher in tuple(self._watchers):
             watcher.touch(names, topics)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import os
 import signal
 import termios
 from collections.abc import Iterator, Sequence
@@ -27,6 +28,16 @@ async def run_in_terminal(app: PacedApp[Any], argv: Sequence[str]) -> int:
     with _given_away(app):
         process = await asyncio.create_subprocess_exec(*argv)
         return await process.wait()
+
+
+def suspend(app: PacedApp[Any]) -> None:
+    """Stop as other programs do at ctrl+z, until the shell continues us. Without a shell, the kernel ignores this."""
+    if app.terminal is None or app.is_headless:
+        return
+    with _given_away(app):
+        usual = signal.signal(signal.SIGTSTP, signal.SIG_DFL)
+        os.killpg(0, signal.SIGTSTP)
+        signal.signal(signal.SIGTSTP, usual)
 
 
 @contextlib.contextmanager

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import textwrap
 from dataclasses import replace
 from time import time
 from uuid import uuid4
@@ -9,8 +10,13 @@ from uuid import uuid4
 import msgspec
 from textual.notifications import Notification, Notifications
 
-LINES = 10
-"""Lines of the terminal per toast."""
+LINES, LOW = 10, 30
+"""Lines of the terminal per toast, and below which there is only one."""
+
+HIGHEST, WIDEST = 2, 100
+"""Most lines and columns of a toast's text."""
+AROUND = 6
+"""Columns of a toast's border and margins."""
 
 KEPT = 500
 """Most entries in the list of past toasts."""
@@ -46,7 +52,16 @@ class HeldToasts:
             shown.add(replace(each, timeout=left, raised_at=time(), identity=str(uuid4())))
 
 
+def shortened(text: str, width: int, more: str) -> str:
+    """Return the text for a toast on a terminal of this width. If some is left out, it ends with `more`."""
+    room = max(len(more) + 10, min(WIDEST, width - AROUND))
+    lines = [piece for line in text.splitlines() for piece in textwrap.wrap(line, room)]
+    if len(lines) <= HIGHEST:
+        return text
+    return "\n".join((*lines[: HIGHEST - 1], f"{lines[HIGHEST - 1][: room - len(more)].rstrip()}{more}"))
+
+
 def too_many(shown: Notifications, height: int) -> list[Notification]:
     """Return the toasts to remove for a new one: the least important, and of these the oldest."""
     known = sorted(shown, key=lambda each: (_RANK[each.severity], each.raised_at))
-    return known[: max(0, len(known) + 1 - max(1, height // LINES))]
+    return known[: max(0, len(known) + 1 - (height // LINES if height >= LOW else 1))]

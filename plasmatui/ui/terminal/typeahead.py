@@ -32,12 +32,16 @@ class TypeAheadApp(App[int]):
 
     Attributes:
         grab: if set, it gets every key and paste first. If it returns True, nothing else gets them.
+        inputs: number of keys, pastes and clicks so far.
     """
 
+    inputs = 0
     grab: Callable[[Typed], bool] | None = None
     _key_went_to: DOMNode | None = None
 
     async def on_event(self, event: events.Event) -> None:
+        if isinstance(event, (events.Key, events.Paste, events.MouseDown)) and not event.is_forwarded:
+            self.inputs += 1
         if isinstance(event, (events.Key, events.Paste)) and not event.is_forwarded:
             before, self._key_went_to = self._key_went_to, None
             if before is not None and not await _handled(before) and getattr(event, "key", "") not in WAY_OUT:

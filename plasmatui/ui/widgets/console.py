@@ -26,6 +26,7 @@ from plasmatui.ui.console.vt import Vt
 from plasmatui.ui.terminal.internals import forget_lines
 from plasmatui.ui.widgets.backlog import Backlog
 from plasmatui.ui.widgets.cells import changed_cells
+from plasmatui.ui.widgets.drag import Drag
 from plasmatui.ui.widgets.drawing import Flush
 from plasmatui.ui.widgets.keys import encode_key
 from plasmatui.ui.widgets.picture import Painter, Picture, place_notice
@@ -103,6 +104,13 @@ class ConsoleView(Widget, can_focus=True):
         def control(self) -> ConsoleView:
             return self.console
 
+    class Selected(Message):
+        """The user has dragged the mouse over this text."""
+
+        def __init__(self, text: str) -> None:
+            super().__init__()
+            self.text = text
+
     class ConsolePaste(Message):
         """Text pasted while writing. The owner asks before it sends several lines."""
 
@@ -133,6 +141,7 @@ class ConsoleView(Widget, can_focus=True):
         self.flush = Flush(self, self._draw_new, hz)
         self._place = Place()
         self._pan = 0
+        self._drag: Drag | None = None
         self._drawn: list[Picture] = []
         self._search = Search()
         self._notice: tuple[str, ...] = ()
@@ -240,6 +249,30 @@ class ConsoleView(Widget, can_focus=True):
         """Scroll forward."""
         event.stop()
         self.action_scroll_view(_WHEEL)
+
+    def on_mouse_down(self, event: events.MouseDown) -> None:
+        if event.button == 1 and event.get_content_offset(self) is not None:
+            self._drag = Drag(self._cell_at(event), self._cell_at(event))
+            self.capture_mouse()
+
+    def on_mouse_move(self, event: events.MouseMove) -> None:
+        if self._drag is not None:
+            self._drag.end = self._cell_at(event)
+            self.refresh()
+
+    def on_mouse_up(self, event: events.MouseUp) -> None:
+        drag, self._drag = self._drag, None
+        if drag is None:
+            return
+        self.release_mouse()
+        self.refresh()
+        drag.end = self._cell_at(event)
+        if text := drag.text([self.render_line(y) for y in range(self.size.height)]):
+            self.post_message(self.Selected(text))
+
+    def _cell_at(self, event: events.MouseEvent) -> tuple[int, int]:
+        x, y = event.get_content_offset_capture(self)
+        return max(0, y), max(0, x)
 
     def _top(self) -> int:
         return self._place.top(self.vt, self._height())
@@ -462,4 +495,5 @@ class ConsoleView(Widget, can_focus=True):
         width = self.size.width
         if y >= len(self._drawn):
             return self._painter.blank(width)
-        return self._painter.strip(self._drawn[y], self.vt, width)
+        line = self._painter.strip(self._drawn[y], self.vt, width)
+        return line if self._drag is None else self._drag.marked(y, line)

@@ -171,7 +171,7 @@ def test_findings_of_many_are_one_line_with_the_worst_first() -> None:
     }
     made = together(found, "{} nodes", "")
     assert made.state is FAILED
-    assert made.reason == "node[02-03]: NODE is dead; node01: node01 is slow"
+    assert made.reason == "node[02-03]: the node is dead; node01: node01 is slow"
     assert made.fix == "revive node02"
     assert made.nodes == ("node01", "node02", "node03")
     assert together({"a": Found(OK), "b": Found(OK)}, "{} nodes", "").reason == "2 nodes"

@@ -52,7 +52,7 @@ def test_timeline_is_for_people(cli: Cli, engine: Served) -> None:
     assert evidence.startswith("   kea.log         ")
     assert powering.endswith("power on")
     assert dhcp.split()[:3] == ["+", "done", "dhcp-loader"]
-    assert dhcp.endswith("5.0s  2.5x usual (2.0s)  2 tries  kea.log:7")
+    assert dhcp.endswith("5.0s  usual 2.0s  2 tries  kea.log:7")
     assert "not seen" in tftp
     assert initrd.split()[:3] == ["x", "failed", "http-initrd"]
     assert initrd.endswith("400 kB of 2 MB 20%")

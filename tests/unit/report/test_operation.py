@@ -31,5 +31,5 @@ def test_a_node_that_works_stands_for_its_operation(nodes: tuple[NodeRecord, ...
 
 
 def test_a_multiple_of_next_to_nothing_is_not_counted_out() -> None:
-    assert slow(3.0, 2.0) == "1.5x usual"
+    assert slow(30.0, 20.0) == "1.5x usual"
     assert slow(60.0, 0.04) == "over 100x usual"

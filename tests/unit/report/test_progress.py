@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from plasmatui.model.operation import NodeRecord, Pace
+from plasmatui.model.progress import DEFAULTS, Estimate, estimate
 from plasmatui.model.step import Phase
-from plasmatui.report.progress import DEFAULTS, Estimate, estimate
 from tests.ui.fake import NOW
 from tests.ui.pipelines import INSTALL, UPDATE, in_waves, row
 
@@ -25,7 +25,7 @@ def test_with_usual_times_what_is_left_is_what_it_will_take(ago: int) -> None:
 
 def test_a_first_run_is_guessed_from_the_defaults() -> None:
     found = estimate([row("n1", INSTALL, NOW - 60)], NOW)
-    assert (found.guessed, found.words(found.left)) == (True, "perhaps 12m")
+    assert (found.guessed, found.words(found.left)) == (True, "about 12m")
 
 
 def test_a_phase_that_is_overdue_never_completes_by_itself() -> None:

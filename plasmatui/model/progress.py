@@ -8,7 +8,8 @@ from typing import Final
 import msgspec
 
 from plasmatui import units
-from plasmatui.model.operation import NodeRecord, Pace
+from plasmatui.model.consequences import Reboot, WayBack
+from plasmatui.model.operation import NodePlan, NodeRecord, Pace, Plan
 from plasmatui.model.phases import BEFORE_THE_TURN
 from plasmatui.model.step import Phase, PhaseRecord, PhaseState
 from plasmatui.model.words import OperationState
@@ -42,10 +43,14 @@ class Estimate(msgspec.Struct, frozen=True):
         return max(0.0, 1 - self.left / self.total) if self.total else None
 
     def words(self, seconds: float) -> str:
-        """Return `about 22m`, or `perhaps 22m` for a guess. Seconds are rounded, so that the text seldom changes."""
-        rounded = max(5, 5 * round(seconds / 5)) if seconds < 57.5 else 60 * round(seconds / 60)
-        time = units.age(rounded) if rounded < 3600 else units.duration(rounded)
-        return f"{'perhaps' if self.guessed else 'about'} {time}"
+        """Return `about 22m`."""
+        return f"about {rounded_time(seconds)}"
+
+
+def rounded_time(seconds: float) -> str:
+    """Return `22m`. It is rounded, so that the text seldom changes."""
+    rounded = max(5, 5 * round(seconds / 5)) if seconds < 57.5 else 60 * round(seconds / 60)
+    return units.age(rounded) if rounded < 3600 else units.duration(rounded)
 
 
 def spent(phase: PhaseRecord, now: float) -> float:
@@ -67,12 +72,12 @@ def estimate(nodes: Sequence[NodeRecord], now: float, pace: Pace = Pace()) -> Es
     for node in nodes:
         whole, usual, rest = [0.0, 0.0], [0.0, 0.0], [0.0, 0.0]  # together with other nodes, and in its turn
         for phase in node.phases:
-            expected = measured.get(phase.phase, phase.usual or DEFAULTS[phase.phase])
+            planned = measured.get(phase.phase, phase.usual or DEFAULTS[phase.phase])
             turn = bool(node.wave) and phase.phase not in BEFORE_THE_TURN
-            whole[turn] += expected
+            whole[turn] += planned
             usual[turn] += phase.usual or DEFAULTS[phase.phase]
             if phase.state in (PhaseState.PENDING, PhaseState.RUNNING) and not node.state.ended:
-                left = max(expected - spent(phase, now), OVERDUE * expected)
+                left = max(planned - spent(phase, now), OVERDUE * planned)
                 rest[turn] += left
                 if phase.usual or phase.phase in measured:
                     known += left
@@ -84,6 +89,19 @@ def estimate(nodes: Sequence[NodeRecord], now: float, pace: Pace = Pace()) -> Es
     if guessed > known:  # compare a guess with guesses: on quick machines, what is done would weigh nothing
         return Estimate(max(totals.seconds, stated.seconds), lefts.seconds, guessed=True)
     return Estimate(totals.seconds, lefts.seconds)
+
+
+def expected(node: NodePlan) -> NodeRecord:
+    """Return a node as its operation will begin, without the reboot that it will not need."""
+    known = node.consequences
+    stays_up = known.reboots is Reboot.NO and known.way_back is not WayBack.NOT_NEEDED
+    phases = (PhaseRecord(Phase(name), usual=usual) for name, usual in known.phases.items())
+    kept = tuple(each for each in phases if not (stays_up and each.phase is Phase.REBOOT))
+    return NodeRecord(node.node, phases=kept, wave=known.wave)
+
+
+def estimate_of_plan(plan: Plan) -> Estimate:
+    return estimate([expected(node) for node in plan.nodes if not node.skipped], 0.0, plan.pace)
 
 
 def _measured(nodes: Sequence[NodeRecord]) -> Mapping[Phase, float]:

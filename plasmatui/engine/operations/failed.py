@@ -1,0 +1,94 @@
+"""Keeps the list of failed operations, across restarts of the engine."""
+
+from __future__ import annotations
+
+import msgspec
+from msgspec.structs import replace
+
+from plasmatui.engine.ports import ProblemError
+from plasmatui.engine.server.session import Session
+from plasmatui.engine.state.store import Store
+from plasmatui.journal.memory import Memory
+from plasmatui.model import wire
+from plasmatui.model.failed import FailedOperation
+from plasmatui.model.operation import NodeRecord, OperationRecord, order_words
+from plasmatui.model.step import Phase, PhaseState
+from plasmatui.model.words import OperationState
+
+KEY = "failed-operations"
+MOST = 50
+"""Failed operations that are kept. The oldest makes room; `ops list` still has it."""
+
+_DECODER = msgspec.msgpack.Decoder(tuple[FailedOperation, ...])
+
+
+class FailedOperations:
+    """Publishes the list in the store."""
+
+    def __init__(self, store: Store, memory: Memory) -> None:
+        self._store = store
+        self._memory = memory
+        store.on_header = self._changed
+
+    def recall(self) -> None:
+        self._store.set_failed(self._memory.read_one(KEY, _DECODER.decode, ()) or ())
+
+    def _changed(self, header: OperationRecord) -> None:
+        """Take note of an operation that has begun, changed or ended."""
+        kept = [each for each in self._store.failed if each.number not in (header.retry_of, header.number)]
+        if header.state.ended:
+            record = self._store.operations[header.number]
+            kept = [rest for each in kept if (rest := _not_superseded(each, record)).nodes]
+            kept += [new] if (new := _failure_of(record)).nodes else []
+        self._publish(tuple(kept[-MOST:]))
+
+    async def dismiss(self, session: Session, _: int, body: wire.DismissOperation) -> wire.ReplyBody:
+        kept = tuple(each for each in self._store.failed if each.number != body.number)
+        if kept == self._store.failed:
+            raise ProblemError("refused", f"Operation {body.number} is not in the list of problems.")
+        text = f"dismiss operation {body.number}"
+        self._store.audit(session.id.user, "", text, "done", origin=session.id.origin, operation=body.number)
+        self._publish(kept)
+        return wire.Done()
+
+    def _publish(self, failed: tuple[FailedOperation, ...]) -> None:
+        if failed != self._store.failed:
+            self._store.set_failed(failed)
+            self._memory.put(KEY, msgspec.msgpack.encode(failed))
+
+
+def _kind(record: OperationRecord) -> str:
+    return str(record.order.__struct_config__.tag)
+
+
+def _failure_of(record: OperationRecord) -> FailedOperation:
+    failed = [row for row in record.nodes if row.state is OperationState.FAILED]
+    return FailedOperation(
+        record.number,
+        _kind(record),
+        order_words(record.order),
+        record.end,
+        tuple(replace(row, steps=(), phases=(), basis=None) for row in failed),
+        tuple(row.node for row in failed if _went_back(row)),
+        tuple(row.node for row in record.nodes if row.state is OperationState.CANCELLED and not row.disturbed),
+    )
+
+
+def _went_back(row: NodeRecord) -> bool:
+    return any(each.phase is Phase.GO_BACK and each.state is PhaseState.DONE for each in row.phases)
+
+
+def _not_superseded(failure: FailedOperation, later: OperationRecord) -> FailedOperation:
+    """Return a failure without the nodes that a later operation has dealt with. One that was refused has not."""
+    kind, words = _kind(later), order_words(later.order)
+    over = {
+        row.node
+        for row in later.nodes
+        if (row.state is OperationState.DONE or (row.state is OperationState.FAILED and row.steps))
+        and failure.is_superseded_by(kind, words, succeeded=row.state is OperationState.DONE)
+    }
+    return replace(
+        failure,
+        nodes=tuple(row for row in failure.nodes if row.node not in over),
+        not_begun=tuple(node for node in failure.not_begun if node not in over),
+    )

@@ -1,0 +1,40 @@
+"""Operations that have failed and that nobody has dealt with yet."""
+
+from typing import Final
+
+import msgspec
+
+from plasmatui.model.operation import NodeRecord
+
+_INSTALLS: Final = frozenset(("install", "provision", "add", "replace", "reprovision", "decommission"))
+_RELATED: Final = (
+    frozenset(("update", "rollback", "recover")),
+    frozenset(("reboot", "recover", "power")),
+    frozenset(("boot", "power")),
+    frozenset(("drain", "undrain")),
+)
+"""Kinds of orders with the same subject: when one succeeds, it no longer matters that another has failed."""
+
+
+class FailedOperation(msgspec.Struct, frozen=True):
+    """A failed operation, until it is retried, superseded or dismissed.
+
+    Attributes:
+        kind: the tag of its order. words: the order in a few words. end: Unix seconds.
+        nodes: the rows of the failed nodes, without their steps. went_back: those that returned to their old system.
+        not_begun: the nodes that were left unchanged because of the failure.
+    """
+
+    number: int
+    kind: str
+    words: str
+    end: float
+    nodes: tuple[NodeRecord, ...]
+    went_back: tuple[str, ...] = ()
+    not_begun: tuple[str, ...] = ()
+
+    def is_superseded_by(self, kind: str, words: str, *, succeeded: bool) -> bool:
+        """Return whether a later operation on the same node takes its place. One that failed only replaces its like."""
+        if kind == self.kind and (kind != "own" or words == self.words):
+            return True
+        return succeeded and (kind in _INSTALLS or any({kind, self.kind} <= related for related in _RELATED))

@@ -1,0 +1,31 @@
+"""A pending plan in words."""
+
+from __future__ import annotations
+
+from plasmatui import units
+from plasmatui.inventory.ranges import fold
+from plasmatui.model.answers import PendingPlan
+from plasmatui.model.progress import rounded_time
+from plasmatui.report.operation import order_words, without_store_paths
+
+NAMES = 24
+"""Characters of a node set from which on its nodes are counted."""
+
+
+def title(pending: PendingPlan) -> str:
+    """Return `update node[01-12]`."""
+    nodes = pending.request.nodes
+    names = folded if len(folded := fold(nodes)) < NAMES or not nodes[1:] else f"{len(nodes)} nodes"
+    return f"{order_words(pending.request.order)} {names}"
+
+
+def state(pending: PendingPlan, now: float) -> str:
+    """Return what follows the title: `is ready: 12 reboots, about 1h`."""
+    if not pending.end:
+        progress = without_store_paths(pending.progress)
+        return f"is being prepared, for {units.age(now - pending.begin)}{': ' * bool(progress)}{progress}"
+    if pending.problem:
+        return f"cannot start: {pending.problem}"
+    reboots = f"{pending.reboots} reboot{'s' * (pending.reboots != 1)}" if pending.reboots else ""
+    facts = ", ".join(filter(None, (reboots, f"about {rounded_time(pending.seconds)}" if pending.seconds else "")))
+    return f"is ready{': ' * bool(facts)}{facts}"

@@ -1,0 +1,183 @@
+"""Everything that is wrong, as one list: findings of nodes, raft groups, operations, and the engine's notices. The top
+line, the summary, the list of problems and a node's pane all show this list."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from enum import Enum
+
+import msgspec
+from msgspec.structs import replace
+
+from plasmatui.inventory.ranges import fold
+from plasmatui.model.failed import FailedOperation
+from plasmatui.model.health import GroupState
+from plasmatui.model.node import Finding, NodeState
+from plasmatui.model.operation import NodeRecord, OperationRecord
+from plasmatui.model.step import Phase
+from plasmatui.model.words import Health, OperationState, Severity
+from plasmatui.report import glyphs
+from plasmatui.report.operation import (
+    asks,
+    by_reason,
+    gives_up,
+    order_words,
+    question,
+    reason,
+    remedy_of,
+    running_step,
+)
+from plasmatui.report.standing import words_of
+
+_QUORUM_FINDINGS = ("quorum-lost", "quorum-at-risk")
+
+
+class Source(Enum):
+    FAILED = "failed"
+    """An operation that has ended. It can be retried and dismissed."""
+
+    RUNNING = "running"
+    HELD = "held"
+    NODE = "node"
+    GROUP = "group"
+    NOTICE = "notice"
+
+
+class Problem(msgspec.Struct, frozen=True):
+    """One entry of the list.
+
+    Attributes:
+        key: tells it from all others, for as long as it lasts.
+        subject, state: what it is about and what is wrong, in a few words: "node07" and "kernel missing".
+        finding: its severity, cause, remedy and evidence.
+        operation: the number of the operation that it is about, 0 for none.
+        scope: for a failed operation, how far it got: "at node07, which went back; 8 not begun".
+    """
+
+    key: str
+    source: Source
+    subject: str
+    state: str
+    finding: Finding
+    nodes: tuple[str, ...] = ()
+    operation: int = 0
+    scope: str = ""
+
+
+def problems(
+    states: Mapping[str, NodeState],
+    groups: Sequence[GroupState],
+    running: Iterable[OperationRecord],
+    failed: Sequence[FailedOperation],
+    notices: Iterable[str],
+    now: float,
+) -> list[Problem]:
+    """Return the list, the most severe first."""
+    of_nodes = _of_nodes(states.values())
+    found = [
+        *(problem for each in reversed(failed) for problem in _of_failed(each, states)),
+        *(problem for record in running for problem in _of_running(record, states, now)),
+        *of_nodes,
+        *(() if any(each.finding.id in _QUORUM_FINDINGS for each in of_nodes) else _of_groups(groups)),
+        *(
+            Problem(text, Source.NOTICE, "notice", "", Finding("notice", Severity.WARNING, text, "", 0.0))
+            for text in notices
+        ),
+    ]
+    return sorted(found, key=lambda each: -glyphs.rank(each.finding.severity))
+
+
+def _of_nodes(states: Iterable[NodeState]) -> list[Problem]:
+    """Equal findings on several nodes are one problem, with the evidence of all of them."""
+    same: dict[tuple[object, ...], list[tuple[str, Finding]]] = {}
+    for state in sorted((each for each in states if each.findings), key=lambda each: each.name):
+        for finding in state.findings:
+            key = (finding.id, finding.severity, finding.cause.replace(state.name, ""))
+            same.setdefault(key, []).append((state.name, finding))
+    found = []
+    for pairs in same.values():
+        names, first = tuple(name for name, _ in pairs), pairs[0][1]
+        evidence = tuple(dict.fromkeys(line for _, each in pairs for line in each.evidence))
+        finding = replace(first, evidence=evidence, remedy=first.remedy.replace("NODE", fold(names)))
+        found.append(Problem(f"{names[0]} {first.id}", Source.NODE, fold(names), words_of(first.id), finding, names))
+    return found
+
+
+def _of_groups(groups: Iterable[GroupState]) -> Iterator[Problem]:
+    """Nodes have no finding for this while the missing voter is drained, or an operation works on it."""
+    for group in groups:
+        if not (group.lost or group.at_risk):
+            continue
+        missing = tuple(each.node or each.id for each in group.members if each.voter and not each.healthy)
+        cause = f"{group.healthy} of {group.voters} voters are healthy, and quorum needs {group.needed}."
+        remedy = f"Bring {fold(missing)} back before another voter goes down." if missing else group.message
+        id_, severity = ("quorum-lost", Severity.ERROR) if group.lost else ("quorum-at-risk", Severity.WARNING)
+        finding = Finding(id_, severity, cause, remedy, group.since)
+        yield Problem(f"group {group.name}", Source.GROUP, group.name, words_of(id_), finding)
+
+
+def _has_finding(row: NodeRecord, states: Mapping[str, NodeState]) -> bool:
+    return any(finding.id == row.error for finding in states[row.node].findings)
+
+
+def finding_of(rows: Sequence[NodeRecord], number: int, since: float) -> Finding:
+    """Return why these nodes have failed in an operation, as a finding."""
+    reasons = by_reason(rows)
+    cause = reason(rows[0]) if len(rows) == 1 else "; ".join(f"{fold(names)}: {why}" for why, names in reasons[:3])
+    return Finding(
+        rows[0].error or "failed", Severity.ERROR, cause, remedy_of(number, rows[0]), since, rows[0].evidence
+    )
+
+
+def _of_failed(failure: FailedOperation, states: Mapping[str, NodeState]) -> Iterator[Problem]:
+    """An operation is not listed while the findings of its nodes say all that there is to say."""
+    rows = [row for row in failure.nodes if row.node in states]
+    if not rows or (not failure.not_begun and all(_has_finding(row, states) for row in rows)):
+        return
+    names = tuple(row.node for row in rows)
+    back = ", which went back" if set(names) <= set(failure.went_back) else ""
+    left = f"; {len(failure.not_begun)} not begun" if failure.not_begun else ""
+    yield Problem(
+        f"operation {failure.number}",
+        Source.FAILED,
+        f"{failure.words} {failure.number}" if " " not in failure.words else f"{failure.words} ({failure.number})",
+        "stopped" if left else "failed",
+        finding_of(rows, failure.number, failure.end),
+        names,
+        failure.number,
+        f"{'at' if left else 'on'} {_briefly(names)}{back}{left}",
+    )
+
+
+def _of_running(record: OperationRecord, states: Mapping[str, NodeState], now: float) -> Iterator[Problem]:
+    number, words = record.number, order_words(record.order)
+
+    def problem(source: Source, state: str, rows: Sequence[NodeRecord], finding: Finding) -> Problem:
+        names = tuple(row.node for row in rows)
+        return Problem(f"{state} {number}", source, fold(names) or words, state, finding, names, number)
+
+    rows = [row for row in record.nodes if row.node in states]
+    if failed := [row for row in rows if row.state is OperationState.FAILED and not _has_finding(row, states)]:
+        yield problem(Source.RUNNING, f"{words} failed", failed, finding_of(failed, number, record.begin))
+    if late := [row for row in rows if _fails_its_check(row, states[row.node], now)]:
+        step = late[0].steps[-1]
+        cause = f"Operation {number} ({words}) waits for it to become healthy. {step.progress}".strip()
+        remedy = f"Look at its console and its services. The check {gives_up(step, now)}."
+        yield problem(
+            Source.RUNNING, "not healthy yet", late, Finding("waiting", Severity.WARNING, cause, remedy, step.begin)
+        )
+    asking = [row for row in rows if asks(row)]
+    if asking or record.held:
+        cause = question(asking[0]) if asking else record.held
+        finding = Finding("held", Severity.WARNING, cause, f"plasmatui ops show {number} says how to release it.", 0.0)
+        yield problem(Source.HELD, "held", asking, finding)
+
+
+def _fails_its_check(row: NodeRecord, state: NodeState, now: float) -> bool:
+    """Health checks keep quiet about a node that an operation has disturbed, however long it stays unwell."""
+    step = running_step(row) if state.health is not Health.OK else None
+    return step is not None and step.phase is Phase.CHECK and bool(gives_up(step, now))
+
+
+def _briefly(names: Collection[str]) -> str:
+    return folded if len(folded := fold(names)) <= 24 or len(names) == 1 else f"{len(names)} nodes"

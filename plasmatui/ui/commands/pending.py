@@ -1,0 +1,123 @@
+"""Plans that the engine makes in the background: report when they are ready, open their dialogs, and cancel them."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+from time import monotonic
+from typing import TYPE_CHECKING
+
+from plasmatui.model import wire
+from plasmatui.model.operation import OperationRecord
+from plasmatui.model.orders import ORDERS
+from plasmatui.report import pending as report
+from plasmatui.report.operation import order_text
+from plasmatui.ui.context import app_of
+
+if TYPE_CHECKING:
+    from plasmatui.ui.commands.operations import OperationActions
+    from plasmatui.ui.dialogs.order import OrderDialog, Outcome
+    from plasmatui.ui.screens.host import Host
+    from plasmatui.ui.terminal.bell import Bell
+
+
+class PendingPlans:
+    def __init__(self, main: Host, operations: OperationActions, bell: Bell) -> None:
+        self._main = main
+        self._operations = operations
+        self._bell = bell
+        self._told: set[tuple[int, float]] = set()
+        self._awaited = (0, 0)  # the plan whose dialog has closed last, and the user's inputs until then
+
+    def left_dialog(self, pending: wire.PendingPlan) -> None:
+        """Take note that a dialog of this screen has closed because its plan takes long."""
+        self._awaited = (pending.number, app_of(self._main.app).inputs)
+        self._main.refused = monotonic()
+        self._told.discard((pending.number, pending.begin))
+        self.look()
+
+    def look(self) -> None:
+        """Report the plans that have become ready. The dialog returns by itself only to a user who has done nothing
+        since it closed: anybody else might be typing."""
+        context, app = self._main.context, app_of(self._main.app)
+        ready = {(each.number, each.begin): each for each in context.store.pending if each.end}
+        for pending in (each for key, each in ready.items() if key not in self._told):
+            self._bell.ring(f"{report.title(pending)} {report.state(pending, context.clock())}")
+            if self._awaited == (pending.number, app.inputs) and len(app.screen_stack) == 1:
+                self._open(pending)
+        self._told = set(ready)
+
+    def answer(self) -> bool:
+        """Open the dialog of a plan that is ready. Return False if there is none."""
+        ready = [each for each in self._main.context.store.pending if each.end]
+        self._choose("Which plan do you want to look at?", self._entries(ready, self._open))
+        return bool(ready)
+
+    def cancel(self, record: OperationRecord | None = None, *nodes: str) -> None:
+        """Ask whether to cancel a plan. If the key might as well mean these nodes of an operation, ask which."""
+        entries = self._entries(list(self._main.context.store.pending), self._ask_to_drop)
+        if record is not None and not record.state.ended:
+            only = tuple(filter(None, nodes))
+            entries.insert(
+                0, (f"operation {record.number}: {order_text(record)}", lambda: self._operations.cancel(record, only))
+            )
+        self._choose("What do you want to cancel?", entries)
+
+    @staticmethod
+    def _entries(
+        plans: list[wire.PendingPlan], act: Callable[[wire.PendingPlan], None]
+    ) -> list[tuple[str, Callable[[], None]]]:
+        return [(f"the plan of {each.by}: {report.title(each)}", partial(act, each)) for each in plans]
+
+    def _choose(self, question: str, entries: list[tuple[str, Callable[[], None]]]) -> None:
+        from plasmatui.ui.dialogs.menu import MenuDialog, MenuItem
+
+        def chosen(index: str | None) -> None:
+            if index is not None:
+                entries[int(index)][1]()
+
+        if entries[1:]:
+            items = [MenuItem(str(index), text) for index, (text, _) in enumerate(entries)]
+            self._main.app.push_screen(MenuDialog(question, items), chosen)
+        elif entries:
+            entries[0][1]()
+
+    def _ask_to_drop(self, pending: wire.PendingPlan) -> None:
+        from plasmatui.ui.dialogs.base import ConfirmDialog
+
+        def answered(yes: bool | None) -> None:
+            if yes:
+                self._drop(pending)
+
+        lines = (
+            f"Cancel the plan of {pending.by}: {report.title(pending)}.",
+            "No machine has been changed. What nix has built stays in its store.",
+        )
+        self._main.app.push_screen(ConfirmDialog("Cancel the plan", lines, yes="cancel it", no="keep it"), answered)
+
+    def _drop(self, pending: wire.PendingPlan) -> None:
+        async def drop() -> None:
+            await self._main.context.link.ask(wire.DropPlan(pending.number))
+
+        self._main.spawn(drop(), "drop plan")
+
+    def _open(self, pending: wire.PendingPlan) -> None:
+        self._main.spawn(self._show(pending), "open plan")
+
+    async def _show(self, pending: wire.PendingPlan) -> None:
+        from plasmatui.ui.dialogs.act import ActDialog
+        from plasmatui.ui.dialogs.running import RetryDialog
+
+        def answered(outcome: Outcome | None) -> None:
+            self._drop(pending)
+            self._operations.start(outcome)
+
+        context, request = self._main.context, pending.request
+        record = await context.link.load_operation(pending.retry_of) if pending.retry_of else None
+        dialog: OrderDialog
+        if record is not None:
+            dialog = RetryDialog(record, request.order)
+        else:
+            dialog = ActDialog(ORDERS[type(request.order)].act, request.nodes, context.hidden, request.order)
+        dialog.resume(pending)
+        self._main.app.push_screen(dialog, answered)

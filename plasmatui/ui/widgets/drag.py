@@ -1,0 +1,38 @@
+"""Text that the user selects by dragging the mouse over a widget's lines."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from rich.segment import Segment
+from rich.style import Style
+from textual.strip import Strip
+
+_SELECTED = Style(reverse=True)
+
+
+@dataclass
+class Drag:
+    """`start`, `end`: line and column in the widget. Both cells belong to the selection."""
+
+    start: tuple[int, int]
+    end: tuple[int, int]
+
+    def _columns(self, y: int, width: int) -> tuple[int, int]:
+        (top, left), (bottom, right) = sorted((self.start, self.end))
+        if not top <= y <= bottom or self.start == self.end:
+            return 0, 0
+        return min(width, left) if y == top else 0, min(width, right + 1) if y == bottom else width
+
+    def marked(self, y: int, line: Strip) -> Strip:
+        """Return a line with its selected part in reverse."""
+        left, right = self._columns(y, line.cell_length)
+        if left >= right:
+            return line
+        selected = Strip(Segment.apply_style(line.crop(left, right), post_style=_SELECTED))
+        return Strip.join([line.crop(0, left), selected, line.crop(right, line.cell_length)])
+
+    def text(self, lines: Sequence[Strip]) -> str:
+        parts = (line.crop(*self._columns(y, line.cell_length)).text.rstrip() for y, line in enumerate(lines))
+        return "\n".join(parts).strip("\n")

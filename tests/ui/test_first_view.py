@@ -1,0 +1,263 @@
+"""The first view tells the truth, plans do not lock the screen, and each key proposes the order that fits."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+from msgspec.structs import replace
+from textual import events
+
+from plasmatui.model import wire
+from plasmatui.model.failed import FailedOperation
+from plasmatui.model.health import NodeServices, ServiceState
+from plasmatui.model.node import ConsoleState, Finding, NodeState, PowerState, StageState
+from plasmatui.model.operation import (
+    IdentifyOrder,
+    InstallOrder,
+    NodeRecord,
+    PowerOrder,
+    ProvisionOrder,
+    RebootOrder,
+    ReplaceOrder,
+    ReprovisionOrder,
+    RollbackOrder,
+)
+from plasmatui.model.words import ConsoleStatus, Health, Lifecycle, OperationState, Power, PowerAction, Severity, Stage
+from plasmatui.operations.runner.runner import Runner
+from plasmatui.paths import state_root
+from plasmatui.report.operation import by_reason
+from plasmatui.report.standing import last_event
+from plasmatui.report.usual import slow
+from plasmatui.ui.dialogs.order import ANSWERED, LEAVES_AFTER
+from plasmatui.ui.dialogs.running import ChangedDialog, RetryDialog
+from tests.ui.fake import NOW, FakeWorld
+
+ON = PowerState(Power.ON, NOW - 60)
+
+
+def calm() -> FakeWorld:
+    world = FakeWorld()
+    world.states = {name: NodeState(name, ON, lifecycle=Lifecycle.ACTIVE, health=Health.OK) for name in world.states}
+    return world
+
+
+def asked(ui):
+    return ui.world.of(wire.PlanOrder)[-1].order
+
+
+@pytest.fixture
+def builds(monkeypatch):
+    """Plans print a line, and then wait until this event is set. `running` counts them."""
+    done, plan = asyncio.Event(), Runner.plan
+    done.running = 0
+
+    async def slow_plan(runner, *arguments, **options):
+        options.get("output", print)("compiling the kernel")
+        done.running += 1
+        try:
+            await done.wait()
+        finally:
+            done.running -= 1
+        return await plan(runner, *arguments, **options)
+
+    monkeypatch.setattr(Runner, "plan", slow_plan)
+    return done
+
+
+async def test_an_update_goes_from_its_dialog_to_the_node_and_its_failure_stays_in_sight(rack_cockpit):
+    async with rack_cockpit(nodes=3, on=3, voters=1, speed=100.0) as ui:
+        store, rack, engines = ui.context.store, ui.world.rack, ui.world.engines
+        await rack.set_fault("node03", "switch-fails=1")
+        system = rack.machines["node02"].system_disk.system
+        before = system.current
+        await ui.plan("down", "space", "space", "O", "r", "d")
+        assert ui.dialog.body.text.startswith("Update 2 nodes (node[02-03]), one at a time, node02 first. About")
+        assert "drain first: no" in ui.text(), "an option that was changed is shown"
+        await ui.start("y")
+        await ui.settle(lambda: store.failed, 900)
+        assert system.current != before
+
+        await engines.run(IdentifyOrder(), ("node03",))
+        await engines.close()
+        await engines.start()
+        await ui.settle(lambda: store.link.online and store.link.since > store.failed[0].end, 60)
+        await ui.press("escape", "T", "g", "n")
+        await ui.settle(lambda: "node03  status" in ui.text())
+        top, *rest = ui.text().splitlines()
+        assert "✗ update 1 failed" in top, "neither another order nor a restart has ended it"
+        assert "no problems" not in ui.text()
+        assert rest[-2].startswith(" ✗ update 1 failed on node03")
+        assert "to fix" in ui.main.nodes_view.detail.pane.text
+
+        await ui.press("g", "F")
+        assert isinstance(ui.dialog, RetryDialog), "also while a healthy node is selected"
+        await ui.press("escape", "exclamation_mark", "D")
+        await ui.settle(lambda: "No problems" in ui.text())
+        assert not engines.engine._store.failed
+
+
+@pytest.mark.slow
+async def test_a_failure_ends_when_it_is_retried_or_superseded(rack_cockpit):
+    async with rack_cockpit(nodes=2, on=0, faults={"node01": "power-stuck", "node02": "power-stuck"}) as ui:
+        store, engines, order = ui.context.store, ui.world.engines, PowerOrder(PowerAction.ON)
+        await engines.run(order, ("node01", "node02"))
+        await ui.world.rack.clear_faults("node01")
+        await engines.run(order, ("node01",))
+        await ui.settle(lambda: [row.node for each in store.failed for row in each.nodes] == ["node02"])
+        await ui.plan("exclamation_mark", "F")
+        await ui.start("y")
+        assert [each.number for each in store.failed if each.number == 1] == []
+
+
+async def test_a_slow_plan_leaves_its_dialog_outlives_the_screen_and_then_asks(rack_cockpit, builds):
+    async with rack_cockpit((80, 24), nodes=1, on=0) as ui:
+        store, machine = ui.context.store, ui.world.rack.machines["node01"]
+        await ui.press("P", "o")
+        await ui.settle(
+            lambda: ui.dialog is ui.main and "power on node01 is being prepared" in ui.text(), LEAVES_AFTER + 3
+        )
+        await ui.press("4")
+        await ui.settle(lambda: "compiling the kernel" in ui.text())
+        since = store.link.since
+        await ui.context.link._engine.close()
+        ui.context.link._lost.done() or ui.context.link._lost.set_result("the terminal was closed")
+        await ui.settle(lambda: store.link.online and store.link.since != since)
+        builds.set()
+        await ui.settle(lambda: "Q look and confirm" in ui.text())
+        assert (ui.dialog, machine.counters.orders) == (ui.main, 0), "it does not interrupt a user who has gone on"
+
+        await ui.plan("Q")
+        assert len(ui.world.of(wire.PlanOrder)) == 1
+        path = ui.world.rack.inventory_path
+        path.write_text(path.read_text().replace("52:54:", "52:56:"))
+        await ui.press("y")
+        await ui.settle(lambda: isinstance(ui.dialog, ChangedDialog) and not store.pending)
+        assert machine.counters.orders == 0, "a stale plan is refused"
+
+
+async def test_a_slow_plan_is_cancelled_or_returns_to_a_user_who_waits(rack_cockpit, builds):
+    async with rack_cockpit(nodes=1, on=0) as ui:
+        store = ui.context.store
+        await ui.press("P", "o", "escape")
+        await ui.settle(lambda: not builds.running)
+        await ui.press("P", "o")
+        await ui.settle(lambda: store.pending)
+        await ui.press("K", "y")
+        await ui.settle(lambda: not store.pending and not builds.running)
+
+        await ui.press("P", "o")
+        await ui.settle(lambda: store.pending and ui.dialog is ui.main)
+        builds.set()
+        await ui.plan()
+        async with await ui.world.connect(False) as other:
+            await other.ask(wire.DropPlan(store.pending[0].number))
+        await ui.settle(lambda: not store.pending)
+        await ui.press("y")
+        assert (ANSWERED in ui.dialog.verdict.plain, ui.world.of(wire.StartOrder)) == (True, [])
+
+
+async def test_silent_services_are_counted_and_80x24_shows_all_parts(cockpit):
+    world = calm()
+    silent = Finding("service-silent", Severity.ERROR, "A service does not answer.", "Look.", NOW)
+    world.states["node02"] = replace(world.states["node02"], health=Health.UNKNOWN, findings=(silent,))
+    world.states["node03"] = NodeState("node03", PowerState(Power.OFF))
+    quiet = ServiceState("iam", Health.UNKNOWN, finding="service-silent")
+    services = {"node01": ServiceState("iam", Health.OK), "node02": quiet, "node03": quiet}
+    world.services = tuple(NodeServices(name, (each,)) for name, each in services.items())
+    world.recording["node01"] = b"node01 login:"
+    world.log("DHCPDISCOVER from 52:54:00:00:00:01 via eth0")
+    async with cockpit(world, (80, 24), grid=True) as ui:
+        await ui.settle(lambda: all(part in ui.text() for part in ("node12", "1 of 2 ok", "node01 login:", "DISCOVER")))
+        assert "✓ services" not in ui.text()
+        row = NodeRecord("node07", OperationState.FAILED, error="timeout", message="node07: it is not healthy")
+        world.push(failed=(FailedOperation(1, "update", "update", NOW, (row,), ("node07",), ("node08", "node09")),))
+        await ui.settle(lambda: "update 1 stopped at node07, which went back; 2 not begun" in ui.text())
+        ui.main.tell("word " * 100, "warning")
+        await ui.settle(lambda: "ctrl+n: all" in ui.text())
+        assert sum("word word" in line for line in ui.text().splitlines()) == 2
+        assert ui.context.notices[-1].text == "word " * 100
+
+
+async def test_i_proposes_the_installation_that_fits_and_a_missing_console_changes_nothing(cockpit):
+    world = calm()
+    no_console = Finding("console-silent", Severity.WARNING, "It cannot be opened.", "", NOW)
+    world.states["node01"] = NodeState(
+        "node01",
+        ON,
+        console=ConsoleState(ConsoleStatus.UNAVAILABLE, finding="console-silent"),
+        stage=StageState(Stage.SSH_READY, NOW, outcome="installer-up"),
+        findings=(no_console,),
+    )
+    world.states["node02"] = NodeState("node02", PowerState(Power.OFF))
+    world.states["node04"] = NodeState("node04", PowerState(Power.OFF), lifecycle=Lifecycle.ACTIVE)
+    async with cockpit(world) as ui:
+        await ui.settle(lambda: "node01 ◇ ready to install" in ui.text())
+        assert ui.text().splitlines()[-1].startswith(" I install  s shell  B boot")
+        for order in (InstallOrder(), ProvisionOrder(), ReprovisionOrder(), ReplaceOrder()):
+            await ui.press("I")
+            assert asked(ui) == order
+            await ui.press("escape", "down")
+        await ui.press("a", "I")
+        assert asked(ui) == ProvisionOrder(), "it refuses the members among them"
+
+
+@pytest.mark.slow
+async def test_the_letter_of_a_kind_still_works_after_a_quick_plan(rack_cockpit):
+    async with rack_cockpit(nodes=1, on=0, speed=100.0) as ui:
+        await ui.plan("I")
+        await ui.plan("i")
+        assert (ui.dialog.order(), ui.dialog.phrase_input.value) == (InstallOrder(), "")
+        await ui.press("escape")
+        await ui.plan("I")
+        await ui.type("pnode01")
+        assert isinstance((await ui.start("enter")).order, ProvisionOrder)
+
+
+async def test_p_is_a_list_that_begins_with_the_reboot_and_r_proposes_one(cockpit):
+    async with cockpit(calm()) as ui:
+        for keys, order in (
+            (("enter",), RebootOrder()),
+            (("down", "down", "down", "enter"), PowerOrder(PowerAction.SOFT)),
+            (("r",), PowerOrder(PowerAction.RESET)),
+        ):
+            await ui.press("P", *keys)
+            assert asked(ui) == order
+            await ui.press("escape")
+        await ui.press("R", "enter")
+        assert asked(ui) == RollbackOrder(reboot=True)
+        await ui.press("w")
+        assert asked(ui) == RollbackOrder(next_boot=True)
+
+
+async def test_a_console_is_copied_by_key_and_by_dragging(cockpit):
+    world = calm()
+    world.recording["node05"] = b"first line\r\nerror 0x42 here\r\n"
+    async with cockpit(world) as ui:
+        await ui.press(*["down"] * 4, "3", "2")
+        console, copied = ui.main.view.tile.console, state_root() / "copied.txt"
+        await ui.settle(lambda: "0x42" in ui.text())
+        await ui.press("y", "enter")
+        assert copied.read_text() == "first line\nerror 0x42 here"
+        await ui.pilot.mouse_down(console, (7, 2))
+        await ui.pilot._post_mouse_events([events.MouseMove, events.MouseUp], console, (10, 2), button=1)
+        await ui.settle(lambda: copied.read_text() == "0x42")
+
+
+async def test_the_logs_offer_the_last_search_and_typing_replaces_it(cockpit):
+    async with cockpit() as ui:
+        await ui.press("3", "slash", "a", "enter", "slash")
+        assert ui.main.prompt.input.value == "a"
+        await ui.press("b", "enter", "slash", "up", "up")
+        assert (ui.main.prompt.input.value, ui.context.searches) == ("a", ["a", "b"])
+
+
+def test_no_text_has_a_placeholder_or_a_hole_for_the_name_of_its_node():
+    rows = [NodeRecord(name, message=f"{name}: {name} is unhealthy") for name in ("n1", "n2")]
+    assert by_reason(rows[:1]) == [("n1 is unhealthy", ["n1"])]
+    assert by_reason(rows) == [("the node is unhealthy", ["n1", "n2"])]
+    assert last_event(NodeState("n1", last_event="done: k8shost on n1: unknown")) == "done: k8shost on n1: unknown"
+
+
+def test_only_a_delay_of_many_seconds_is_marked():
+    assert (slow(0.1, 0.04), slow(30, 10)) == ("", "3.0x usual")
