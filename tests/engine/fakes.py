@@ -258,6 +258,9 @@ class FakeBoots:
     async def news(self, node: str, limit: float) -> None:
         await asyncio.sleep(min(limit, 0.01))
 
+    def unfollowed_offers(self, since: float, own_address: str) -> list:
+        return []
+
     def serial_ports(self, node: str) -> frozenset[str]:
         return frozenset()
 

@@ -33,6 +33,7 @@ from plasmatui.model.node import Node, NodeState, StageState
 from plasmatui.model.words import Power, Stage
 from plasmatui.watch.console.rulebook import Rulebook, shipped_rules
 from plasmatui.watch.identity import Identity, NodeIdentity, identity_of
+from plasmatui.watch.offers import BootOffer, BootOffers
 from plasmatui.watch.timeline import Correlator
 
 INTERVAL = 0.1
@@ -88,6 +89,7 @@ class BootWatch:
         self.on_row = self._orders.on_row
         self._ordering = Ordering(self._take)
         self._unknown_changed = False
+        self._offers = BootOffers()
         self._correlator = Correlator(self._know(nodes), self.usual.of)
         self._correlator.rules = self.rules
         self._own_rules: Rulebook | None = None
@@ -188,6 +190,7 @@ class BootWatch:
         """Process a signal in its final order."""
         node, new = self._hear(signal, heard)
         self.on_signal(node, signal, heard)
+        self._offers.hear(signal, heard)
         if signal.ip and not signal.mac and not signal.node:
             self._on_owner(signal.evidence, node)  # unknown until now if the line was read before the DHCP lease
         if new and not kept:
@@ -256,6 +259,10 @@ class BootWatch:
     def serial_ports(self, node: str) -> frozenset[str]:
         """See `operations.runner.ports.Boots`."""
         return self._correlator.serial_ports(node)
+
+    def unfollowed_offers(self, since: float, own_address: str) -> list[BootOffer]:
+        """See `operations.runner.ports.Boots`."""
+        return self._offers.unfollowed(since, own_address)
 
     def address(self, node: str) -> str:
         """See `operations.runner.ports.Boots`."""

@@ -1,6 +1,18 @@
 title: Loader
 about: Stage `tftp-loader`.
 findings:
+  - id: nothing-after-offer
+    severity: error
+    cause: The built-in DHCP server offered a boot, and no request followed.
+    remedy: >-
+      A firewall on this host probably drops it. Let in UDP 69 and 4011, and the HTTP port, on the machines' card. For
+      ufw and firewalld, run `plasmatui setup` again.
+    seen: >-
+      For 45 seconds after the offer, no machine reaches the TFTP or HTTP server. While a node's MAC is not known yet, an
+      offer to any unknown card counts.
+    example:
+      - '1520712396 PXE(virbr0) 52:54:00:12:00:01 proxy'
+
   - id: tftp-unreachable
     severity: error
     cause: The TFTP server does not answer, or a transfer is interrupted.

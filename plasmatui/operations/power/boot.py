@@ -4,6 +4,7 @@ login."""
 from __future__ import annotations
 
 import asyncio
+import math
 import time
 from functools import partial
 from typing import TYPE_CHECKING
@@ -23,6 +24,7 @@ from plasmatui.operations.power import chosen_image, netboot, virtual_cd
 from plasmatui.operations.power.architecture import check_architecture
 from plasmatui.operations.power.boot_after import boot_after, remember_boot
 from plasmatui.operations.power.bootdev import IN_POST, KEPT, in_mode, override, override_steps
+from plasmatui.operations.power.firewall import FirewallWatch
 from plasmatui.operations.power.iso_check import ready_iso
 from plasmatui.operations.power.learning import Learner
 from plasmatui.operations.power.power import ON_LIMIT, restart, restart_from
@@ -267,6 +269,7 @@ async def watch(work: NodeWork, goal: str, learner: Learner | None = None) -> No
             up.
     """
     probe = asyncio.create_task(_probe(work, goal), name=f"probe {work.node}")
+    firewall = FirewallWatch(work, work.history.begun("power-up") if learner else math.inf)
     try:
         standstill = Standstill()
         while True:
@@ -278,20 +281,23 @@ async def watch(work: NodeWork, goal: str, learner: Learner | None = None) -> No
             boot = _current(work)
             if probe.done() or (boot is not None and (boot.outcome == goal or _is_up_somehow(boot))):
                 return
+            blocked = firewall.poll()
             if boot is not None:
-                _report(work, boot)
+                if not blocked:
+                    _report(work, boot)
                 if boot.outcome in ("installer-up", "healthy"):
                     raise _other(work, boot, goal)
-            elif is_by_hand(work.node, work.site):
+            elif is_by_hand(work.node, work.site) and not blocked:
                 work.progress(PRESS)
             if boot is None or boot.outcome != "stopped" or deciding or iso_still_tries(work, boot):
                 standstill = Standstill()
             elif (left := standstill.left(boot)) <= 0:
-                raise why_stopped(work, boot)
+                raise firewall.explain(why_stopped(work, boot))
             elif boot.stages:
                 work.progress(f"stopped at {boot.stages[-1].stage.words}, fails in {left:.0f} s unless it goes on")
             await work.site.boots.news(work.node, 1.0)
     finally:
+        firewall.clear()
         probe.cancel()
         await asyncio.gather(probe, return_exceptions=True)
 

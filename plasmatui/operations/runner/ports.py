@@ -19,6 +19,7 @@ from plasmatui.model.operation import NodeRecord, OperationRecord, Origin
 from plasmatui.model.step import Step
 from plasmatui.model.wire import Problem
 from plasmatui.model.words import Power, PowerAction, Stage
+from plasmatui.watch.offers import BootOffer
 
 
 class Machines(Protocol):
@@ -132,6 +133,9 @@ class Boots(Protocol):
 
     def serial_ports(self, node: str) -> frozenset[str]:
         """Return the names, such as ttyS1, that the installer printed on the console in the current boot."""
+
+    def unfollowed_offers(self, since: float, own_address: str) -> list[BootOffer]:
+        """Return the DHCP offers to booting cards since a time, after which no machine has asked for a file."""
 
     def address(self, node: str) -> str:
         """Return the IPv4 address that the machine had last in its current boot, "" if none was seen."""

@@ -1,0 +1,97 @@
+"""Names this host's firewall when a boot stops after the built-in DHCP server's offer."""
+
+from __future__ import annotations
+
+import time
+from typing import Final
+
+from plasmatui.model.event import FindingCleared, FindingRaised
+from plasmatui.model.findings import FINDINGS
+from plasmatui.model.node import Finding
+from plasmatui.operations.runner.endings import NodeFailedError
+from plasmatui.operations.runner.work import NodeWork
+from plasmatui.watch.offers import BootOffer
+
+FINDING: Final = "nothing-after-offer"
+
+FINDING_AFTER: Final = 45.0
+"""Seconds without a request until the finding. Firmware waits up to 32 s for further offers (PXE 2.1)."""
+OWN_CARD_LIMIT: Final = 120.0
+"""Seconds until the order fails, if the card is the node's."""
+UNKNOWN_CARD_LIMIT: Final = 900.0
+"""The same if it may be another machine's, while the node still tests its memory."""
+
+_PROBE: Final = "02:"
+"""How the made-up MACs of our own probes for DHCP servers begin. No request ever follows those."""
+
+
+class FirewallWatch:
+    """Follows the offers during one boot. `since`: Unix seconds of its power order."""
+
+    def __init__(self, work: NodeWork, since: float) -> None:
+        self._work = work
+        self._since = since
+        self._silent_since = 0.0
+        self._offer: BootOffer | None = None
+        self._raised = False
+
+    def poll(self) -> bool:
+        """Raise or clear the finding, and return whether it stands. Raises NodeFailedError when it has stood long."""
+        before, self._offer = self._offer, self._find_offer()
+        if self._offer is None:
+            self.clear()
+            return False
+        if before is None:  # firmware repeats its request, which is no progress
+            self._silent_since = time.monotonic()
+        silent = time.monotonic() - self._silent_since
+        if silent < FINDING_AFTER:
+            return False
+        cause, remedy = self._explain(self._offer)
+        if not self._raised:
+            self._raised = True
+            severity = FINDINGS[FINDING].severity
+            self._work.tell(FindingRaised(Finding(FINDING, severity, cause, remedy, time.time(), (self._offer.line,))))
+            self._work.log(f"{cause} {remedy}")
+        if silent >= (OWN_CARD_LIMIT if self._offer.mac in self._own_macs() else UNKNOWN_CARD_LIMIT):
+            raise self._failure(self._offer)
+        self._work.progress("no request follows our DHCP offer: see this host's firewall")
+        return True
+
+    def explain(self, error: NodeFailedError) -> NodeFailedError:
+        """Return the better reason for a boot that stopped. Firmware that cannot reach the proxy's second port says
+        that DHCP got no answer."""
+        return self._failure(self._offer) if self._offer and error.id in ("no-dhcp-answer", "stalled") else error
+
+    def clear(self) -> None:
+        if self._raised:
+            self._raised = False
+            self._work.tell(FindingCleared(FINDING))
+
+    def _own_macs(self) -> tuple[str, ...]:
+        site, node = self._work.site, self._work.node
+        shown = site.state(node).facts.identity("console")
+        return (*site.inventory().nodes[node].macs, *(shown.macs if shown else ()))
+
+    def _find_offer(self) -> BootOffer | None:
+        inventory = self._work.site.inventory()
+        if not inventory.pxe.builtin:  # the logs of other servers may be missing
+            return None
+        offers = self._work.site.boots.unfollowed_offers(self._since, str(inventory.pxe.server))
+        own = self._own_macs()
+        if offers and not own:
+            known = {mac for node in inventory.nodes.values() for mac in node.macs}
+            return next((each for each in offers if each.mac not in known and not each.mac.startswith(_PROBE)), None)
+        return next((each for each in offers if each.mac in own), None)
+
+    def _explain(self, offer: BootOffer) -> tuple[str, str]:
+        pxe = self._work.site.inventory().pxe
+        card = offer.mac if offer.mac in self._own_macs() else f"the unknown card {offer.mac}"
+        ports = f"TCP {pxe.http_port}" if offer.to_ipxe else f"UDP 69 and 4011, and TCP {pxe.http_port}"
+        return (
+            f"Our DHCP server offered {card} a boot, and no request has reached this host since.",
+            f"A firewall on this host probably drops it: let in {ports} on {pxe.interface}. "
+            "For ufw and firewalld, run plasmatui setup again.",
+        )
+
+    def _failure(self, offer: BootOffer) -> NodeFailedError:
+        return NodeFailedError(FINDING, f"{self._work.node}: {' '.join(self._explain(offer))}", (offer.line,))

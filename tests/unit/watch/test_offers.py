@@ -1,0 +1,100 @@
+"""A boot that stops after our DHCP offer names this host's firewall. The lines are those of dnsmasq 2.90."""
+
+from __future__ import annotations
+
+from types import SimpleNamespace
+
+import pytest
+
+from plasmatui.inventory.inventory import BUILTIN, Pxe
+from plasmatui.model.boot import Evidence, Signal, SignalKind
+from plasmatui.model.event import FindingCleared
+from plasmatui.model.node import Node
+from plasmatui.operations.power import firewall
+from plasmatui.operations.runner.endings import NodeFailedError
+from plasmatui.watch.offers import BootOffers
+from plasmatui.watch.parsers.dnsmasq import DnsmasqParser
+
+MAC, OTHER, SERVER = "52:54:00:12:00:01", "52:54:00:12:00:02", "192.168.122.1"
+FIRMWARE = "7 vendor class: PXEClient:Arch:00007:UNDI:003016"
+PROXY = (FIRMWARE, f"7 PXE(virbr0) {MAC} proxy")
+LOADER = "sent /usr/lib/ipxe/snponly.efi to 192.168.122.50"
+TO_IPXE = (FIRMWARE, "7 user class: iPXE", f"7 DHCPOFFER(virbr0) 192.168.122.50 {MAC}")
+
+
+class Boot:
+    """The order of node01, with the server's log and a clock."""
+
+    def __init__(self, monkeypatch, macs=(), dhcp=BUILTIN):
+        self.now, self.told, self.offers, self._parser = 100.0, [], BootOffers(), DnsmasqParser("dhcp")
+        monkeypatch.setattr(firewall, "time", SimpleNamespace(time=lambda: self.now, monotonic=lambda: self.now))
+        nodes = {"node01": Node("node01", macs=macs), "node02": Node("node02", macs=(OTHER,))}
+        site = SimpleNamespace(
+            inventory=lambda: SimpleNamespace(nodes=nodes, pxe=Pxe(SERVER, "virbr0", 8081, dhcp)),
+            boots=SimpleNamespace(unfollowed_offers=self.offers.unfollowed),
+            state=lambda _: SimpleNamespace(facts=SimpleNamespace(identity=lambda _: None)),
+        )
+        work = SimpleNamespace(node="node01", site=site, tell=self.told.append, log=id, progress=id)
+        self.watch = firewall.FirewallWatch(work, self.now)
+
+    def log(self, *lines):
+        for line in lines:
+            self.now += 1
+            for signal in self._parser.read(line, self.now, "1", line, 1):
+                self.offers.hear(signal, self.now)
+            self.watch.poll()
+
+    def request(self, address):
+        self.offers.hear(Signal(kind=SignalKind.HTTP_REQUEST, evidence=Evidence("http", 1, ""), ip=address), self.now)
+
+    def wait(self, seconds):
+        self.now += seconds
+        return self.watch.poll()
+
+
+def test_an_unknown_card_raises_the_finding_until_a_request_arrives(monkeypatch):
+    boot = Boot(monkeypatch)
+    boot.log(*PROXY)
+    assert not boot.wait(40)
+    boot.log(*PROXY)
+    boot.request(SERVER)
+    assert boot.wait(200)
+    (raised,) = boot.told
+    assert f"the unknown card {MAC}" in raised.finding.cause
+    assert "firewall on this host probably drops it: let in UDP 69 and 4011, and TCP 8081" in raised.finding.remedy
+    assert boot.watch.explain(NodeFailedError("no-dhcp-answer", "")).id == firewall.FINDING
+    assert boot.watch.explain(NodeFailedError("secure-boot-refused", "")).id == "secure-boot-refused"
+    boot.log(LOADER)
+    assert boot.told[1:] == [FindingCleared(firewall.FINDING)]
+
+
+def test_the_order_fails_if_its_own_ipxe_does_not_reach_http(monkeypatch):
+    boot = Boot(monkeypatch, (MAC,))
+    boot.log(*PROXY, LOADER, *TO_IPXE, "sent /usr/lib/ipxe/snponly.efi to 192.168.122.51")
+    with pytest.raises(NodeFailedError, match="let in TCP 8081 on virbr0"):
+        boot.wait(firewall.OWN_CARD_LIMIT)
+
+
+@pytest.mark.parametrize(
+    "lines",
+    [
+        (*PROXY, LOADER),
+        (FIRMWARE, f"7 PXE(virbr0) {OTHER} proxy"),
+        (FIRMWARE, "7 PXE(virbr0) 02:11:22:33:44:55 proxy"),
+        (f"7 DHCPOFFER(virbr0) 192.168.122.50 {MAC}",),
+    ],
+    ids=["loader-was-sent", "card-of-another-node", "our-own-probe", "a-running-system"],
+)
+def test_other_offers_raise_nothing(monkeypatch, lines):
+    boot = Boot(monkeypatch)
+    boot.log(*lines)
+    assert not boot.wait(1000)
+
+
+def test_a_slow_download_and_a_site_s_own_servers_raise_nothing(monkeypatch):
+    for dhcp in (BUILTIN, "kea"):
+        boot = Boot(monkeypatch, (MAC,), dhcp)
+        boot.log(*TO_IPXE)
+        if dhcp == BUILTIN:
+            boot.request("192.168.122.50")
+        assert not boot.wait(1000)
