@@ -109,13 +109,14 @@ def test_the_screen_of_one_engine_switches_to_a_second_one_and_survives_a_lost_c
             screen.see(r"sim .* 3 nodes")
             screen.send(b"g\r")
             screen.see("node03")
-            logins = seat.sshd.connections
+            script(seat.program, "exit 127")  # so that the screen stays without its engine until that was seen
             seat.sshd.drop()
-            screen.see("the connection to room ended")
+            screen.see("plasmatui is not installed on room")
+            seat.install()
             assert seat.room.cli("lock", "node03", "--reason", "new disk").code == 0
             screen.see("new disk|locked")
-            assert seat.sshd.connections > logins
     finally:
+        seat.install()
         seat.cli("engine", "stop", address=str(here))
 
 
