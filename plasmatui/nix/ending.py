@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final
 
 from plasmatui.knowledge.suspicion import suspicious
@@ -37,6 +37,10 @@ _SWITCH: Final = re.compile(
 )
 _ACTIVATION: Final = re.compile(r"^activating the configuration")
 """Start of the activation. The boot loader is installed before it."""
+_RUN: Final = re.compile(r"^Activating profile `")
+_UNDOES: Final = re.compile(r"De-activating due to error")
+_NOT_UNDONE: Final = re.compile(r"(?i)error de-activating")
+"""deploy-rs begins with a node, returns to its old generation, and fails at that (src/bin/activate.rs)."""
 _SWITCHED: Final = re.compile(r"while switching to the new configuration|Failed to install bootloader")
 _DISKO: Final = re.compile(
     r"^\++ (?:sgdisk|wipefs|parted|partprobe|mkfs|mkswap|zpool|zfs|cryptsetup|mdadm|pvcreate|vgcreate|lvcreate|btrfs"
@@ -134,6 +138,7 @@ class Ending:
     Attributes:
         lines: the whole output. begin: start of its last phase. telling: indices of lines after it that may say why.
         command: index of the last command that a script traced, None for none.
+        went_back: the program then returned to the old system. `lines` end before that.
     """
 
     lines: Sequence[str]
@@ -141,18 +146,25 @@ class Ending:
     place: Place
     telling: tuple[int, ...]
     command: int | None = None
+    went_back: bool = False
 
     @property
     def gave_up(self) -> bool:
         """Whether the last lines are those of a program that failed. disko's script cleans up at its end."""
         cleaned = self.place is Place.DISKS and any(_CLEANUP.match(line) for line in self.lines[-3:])
         ended = any(_GAVE_UP.search(line) for line in self.lines[self.begin :][-_LAST:])
-        return cleaned or ended or any(_LAST_WORD.search(self.lines[at]) for at in self.telling[-1:])
+        return self.went_back or cleaned or ended or any(_LAST_WORD.search(self.lines[at]) for at in self.telling[-1:])
 
     @property
     def in_boot_loader(self) -> bool:
         """Whether a boot loader's installer failed."""
         return any(_BOOT_LOADER.search(line) for line in self.lines[self.begin :])
+
+    @property
+    def warnings(self) -> list[int]:
+        """Return the warnings of the last phase. Those of programs that try again, and of good runs, are left out."""
+        last = ((at, self.lines[at]) for at in range(self.begin, len(self.lines))[-_MOST:])
+        return [at for at, line in last if _WARNING.match(line) and "retrying" not in line and not is_noise(line)]
 
     def source(self, at: int) -> Source:
         """Return which program wrote a line."""
@@ -182,6 +194,9 @@ class Ending:
 def read(lines: Sequence[str], where: Stage | Place | None) -> Ending:
     """Find the last phase. `where` is what is already known about it."""
     lines = _without_indentation(lines)
+    undone = _undone_at(lines)
+    if undone is not None:  # the activation that follows is that of the old system
+        return replace(read(lines[:undone], where or Place.SWITCH), went_back=True)
     never_ran = next((at for at, line in enumerate(lines) if _NEVER_RAN.search(line)), len(lines))
     marks = [at for at, line in enumerate(lines[:never_ran]) if _MARK.match(line)]
     # nixos-anywhere notices that kexec did not take only when it has gathered the facts again.
@@ -199,6 +214,13 @@ def read(lines: Sequence[str], where: Stage | Place | None) -> Ending:
         telling = tuple(at for at in _telling(lines, begin) if command is None or at > command)
         return Ending(lines, begin, place, telling, command)
     return Ending(lines, begin, place, _telling(lines, begin))
+
+
+def _undone_at(lines: Sequence[str]) -> int | None:
+    """Return the line at which the last run began to undo a failed activation, if that did not fail, too."""
+    last_run = max((at for at, line in enumerate(lines) if _FINISHED.match(line) or _RUN.match(line)), default=0)
+    at = next((at for at in range(last_run, len(lines)) if _UNDOES.search(lines[at])), None)
+    return None if at is None or any(map(_NOT_UNDONE.search, lines[at:])) else at
 
 
 def is_finished(lines: Sequence[str]) -> bool:

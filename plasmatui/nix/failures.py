@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Sequence
+from dataclasses import replace
 from typing import Final
 
 import msgspec
@@ -35,6 +36,7 @@ _LOG: Final = 40
 """Number of lines after the main one that may contain a build log."""
 _FOLLOWED: Final = 16
 """Number of lines after the main one that are searched for more evidence."""
+_READ_ON: Final = "Correct what its lines report; `journalctl -b` on the node has more."
 _KILLED: Final = (137, -9)
 
 _PLACES: Final = {
@@ -89,6 +91,10 @@ def explain(code: int | None, output: bytes | str, stage: Stage | Place | None =
         stage: current stage of an installation; None for work on this host, or if only the output shows it.
     """
     end = ending.read(lines_of(output), stage)
+    return _after_going_back(end, _explain(end, code, stage))
+
+
+def _explain(end: Ending, code: int | None, stage: Stage | Place | None) -> Failure:
     found = _by_rules(end)
     if found is not None:
         return found
@@ -108,13 +114,23 @@ def find(lines: Sequence[str], stage: Stage | None) -> Failure | None:
     end = ending.read(lines, stage)
     found = _by_rules(end)
     if found is not None:
-        return found
+        return _after_going_back(end, found)
     at = _reason(end, end.telling if end.gave_up else [at for at in end.telling if ERROR.match(lines[at])])
+    if end.went_back:
+        return _after_going_back(end, _explain(end, 1, stage) if at is None else _unknown(end, at, "failed"))
     if at is not None and not SOFT_ERROR.search(lines[at]) and at not in end.suspects():
         return None
     if at is None or end.went_on(at):
         return None
     return _unknown(end, at, "failed")
+
+
+def _after_going_back(end: Ending, failure: Failure) -> Failure:
+    """Return a failure without the catalogue's advice to roll back, if the program has done that already."""
+    if failure.id != "activation-failed" or not end.went_back:
+        return failure
+    remedy = failure.remedy or _READ_ON
+    return msgspec.structs.replace(failure, remedy=f"{remedy} The node has gone back to its old system already.")
 
 
 def find_unfinished(lines: Sequence[str], stage: Stage | None) -> Failure | None:
@@ -191,13 +207,23 @@ def _guessed(end: Ending, failure: Failure) -> Failure:
     return msgspec.structs.replace(
         failure,
         message=f"{failure.message.rstrip('.')}. {kind.cause} (a guess){quoted}",
-        remedy=f"{kind.remedy} {failure.remedy or FINDINGS[failure.id].remedy}",
+        remedy=f"{kind.remedy} {failure.remedy or (_READ_ON if end.went_back else FINDINGS[failure.id].remedy)}",
     )
 
 
 def _by_rules(end: Ending, rules: Iterable[Rule] | None = None) -> Failure | None:
-    by_source = {source: [at for at in end.telling if end.source(at) is source] for source in Source}
-    for rule in all_rules() if rules is None else rules:
+    """Return the failure of the first rule that names a line. Good runs have warnings, too, so a warning counts only
+    beside a failure that a rule knows, and only if nothing succeeded after it."""
+    rules = tuple(all_rules() if rules is None else rules)
+    found = _first_match(end, rules, end.telling)
+    if found is not None and (warnings := [at for at in end.warnings if not end.went_on(at)]):
+        return _first_match(end, rules, sorted({*end.telling, *warnings}))
+    return found
+
+
+def _first_match(end: Ending, rules: Sequence[Rule], lines: Sequence[int]) -> Failure | None:
+    by_source = {source: [at for at in lines if end.source(at) is source] for source in Source}
+    for rule in rules:
         if rule.places and end.place not in rule.places:
             continue
         for at in by_source[rule.source]:
@@ -222,7 +248,7 @@ def _root(end: Ending, at: int, rule: Rule) -> Failure | None:
         return None
     before = tuple(each for each in range(end.begin, at) if compiled(rule.roots).search(end.lines[each]))
     others = [other for other in all_rules() if other is not rule]
-    return _by_rules(Ending(end.lines, end.begin, end.place, before), others) if before else None
+    return _first_match(replace(end, telling=before, command=None), others, before) if before else None
 
 
 def _failure(end: Ending, at: int, rule: Rule, found: re.Match[str]) -> Failure:

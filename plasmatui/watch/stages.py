@@ -8,6 +8,7 @@ from functools import cached_property
 
 from plasmatui.model.boot import SignalKind, StageSpan
 from plasmatui.model.words import Stage
+from plasmatui.watch.console.phases import RUNS
 from plasmatui.watch.facts import BootFacts, Exchange, Mark, is_boot_client
 from plasmatui.watch.names import Role, is_optional, path_of, role_of
 from plasmatui.watch.roles import FETCHES, HTTP, roles_of
@@ -55,6 +56,9 @@ _ROLE_STAGE = {
 
 def _is_of_transfer(mark: Mark) -> bool:
     return mark.first.code.upper().removeprefix("PXE-E") in _OF_TRANSFER
+
+
+_MAY_BE_INSTALLER = ("installer", "installer-or-system")
 
 
 def _is_of_network(error: Mark) -> bool:
@@ -169,7 +173,7 @@ class Reading:
         fetched = fetched or (facts.has(SignalKind.PXE_LOADED) and not self.ipxe)  # GRUB was loaded from the network
         network = (self.ipxe or self.loader_seen or facts.fetched > 0) and not self._only_tried_network()
         logins = facts.find(SignalKind.LOGIN)
-        installer = any(m.first.code == "installer" for m in logins) or any(
+        installer = any(m.first.code in _MAY_BE_INSTALLER for m in logins) or any(
             m.first.code == Stage.SSH_READY for m in facts.find(SignalKind.STAGE_DONE)
         )
         self._answers = [m for m in facts.find(SignalKind.STAGE_DONE) if m.first.code == Stage.DISK_BOOT]
@@ -183,6 +187,9 @@ class Reading:
         self._presumed = not (self.disk or network or installer) and facts.has(*_UP)
         self.disk = self.disk or self._presumed
         self.network = network and not self.disk
+        # A boot loader without a download may also have come from a stick or from virtual media.
+        if not self._answers and any((m.first.code, m.first.text) == ("installer", RUNS) for m in logins):
+            self.disk = False
 
     def _only_tried_network(self) -> bool:
         """Whether a system came up although the machine got nothing from the network before."""

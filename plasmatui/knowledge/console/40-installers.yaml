@@ -1,7 +1,7 @@
 # Installers that run, and systems that are not Linux: what they print once they are up. Sources of the texts: anaconda
 # `anaconda.py`; YaST `startup`; subiquity's events; debian-installer `rootskel`; Proxmox `unconfigured.sh`; Talos
 # `maintenance`, `MachineStatusController`; ESXi `mboot`, DCUI; Windows' Emergency Management Services; the kernels and
-# `rc` of FreeBSD, NetBSD and OpenBSD.
+# `rc` of FreeBSD, NetBSD and OpenBSD. The code `installer-or-system`: the installed system prints the same.
 rules:
   # the machine's own service, which still starts
   - match: dial tcp (?:127\.|\[::1\]:(?!53\b))
@@ -39,14 +39,14 @@ rules:
   - signal: login
     match: '\[talos\] (?:task .{1,80}: )?(?:boot sequence: done|machine is running and ready|upload configuration using)'
     phases: [system]
-    code: installer
+    code: installer-or-system
     text: runs
     example: '[   40.0] [talos] boot sequence: done: 21s'
 
   - signal: login
     match: \[talos\] etcd is waiting to join the cluster
     phases: [system]
-    code: installer
+    code: installer-or-system
     text: runs
     example: '[talos] etcd is waiting to join the cluster'
 
@@ -61,7 +61,7 @@ rules:
       - ^ *To manage this host,? go to
       - ^ *ESXi \S+ has been successfully installed
     phases: [system]
-    code: installer
+    code: installer-or-system
     text: runs
     example: 'To manage this host, go to:'
 
@@ -74,7 +74,7 @@ rules:
   - signal: login
     match: '^EVENT: +The CMD command is now available'
     phases: [system]
-    code: installer
+    code: installer-or-system
     text: runs
     example: 'EVENT: The CMD command is now available.'
 
@@ -104,12 +104,18 @@ rules:
   - signal: login
     match:
       - ^Welcome to the OpenBSD/\S+ \S+ installation program
-      - ^Welcome to FreeBSD!
       - ^Starting bsdinstall
     phases: [system]
     code: installer
     text: runs
     example: Welcome to the OpenBSD/amd64 7.6 installation program.
+
+  - signal: login
+    match: ^Welcome to FreeBSD!
+    phases: [system]
+    code: installer-or-system
+    text: runs
+    example: Welcome to FreeBSD!
 
   - signal: login
     match: ^(?:Free|Net|Open)BSD/\S+ \((?P<host>[^)\s]{1,255})\) \(\S+\)

@@ -82,6 +82,7 @@ rules:
   - signal: login
     match: '"nixos" and "root" accounts have empty passwords'
     code: installer
+    text: runs
     example: The "nixos" and "root" accounts have empty passwords.
 
   - signal: login

@@ -110,8 +110,9 @@ findings:
           - (?:megaraid_sas|megasas|mpt\dsas|hpsa|aacraid|smartpqi).{0,80}(?:FAULT state|fault_state|[Ll]ockup|Failed to init firmware)
         cause: 'A disk or its controller does not answer, or cannot read or write: {line}'
         remedy: >-
-          Read the disk's own log (`smartctl -a`, `nvme error-log`) and the event log (`plasmatui sel NODE`). Check its
-          cable or slot and its firmware, and replace the disk if the errors stay.
+          Read the disk's own log (`smartctl -a`, `nvme error-log`) and the event log (`plasmatui sel NODE`). Possible
+          causes: the disk, its cable or slot, its firmware, or the kernel's driver. If another kernel has the same
+          errors and the disk's log confirms them, replace the disk.
         example:
           - '[   65.2] nvme nvme0: Device not ready; aborting reset'
           - '[    9.4] I/O error, dev sda, sector 2048 op 0x0:(READ) flags 0x0'

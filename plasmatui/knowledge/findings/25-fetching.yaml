@@ -192,8 +192,8 @@ findings:
     severity: error
     cause: The machine cannot start the file that it fetched as the kernel.
     remedy: >-
-      Check the file and its architecture (`file bzImage`), and that the URL does not give an error page. Then publish
-      the image again.
+      Possible causes: the URL gives an error page, the kernel is for another architecture (`file bzImage`), or this
+      build of iPXE lacks the format, such as gzip or bzImage on UEFI. Publish the image again, or use another iPXE.
     seen: 'The kernel was fetched completely, but iPXE cannot start it: `Exec format error`.'
     example:
       - 'Could not select: Exec format error (http://ipxe.org/2e008081)'

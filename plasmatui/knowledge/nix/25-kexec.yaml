@@ -29,8 +29,8 @@ rules:
     cause: >-
       the node's kernel refuses the installer's kernel: {why}
     remedy: >-
-      It is too old, or accepts only signed kernels (Secure Boot). Boot the installer from the network instead:
-      `plasmatui boot NODE`.
+      Possible causes: it accepts only signed kernels (Secure Boot), it finds no free memory for the new kernel, or it
+      is too old. Boot the installer from the network instead: `plasmatui boot NODE`.
     example: 'kexec_file_load failed: Key was rejected by service'
 
   - id: kexec-failed

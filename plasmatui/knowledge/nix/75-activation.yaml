@@ -168,7 +168,7 @@ rules:
     match: Activation script snippet '(?P<name>[^']+)' failed
     vague: true
     cause: the activation step {name} failed
-    remedy: 'Correct what its lines report. To go back to the old generation: `plasmatui rollback NODE`.'
+    remedy: Correct what its lines report, then switch again.
     example: Activation script snippet 'users' failed (255)
 
   - id: activation-failed

@@ -402,11 +402,11 @@ async def _ssh(work: NodeWork, learner: Learner) -> bool:
                     await _vouch(work)
                 except CommandError as unanswered:  # sshd has not started, so there is no key to ask about yet
                     if late:
-                        raise _elsewhere(work) or unanswered from None
+                        raise _elsewhere(work) or _without_network(work) or unanswered from None
                 else:
                     end = time.monotonic() + KEY_WAIT  # the answer may have come after the old end
             elif late or (error.lasting and not keyless):
-                raise _elsewhere(work) or error from None
+                raise _elsewhere(work) or (None if error.lasting else _without_network(work)) or error from None
         await work.site.boots.news(work.node, 1.0)
 
 
@@ -473,6 +473,13 @@ async def _answer_when_seen(work: NodeWork, fingerprint: str) -> None:
 def _key_may_come(work: NodeWork) -> bool:
     """Whether the login waits for a fingerprint that the console may still print."""
     return work.site.inventory().ssh.host_keys != "accept-new" and not work.site.boots.fingerprints(work.node)
+
+
+def _without_network(work: NodeWork) -> NodeFailedError | None:
+    """Return the failure if the node's console shows why its installer has no network."""
+    boot = _current(work)
+    found = next((each for each in (boot.findings if boot else ()) if each.id == "installer-no-network"), None)
+    return found and NodeFailedError(found.id, f"{work.node}: {found.cause} {found.remedy}", found.evidence)
 
 
 def _elsewhere(work: NodeWork) -> NodeFailedError | None:

@@ -18,6 +18,7 @@ from plasmatui.model.node import Finding
 from plasmatui.model.words import Severity, Stage
 from plasmatui.watch.console.rulebook import Rulebook, shipped_rules
 from plasmatui.watch.facts import LOGS, Mark
+from plasmatui.watch.names import Role
 from plasmatui.watch.servers import Servers
 from plasmatui.watch.span import Span
 from plasmatui.watch.stages import Reading
@@ -37,6 +38,8 @@ LAST_LINES = 5
 """Lines before a known cause that may belong to it, and before an end that are shown although they report no error."""
 _OF_KERNEL = re.compile(r"\[ *\d+\.\d+\] (?!.*\w\[\d+\]: )")
 """A line with the kernel's time and without a process."""
+_NOT_STARTED = re.compile(r"could not (?:boot|select)", re.I)
+"""iPXE's words for an image that it has, and cannot start (src/hci/commands/image_cmd.c)."""
 _K = SignalKind
 _ENDS = (_K.PANIC, _K.CONSOLE_WAITS)
 PROGRESS = (
@@ -246,20 +249,45 @@ def open_marks(case: Case, stage: Stage, *kinds: SignalKind) -> list[Mark]:
     return [m for m in case.reading.facts.find(*kinds) if not case.reading.overcome(m, stage)]
 
 
-def _last_fetch(case: Case, before: int) -> str:
+def _fetches_before(case: Case, mark: Mark) -> list[Mark]:
+    """Return iPXE's lines about downloads before a mark, the latest last."""
+    before = mark.last_order
     marks = [
-        m
-        for m in case.reading.facts.find(SignalKind.IPXE_FETCH, SignalKind.IPXE_FETCHED)
-        if m.first_order <= before and m.first.file
+        m for m in case.reading.facts.find(_K.IPXE_FETCH, _K.IPXE_FETCHED) if m.first_order <= before and m.first.file
     ]
-    return (
-        max(marks, key=lambda m: m.last_order if m.last_order <= before else m.first_order).first.file if marks else ""
-    )
+    return sorted(marks, key=lambda m: m.last_order if m.last_order <= before else m.first_order)
+
+
+def last_file(case: Case, mark: Mark) -> str:
+    """Return the file that an iPXE error names, else the one that iPXE fetched last. That shows how far the boot had
+    come, and what iPXE tried to start. It does not show that anything was wrong with the download."""
+    return mark.first.file or next((m.first.file for m in reversed(_fetches_before(case, mark))), "")
 
 
 def file_of(case: Case, mark: Mark) -> str:
-    """Return the file that an iPXE error is about: the one it names, else the last one fetched."""
-    return mark.first.file or _last_fetch(case, mark.last_order)
+    """Return the file whose download an iPXE error is about: the one that it names, or one that had not ended yet."""
+    if mark.first.file:
+        return mark.first.file
+    last = next(reversed(_fetches_before(case, mark)), None)
+    if last is None or last.kind is _K.IPXE_FETCHED:
+        return ""
+    errors = case.reading.facts.find(_K.IPXE_ERROR)
+    ended = any(m is not mark and last.first_order < m.first_order < mark.first_order for m in errors)
+    return "" if ended else last.first.file
+
+
+def ipxe_errors(case: Case) -> list[Mark]:
+    """Return iPXE's errors up to the first one that ended the boot: kernel or initrd did not come, or did not start.
+    What a script or a menu tries after that is no cause."""
+    facts, role = case.reading.facts, case.reading.role
+    errors = facts.find(_K.IPXE_ERROR)
+    images = (Role.KERNEL, Role.INITRD)
+    loaded = max((m.last_order for m in facts.find(_K.IPXE_FETCHED) if role(m.first.file) in images), default=-1)
+    for mark in errors:
+        not_started = loaded >= 0 and _NOT_STARTED.search(mark.first.evidence.text)
+        if mark.first_order > loaded and (not_started or role(file_of(case, mark)) in images):
+            return [each for each in errors if each.first_order <= mark.first_order]
+    return list(errors)
 
 
 def _mark_failed(reading: Reading, stage: Stage, evidence: list[Signal]) -> None:

@@ -9,7 +9,7 @@ from plasmatui.model.words import Stage
 from plasmatui.watch.facts import Mark, is_boot_client
 from plasmatui.watch.names import Role, is_optional, name_of, path_of
 from plasmatui.watch.rules import remedies
-from plasmatui.watch.rules.diagnosis import Case, Hit, Rule, file_of, open_marks
+from plasmatui.watch.rules.diagnosis import Case, Hit, Rule, file_of, ipxe_errors, last_file
 from plasmatui.watch.rules.ipxe_errors import (
     Errno,
     errno_of,
@@ -67,6 +67,7 @@ def _failure(case: Case, role: Role) -> _Failure | None:
     stage, reading = _STAGE[role], case.reading
     server: list[Signal] = []
     console: list[Signal] = []
+    named = ""
     for mark in reading.facts.find(K.HTTP_REQUEST, K.HTTP_ERROR, K.TFTP_ERROR):
         status, code = mark.first.status, mark.first.code
         bad = status in _GONE if mark.kind is K.HTTP_REQUEST else code in ("not-found", "denied")
@@ -74,19 +75,20 @@ def _failure(case: Case, role: Role) -> _Failure | None:
             continue
         if reading.role(mark.first.file) is role and not _past(case, stage, mark) and _is_boot(mark):
             server.append(mark.first)
-    for mark in reading.facts.find(K.IPXE_ERROR):
+    for mark in ipxe_errors(case):
         missing = failed_with(mark, Errno.ENOENT, Errno.EACCES, Errno.EPERM) and not is_certificate(mark)
         if not missing or is_nothing_to_boot(mark) or _past(case, stage, mark) or _unknown_command(case, mark):
             continue
         if role is Role.SCRIPT and _went_on(case, mark):
             continue
-        if reading.role(file_of(case, mark)) is role:
+        if (file := file_of(case, mark)) and reading.role(file) is role:
             console.append(mark.first)
+            named = named or file
     if not server and not console:
         return None
     if console and not server and _optional(case, stage, console[0]):
         return None
-    file = next((s.file for s in (*server, *console) if s.file), "")
+    file = next((s.file for s in server if s.file), named)
     status = next((s.status for s in server if s.status is not None), None)
     return _Failure(file, server, console, status)
 
@@ -169,7 +171,7 @@ def _initrd_missing(case: Case) -> Hit | None:
 
 
 def _unsupported(case: Case) -> Hit | None:
-    for mark in case.reading.facts.find(K.IPXE_ERROR):
+    for mark in ipxe_errors(case):
         if (
             failed_with(mark, Errno.ENOTSUP)
             and not tls_fault(mark)
@@ -177,6 +179,8 @@ def _unsupported(case: Case) -> Hit | None:
             and not case.reading.overcome(mark, Stage.IPXE_SCRIPT)
         ):
             file = file_of(case, mark)
+            if not file and "start download" not in _said(mark):
+                continue
             what = f"{file}: it was built without that protocol" if "://" in file else f"{file or 'the address'}"
             return Hit(
                 f"This iPXE cannot download {what} ({mark.first.code}).", [mark.first], stage=stage_of(case, mark)
@@ -185,11 +189,9 @@ def _unsupported(case: Case) -> Hit | None:
 
 
 def _no_memory(case: Case) -> Hit | None:
-    for mark in case.reading.facts.find(K.IPXE_ERROR):
+    for mark in ipxe_errors(case):
         if is_no_memory(mark) and not case.reading.overcome(mark, Stage.HTTP_INITRD):
-            file = file_of(case, mark) or "the next file"
-            if not mark.first.file and case.reading.role(file) is Role.SCRIPT:
-                file = "what the boot script loads"
+            file = file_of(case, mark) or "what the boot script loads"
             sent = [m.last for m in case.reading.facts.find(K.HTTP_REQUEST) if path_of(m.first.file) == path_of(file)]
             size = f" ({sent[-1].bytes} bytes)" if sent and sent[-1].bytes else ""
             stub = [m.first for m in case.reading.facts.find(K.OUT_OF_MEMORY)][:1]
@@ -206,12 +208,12 @@ def _bad_images(case: Case) -> list[tuple[Mark, str, bool]]:
     """Return unsolved format errors: the mark, the file, and whether it was meant as a kernel."""
     reading = case.reading
     found = []
-    for mark in reading.facts.find(K.IPXE_ERROR):
+    for mark in ipxe_errors(case):
         if not failed_with(mark, Errno.ENOEXEC) or reading.overcome(mark, Stage.HTTP_INITRD):
             continue
         if _unknown_command(case, mark):
             continue
-        file = file_of(case, mark)
+        file = last_file(case, mark)
         fetched = {
             m.first.file for m in reading.facts.find(K.IPXE_FETCH, K.IPXE_FETCHED) if m.first_order < mark.last_order
         }
@@ -227,16 +229,16 @@ def _bad_images(case: Case) -> list[tuple[Mark, str, bool]]:
 
 def _kernel_gave_up(case: Case) -> Hit | None:
     """Find a kernel that UEFI does not load, or that returned after its start."""
-    for mark in open_marks(case, Stage.HTTP_INITRD, K.IPXE_ERROR):
+    for mark in ipxe_errors(case):
         status = image_status(mark)
-        if not status or is_image_refused(mark) or is_no_memory(mark):
+        if not status or case.reading.overcome(mark, Stage.HTTP_INITRD) or is_image_refused(mark) or is_no_memory(mark):
             continue
         name = name_of(image_of(case, mark)) or "the kernel"
         code = f"({status}, {mark.first.code})"
         if was_started(mark):
-            cause = f"iPXE started {name}, which ended at once {code}: its arguments or files are wrong, or the build."
+            cause = f"iPXE started {name}, which ended at once {code}."
             return Hit(cause, [mark.first], remedies.KERNEL_ARGUMENTS, stage=Stage.HTTP_KERNEL)
-        cause = f"UEFI cannot load {name} {code}: it is made for another architecture, not for UEFI, or damaged."
+        cause = f"UEFI cannot load {name} {code}: it may be made for another architecture, not for UEFI, or be damaged."
         return Hit(cause, [mark.first], stage=Stage.HTTP_KERNEL)
     return None
 
@@ -250,10 +252,8 @@ def _kernel_not_executable(case: Case) -> Hit | None:
         kernels = [m.first.file for m in case.reading.facts.find(K.IPXE_FETCH, K.IPXE_FETCHED)]
         file = next((each for each in reversed(kernels) if case.reading.role(each) is Role.KERNEL), file)
     sent = [m.last for m in case.reading.facts.find(K.HTTP_REQUEST) if path_of(m.first.file) == path_of(file)]
-    what = (
-        f"{name_of(file)} is not a kernel that iPXE can start" if file else "iPXE cannot start the file that it fetched"
-    )
-    cause = f"{what} ({bad[0][0].first.code}): wrong content or architecture."
+    what = name_of(file) or "the file that it fetched"
+    cause = f"iPXE cannot start {what} as a kernel: it does not know its format ({bad[0][0].first.code})."
     return Hit(cause, sent[:1] + [mark.first for mark, _ in bad[:2]], stage=Stage.HTTP_KERNEL)
 
 
@@ -321,13 +321,15 @@ def _script_error(case: Case) -> Hit | None:
         return Hit(cause, [*sent[:1], mark.first])
     if (hung := _hung(case)) is not None:
         return hung
-    errors = [m for m in reading.facts.find(K.IPXE_ERROR) if not reading.overcome(m, Stage.HTTP_INITRD)]
+    errors = [m for m in ipxe_errors(case) if not reading.overcome(m, Stage.HTTP_INITRD)]
     errors = [m for m in errors if not failed_with(m, Errno.EADDRNOTAVAIL) and reading.spans.get(stage) is not None]
     errors = [m for m in errors if not (m.first.file and _went_on(case, m)) and not _optional(case, stage, m.first)]
     if errors:
         if (disk := _no_disk(errors)) is not None:
             return disk
-        mark = errors[-1]
+        fetched = max((m.first_order for m in reading.facts.find(K.IPXE_FETCHED)), default=-1)
+        last_words = [m for m in errors if m.last_order > fetched]  # the script went on after the earlier ones
+        mark = next((m for m in last_words if m.first.code), errors[-1])
         if mark.first.code and not mark.first.file:  # `Could not boot: ...` repeats the error of a download
             mark = next((m for m in errors if m.first.file and m.first.code == mark.first.code), mark)
         unknown = _unknown_command(case, mark)
@@ -336,7 +338,9 @@ def _script_error(case: Case) -> Hit | None:
         code = f" ({mark.first.code})" if mark.first.code else ""
         where = f" at {name_of(mark.first.file)}" if mark.first.file and unknown is None else ""
         cause, remedy = f"The boot script failed{where}: {why}{code}.", remedies.IPXE_DOWNLOAD if where else ""
-        return Hit(cause, [m.first for m in told], remedy, stage=stage_of(case, mark))
+        if not where and unknown is None and mark.first.code:
+            remedy = remedies.IPXE_COMMAND
+        return Hit(cause, [m.first for m in (*told, *last_words[-1:])], remedy, stage=stage_of(case, mark))
     shells = [m for m in reading.facts.find(K.IPXE_SHELL) if not reading.overcome(m, Stage.HTTP_KERNEL)]
     if shells and reading.spans.get(stage) is not None and reading.position() <= ORDER[Stage.HTTP_INITRD]:
         return Hit("The boot script ended in iPXE's shell: it has no next step, or one failed.", [shells[-1].first])

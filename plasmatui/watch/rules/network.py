@@ -8,7 +8,7 @@ from plasmatui.model.words import Stage
 from plasmatui.watch.names import Role, name_of
 from plasmatui.watch.rules import remedies
 from plasmatui.watch.rules.dhcp import in_use, pool_exhausted, pxe_errors, rogue, unknown_mac
-from plasmatui.watch.rules.diagnosis import Case, Hit, Rule, file_of, open_marks
+from plasmatui.watch.rules.diagnosis import Case, Hit, Rule, last_file, open_marks
 from plasmatui.watch.rules.ipxe_errors import is_nothing_to_boot
 from plasmatui.watch.rules.no_answer import card_failed, no_dhcp, nobody_offered
 from plasmatui.watch.rules.pxe_errors import number_of
@@ -131,7 +131,7 @@ def _ipxe_loop(case: Case) -> Hit | None:
 def _tries_again(case: Case) -> bool:
     marks = case.reading.facts.find(K.HTTP_REQUEST, K.IPXE_ERROR)
     failed = [m for m in marks if m.kind is K.IPXE_ERROR or (m.first.status or 0) >= 400]
-    return any(case.reading.role(file_of(case, m)) in (Role.KERNEL, Role.INITRD) for m in failed)
+    return any(case.reading.role(last_file(case, m)) in (Role.KERNEL, Role.INITRD) for m in failed)
 
 
 def _tried_script(case: Case) -> bool:

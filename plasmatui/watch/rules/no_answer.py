@@ -154,6 +154,9 @@ def _by_logs(case: Case, asked: _Asked) -> Hit | None:
     if asked.heard and all(e.first.code == PARTNER for e in asked.heard):
         cause = f"{asked.who} requested an address; the DHCP server leaves the answer to its failover partner"
         return _with_trouble(cause, case.says("dhcp", PARTNER), remedies.SERVER_PARTNER)
+    if asked.heard and all(e.proxy is not None for e in asked.heard):
+        cause = f"{asked.who} requested an address; a proxy-DHCP server answered, but no log shows an offer of one"
+        return _with_trouble(cause, case.says("dhcp", SENDING, PARTNER), remedies.ONLY_PROXY)
     if sum(e.asked for e in asked.heard):
         trouble = case.says("dhcp", SENDING, PARTNER, "")
         cause = f"{asked.who} requested an address; the DHCP server received the request and did not answer"

@@ -130,6 +130,10 @@ TFTP_BROKEN: Final = (
     "Read the TFTP server's log. If only large files fail, the server does not roll the block number over after 65,535 "
     "blocks: load kernel and initrd by HTTP instead."
 )
+IPXE_COMMAND: Final = (
+    "https://ipxe.org/CODE explains the error. Read the script (`curl URL`): its first command after the last download "
+    "that was `ok` may be the one that failed. A command that may fail needs `||` after it."
+)
 IPXE_DOWNLOAD: Final = (
     "Try the file from the provisioning network (`curl -I URL`), and read the server's log. https://ipxe.org/CODE "
     "explains the error."
@@ -187,8 +191,13 @@ WIMBOOT: Final = (
     "and boot.wim. All must be of the machine's architecture."
 )
 FIRMWARE_FILE: Final = (
-    "Add the card's firmware to the image (linux-firmware; NixOS: hardware.enableRedistributableFirmware), "
-    "publish the image again, and boot it."
+    "The installer that plasmatui fetches has no firmware files: `plasmatui images build` makes one that has them. To "
+    "an image of your own, add the card's firmware (linux-firmware; NixOS: hardware.enableRedistributableFirmware)."
+)
+ONLY_PROXY: Final = (
+    "A proxy-DHCP server names only the boot file. Possible causes: no other DHCP server offers the machine an "
+    "address, the answers do not reach it, or the program that asks ignores the proxy. Look at the machine's console, "
+    "and at the log of the server that gives out addresses."
 )
 SIGNED_NEXT: Final = (
     "Use shim, loader and kernel of the same distribution: each one checks the signature of the next. For a "

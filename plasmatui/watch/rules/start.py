@@ -10,7 +10,7 @@ from plasmatui.watch.facts import Mark
 from plasmatui.watch.names import Role, name_of
 from plasmatui.watch.rules import remedies
 from plasmatui.watch.rules.dhcp import pxe_errors
-from plasmatui.watch.rules.diagnosis import Case, Hit, file_of, open_marks
+from plasmatui.watch.rules.diagnosis import Case, Hit, last_file, open_marks
 from plasmatui.watch.rules.ipxe_errors import Errno, failed_with, image_status, is_image_refused, was_started
 from plasmatui.watch.stages import ORDER
 
@@ -47,7 +47,7 @@ def image_of(case: Case, mark: Mark) -> str:
     ]
     images = [m for m in fetched if case.reading.role(m.first.file) in (Role.KERNEL, Role.LOADER)]
     latest = max(images, key=lambda m: m.first_order, default=None)
-    return latest.first.file if latest is not None else file_of(case, mark)
+    return latest.first.file if latest is not None else last_file(case, mark)
 
 
 def secure_boot(case: Case) -> Hit | None:

@@ -38,6 +38,8 @@ _INIT_ENDED = re.compile(r"kill init! exitcode=0x([0-9a-f]{1,8})")
 _CRASHES = {4: "an illegal instruction", 6: "an abort", 7: "a bus error", 11: "a segmentation fault"}
 """By Linux's number of the signal, which is in the lowest seven bits of that status (wait(2))."""
 _NO_INIT = re.compile(r"^(?:Requested init|No (?:working )?init found)")
+_NEEDS_FIRMWARE = re.compile(r"\b(?:bnx2|qed|cxgb|liquidio|nfp|myri10ge|e100\b)")
+"""Drivers of wired cards that need their firmware file. Others, such as r8169, tg3 and ice, work without it."""
 _NETWORK_UNIT = re.compile(
     r"wait-online|wait for network|networkd|network\.target|dhcp|network configuration|network manager|ifup", re.I
 )
@@ -123,15 +125,15 @@ def _emergency(case: Case) -> Hit | None:
 
 def _no_network(case: Case) -> Hit | None:
     reading = case.reading
-    if reading.disk or not reading.facts.has(K.STAGE2, K.SYSTEMD, K.LOGIN) or reading.facts.has(K.SSH_UP):
+    reached = Stage.SSH_READY in reading.spans and reading.spans[Stage.SSH_READY].done
+    if reading.disk or reached or any(e.ack is not None for e in reading.system):
         return None
-    answered = any(e.ack is not None for e in reading.system)
     failed = [
         m for m in reading.facts.find(K.UNIT_FAILED) if _NETWORK_UNIT.search(m.first.text or m.first.evidence.text)
     ]
     asked = [e for e in reading.system if e.asked >= 3 and e.ack is None]
-    if answered or not (failed or asked):
-        return None
+    if reading.facts.has(K.SSH_UP) or not (failed or asked):  # sshd also starts without a network
+        return _card_without_firmware(case)
     lines = [e.first for e in asked[:1]] + [m.first for m in failed[:1]]
     what = "requests an address and gets none" if asked else "has no address"
     lacks = [m.first for m in reading.facts.find(K.TROUBLE) if m.first.code == "firmware"]
@@ -139,6 +141,17 @@ def _no_network(case: Case) -> Hit | None:
         cause = f"The installer runs but {what}: its network card's firmware file is not in the image."
         return Hit(cause, [lacks[0], *lines], remedies.FIRMWARE_FILE, stage=Stage.INSTALLER_UP)
     return Hit(f"The installer runs but {what}.", lines, stage=Stage.INSTALLER_UP)
+
+
+def _card_without_firmware(case: Case) -> Hit | None:
+    """Find an installer that nobody has reached, and whose network card lacks a file without which it has no link.
+    It is a warning, because the machine may have another card."""
+    lacks = [m.first for m in case.reading.facts.find(K.TROUBLE) if m.first.code == "firmware"]
+    needed = [line for line in lacks if _NEEDS_FIRMWARE.search(line.evidence.text)]
+    if not needed or not case.reading.facts.has(K.LOGIN) or not (case.at_end or case.waited >= PATIENCE):
+        return None
+    cause = "The installer runs, but nothing shows that it has a network: a card's firmware file is not in the image."
+    return Hit(cause, needed[:1], remedies.FIRMWARE_FILE, Severity.WARNING, Stage.INSTALLER_UP)
 
 
 def _install_loop(case: Case) -> Hit | None:

@@ -11,7 +11,7 @@ from plasmatui.watch.names import Role, is_optional, name_of, path_of, role_of
 from plasmatui.watch.parsers.own_words import INTERFACE, SENDING, UNSENT
 from plasmatui.watch.rules import remedies
 from plasmatui.watch.rules.dhcp import loader_acks, pxe_errors
-from plasmatui.watch.rules.diagnosis import Case, Hit, file_of, open_marks
+from plasmatui.watch.rules.diagnosis import Case, Hit, file_of, ipxe_errors, open_marks
 from plasmatui.watch.rules.ipxe_errors import UNREACHABLE, errno_of, is_tftp_broken
 from plasmatui.watch.rules.no_answer import TROUBLES, is_of_file
 from plasmatui.watch.rules.pxe_errors import number_of
@@ -140,7 +140,7 @@ def _ipxe_unanswered(case: Case, error: Mark) -> Hit:
 
 
 def _ipxe_broken_off(case: Case) -> Hit | None:
-    for mark in filter(is_tftp_broken, case.reading.facts.find(K.IPXE_ERROR)):
+    for mark in filter(is_tftp_broken, ipxe_errors(case)):
         file, stage = file_of(case, mark), stage_of(case, mark)
         if not is_optional(file) and not case.reading.overcome(mark, stage):
             cause = f"The TFTP transfer of {file or 'a file'} to iPXE failed ({mark.first.code})."

@@ -10,7 +10,7 @@ from plasmatui.model.words import Severity, Stage
 from plasmatui.watch.facts import LOGS, STALLED, Mark, is_boot_client
 from plasmatui.watch.names import Role, path_of
 from plasmatui.watch.rules import remedies
-from plasmatui.watch.rules.diagnosis import Case, Hit, file_of
+from plasmatui.watch.rules.diagnosis import Case, Hit, file_of, ipxe_errors, last_file
 from plasmatui.watch.rules.ipxe_errors import (
     UNREACHABLE,
     certificate_fault,
@@ -39,7 +39,7 @@ _WHAT = {Role.KERNEL: "the kernel", Role.INITRD: "the initial RAM disk"}
 
 def stage_of(case: Case, mark: Mark) -> Stage:
     """Return the stage in which an iPXE error stops a boot."""
-    return _STAGE.get(case.reading.role(file_of(case, mark)), Stage.IPXE_SCRIPT)
+    return _STAGE.get(case.reading.role(last_file(case, mark)), Stage.IPXE_SCRIPT)
 
 
 def sent_of(case: Case, file: str) -> list[Mark]:
@@ -50,7 +50,7 @@ def sent_of(case: Case, file: str) -> list[Mark]:
 
 def http_unreachable(case: Case) -> Hit | None:
     reading = case.reading
-    for mark in reading.facts.find(K.IPXE_ERROR):
+    for mark in ipxe_errors(case):
         if san_device(mark) is not None:  # a disk's error, although it has the class of a download's
             continue
         file = file_of(case, mark)

@@ -109,7 +109,7 @@ CASES: dict[str, tuple[tuple[str, ...], str, Verdict]] = {
     "a page instead of a kernel, found at the end": (
         (*TO_SCRIPT, FILES, "Could not select: Exec format error (http://ipxe.org/2e008081)"),
         "",
-        ("http-initrd", "kernel-not-executable", "error", "bzImage is not a kernel"),
+        ("http-initrd", "kernel-not-executable", "error", "cannot start bzImage as a kernel"),
     ),
     "a script that begins anew because its kernel is gone": (
         (
@@ -123,7 +123,7 @@ CASES: dict[str, tuple[tuple[str, ...], str, Verdict]] = {
     "no memory on a BIOS": (
         (*TO_SCRIPT, FILES, "Could not boot: Requested memory not available (http://ipxe.org/46038101)"),
         "",
-        ("http-initrd", "out-of-memory", "error", "nixos/initrd"),
+        ("http-initrd", "out-of-memory", "error", "what the boot script loads"),
     ),
     "no memory on UEFI": (
         (
