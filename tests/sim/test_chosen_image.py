@@ -92,11 +92,9 @@ def test_a_boot_service_that_ignores_the_choice_fails_the_order(lab, monkeypatch
 def test_an_image_that_was_removed_after_the_plan_costs_the_node_no_reboot(lab):
     plan = lab.operator.plan(BootOrder(netboot=lab.earlier), NODE)
     shutil.rmtree(lab.root / "versions" / lab.earlier)
-    try:
-        record = lab.operator.ended(lab.operator.begin(plan))
-        assert record.state is OperationState.FAILED
-    finally:
-        assert lab.site.rack.rack.machines[NODE].host is None
+    record = lab.operator.ended(lab.operator.begin(plan))
+    assert (record.state, record.nodes[0].error) == (OperationState.FAILED, "other-image"), told(record)
+    assert lab.operator.boots(NODE) == ()
 
 
 def test_without_the_boot_service_no_image_can_be_chosen():
