@@ -28,6 +28,8 @@ def module_lines(files: Files, pxe: Pxe) -> str:
         "bootService.interface": nix_string(pxe.interface),
         "bootService.httpPort": str(pxe.http_port),
     }
+    if pxe.https is not None:
+        settings["bootService.httpsPort"] = str(pxe.https.port)
     if is_there(files.environment):
         settings["environmentFile"] = nix_string(str(files.environment))
     lines = "".join(f"  {name} = {value};\n" for name, value in settings.items())

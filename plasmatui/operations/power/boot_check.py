@@ -50,6 +50,7 @@ async def bootable(
     chosen = bool(getattr(order, "netboot", ""))  # such an image was checked when it was looked up
     if boots and not chosen:
         plans = await asyncio.to_thread(lambda: [_with_usable_image(plan, inventory) for plan in plans])
+    if boots:
         plans = await with_isos(plans, inventory)
     if inventory.pxe.builtin:
         if not boots:

@@ -120,7 +120,7 @@ FETCHES = {
         "Sign the file",
         ("ipxe.efi,",),
     ),
-    "an unknown CA, whose status the firmware repeats": Ending(
+    "the firmware repeats iPXE's refusal": Ending(
         (
             *TO_IPXE,
             "https://10.0.100.10:8443/boot/ipxe/boot.ipxe... Permission denied (https://ipxe.org/0216eb8f)",
