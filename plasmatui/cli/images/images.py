@@ -122,10 +122,10 @@ def fetch(settings: Settings, profiles: tuple[str, ...], source: str, root: Path
 )  # fmt: skip
 @click.pass_obj
 def iso(settings: Settings, node: str, output: Path) -> int:
-    """Write a small ISO that boots NODE without DHCP, as a CD or a USB stick.
+    """Write a small ISO that boots NODE without DHCP.
 
-    It holds iPXE for BIOS and UEFI, and the node's MACs and address. For a node with `boot: cd` and a Redfish BMC,
-    orders make and insert it by themselves.
+    Use it as a CD or a USB stick. It holds iPXE for BIOS and UEFI, and the node's MACs and address. For a node with
+    `boot: cd` and a Redfish BMC, orders make and insert it by themselves.
     """
     from plasmatui.cli.images.iso import write_iso
 

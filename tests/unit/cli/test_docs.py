@@ -112,8 +112,8 @@ def test_every_error_of_operations_is_explained() -> None:
 
 def test_examples_are_understood(monkeypatch: pytest.MonkeyPatch) -> None:
     """Every example's command and options exist. Lines with words in capitals or brackets stand for something."""
-    for _, command in commands():
-        if not isinstance(command, click.Group):
+    for path, command in commands():
+        if not isinstance(command, click.Group) or (path and command.invoke_without_command):  # `setup` is both
             monkeypatch.setattr(command, "callback", lambda *_, **__: 0)
     monkeypatch.setattr("plasmatui.cli.screen.open_screen", lambda _: 0)
     monkeypatch.setattr("os.access", lambda *_, **__: True)  # this host may have an example's log, closed to this user
