@@ -8,7 +8,7 @@ from typing import Final
 from plasmatui.bmc.controller import BmcError
 from plasmatui.bmc.readings import told_apart, unreadable
 from plasmatui.bmc.redfish import parse
-from plasmatui.bmc.redfish.http import SYSTEMS, RedfishHttp
+from plasmatui.bmc.redfish.http import SYSTEMS, RedfishHttp, RefusedError
 from plasmatui.bmc.redfish.parse import Json
 from plasmatui.bmc.redfish.walk import CHASSIS_LIMIT, members, resource, whole_members
 from plasmatui.model.bmc import FruField, SensorReading
@@ -48,7 +48,7 @@ async def find_system(http: RedfishHttp, wanted: str) -> str:
     if not wanted and len(paths) == 1:
         return paths[0]
     if not wanted and len(paths) <= SYSTEMS_LIMIT:
-        bodies = {path: await resource(http, path) for path in paths}
+        bodies = await _answering_systems(http, paths)
         powered = [path for path, body in bodies.items() if parse.part(body, "Actions", "#ComputerSystem.Reset")]
         hosts = [path for path in powered if parse.text(bodies[path], "SystemType") in ("", "Physical")]
         for found in (powered, hosts):  # a DPU also has a power switch, but reports its type
@@ -63,6 +63,21 @@ async def find_system(http: RedfishHttp, wanted: str) -> str:
     asked = f"no system {clean_line(wanted, 60)}" if wanted else "not one system; name one of them as `system`"
     message = f"{http.where}: {asked}: there are {there}"
     raise BmcError("rejected", message) if wanted or not ids else SeveralSystemsError(message, tuple(ids))
+
+
+async def _answering_systems(http: RedfishHttp, paths: list[str]) -> dict[str, Json]:
+    """Return the systems by their paths. A GPU board refuses to answer while its host is off, so refusals are left out
+    if a system is off. Beside systems that run, the silent one may be the machine that is meant."""
+    bodies: dict[str, Json] = {}
+    refusal = None
+    for path in paths:
+        try:
+            bodies[path] = await resource(http, path)
+        except RefusedError as error:
+            refusal = error
+    if refusal is not None and not any(parse.text(body, "PowerState") == "Off" for body in bodies.values()):
+        raise refusal
+    return bodies
 
 
 async def managers_of(http: RedfishHttp, system: parse.System) -> tuple[str, ...]:

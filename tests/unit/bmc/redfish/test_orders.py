@@ -289,6 +289,16 @@ async def test_the_system_that_has_a_power_switch_is_found(stub: Stub, make: Mak
     assert await make().power() is Power.OFF
 
 
+async def test_board_that_does_not_answer_while_its_host_is_off_does_not_hide_the_host(stub, make):
+    board = "/redfish/v1/Systems/Baseboard"
+    stub.resources["/redfish/v1/Systems"]["Members"].append({"@odata.id": board})
+    stub.on("GET", board, error(503))
+    assert await make().power() is Power.OFF
+    stub.system["PowerState"] = "On"
+    with pytest.raises(BmcError):
+        await make().power()
+
+
 async def test_a_system_that_moved_is_looked_for_again(stub: Stub, make: Make) -> None:
     controller = make()
     await controller.connect()
