@@ -28,7 +28,6 @@ from plasmatui.importing.tools import (
     monitoring,
     netbox,
     nixfiles,
-    plain_hives,
     scans,
     terraform,
     xcat,
@@ -87,7 +86,7 @@ FORMS: Final = (
     Form("RouterOS leases", scans.is_routeros, scans.read_routeros),
     Form("DHCP reservations", scans.is_reservations, scans.read_reservations),
     Form("dhcpd.leases", scans.is_leases, scans.read_leases, scan=True),
-    Form("Nix", plain_hives.is_plain, plain_hives.read_plain),
+    Form("Nix", nixfiles.is_nix, nixfiles.read_nix),
     Form("conserver.cf", monitoring.is_conserver, monitoring.read_conserver),
     Form("Nagios hosts", monitoring.is_nagios, monitoring.read_nagios),
     Form("RackTables", hostlists.is_racktables, hostlists.read_racktables),
@@ -189,7 +188,7 @@ def _evaluated(place: str, notes: Notes, progress: Callable[[str], None]) -> lis
     try:
         return read_flake(reference, notes, progress)
     except UnreadableError as error:
-        if not os.path.isfile(place) or not plain_hives.is_plain(read_source(Path(place))):
+        if not os.path.isfile(place) or not nixfiles.is_nix(read_source(Path(place))):
             raise
         notes.took(f"{error}; only names and addresses that stand in the file are taken")
         return None
@@ -198,7 +197,7 @@ def _evaluated(place: str, notes: Notes, progress: Callable[[str], None]) -> lis
 def _hive(source: Source, notes: Notes, progress: Callable[[str], None]) -> list[Machine]:
     """Return the machines of a colmena hive. Return none for other files, and for a hive that can only be read as
     text."""
-    chosen = not notes.form or any(form.read is plain_hives.read_plain for form in forms_named(notes.form))
+    chosen = not notes.form or any(form.read is nixfiles.read_nix for form in forms_named(notes.form))
     if not chosen or not nixfiles.may_be_hive(source) or nixfiles.flake_at(source.name):
         return []
     from plasmatui.importing.flakes import read_hive
@@ -210,7 +209,7 @@ def _hive(source: Source, notes: Notes, progress: Callable[[str], None]) -> list
                 (path := Path(directory, "hive.nix")).write_text(source.text, "utf-8")
             return read_hive(path, source.name, notes, progress)
     except UnreadableError as error:
-        if plain_hives.is_plain(source):
+        if nixfiles.is_nix(source):
             notes.took(f"{error}; only names and addresses that stand in the file are taken")
         elif not any(form.fits(source) for form in FORMS if not form.loose):
             raise

@@ -26,14 +26,14 @@ _NO_HOSTS: Final = ("meta", "defaults", "default", "network", "deployment", _LET
 _NODES: Final = ("deploy", "nodes")
 
 
-def is_plain(source: Source) -> bool:
+def is_nix(source: Source) -> bool:
     """Whether a text is Nix with machines to deploy."""
     return _KNOWN.search(source.text) is not None and any(
         _host(path, source.text) for path, _, _ in _texts(source.text)
     )
 
 
-def read_plain(source: Source, notes: Notes) -> Iterator[Machine]:
+def read_nix(source: Source, notes: Notes) -> Iterator[Machine]:
     """Read the machines with their addresses."""
     found: dict[str, Machine] = {}
     for path, text, line in _texts(source.text):

@@ -479,7 +479,9 @@ def _without_network(work: NodeWork) -> NodeFailedError | None:
     """Return the failure if the node's console shows why its installer has no network."""
     boot = _current(work)
     found = next((each for each in (boot.findings if boot else ()) if each.id == "installer-no-network"), None)
-    return found and NodeFailedError(found.id, f"{work.node}: {found.cause} {found.remedy}", found.evidence)
+    if found is None:
+        return None
+    return NodeFailedError(found.id, f"{work.node}: {found.cause} {found.remedy}", found.evidence)
 
 
 def _elsewhere(work: NodeWork) -> NodeFailedError | None:
