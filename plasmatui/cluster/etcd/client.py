@@ -90,6 +90,7 @@ class EtcdClient:
         self.ends: dict[str, float] = {}
         self._token = ""
         self._suspect = False
+        self._sending: set[asyncio.Task[httpx.Response]] = set()
         secure = any(endpoint.startswith("https") for endpoint in self.endpoints)
         self._http = httpx.AsyncClient(trust_env=False, follow_redirects=False, verify=tls or (secure and verified()))
 
@@ -100,6 +101,9 @@ class EtcdClient:
         await self.close()
 
     async def close(self) -> None:
+        for task in self._sending:
+            task.cancel()
+        await asyncio.gather(*self._sending, return_exceptions=True)
         await self._http.aclose()
 
     # --- requests ----------------------------------------------------------------------------------------------
@@ -253,7 +257,7 @@ class EtcdClient:
         request = self._http.build_request(method, url, json=body, headers=dict(headers or {}), timeout=timeout)
         try:
             async with asyncio.timeout(limit):
-                answer = await self._send(request, member)
+                answer = await self._send_whole(request, member)
                 if (stream := answer.extensions.get("network_stream")) is not None:
                     self.ends[member] = certificate_end(stream.get_extra_info("ssl_object"))
                 try:
@@ -263,6 +267,33 @@ class EtcdClient:
         except (httpx.HTTPError, httpx.InvalidURL, TimeoutError, OSError) as error:
             unsent = isinstance(error, httpx.ConnectError | httpx.ConnectTimeout)
             raise EtcdError(_cause(error, limit), member, uncertain=not unsent) from error
+
+    async def _send_whole(self, request: httpx.Request, member: str) -> httpx.Response:
+        """As `_send`, but a cancel does not stop the request halfway. httpx would leave its new connection open and
+        silent, and while one like that exists, etcd does not end on SIGTERM (seen with 3.5.16)."""
+        wanted = True
+
+        async def send() -> httpx.Response:
+            answer = await self._send(request, member)
+            if not wanted:
+                await answer.aclose()
+            return answer
+
+        def forget(task: asyncio.Task[httpx.Response]) -> None:
+            self._sending.discard(task)
+            if not task.cancelled():
+                task.exception()  # nobody may be left to ask for it
+
+        sending = asyncio.create_task(send(), name=f"request to {member}")
+        self._sending.add(sending)
+        sending.add_done_callback(forget)
+        try:
+            return await asyncio.shield(sending)
+        except asyncio.CancelledError:
+            wanted = False
+            if sending.done() and not sending.cancelled() and sending.exception() is None:
+                await sending.result().aclose()
+            raise
 
     async def _send(self, request: httpx.Request, member: str) -> httpx.Response:
         """Send a request and return the answer before its body is read. Check that the member's certificate has one
