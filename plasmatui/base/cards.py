@@ -14,6 +14,7 @@ from typing import Final
 _SIOCGIFFLAGS, _SIOCGIFADDR, _SIOCGIFNETMASK = 0x8913, 0x8915, 0x891B  # netdevice(7)
 _IFF_RUNNING: Final = 0x40
 _IFNAMSIZ: Final = 16
+_DEVICES: Final = Path("/sys/class/net")
 _ROUTES: Final = Path("/proc/net/route")
 _RESOLVERS: Final = ("/etc/resolv.conf", "/run/systemd/resolve/resolv.conf", "/run/NetworkManager/no-stub-resolv.conf")
 """Where the first file names only a cache on this host, the others name the servers behind that."""
@@ -64,6 +65,14 @@ def name_servers() -> tuple[IPv4Address, ...]:
         if usable := [each for each in found if not (each.is_loopback or each.is_link_local or each.is_unspecified)]:
             return tuple(dict.fromkeys(usable))[:_MAX_NAME_SERVERS]
     return ()
+
+
+def is_empty_bridge(name: str) -> bool:
+    """Whether a card is a bridge without ports. That of virtual machines has no carrier while they are all off."""
+    try:
+        return not any((_DEVICES / name / "brif").iterdir())
+    except OSError:
+        return False
 
 
 def _gateways(name: str) -> list[IPv4Address]:

@@ -34,6 +34,7 @@ class Domain:
 
     Attributes:
         macs: the card that it boots from comes first. bridge: the host's card at the other end of it, or "".
+        has_dhcp: whether libvirt gives out addresses there; None if the network is not its own.
         network_first: its firmware tries the network before any disk.
     """
 
@@ -41,6 +42,7 @@ class Domain:
     uuid: str
     macs: tuple[str, ...]
     bridge: str
+    has_dhcp: bool | None
     has_console: bool
     network_first: bool
     secure_boot: bool
@@ -52,33 +54,42 @@ def is_libvirt_uri(text: str) -> bool:
 
 def read_domains(uri: str) -> Iterator[Domain]:
     """Yield the domains that stay defined when they are switched off. Raises LibvirtError."""
-    bridges = {}
+    networks = {}
     for uuid in _virsh(uri, "net-list", "--all", "--uuid").split():
         network = _xml(uri, "net-dumpxml", uuid)
-        bridges[network.findtext("name", "")] = _attribute(network, "bridge", "name")
+        networks[network.findtext("name", "")] = network
     for uuid in _virsh(uri, "list", "--all", "--persistent", "--uuid").split():
-        yield _domain(_xml(uri, "dumpxml", "--inactive", uuid), bridges)
+        yield _domain(_xml(uri, "dumpxml", "--inactive", uuid), networks)
 
 
-def _domain(root: ElementTree.Element, bridges: dict[str, str]) -> Domain:
+def _domain(root: ElementTree.Element, networks: dict[str, ElementTree.Element]) -> Domain:
     """Read a domain (libvirt.org/formatdomain.html). Its boot order stands either in `os`, or at the devices."""
     ordered = sorted(root.findall("devices/*/boot/.."), key=lambda each: int(_attribute(each, "boot", "order") or 0))
     cards = list(dict.fromkeys((*(d for d in ordered if d.tag == "interface"), *root.findall("devices/interface"))))
-    bridge = ""
-    if cards:
-        bridge = _attribute(cards[0], "source", "bridge") or bridges.get(_attribute(cards[0], "source", "network"), "")
-    # Secure Boot is enforced only with enrolled keys. Debian's and Fedora's templates of variables say so by name.
-    keys = _attribute(root, "os/firmware/feature[@name='enrolled-keys']", "enabled")
-    template = f"{_attribute(root, 'os/nvram', 'template')} {root.findtext('os/loader', '')}"
+    bridge, has_dhcp = _attribute(cards[0], "source", "bridge") if cards else "", None
+    if cards and (network := networks.get(_attribute(cards[0], "source", "network"))) is not None:
+        bridge = _attribute(network, "bridge", "name")
+        has_dhcp = None if network.find("ip") is None else network.find("ip/dhcp") is not None
     return Domain(
         name=root.findtext("name", ""),
         uuid=root.findtext("uuid", ""),
         macs=tuple(filter(None, (parse_mac(_attribute(card, "mac", "address")) for card in cards))),
         bridge=bridge,
+        has_dhcp=has_dhcp,
         has_console=root.find("devices/serial[@type='pty']") is not None,
         network_first=ordered[0].tag == "interface" if ordered else _attribute(root, "os/boot", "dev") == "network",
-        secure_boot=keys == "yes" if keys else re.search(r"\.ms\.fd|VARS\S*\.secboot", template) is not None,
+        secure_boot=_has_secure_boot(root),
     )
+
+
+def _has_secure_boot(root: ElementTree.Element) -> bool:
+    """Whether the firmware has keys enrolled, without which it enforces nothing."""
+    features = {each.get("name"): each.get("enabled") for each in root.findall("os/firmware/feature")}
+    if "no" in (features.get("secure-boot"), features.get("enrolled-keys")):
+        return False
+    if files := _attribute(root, "os/nvram", "template") + root.findtext("os/loader", ""):
+        return re.search(r"\.ms\.fd|VARS\S*\.secboot", files) is not None  # as Debian and Fedora name them
+    return _attribute(root, "os", "firmware") == "efi"  # libvirt's first choice has them
 
 
 def defaults_of(uri: str) -> dict[str, dict[str, Value]]:

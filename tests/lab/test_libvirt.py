@@ -27,6 +27,12 @@ ANSWERS = {
     r"as root\?": "",
 }
 
+# The container has /proc/sys read-only, and the lab's cards in /sys. A host sees and sets those of its own network.
+OWN_NETWORK_FILES = """
+mkdir /run/proc /run/sys; mount -t proc proc /run/proc; mount -t sysfs sysfs /run/sys
+for each in proc/sys/net sys/class/net sys/devices/virtual/net; do mount --bind /run/$each /$each; done
+"""
+
 pytestmark = [*REAL_NODE, pytest.mark.vm]
 
 
@@ -67,12 +73,13 @@ def walk(lab: JumpLab) -> None:
     commands = readme_commands()
     terminal = lab.log_in()
     provide_packages(lab, commands[0].partition("apt install")[2].split())
+    lab.ssh(f"echo {SUDO_PASSWORD} | sudo -S sh -ec {shlex.quote(OWN_NETWORK_FILES)}").check_returncode()
     terminal.run("cd plasmatui", {})
     for command in commands[:-1]:
         screen = terminal.run(f"{command}; echo exit code $?", ANSWERS)
         assert re.search(r"exit code 0\n.*\Z", screen), screen
     screen = terminal.run(f"{commands[-1]} --no-screen", ANSWERS)
-    assert "addresses come from 192.168.122.1" in screen, screen
+    assert "virbr0: proxyDHCP" in screen, screen
     assert "warning" not in screen, screen
 
     screen = terminal.run(f"{PROGRAM} boot vm1 --yes; echo exit code $?", {})

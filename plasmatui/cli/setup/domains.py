@@ -50,13 +50,15 @@ def ask_domains(uri: str, domains: Sequence[Domain], answers: Answers, questions
     for name, domain in chosen.items():
         for warning in _warnings(uri, domain):
             note(clean(f"warning: {name} {warning}"))
-    bridges = {domain.bridge for domain in chosen.values()}
+    networks = {(domain.bridge, domain.has_dhcp) for domain in chosen.values()}
+    card, has_dhcp = networks.pop() if len(networks) == 1 else ("", None)
     return Rack(
         [Machine(name, uri, domain.macs) for name, domain in chosen.items()],
         own={name: _fields(domain) for name, domain in chosen.items()},
         lines=tuple(_defaults(uri)),
         without_console=tuple(name for name, domain in chosen.items() if not domain.has_console),
-        card=bridges.pop() if len(bridges) == 1 else "",
+        card=card,
+        has_dhcp=has_dhcp,
     )
 
 

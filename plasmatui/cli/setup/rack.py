@@ -20,6 +20,7 @@ class Rack:
         imported: they come from a list or a flake.
         own: further fields of the inventory, by node. lines: further lines of the inventory.
         without_console: nodes whose console cannot be read. card: this host's card in their network, if it is known.
+        has_dhcp: whether another server gives out addresses on that card; None if it is not known.
     """
 
     machines: Sequence[Machine]
@@ -29,6 +30,7 @@ class Rack:
     lines: tuple[str, ...] = ()
     without_console: tuple[str, ...] = ()
     card: str = ""
+    has_dhcp: bool | None = None
 
 
 def read_names(text: str, count: int = 0) -> list[str]:

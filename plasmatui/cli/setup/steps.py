@@ -96,6 +96,7 @@ def _create_inventory(files: Files, answers: Answers, questions: Questions) -> N
     if ssh := ssh | _ask_trust(rack.without_console, answers, questions):
         settings["ssh"] = ssh
     references = write.References.of(rack.machines, write.Login.of(rack.machines), files.passwords)
+    settings["pxe"] = _with_known_proxy(settings["pxe"], rack)
     more = (*rack.lines, *setting_lines(settings))
     text = write.inventory(
         rack.machines, rack.domain, "plasmatui setup", references, firmware=firmware, more=more, own=rack.own
@@ -141,6 +142,13 @@ def _extend_inventory(files: Files, answers: Answers, questions: Questions) -> N
     if settings:
         files.add_settings(settings)
         note("\n".join(clean(f"added {line}") for line in setting_lines(settings)))
+
+
+def _with_known_proxy(pxe: Value, rack: Rack) -> Value:
+    """Write down what libvirt says about DHCP. No probe can find it out while all virtual machines are off."""
+    if isinstance(pxe, dict) and (pxe["dhcp"], pxe["interface"]) == (BUILTIN, rack.card) and rack.has_dhcp is not None:
+        return pxe | {"proxy": pxe.get("proxy", rack.has_dhcp)}
+    return pxe
 
 
 def _without_console(inventory: Inventory) -> list[str]:

@@ -10,7 +10,7 @@ from itertools import islice
 from pathlib import Path
 from typing import Final
 
-from plasmatui.base.cards import read_card
+from plasmatui.base.cards import is_empty_bridge, read_card
 from plasmatui.inventory.inventory import Inventory, Pxe
 from plasmatui.pxe.builtin.child import NO_PRIVILEGE
 from plasmatui.pxe.builtin.leases import read_leases
@@ -28,6 +28,7 @@ BUSY_INTERVAL: Final = 30.0
 IDLE_INTERVAL: Final = 600.0
 """The same while no order waits, but some machines get an address of the pool at any time."""
 
+_SAY_PROXY: Final = "Set pxe.proxy: true if it has one, as libvirt's networks do, or else false; then restart serve."
 _TRANSACTION: Final = secrets.randbits(32)
 
 
@@ -115,7 +116,11 @@ class Lookout:
         if found.offers is None:
             return NO_PRIVILEGE
         if not found.offers and not card.carrier:  # silence on a dead link says nothing about the network
-            return Fault("boot-servers-card", f"{card.name} has no link.", "Check its cable and switch.")
+            if not is_empty_bridge(card.name):
+                return Fault("boot-servers-card", f"{card.name} has no link.", "Check its cable and switch.")
+            if self._pxe.proxy is None:
+                cause = f"No machine runs on the bridge {card.name}, so its DHCP server cannot be looked for."
+                return Fault("boot-servers-card", cause, _SAY_PROXY)
         return found
 
     def _pool_addresses(self, inventory: Inventory, site: Site) -> list[IPv4Address]:

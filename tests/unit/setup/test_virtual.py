@@ -2,18 +2,23 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
 from plasmatui.bmc.programs import read_state
+from plasmatui.inventory.inventory import Pxe
 from plasmatui.inventory.loader import load
 from plasmatui.model.words import Power
 from plasmatui.offline.discovery import Found
+from plasmatui.pxe.builtin import lookout
+from tests.unit.setup.conftest import CARDS
 
 URI = "qemu:///system"
 OPTIONS = ("--machines", URI, "--yes")
-NETWORK = "<network><name>default</name><bridge name='lan0'/></network>"
+NETWORK = "<network><name>default</name><bridge name='lan0'/><ip><dhcp/></ip></network>"
 CARD = "<interface type='network'><mac address='52:54:00:00:00:{}'/><source network='default'/>{}</interface>"
 SERIAL = "<serial type='pty'/>"
 DOMAINS = {
@@ -47,7 +52,7 @@ def test_only_the_picked_domains_become_nodes_and_commands_name_them_by_uuid(hos
         "vm1": ("52:54:00:00:00:01",),
         "My-VM-2": ("52:54:00:00:00:03", "52:54:00:00:00:02"),
     }
-    assert (inventory.pxe.interface, inventory.bmcs) == ("lan0", {})
+    assert (inventory.pxe.interface, inventory.pxe.proxy, inventory.bmcs) == ("lan0", True, {})
     power = inventory.power["My-VM-2"]
     assert (power.off, power.uuid) == (("virsh", "-c", URI, "destroy", uuid(2)), uuid(2))
     assert inventory.consoles["vm1"].command == ("virsh", "-c", URI, "console", uuid(1))
@@ -73,6 +78,30 @@ def test_what_keeps_a_domain_from_booting_the_installer_is_named(host):
     assert host.setup(*OPTIONS, "--names", "desktop") == 0
     assert "desktop has Secure Boot" in host.output
     assert f"{uuid(3)} --edit --boot network,hd" in host.output
+
+
+@pytest.mark.parametrize(("features", "warned"), [("", True), ("<feature enabled='no' name='secure-boot'/>", False)])
+def test_firmware_that_libvirt_chooses_has_secure_boot_unless_it_is_switched_off(host, features, warned):
+    libvirt(host, {"vm1": (f"<firmware>{features}</firmware>", DOMAINS["vm1"][1])})
+    file = host.root / "libvirt" / uuid(1)
+    file.write_text(file.read_text().replace("<os>", "<os firmware='efi'>"))
+    assert host.setup(*OPTIONS) == 0
+    assert ("has Secure Boot" in host.output) == warned
+
+
+@pytest.mark.parametrize(
+    ("port", "proxy", "cause"), [("", True, ""), ("", None, "No machine runs on"), ("eth0", True, "lan0 has no link")]
+)
+async def test_a_bridge_whose_machines_are_off_is_no_dead_link(tmp_path, monkeypatch, port, proxy, cause):
+    async def silence(card, **_):
+        return SimpleNamespace(offers=())
+
+    (tmp_path / "lan0/brif" / port).mkdir(parents=True)
+    monkeypatch.setattr("plasmatui.base.cards._DEVICES", tmp_path)
+    monkeypatch.setattr(lookout, "read_card", lambda name: replace(CARDS[0], carrier=False))
+    monkeypatch.setattr(lookout, "survey", silence)
+    result = await lookout.Lookout(Pxe(interface="lan0", proxy=proxy))._survey([], 0)
+    assert result.cause.startswith(cause) if cause else result.offers == ()
 
 
 def test_domains_whose_host_names_would_be_the_same_are_told_apart(host):
