@@ -29,6 +29,7 @@ from plasmatui.model.step import Phase as StepPhase
 from plasmatui.model.words import Lifecycle, Stage
 from plasmatui.operations.install.following import Follower
 from plasmatui.operations.install.system import BACK_LIMIT
+from plasmatui.operations.members.passphrase import while_unlocking
 from plasmatui.operations.power.boot import BOOT_LIMIT, power_steps, power_up
 from plasmatui.operations.power.boot_after import boot_after
 from plasmatui.operations.power.netboot import leave_to_disk, offers_of
@@ -163,7 +164,7 @@ async def install(work: NodeWork, filled: Filled, uefi: bool | None) -> None:
 
     await work.act("run-installer", run, seen=seen, stop=stop)
     await leave_to_disk(work)
-    await work.look("wait-system", lambda: _wait_system(work))
+    await work.look("wait-system", lambda: while_unlocking(work, _wait_system(work)))
     work.site.boots.stage(work.node, Stage.DISK_BOOT, "done", "the new system answers on SSH")
 
 

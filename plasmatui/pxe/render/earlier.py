@@ -18,7 +18,8 @@ from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.machines import BootWay
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.node import Node
-from plasmatui.pxe.addresses import own_address
+from plasmatui.pxe.addresses import OwnAddress, own_address, provisioning_address
+from plasmatui.pxe.builtin.status import last_status
 from plasmatui.pxe.render.deployed import text_of
 from plasmatui.pxe.render.layouts import layout_of
 from plasmatui.pxe.render.quoting import GENERATED
@@ -48,6 +49,7 @@ class Kept:
         authoritative: DHCP serves every device. script_file: nginx serves the boot script as a file.
         modules: services beside the platform's whose NixOS modules are switched on.
         dhcp_only, console_unlock: nodes without a static address, and without SSH in their initrd.
+        static: nodes whose address stays static, although this user cannot see who gives out addresses.
     """
 
     authoritative: bool = False
@@ -55,6 +57,7 @@ class Kept:
     modules: frozenset[str] = frozenset()
     dhcp_only: frozenset[str] = frozenset()
     console_unlock: frozenset[str] = frozenset()
+    static: frozenset[str] = frozenset()
 
 
 @dataclass(frozen=True)
@@ -103,7 +106,20 @@ def find_kept(inventory: Inventory, directories: Collection[Path]) -> Kept:
             and not initrd.chosen_unlock(inventory, inventory.nodes[name])
             and any(_LUKS in text for text in _texts(flakes, "flake", f"nodes/{name}/disko.nix"))
         ),
+        static=frozenset(
+            name
+            for name, texts in (systems.items() if _mode_is_unknown(inventory) else ())
+            if (address := provisioning_address(inventory, inventory.nodes[name])) is not None
+            and any(f'"{address.address}"' in text for text in texts)
+        ),
     )
+
+
+def static_address(inventory: Inventory, node: Node, kept: Kept) -> OwnAddress | None:
+    """Return the provisioning address that a node's configuration sets, if any."""
+    if STATIC_ADDRESS not in defaults_of(inventory, node, kept):
+        return None
+    return (provisioning_address if node.name in kept.static else own_address)(inventory, node)
 
 
 def defaults_of(inventory: Inventory, node: Node, kept: Kept) -> tuple[str, ...]:
@@ -136,6 +152,12 @@ def notices(inventory: Inventory, site: Site, kept: Kept) -> Iterator[Notice]:
             f"the disk of {fold([node.name for node in locked if node.profile == profile])} is unlocked on the console"
         )
         yield Notice(("flake",), old, f"profiles.{profile}.disk_unlock", "ssh", "reboots need nobody")
+
+
+def _mode_is_unknown(inventory: Inventory) -> bool:
+    """Whether only the state of another user's `serve`, or one that was deleted, says who gives out addresses."""
+    pxe = inventory.pxe
+    return pxe.builtin and pxe.proxy is None and last_status(pxe).mode is None
 
 
 def _texts(directories: Iterable[Path], place: str, path: str) -> list[str]:

@@ -12,10 +12,9 @@ from plasmatui.inventory import initrd
 from plasmatui.inventory.catalogue import ARCHITECTURES, DEFAULT_SSH_PORT, SERVICES
 from plasmatui.inventory.inventory import NO_UNIT, Inventory, Profile, Service, SshEntry
 from plasmatui.model.node import Node
-from plasmatui.pxe.addresses import own_address
 from plasmatui.pxe.render.arguments import consoles
 from plasmatui.pxe.render.deployed import Deployed, look
-from plasmatui.pxe.render.earlier import DEFAULTS_LINE, SSH_UNLOCK, STATIC_ADDRESS, Kept, defaults_of, find_kept
+from plasmatui.pxe.render.earlier import DEFAULTS_LINE, SSH_UNLOCK, Kept, defaults_of, find_kept, static_address
 from plasmatui.pxe.render.fingerprints import SCRIPT as FINGERPRINTS
 from plasmatui.pxe.render.ipxe import RESCUE
 from plasmatui.pxe.render.layouts import ALL, host_id, layout_of, misfit
@@ -139,7 +138,7 @@ def _configuration(inventory: Inventory, site: Site, node: Node, deployed: Deplo
     sudo = inventory.ssh.sudo or bool(own.user) if own.sudo is None else own.sudo
     serial = inventory.serial_port(node.name)
     defaults = defaults_of(inventory, node, kept)
-    netdevs, networks = networkd(inventory, node, own_address(inventory, node) if STATIC_ADDRESS in defaults else None)
+    netdevs, networks = networkd(inventory, node, static_address(inventory, node, kept))
     services = {name: _has_module(inventory, name, kept) for name in _services(inventory, node)}
     return fill(
         NIX,

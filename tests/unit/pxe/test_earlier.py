@@ -146,3 +146,14 @@ def test_new_node_gets_its_address_and_its_unlocking_once_address_and_secrets_ar
     inventory.write_text(complete)
     assert rendering(inventory, old / "new") == set()
     assert all(text in (old / "new" / NODE).read_text() for text in ("192.0.2.11/24", "../../unlock"))
+
+
+def test_static_address_stays_where_the_state_of_serve_is_missing_and_goes_beside_a_router(old, rendering):
+    inventory = old / "builtin.yaml"
+    rendering(inventory, old / "new")
+    edit(inventory, "  proxy: false\n", "")
+    rendering(inventory, old / "new")
+    assert "192.0.2.11/24" in (old / "new" / NODE).read_text()
+    edit(inventory, "pxe:\n", "pxe:\n  proxy: true\n")
+    rendering(inventory, old / "new")
+    assert "192.0.2.11/24" not in (old / "new" / NODE).read_text()
