@@ -115,7 +115,7 @@ def _turns(plan: Plan, taking: list[NodePlan]) -> str:
         return ""
     if max(node.consequences.waves for node in taking) <= 1:
         return f", {decision.turns(plan, taking)}"
-    most = max(Counter(node.consequences.wave for node in taking).values())
+    most = max(Counter(node.consequences.wave for node in taking if node.consequences.wave).values())
     canary = next((f", {node.node} first" for node in taking if node.consequences.canary), "")
     return f", {'one' if most == 1 else f'up to {most}'} at a time{canary}"
 
@@ -139,6 +139,8 @@ def _effects(glyph: Glyphs, plan: Plan, taking: list[NodePlan]) -> list[Row]:
 
 
 def _reboots(glyph: Glyphs, known: Consequences, *, several: bool) -> str:
+    if known.unchanged:
+        return "There is nothing to change."
     subject = "Each" if several else "It"
     parts = ", ".join(decision.change_words(glyph, change) for change in known.boot_changes)
     if known.reboots is Reboot.YES:
