@@ -11,7 +11,8 @@ from typing import Final, Literal
 
 import msgspec
 
-from plasmatui.inventory.inventory import Pxe
+from plasmatui.inventory.inventory import Inventory
+from plasmatui.pxe.iso.location import bmc_cards
 from plasmatui.setup.host import unit_is
 
 UFW_SETTINGS: Final = Path("/etc/ufw/ufw.conf")
@@ -22,16 +23,23 @@ _DHCP_AND_TFTP: Final = ("67-69", "4011")
 
 
 class Opening(msgspec.Struct, frozen=True):
-    """The ports that a firewall lets in on one card. A UDP port may be a range such as `67-69`."""
+    """The ports that a firewall lets in on one card. A UDP port may be a range such as `67-69`. On `bmc_cards`, BMCs
+    fetch ISOs from the HTTP port."""
 
     firewall: Literal["ufw", "firewalld"]
     card: str
     http_port: int
     udp_ports: tuple[str, ...]
     https_port: int | None = None
+    bmc_cards: tuple[str, ...] = ()
 
     def __str__(self) -> str:
-        return " ".join((self.firewall, self.card, *(f"{port}/{protocol}" for port, protocol in self._ports)))
+        ports = (f"{port}/{protocol}" for port, protocol in self._ports)
+        return " ".join((self.firewall, self.card, *ports, *self.bmc_cards))
+
+    @property
+    def _by_card(self) -> list[Opening]:
+        return [self, *(Opening(self.firewall, card, self.http_port, ()) for card in self.bmc_cards)]
 
     @property
     def _ports(self) -> list[tuple[str, str]]:
@@ -44,14 +52,15 @@ class Opening(msgspec.Struct, frozen=True):
     def open_script(self) -> str:
         """Return root's commands that add the rules. They can be repeated."""
         if self.firewall == "ufw":
-            return "".join(f"ufw {rule} comment plasmatui\n" for rule in self._ufw_rules())
-        return self._firewalld("add")
+            return "".join(f"ufw {rule} comment plasmatui\n" for each in self._by_card for rule in each._ufw_rules())
+        return "".join(each._firewalld("add") for each in self._by_card)
 
     def close_script(self) -> str:
         """Return root's commands that remove the rules. They can be repeated, also after the firewall was removed."""
         if self.firewall == "ufw":
-            return "".join(f"ufw delete {rule}\n" for rule in self._ufw_rules()) if _is_installed("ufw") else ""
-        return self._firewalld("remove") if unit_is("is-active", "firewalld") else ""
+            rules = [rule for each in self._by_card for rule in each._ufw_rules()]
+            return "".join(f"ufw delete {rule}\n" for rule in rules) if _is_installed("ufw") else ""
+        return "".join(each._firewalld("remove") for each in self._by_card) if unit_is("is-active", "firewalld") else ""
 
     def _ufw_rules(self) -> list[str]:
         ports = {"udp": ",".join(self.udp_ports).replace("-", ":"), "tcp": ",".join(self._tcp_ports)}
@@ -72,14 +81,19 @@ class Opening(msgspec.Struct, frozen=True):
         )
 
 
-def find_opening(pxe: Pxe) -> Opening | None:
+def find_opening(inventory: Inventory) -> Opening | None:
     """Return what the boot servers need of the firewall, or None if neither ufw nor firewalld is active."""
-    https_port = pxe.https.port if pxe.https is not None else None
-    if _ufw_is_enabled():
-        return Opening("ufw", pxe.interface, pxe.http_port, _DHCP_AND_TFTP, https_port)
-    if unit_is("is-active", "firewalld"):
-        return Opening("firewalld", pxe.interface, pxe.http_port, _DHCP_AND_TFTP, https_port)
-    return None
+    pxe, ufw = inventory.pxe, _ufw_is_enabled()
+    if not ufw and not unit_is("is-active", "firewalld"):
+        return None
+    return Opening(
+        "ufw" if ufw else "firewalld",
+        pxe.interface,
+        pxe.http_port,
+        udp_ports=() if pxe.http_only else _DHCP_AND_TFTP,
+        https_port=pxe.https.port if pxe.https is not None else None,
+        bmc_cards=tuple(card.name for card in bmc_cards(inventory)),
+    )
 
 
 def _ufw_is_enabled() -> bool:

@@ -40,7 +40,8 @@ def unit_is(question: str, name: str) -> bool:
 def serve_capabilities(inventory: Inventory) -> tuple[str, ...]:
     """Return the rights that `plasmatui serve` needs. A dnsmasq that is not installed yet may be an old one."""
     program = find_dnsmasq(inventory)
-    if program and version_in(output_of(program, "--version")) >= _DNSMASQ_WITHOUT_NET_ADMIN:
+    recent = program and version_in(output_of(program, "--version")) >= _DNSMASQ_WITHOUT_NET_ADMIN
+    if recent or inventory.pxe.http_only:
         return ("CAP_NET_BIND_SERVICE",)
     return ("CAP_NET_BIND_SERVICE", "CAP_NET_ADMIN")
 

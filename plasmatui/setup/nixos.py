@@ -5,8 +5,9 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Final
 
-from plasmatui.inventory.inventory import Pxe
+from plasmatui.inventory.inventory import Inventory
 from plasmatui.paths import is_there
+from plasmatui.pxe.iso.location import bmc_cards
 from plasmatui.pxe.render.quoting import nix_string
 from plasmatui.setup.files import Files
 from plasmatui.setup.services import user_name
@@ -18,8 +19,9 @@ def is_nixos() -> bool:
     return MARK.exists()
 
 
-def module_lines(files: Files, pxe: Pxe) -> str:
+def module_lines(files: Files, inventory: Inventory) -> str:
     """Return the settings of nix/module.nix that run engine and boot servers as this user, and open the firewall."""
+    pxe = inventory.pxe
     settings = {
         "enable": "true",
         "user": nix_string(user_name()),
@@ -33,4 +35,8 @@ def module_lines(files: Files, pxe: Pxe) -> str:
     if is_there(files.environment):
         settings["environmentFile"] = nix_string(str(files.environment))
     lines = "".join(f"  {name} = {value};\n" for name, value in settings.items())
-    return f"imports = [ inputs.plasmatui.nixosModules.default ];\nservices.plasmatui = {{\n{lines}}};\n"
+    for_bmcs = "".join(
+        f"networking.firewall.interfaces.{nix_string(card.name)}.allowedTCPPorts = [ {pxe.http_port} ];\n"
+        for card in bmc_cards(inventory)
+    )
+    return f"imports = [ inputs.plasmatui.nixosModules.default ];\nservices.plasmatui = {{\n{lines}}};\n{for_bmcs}"

@@ -5,8 +5,10 @@ The simulated machine takes any CD for an installer. tests/lab/test_virtual_medi
 
 from __future__ import annotations
 
+import asyncio
 import signal
 from collections.abc import Iterator
+from functools import partial
 
 import pytest
 
@@ -19,6 +21,8 @@ from plasmatui.model.words import OperationState
 from plasmatui.operations.power import iso_check
 from plasmatui.operations.runner import runner
 from plasmatui.pxe.iso import IsoError
+from plasmatui.sim.machine.machine import Machine
+from tests.sim import test_provision_answers as answers
 from tests.support.operator import Operator, step_of, told
 from tests.support.quicksite import QuickSite, quick_site
 
@@ -124,3 +128,32 @@ def test_an_image_that_the_user_names_stays_in_the_drive(lab: Lab) -> None:
     image = "http://192.0.2.1/installer.iso"  # the system may run from it
     assert lab.operator.run(BootOrder(image=image), NODE).state is OperationState.DONE
     assert (lab.machine.medium, lab.requests) == (image, [])
+
+
+def test_an_installer_with_answers_boots_from_the_iso_too(monkeypatch, services_without_tls) -> None:
+    choose = Machine._choose_device
+    # Like the real ISO, this one starts iPXE.
+    monkeypatch.setattr(Machine, "_choose_device", lambda it: Device.PXE if it.medium else choose(it))
+    monkeypatch.setattr(iso_check, "_request", lambda _: asyncio.sleep(0))
+    monkeypatch.setattr(answers, "quick_site", partial(quick_site, redfish=1, protocols=True))
+    with answers.started(install=f"boot: cd, {answers.INSTALL}") as lab:
+        number = lab.operator.start(ProvisionOrder(), answers.NODE)
+        lab.operator.wait(number, "the insert", lambda _: lab.machine.medium)
+        record = lab.operator.wait(number, "the eject", lambda _: not lab.machine.medium)
+        assert step_of(record.nodes[0], "run-installer").result is None
+        assert lab.operator.ended(number).state is OperationState.DONE
+
+
+@pytest.mark.parametrize(("gives_up", "least", "most"), [(False, 150, 240), (True, 0, 30)])
+def test_failed_attempts_of_the_iso_do_not_fail_the_order_before_it_gives_up(lab: Lab, gives_up, least, most) -> None:
+    number, began = lab.start_with_slow_machine(), lab.site.passed
+    lines = [
+        "iPXE initialising devices...",
+        "iPXE 1.21.1+git20250501.dad20602+dfsg-1 -- Open Source Network Boot Firmware -- https://ipxe.org",
+        "http://10.0.100.10:8080/boot/ipxe/boot.ipxe....... Connection timed out (https://ipxe.org/4c072092)",
+        *([f"plasmatui: no card of {NODE} reaches the boot server 10.0.100.10"] if gives_up else []),
+    ]
+    lab.site.rack.write(NODE, "".join(f"{line}\r\n" for line in lines).encode())
+    (node,) = lab.operator.ended(number).nodes
+    assert node.error == ("iso-no-network" if gives_up else "http-unreachable")
+    assert least < lab.site.passed - began < most

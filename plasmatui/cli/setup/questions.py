@@ -37,6 +37,10 @@ class Answers:
     no_services: bool = False
     nix: bool | None = None
     trust_installers: bool | None = None
+    dhcp: bool | None = None
+    addresses: str | None = None
+    gateway: str | None = None
+    dns: str | None = None
 
 
 class Questions:

@@ -41,11 +41,11 @@ def start_services(
         Failure, DeclinedError
     """
     pxe = inventory.pxe
-    capabilities, opening = host.serve_capabilities(inventory), find_opening(pxe)
+    capabilities, opening = host.serve_capabilities(inventory), find_opening(inventory)
     if wanted and nixos.is_nixos():
         _refuse_taken_port(pxe, files)
         if read_status(pxe).error == NOT_RUNNING:
-            _explain_module(pxe, files)
+            _explain_module(inventory, files)
             return False
     elif wanted and services.SYSTEMD.is_dir():
         units = services.Services(files.inventory, files.environment, capabilities=capabilities, opening=opening)
@@ -101,9 +101,9 @@ def _confirm(script: str, questions: Questions) -> None:
         raise DeclinedError
 
 
-def _explain_module(pxe: Pxe, files: Files) -> None:
+def _explain_module(inventory: Inventory, files: Files) -> None:
     note("\nThis host runs NixOS. Add plasmatui to the inputs of its flake, and these lines to its configuration:\n")
-    show_script(nixos.module_lines(files, pxe))
+    show_script(nixos.module_lines(files, inventory))
     note("They start engine and boot servers as you, and open the firewall on that card.")
     note("Then run `plasmatui engine stop`, `sudo nixos-rebuild switch`, and `plasmatui setup` again.")
 
@@ -166,7 +166,7 @@ def _wait(pxe: Pxe) -> Status:
         while not (status := read_status(pxe)).ready and status.error in (None, NOT_RUNNING):
             if time.monotonic() > deadline:
                 break
-            line.show(f"looking for other DHCP servers on {pxe.interface}")
+            line.show("starting" if pxe.http_only else f"looking for other DHCP servers on {pxe.interface}")
             time.sleep(0.2)
     finally:
         line.clear()

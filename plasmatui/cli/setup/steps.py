@@ -22,8 +22,9 @@ from plasmatui.cli.setup.nix import finish_nix, offer_nix
 from plasmatui.cli.setup.questions import NONE, Answers, Questions
 from plasmatui.cli.setup.rack import Rack
 from plasmatui.cli.setup.services import DeclinedError, start_services
+from plasmatui.cli.setup.without_dhcp import ask_addresses, may_answer_dhcp, report_isos
 from plasmatui.importing import write
-from plasmatui.inventory.inventory import BUILTIN, Inventory, Pxe
+from plasmatui.inventory.inventory import BUILTIN, NO_DHCP, Inventory, Pxe
 from plasmatui.inventory.ranges import fold
 from plasmatui.inventory.secrets import secrets_in
 from plasmatui.inventory.sections.consoles import NO_CONSOLE
@@ -59,6 +60,7 @@ def set_up(settings: Settings, answers: Answers, questions: Questions) -> tuple[
         except DeclinedError:
             return settings, False
         complete &= finish_nix(nix, files, answers)
+        complete &= report_isos(inventory)
     return settings, complete
 
 
@@ -90,7 +92,12 @@ def _create_inventory(files: Files, answers: Answers, questions: Questions) -> N
     rack = ask_machines(answers, questions)
     firmware = _ask_firmware(rack, answers, questions)
     bmcs = [machine.bmc.address for machine in rack.machines if machine.bmc]
-    settings = {"pxe": _ask_network(bmcs, answers, questions, rack.card)}
+    dhcp = may_answer_dhcp(rack.machines, answers, questions)
+    card, pxe = _ask_network(bmcs, answers, questions, rack.card, dhcp=dhcp)
+    settings = {"pxe": pxe}
+    if not dhcp:
+        machines, settings["networks"] = ask_addresses(rack.machines, card, answers, questions)
+        rack = replace(rack, machines=machines)
     own_key = not (rack.imported and default_keys())  # running systems know only the user's keys
     ssh: dict[str, Value] = {"key": str(files.key)} if own_key else {}
     if ssh := ssh | _ask_trust(rack.without_console, answers, questions):
@@ -125,9 +132,16 @@ def _extend_inventory(files: Files, answers: Answers, questions: Questions) -> N
         raise Failure(USAGE, "the inventory has boot servers of its own; nothing was changed", hint)
     if pxe.builtin and (answers.interface not in (None, pxe.interface) or answers.proxy not in (None, pxe.proxy)):
         raise Failure(USAGE, "the inventory has another pxe.interface or pxe.proxy; nothing was changed", "edit it")
+    if pxe.builtin and answers.dhcp is pxe.http_only:
+        raise Failure(USAGE, "the inventory has another pxe.dhcp; nothing was changed", "edit it")
+    if answers.addresses and not pxe.http_only:
+        raise Failure(
+            USAGE, "--addresses is for a new inventory; nothing was changed", "give each node a provisioning_ip"
+        )
     settings: dict[str, Value] = {}
     if not pxe.builtin:
-        settings["pxe"] = _ask_network([bmc.address for bmc in inventory.bmcs.values()], answers, questions)
+        bmcs = [bmc.address for bmc in inventory.bmcs.values()]
+        _, settings["pxe"] = _ask_network(bmcs, answers, questions, dhcp=may_answer_dhcp((), answers, questions))
         files.record.servers = True
     if not files.has_setting("ssh"):
         # Only the first set-up asks, since nothing records a no.
@@ -181,9 +195,11 @@ def _ask_firmware(rack: Rack, answers: Answers, questions: Questions) -> str:
     return questions.ask("Firmware of the machines, uefi or bios", "--firmware", answers.firmware, parse, "uefi")
 
 
-def _ask_network(bmcs: Sequence[str], answers: Answers, questions: Questions, sure: str = "") -> Value:
-    """Return the inventory's `pxe`. `sure`: the card that the machines are known to be plugged into. Otherwise one of
-    several cards is suggested to a person, and none is chosen for a script."""
+def _ask_network(
+    bmcs: Sequence[str], answers: Answers, questions: Questions, sure: str = "", *, dhcp: bool
+) -> tuple[Card, Value]:
+    """Return the machines' card and the inventory's `pxe`. `sure`: the card that they are known to be plugged into.
+    Otherwise one of several cards is suggested to a person, and none is chosen for a script."""
     known = {card.name: card for card in cards()}
     if not known:
         raise Failure(FAILED, "no network card of this host has an IPv4 address", "give the machines' card one")
@@ -203,13 +219,13 @@ def _ask_network(bmcs: Sequence[str], answers: Answers, questions: Questions, su
         note(clean(f"The machines are plugged into {sure}, which has no address here. Is their network started?"))
         usual = None
     name = questions.ask("Card that the machines boot from", "--interface", answers.interface, parse, usual)
-    pxe: dict[str, Value] = {"dhcp": BUILTIN, "interface": name}
+    pxe: dict[str, Value] = {"dhcp": BUILTIN if dhcp else NO_DHCP, "interface": name}
     if (port := free_port(Pxe.http_port, name)) != Pxe.http_port:
         note(f"Another program uses TCP port {Pxe.http_port}, so the boot servers take {port}.")
         pxe["http_port"] = port
     if answers.proxy is not None:
         pxe["proxy"] = answers.proxy
-    return pxe
+    return known[name], pxe
 
 
 def _has_bmcs(card: Card, bmcs: Sequence[str]) -> bool:

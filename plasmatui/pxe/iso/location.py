@@ -41,17 +41,22 @@ def iso_urls(inventory: Inventory, nodes: Iterable[str]) -> dict[str, str]:
     except SiteError as error:
         raise IsoError(str(error)) from None
     urls = {}
-    for node, card in cards_to_bmcs(inventory, nodes).items():
+    for node, card in _cards_to_bmcs(inventory, nodes).items():
         server = site if card is None else replace(site, server=card.address.ip)
         urls[node] = server.plain_url.removesuffix(HTTP_PREFIX.rstrip("/")) + iso_path(node)
     return urls
 
 
-def cards_to_bmcs(inventory: Inventory, nodes: Iterable[str]) -> dict[str, Card | None]:
-    """Return for each node the further card at which the built-in servers offer the ISO to its BMC. None: the BMC uses
-    the same address as the machines. May wait for a name server."""
+def bmc_cards(inventory: Inventory) -> list[Card]:
+    """Return the cards besides `pxe.interface` at which the built-in servers offer ISOs. May wait for a name server."""
+    found = _cards_to_bmcs(inventory, (node for node in inventory.bmcs if has_virtual_cd(inventory, node)))
+    return sorted(set(filter(None, found.values())), key=lambda card: card.name)
+
+
+def _cards_to_bmcs(inventory: Inventory, nodes: Iterable[str]) -> dict[str, Card | None]:
+    """Return the card for each node's BMC, or None if the BMC uses the same address as the machines."""
     others = [card for card in cards() if card.name != inventory.pxe.interface] if inventory.pxe.builtin else []
-    by_address = {str(card.address.ip): card for card in others}
+    by_address = {str(card.address.ip): Card(card.name, card.address) for card in others}
     bmcs = {node: inventory.bmcs[node] for node in nodes}
     return {
         node: by_address.get(_own_address_towards(bmc.address)) if by_address and not bmc.jump else None

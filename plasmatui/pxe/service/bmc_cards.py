@@ -12,7 +12,7 @@ from starlette.routing import compile_path
 from starlette.types import ASGIApp, Receive, Scope, Send
 
 from plasmatui.base.cards import Card
-from plasmatui.pxe.iso.location import cards_to_bmcs, has_virtual_cd
+from plasmatui.pxe.iso.location import bmc_cards, has_virtual_cd
 from plasmatui.pxe.service.files import not_found
 from plasmatui.pxe.service.isos import ISO_ROUTE, ONLY_ISOS
 from plasmatui.pxe.service.machines import InventorySource
@@ -50,8 +50,7 @@ async def listen_for_bmcs(source: InventorySource, listen: Listen, accept: Accep
                 bmcs, due = wanted, due if wanted == bmcs else 0.0
             if time.monotonic() >= due:
                 due = time.monotonic() + ROUTES_INTERVAL
-                found = await asyncio.to_thread(cards_to_bmcs, source.inventory, bmcs) if bmcs else {}
-                cards = {Card(card.name, card.address) for card in found.values() if card is not None}
+                cards = set(await asyncio.to_thread(bmc_cards, source.inventory) if bmcs else ())
                 for card in servers.keys() - cards:
                     servers.pop(card).close()
                 for card in cards - servers.keys():

@@ -1,0 +1,71 @@
+"""`plasmatui setup` in a network where it may not answer DHCP."""
+
+from __future__ import annotations
+
+import pytest
+
+from plasmatui.bmc.protocols import RedfishService
+from plasmatui.inventory.loader import load
+from plasmatui.offline.discovery import Found
+from plasmatui.pxe.addresses import own_address
+from plasmatui.pxe.iso import IsoError, build, location
+from plasmatui.setup.services import SERVE
+from tests.unit.setup.conftest import CARDS, OPTIONS
+from tests.unit.setup.test_host import calls, enable_ufw
+
+
+@pytest.fixture(autouse=True)
+def redfish_rack(host, monkeypatch):
+    host.bmcs = tuple(Found(f"198.51.100.{number}", True, RedfishService(""), 443) for number in (51, 52))
+    monkeypatch.setattr(build, "find_parts", lambda *_: None)
+    monkeypatch.setattr(location, "cards", lambda: CARDS)
+    monkeypatch.setattr(location, "_own_address_towards", lambda _: "198.51.100.2")
+
+
+def test_a_person_who_may_not_answer_dhcp_gives_the_addresses(host):
+    enable_ufw(host)
+    host.program("dnsmasq", "echo Dnsmasq version 2.85")
+    left = host.answer("n", "203.0.113.51", "203.0.113.51/25", "none", "203.0.113.1", "192.0.2.53", "")
+    assert host.setup(*OPTIONS[:-1], "--user", "admin", "--names", "n[1-2]", "--no-screen") == 0, host.output
+    assert left == []
+    inventory = load(host.inventory)
+    own = own_address(inventory, inventory.nodes["n2"])
+    assert (inventory.pxe.dhcp, inventory.boot_way("n2")) == ("none", "cd")
+    assert [*map(str, (own.address, own.gateway, *own.name_servers))] == [
+        "203.0.113.52/25",
+        "203.0.113.1",
+        "192.0.2.53",
+    ]
+    assert "CAP_NET_ADMIN" not in (host.units / SERVE).read_text()
+    rules = [f"allow in on {card} to any port 8080 proto tcp" for card in ("lan0", "bmc0")]
+    assert host.setup("undo", "--yes") == 0
+    assert calls(host, "ufw") == [
+        *(f"{rule} comment plasmatui" for rule in rules),
+        *(f"delete {rule}" for rule in rules),
+    ]
+
+
+@pytest.mark.parametrize(
+    ("words", "message"),
+    [
+        ("--no-dhcp", "--addresses is missing"),
+        ("--no-dhcp --addresses 192.0.2.1/24", "192.0.2.2 is the address of this host"),
+        ("--no-dhcp --addresses 192.0.2.254/24", "do not fit into 192.0.2.0/24"),
+        ("--no-dhcp --addresses 203.0.113.51/24", "--gateway is missing"),
+        ("--no-dhcp --addresses 203.0.113.51/24 --gateway 203.0.113.52", "which no machine has"),
+        ("--no-dhcp --proxy", "do not go with --no-dhcp"),
+        ("--addresses 192.0.2.51/24", "need --no-dhcp"),
+    ],
+)
+def test_nothing_is_written_with_addresses_that_cannot_work(host, words, message):
+    assert host.setup(*OPTIONS, *words.split()) == 2
+    assert (message in host.output, host.inventory.exists()) == (True, False)
+
+
+def test_an_ipxe_that_is_too_old_is_named_by_the_set_up(host, monkeypatch):
+    def too_old(*_):
+        raise IsoError("ipxe.efi is too old")
+
+    monkeypatch.setattr(build, "find_parts", too_old)
+    assert host.setup(*OPTIONS, "--no-dhcp", "--addresses", "192.0.2.51/24") == 3
+    assert "cannot boot from its ISO yet: ipxe.efi is too old" in host.output
