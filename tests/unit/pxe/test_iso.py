@@ -148,3 +148,9 @@ def test_the_command_writes_the_iso_and_no_device(site, tmp_path, capsys, arch, 
     assert "node01 takes the address 203.0.113.51/25, and boots from 192.0.2.2" in capsys.readouterr().out
     os.mkfifo(tmp_path / "device")
     assert run([*command, str(tmp_path / "device")]) == 2
+
+
+def test_the_generated_system_gets_the_same_address(site, tmp_path) -> None:
+    assert run(["-i", str(site().path), "render", "--only", "flake", "-o", str(tmp_path / "out")]) == 0
+    (configuration,) = (tmp_path / "out").rglob("nodes/node01/configuration.nix")
+    assert all(text in configuration.read_text() for text in (MACS[0], "203.0.113.51/25", "203.0.113.1", "192.0.2.53"))
