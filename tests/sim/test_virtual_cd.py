@@ -145,15 +145,20 @@ def test_an_installer_with_answers_boots_from_the_iso_too(monkeypatch, services_
 
 
 @pytest.mark.parametrize(("gives_up", "least", "most"), [(False, 150, 240), (True, 0, 30)])
-def test_failed_attempts_of_the_iso_do_not_fail_the_order_before_it_gives_up(lab: Lab, gives_up, least, most) -> None:
-    number, began = lab.start_with_slow_machine(), lab.site.passed
+def test_the_order_waits_while_the_iso_tries_again(lab: Lab, monkeypatch, gives_up, least, most) -> None:
     lines = [
         "iPXE initialising devices...",
         "iPXE 1.21.1+git20250501.dad20602+dfsg-1 -- Open Source Network Boot Firmware -- https://ipxe.org",
         "http://10.0.100.10:8080/boot/ipxe/boot.ipxe....... Connection timed out (https://ipxe.org/4c072092)",
         *([f"plasmatui: no card of {NODE} reaches the boot server 10.0.100.10"] if gives_up else []),
     ]
-    lab.site.rack.write(NODE, "".join(f"{line}\r\n" for line in lines).encode())
-    (node,) = lab.operator.ended(number).nodes
+
+    async def start_iso(machine: Machine, *_: object) -> bool:
+        machine.line.write("".join(f"{line}\r\n" for line in lines).encode())
+        return False
+
+    monkeypatch.setattr(Machine, "_start_system", start_iso)
+    began = lab.site.passed
+    (node,) = lab.operator.run(BootOrder(), NODE).nodes
     assert node.error == ("iso-no-network" if gives_up else "http-unreachable")
     assert least < lab.site.passed - began < most

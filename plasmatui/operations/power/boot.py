@@ -309,7 +309,8 @@ def _is_up_somehow(boot: BootTimeline) -> bool:
 
 def iso_still_tries(work: NodeWork, boot: BootTimeline) -> bool:
     """Whether the ISO's script may yet reach the server. It tries the cards in turn, and shows each failure."""
-    if boot.halted or not boot.stages or work.site.inventory().boot_way(work.node) is not BootWay.CD:
+    gave_up = any(finding.id == "iso-no-network" for finding in boot.findings)
+    if gave_up or not boot.stages or work.site.inventory().boot_way(work.node) is not BootWay.CD:
         return False
     span = boot.stages[-1]
     return span.stage is Stage.IPXE_SCRIPT and time.time() - (span.heard or span.begin or 0.0) < LOOP_LIMIT

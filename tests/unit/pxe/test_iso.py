@@ -151,6 +151,7 @@ def test_the_command_writes_the_iso_and_no_device(site, tmp_path, capsys, arch, 
 
 
 def test_the_generated_system_gets_the_same_address(site, tmp_path) -> None:
-    assert run(["-i", str(site().path), "render", "--only", "flake", "-o", str(tmp_path / "out")]) == 0
+    inventory = site(("profile: worker,", "profile: worker, disks: [/dev/disk/by-id/nvme-one],"))
+    assert run(["-i", str(inventory.path), "render", "--only", "flake", "-o", str(tmp_path / "out")]) == 0
     (configuration,) = (tmp_path / "out").rglob("nodes/node01/configuration.nix")
     assert all(text in configuration.read_text() for text in (MACS[0], "203.0.113.51/25", "203.0.113.1", "192.0.2.53"))
