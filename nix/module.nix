@@ -144,7 +144,7 @@ in
 
     systemd.services.plasmatui-serve = mkIf cfg.bootService.enable (unit // {
       description = "plasmatui boot service";
-      path = lib.optional builtin pkgs.dnsmasq;
+      path = if builtin then [ pkgs.dnsmasq pkgs.iproute2 ] else [ ];
       serviceConfig = service // {
         # The built-in servers keep their own logs.
         ExecStart = command ([ "serve" ] ++ (if builtin then [ ] else [ "--log-file" "/var/log/plasmatui-serve/access.log" ])

@@ -45,6 +45,7 @@ let
     };
     stdenv.hostPlatform.isx86 = true; syslinux = "/syslinux";
     bash = "bash"; git = "git"; coreutils = "/coreutils"; dnsmasq = "dnsmasq"; ipxe = "/ipxe";
+    iproute2 = "iproute2";
   };
   nixpkgs = { inherit lib; legacyPackages.x86_64-linux = pkgs; };
   self = (import ROOT/flake.nix).outputs { inherit self nixpkgs; };
@@ -101,7 +102,7 @@ def test_units_run_commands_that_exist(evaluated, unit, command):
 def test_the_built_in_servers_get_their_programs_and_ports(evaluated):
     config = evaluated["builtin"]
     unit = config["systemd"]["services"]["plasmatui-serve"]
-    assert (unit["serviceConfig"]["ExecStart"][-1], unit["path"]) == ("serve", ["dnsmasq"])
+    assert (unit["serviceConfig"]["ExecStart"][-1], unit["path"]) == ("serve", ["dnsmasq", "iproute2"])
     assert unit["environment"] == config["systemd"]["services"]["plasmatui"]["environment"] == {IPXE_VARIABLE: "/ipxe"}
     assert {67, 69, 4011} <= set(config["networking"]["firewall"]["interfaces"]["eth0"]["allowedUDPPorts"])
     assert evaluated["config"]["networking"]["firewall"]["interfaces"] is None

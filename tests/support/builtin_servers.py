@@ -139,7 +139,7 @@ class Network:
     async def _probe(self, _: str, *, listen: float, transaction: int) -> tuple[dhcp.Offer, ...]:
         self.probes += 1
         await asyncio.sleep(listen)
-        servers = [*self.routers, *([HOST] if self.children else [])]
+        servers = [*self.routers, *([str(self._source.site.server)] if self.children else [])]
         return tuple(dhcp.Offer(IPv4Address(each), IPv4Address("10.0.100.99"), IPv4Address(0), "") for each in servers)
 
     async def _sweep(self, _: str, addresses: list[IPv4Address], wait: float) -> dict[IPv4Address, str]:

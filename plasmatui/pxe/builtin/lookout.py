@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import secrets
 import time
+from dataclasses import replace
 from ipaddress import IPv4Address, IPv4Network
 from itertools import islice
 from pathlib import Path
@@ -98,14 +99,14 @@ class Lookout:
     async def look(self, mode: Mode, inventory: Inventory, site: Site) -> None:
         """Make a survey and wait for it."""
         if mode is Mode.DHCP:
-            self.result = await self._survey(self._pool_addresses(inventory, site), LISTEN)
+            self.result = await self._survey(site, self._pool_addresses(inventory, site), LISTEN)
         elif (self.found is None or self.found.routers) and (addresses := _addresses_near_nodes(site)):
-            self.result = await self._survey(addresses, VERIFIED)
+            self.result = await self._survey(site, addresses, VERIFIED)
         else:
-            self.result = await self._survey([], LISTEN)
+            self.result = await self._survey(site, [], LISTEN)
         self.ended = time.time()
 
-    async def _survey(self, addresses: list[IPv4Address], listen: float) -> Survey | Fault:
+    async def _survey(self, site: Site, addresses: list[IPv4Address], listen: float) -> Survey | Fault:
         if (card := read_card(self._pxe.interface)) is None:
             return no_address(self._pxe.interface)
         try:
@@ -121,7 +122,8 @@ class Lookout:
             if self._pxe.proxy is None:
                 cause = f"No machine runs on the bridge {card.name}, so its DHCP server cannot be looked for."
                 return Fault("boot-servers-card", cause, _SAY_PROXY)
-        return found
+        # Our own dnsmasq answers the probe too, from `pxe.server` if that is a further address of the card.
+        return replace(found, offers=tuple(offer for offer in found.offers if offer.server != site.server))
 
     def _pool_addresses(self, inventory: Inventory, site: Site) -> list[IPv4Address]:
         """Return the addresses that may be given out next. The rest of a large pool waits for a later survey."""

@@ -44,6 +44,7 @@ def pool(span: str, cidr: str = "10.0.100.0/24") -> str:
         pytest.param("", [[ROUTER], []], False, Mode.PROXY, ["no-router"], id="the router is off at a later start"),
         pytest.param("", [[]], True, Mode.PROXY, ["no-router"], id="the host has its own address by DHCP"),
         pytest.param("", [[], [ROUTER]], False, Mode.DHCP, ["second-dhcp"], id="a second server has appeared"),
+        pytest.param("server: 10.0.100.11", [[], []], False, Mode.DHCP, [], id="our own answer is no second server"),
         pytest.param("proxy: true", [[]], False, Mode.PROXY, [], id="the inventory forces the proxy"),
         pytest.param("proxy: false", [[ROUTER]], True, Mode.DHCP, ["second-dhcp"], id="the inventory forces DHCP"),
     ],
