@@ -31,6 +31,7 @@ let
     importTOML = file: b.fromTOML (b.readFile file);
     toLower = b.replaceStrings upper lower;
     cleanSource = toString;
+    versionOlder = one: other: b.compareVersions one other < 0;
     makeBinPath = toString;
     removeSuffix = _: text: text;
     getExe = package: "/bin/${package.meta.mainProgram}";
@@ -44,8 +45,8 @@ let
       inherit lib python3Packages; mtools = "m"; nixos-anywhere = "a"; openssh = "o"; xorriso = "x";
     };
     stdenv.hostPlatform.isx86 = true; syslinux = "/syslinux";
-    bash = "bash"; git = "git"; coreutils = "/coreutils"; dnsmasq = "dnsmasq"; ipxe = "/ipxe";
-    iproute2 = "iproute2";
+    bash = "bash"; git = "git"; coreutils = "/coreutils"; ipxe = "/ipxe";
+    dnsmasq = { outPath = "dnsmasq"; version = "2.90"; }; iproute2 = "iproute2";
   };
   nixpkgs = { inherit lib; legacyPackages.x86_64-linux = pkgs; };
   self = (import ROOT/flake.nix).outputs { inherit self nixpkgs; };
