@@ -17,10 +17,12 @@ from collections.abc import Iterator
 from itertools import count
 from pathlib import Path
 
+from plasmatui.base.cards import read_card
 from plasmatui.inventory.loader import load
 from plasmatui.paths import boot_states
 from plasmatui.pxe.builtin.status import Mode, Status, read_status, surveyed_status
 from plasmatui.pxe.builtin.supervisor import RETRY
+from plasmatui.pxe.builtin.survey import survey
 from plasmatui.pxe.installers.arrivals import Arrivals
 from plasmatui.pxe.installers.offers import Offer, Offers
 from plasmatui.pxe.preflight.tftp import fetch
@@ -205,7 +207,20 @@ def faults() -> None:
         fault("boot-servers-card")
 
 
+def by_dhcp() -> None:
+    def seen() -> bool:
+        return asyncio.run(survey(read_card("eth0"), listen=0.1)).by_dhcp
+
+    ip("route", "add", "default", "via", "10.0.100.1")
+    assert not seen()
+    ip("route", "replace", "default", "via", "10.0.100.1", "proto", "dhcp")  # as systemd-networkd sets it
+    assert seen()
+    ip("route", "delete", "default")
+    ip("address", "change", f"{SERVER}/24", "dev", "eth0", "valid_lft", "600", "preferred_lft", "600")  # as dhclient
+    assert seen()
+
+
 if __name__ == "__main__":
     os.chdir(sys.argv[2])
     dhcp_lab.build(plugged=True)
-    {"alone": alone, "beside_a_router": beside_a_router, "faults": faults}[sys.argv[1]]()
+    {"alone": alone, "beside_a_router": beside_a_router, "faults": faults, "by_dhcp": by_dhcp}[sys.argv[1]]()

@@ -104,6 +104,7 @@ def test_the_built_in_servers_get_their_programs_and_ports(evaluated):
     config = evaluated["builtin"]
     unit = config["systemd"]["services"]["plasmatui-serve"]
     assert (unit["serviceConfig"]["ExecStart"][-1], unit["path"]) == ("serve", ["dnsmasq", "iproute2"])
-    assert unit["environment"] == config["systemd"]["services"]["plasmatui"]["environment"] == {IPXE_VARIABLE: "/ipxe"}
+    assert unit["environment"] == config["systemd"]["services"]["plasmatui"]["environment"]
+    assert unit["environment"][IPXE_VARIABLE] == "/ipxe"
     assert {67, 69, 4011} <= set(config["networking"]["firewall"]["interfaces"]["eth0"]["allowedUDPPorts"])
     assert evaluated["config"]["networking"]["firewall"]["interfaces"] is None

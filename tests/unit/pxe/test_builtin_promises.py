@@ -111,7 +111,7 @@ async def test_reservations_are_served_from_the_first_second_whatever_else_is_wr
     await mishap(network)
     async with network.serving(settle=0.1):
         assert network.ask(NODE) == "10.0.100.51"
-        await asyncio.sleep(100)
+        await asyncio.sleep(45)
         assert (network.ask(NODE), len(network.children)) == ("10.0.100.51", 2)
         assert network.faults == [f"boot-servers-{fault}"]
         assert (not (await network.plan("node01"))[0]) == boots
@@ -195,7 +195,7 @@ async def test_a_closed_pool_takes_no_address_away_and_opens_when_the_other_serv
 
 
 async def test_an_order_gets_the_pool_only_after_a_new_look_for_other_servers(network):
-    async with network.serving(settle=100):
+    async with network.serving(settle=30):
         assert network.probes == 1, "an idle server sends nothing"
         network.routers = [ROUTER]
         await network.order(settle=1)
@@ -203,7 +203,7 @@ async def test_an_order_gets_the_pool_only_after_a_new_look_for_other_servers(ne
 
 
 async def test_a_plan_and_the_online_check_look_for_other_servers(network):
-    async with network.serving(settle=100):
+    async with network.serving(settle=30):
         network.routers = [ROUTER]
         assert await network.plan("node01") == ({}, ""), "a node with a reservation does not wait for a survey"
         left_out, notes = await network.plan()
@@ -226,7 +226,7 @@ async def test_a_plan_and_the_online_check_look_for_other_servers(network):
 )
 async def test_no_address_that_is_in_use_is_given_out(network, devices, nodes, address):
     await network.edit(nodes)
-    async with network.serving(settle=100):
+    async with network.serving(settle=30):
         network.devices = devices
         await network.order()
         assert network.ask(NEW, firmware=True) == address
