@@ -52,6 +52,8 @@ def read_secret(node: Node, label: str, directory: Path, problems: Problems) -> 
             node, f"{label}: found no usable secret, expected {{env: NAME}}, {{file: PATH}} or {{command: [...]}}"
         )
         return Secret()
+    if not node.text:  # there is no other way to write an empty password, and nothing to hide
+        return Secret(literal="")
     taken = " and begins with $, which stands for no variable" if node.text.startswith("$") else ""
     problems.warning(
         node,

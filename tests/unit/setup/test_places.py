@@ -78,6 +78,7 @@ def test_a_bmc_may_have_no_password(host):
     host.password = ""
     assert host.setup(*OPTIONS, "--password", "none") == 0
     assert load(host.inventory).bmcs["node01"].password.reveal() == ""
+    assert "warning" not in host.output
 
 
 @pytest.mark.parametrize(("maker", "name"), [(SUSHY, "vm1"), ("Dell Inc.", "")])
