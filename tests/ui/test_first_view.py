@@ -139,7 +139,10 @@ async def test_a_slow_plan_leaves_its_dialog_outlives_the_screen_and_then_asks(r
 async def test_a_slow_plan_is_cancelled_or_returns_to_a_user_who_waits(rack_cockpit, builds):
     async with rack_cockpit(nodes=1, on=0) as ui:
         store = ui.context.store
-        await ui.press("P", "o", "escape")
+        await ui.press("P", "o")
+        planning = ui.dialog._planning
+        ui.dialog.cancel()
+        assert planning.is_cancelled, "a plan that arrives while the dialog is removed must not be shown"
         await ui.settle(lambda: not builds.running)
         await ui.press("P", "o")
         await ui.settle(lambda: store.pending)

@@ -82,7 +82,8 @@ class Dialog(PacedScreen[Answer], ModalScreen[Answer]):
 
     def say(self, text: str) -> None:
         """Show a message on the lower border. A toast would wait until the dialog is closed."""
-        self.query_one("#frame").border_subtitle = Content(clean_line(text, 200))
+        for frame in self.query("#frame"):  # there is none if the dialog was closed while it waited for the engine
+            frame.border_subtitle = Content(clean_line(text, 200))
 
     def cancel(self) -> None:
         """Close without an answer."""

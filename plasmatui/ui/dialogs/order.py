@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from time import monotonic
 
+from textual.await_complete import AwaitComplete
 from textual.widget import Widget
 from textual.worker import Worker
 
@@ -150,6 +151,13 @@ class OrderDialog(Confirm[Outcome]):
                     self._changed()
         except (EngineError, EngineUnreachableError) as error:
             self.say(str(error))
+
+    def dismiss(self, result: Outcome | None = None) -> AwaitComplete:
+        """Stop waiting for the plan at once. Textual ends the worker only after it has removed the dialog's widgets,
+        and a plan that arrived in between would find none."""
+        if self._planning is not None and self.app.screen is self:
+            self._planning.cancel()
+        return super().dismiss(result)
 
     def _progress(self, text: str) -> None:
         self._waits_for = without_store_paths(text)
