@@ -52,7 +52,7 @@ def brief_lines(glyph: Glyphs, plan: Plan, *, every_disk: bool = False) -> list[
     count = len(taking)
     notes = [(node.node, without_node(note, node.node)) for node in taking for note in node.notes]
     left_out = [(node.node, without_node(node.skipped, node.node)) for node in plan.nodes if node.skipped]
-    flake = flake_of(plan.order)
+    flake, rolling = flake_of(plan.order), any(node.consequences.waves > 1 for node in taking)
     rows: list[Row] = [
         *([_sentence(plan, taking)] if taking else []),
         *decision.refused_rows(glyph, plan),
@@ -60,7 +60,11 @@ def brief_lines(glyph: Glyphs, plan: Plan, *, every_disk: bool = False) -> list[
         *_after("Loses ", decision.loss_rows(taking, without=LossKind.VOTE), "role-warning"),
         *decision.interrupted_rows(glyph, taking),
         *_effects(glyph, plan, taking),
-        *_grouped(taking, _way_back, "bold role-error" if decision.lacks_way_back(taking) else ""),
+        *_grouped(
+            taking,
+            lambda known: _way_back(known, rolling=rolling),
+            "bold role-error" if decision.lacks_way_back(taking) else "",
+        ),
         *_quorum(glyph, plan, taking),
         *_after("Left out: ", decision.by_kind(left_out, "role-warning", None), "role-warning"),
         *decision.by_kind(notes, "role-warning", count),
@@ -157,14 +161,14 @@ def _reboots(glyph: Glyphs, known: Consequences, *, several: bool) -> str:
     return "" if known.way_back is WayBack.NOT_NEEDED else "There is no reboot."
 
 
-def _way_back(known: Consequences) -> str:
+def _way_back(known: Consequences, *, rolling: bool) -> str:
     if known.way_back is WayBack.NONE:
         return f"There is NO WAY BACK{': ' * bool(known.no_way_back)}{known.no_way_back}."
     if known.way_back is WayBack.UNKNOWN:
         return "Whether there is a way back is not known yet. That is checked on the node."
     if known.way_back is WayBack.NOT_NEEDED:
         return ""
-    return f"A node that is not healthy goes back{', and the rest stay as they are' * (known.waves > 1)}."
+    return f"A node that is not healthy goes back{', and the rest stay as they are' * rolling}."
 
 
 def _quorum(glyph: Glyphs, plan: Plan, taking: list[NodePlan]) -> list[Row]:
