@@ -10,8 +10,8 @@ from pathlib import Path
 
 from plasmatui.cli.commands import SIM_NODES as SIM_NODES
 from plasmatui.cli.failure import USAGE, Failure
-from plasmatui.client.remote import Remote
 from plasmatui.paths import config_dir, engine_paths, is_there
+from plasmatui.paths.remote import Remote
 
 SYSTEM_INVENTORY = Path("/etc/plasmatui/inventory.yaml")
 

@@ -11,10 +11,10 @@ from pathlib import Path
 
 from plasmatui.client.connection import EngineClient
 from plasmatui.client.errors import EngineError, EngineUnreachableError
-from plasmatui.client.remote import Remote
 from plasmatui.model import wire
 from plasmatui.model.words import Health, Severity
 from plasmatui.paths import NoHomeError, config_dir, runtime_root, shared_root
+from plasmatui.paths.remote import Remote
 from plasmatui.text import clean_line
 
 LIMIT = 5.0

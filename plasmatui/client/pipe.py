@@ -21,9 +21,9 @@ from plasmatui import __version__
 from plasmatui.client.connection import EngineClient, hello_of
 from plasmatui.client.errors import EngineUnreachableError
 from plasmatui.client.handshake import read_frame
-from plasmatui.client.remote import Remote
 from plasmatui.model import wire
 from plasmatui.paths import socket_name
+from plasmatui.paths.remote import Remote
 from plasmatui.text import clean_line
 
 OPEN: Final = b"plasmatui pipe: open\n"

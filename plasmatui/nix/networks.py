@@ -28,7 +28,7 @@ APPLY: Final = """(config: let
       names = words (it.Name or "");
     };
     renames = link: link.linkConfig ? Name || link.linkConfig ? NamePolicy || link.linkConfig ? AlternativeName;
-    automatic = net.useDHCP || on net.networkmanager || on (net.ifstate or { })
+    automatic = net.useDHCP || on (net.networkmanager or { }) || on (net.ifstate or { })
       || on (config.services.connman or { }) || on (config.services.cloud-init or { })
       || has "ip +[-al]|ifconfig|dhc" net.localCommands
       || b.length units > b.length (b.attrNames networkd.networks);

@@ -10,10 +10,10 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from plasmatui.client import connect, connect_or_start
-from plasmatui.client.remote import Remote
 from plasmatui.model import wire
 from plasmatui.model.operation import Plan
 from plasmatui.paths import engine_paths
+from plasmatui.paths.remote import Remote
 
 
 class Engine(Protocol):

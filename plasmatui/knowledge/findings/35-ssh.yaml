@@ -61,7 +61,6 @@ findings:
 
   - id: other-image
     severity: error
-    command: images list
     cause: The node did not get the image that was chosen with `boot --netboot`.
     remedy: >-
       See that the image is still published. Restart `plasmatui serve` if it was started before an upgrade, and see that

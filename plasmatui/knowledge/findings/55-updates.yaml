@@ -32,7 +32,6 @@ findings:
 
   - id: disk-locked
     severity: error
-    command: console NODE
     cause: The node waits for the passphrase of its encrypted disk, and a person ended the wait. Its power was not cut.
     remedy: >-
       Type the passphrase on its console, then repeat the order. For reboots that need nobody, let the layout `luks`

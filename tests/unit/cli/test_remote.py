@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from plasmatui.cli.main import run
-from plasmatui.client.remote import Remote
 from plasmatui.paths import config_dir
+from plasmatui.paths.remote import Remote
 
 ADDRESS = "ssh://room.invalid/etc/plasmatui/inventory.yaml"
 
