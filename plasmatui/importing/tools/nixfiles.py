@@ -14,7 +14,8 @@ __all__ = ["flake_at", "is_nix", "may_be_hive", "read_nix"]
 _REFERENCE: Final = re.compile(r"(?:path|github|gitlab|sourcehut|flake|git|(?:git|hg|tarball)\+\w+):")
 """nix manual, "Flake references"."""
 
-_NIX_BEGINS: Final = re.compile(r"(?:\s|#[^\n]*+|(?>/\*.*?\*/))*+(?:[{(]|(?:let|with|rec)\b|[\w'-]++\s*+[:@])", re.S)
+_BLANK: Final = re.compile(r"\s+|#[^\n]*|/\*.*?\*/", re.S)
+_NIX_BEGINS: Final = re.compile(r"[{(]|(?:let|with|rec)\b|[\w'-]++\s*+[:@]")
 _OF_A_HIVE: Final = re.compile(r"\b(?:deployment|meta|defaults|colmena|network)(?:\.[\w-]++){0,4}\s*+=(?!=)")
 _ASSIGNMENT_ENDS: Final = re.compile(r";\s*+\}")
 
@@ -33,4 +34,7 @@ def may_be_hive(source: Source) -> bool:
     """Whether a text looks like Nix that sets something which hives set."""
     text = source.text
     sets = _OF_A_HIVE.search(text) and _ASSIGNMENT_ENDS.search(text)
-    return bool(_NIX_BEGINS.match(text) and (sets or text.rstrip().endswith(".colmena")))
+    start = 0
+    while blank := _BLANK.match(text, start):
+        start = blank.end()
+    return bool(_NIX_BEGINS.match(text, start) and (sets or text.rstrip().endswith(".colmena")))

@@ -108,7 +108,7 @@ class Learner:
         return self._site.inventory().nodes[self._work.node].macs
 
     def _reading(self) -> Reading:
-        return self._site.cards.read(self._site, self._work.node, _is_open)
+        return self._site.cards.read(self._site, self._work.node, netboot.arrivals_of, _is_open)
 
     def _of_this_boot(self, arrivals: Iterable[Arrival]) -> list[Arrival]:
         return [each for each in arrivals if each.at >= self._since]
@@ -198,7 +198,7 @@ class Learner:
             except EditError as error:
                 question = (
                     f"{work.node}: the inventory cannot be changed: {error}. Give {work.node} these lines by hand: "
-                    f"{lines}. Then answer {CONTINUE}; or {STOP} to leave the node as it is"
+                    f"{lines}. Then answer {CONTINUE}. Answer {STOP} to leave the node as it is"
                 )
                 if await work.ask(question, (CONTINUE, STOP)) == STOP:
                     raise NodeLeftError(f"stopped; the inventory still lacks {lines}") from None
