@@ -11,8 +11,6 @@ from hypothesis import strategies as st
 from plasmatui.model.operation import NodeRecord
 from plasmatui.model.step import Effect, StepRecord
 from plasmatui.model.words import OperationState
-from plasmatui.operations.members import gate
-from plasmatui.operations.members.gate import NodeHealth
 from plasmatui.operations.runner import rollout
 from plasmatui.operations.runner.pacing import Copies
 from plasmatui.operations.runner.rollout import Turns, waves
@@ -149,14 +147,6 @@ async def test_nothing_begins_behind_a_node_that_did_not_get_done() -> None:
             assert words in await turns.turn("a", print)
             assert words in await turns.turn("v", print)
         assert words in turns.stopped
-
-
-WORDS = st.lists(st.from_regex(r"[a-z0-9@:.\-]{2,20}", fullmatch=True), max_size=9).map(tuple)
-
-
-@given(st.builds(NodeHealth, WORDS, WORDS, WORDS, WORDS))
-def test_how_well_a_node_was_is_read_back_from_the_journal(well: NodeHealth) -> None:
-    assert gate._parse_words(gate._words(well)) == well
 
 
 async def test_copies_wait_for_a_place_and_for_the_link() -> None:

@@ -12,6 +12,7 @@ import msgspec
 
 from plasmatui.cluster.calls import members_calls
 from plasmatui.inventory.inventory import NO_UNIT
+from plasmatui.journal.released_steps import stored_health
 from plasmatui.model.command import CommandError
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Case, Phase
@@ -63,7 +64,7 @@ def before_step() -> Step:
 
 def gate_step(id_: str, site: Site, settle: int, soak: int, *, case: Case | None = None) -> Step:
     """Return a step that runs `wait_healthy`."""
-    stays = f"; a canary stays so for {soak} s" if soak else ""
+    stays = f". A canary must stay healthy for {soak} s" if soak else ""
     return Step(
         id_,
         f"Check its health: boot finished, services run, no unit crashes{stays}",
@@ -104,32 +105,21 @@ async def sample_of(node: str, site: Site, units: Units | None = None) -> Sample
 async def remember_health(work: NodeWork) -> NodeHealth:
     """Record the node's health before it is disturbed. A restarted engine reads it back."""
 
-    async def read() -> str:
+    async def read() -> NodeHealth | str:
         samples = [await sample_of(work.node, work.site)]
         while len(samples) < BASELINE_SAMPLES and (ailments(samples[-1]) or _has_restarts(samples[-1].units)):
             await asyncio.sleep(INTERVAL)
             samples.append(await sample_of(work.node, work.site))
         inventory = work.site.inventory()
         checked = bool(inventory.policy.check or health_hooks(work)) and not await _own_check(work)
-        return _words(msgspec.structs.replace(baseline(samples), checks=("passed",) if checked else ()))
+        return msgspec.structs.replace(baseline(samples), checks=("passed",) if checked else ())
 
-    return _parse_words(await work.remember("see-before", read, str))
+    found = await work.remember("see-before", read, NodeHealth | str)
+    return msgspec.convert(stored_health(found), NodeHealth) if isinstance(found, str) else found
 
 
 def _has_restarts(units: Units) -> bool:
     return any(unit.restarts for unit in units.loaded.values())
-
-
-def _words(found: NodeHealth) -> str:
-    """Return the health as text for the step's message. `_parse_words` reads it back after a restart."""
-    parts = (f"{name}: {' '.join(getattr(found, name)) or '-'}" for name in found.__struct_fields__)
-    return "; ".join(parts)
-
-
-def _parse_words(text: str) -> NodeHealth:
-    parts = dict(part.partition(": ")[::2] for part in text.split("; "))
-    known = {name: parts.get(name, "-").split() for name in NodeHealth.__struct_fields__}
-    return NodeHealth(**{name: tuple(word for word in words if word != "-") for name, words in known.items()})
 
 
 class _Restarts:
@@ -172,7 +162,11 @@ async def wait_healthy(work: NodeWork, before: NodeHealth, settle: int, soak: in
             sample = await sample_of(work.node, work.site, known)
             found = [*judge(sample, before), *restarts.since_last(sample.units)]
             if sample.units.booting and not before.boot:
-                found.append(Problem("activation-failed", "its boot has not finished: see systemctl list-jobs"))
+                found.append(
+                    Problem(
+                        "activation-failed", "its boot has not finished (`systemctl list-jobs` shows what it waits for)"
+                    )
+                )
                 deadline = min(loop.time() + settle, begin + BOOT_TIMEOUT)
         except CommandError as error:
             found = [Problem(error.id, error.message)]

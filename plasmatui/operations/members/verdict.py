@@ -59,6 +59,10 @@ class NodeHealth(msgspec.Struct, frozen=True):
     boot: tuple[str, ...] = ()
     works: tuple[str, ...] = ()
 
+    def __str__(self) -> str:
+        parts = (("healthy", self.services), ("not healthy", (*self.unwell, *self.unseen)), ("failed", self.failed))
+        return "; ".join(f"{what}: {', '.join(names)}" for what, names in parts if names) or "no unit has failed"
+
 
 class Problem(NamedTuple):
     """Something that keeps a node from being healthy: the id of a finding, words, and the service or unit."""

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+from types import SimpleNamespace
+
 import msgspec
 import pytest
 
 from plasmatui.journal.released_steps import upgraded
 from plasmatui.model.operation import NodeRecord, StepRecord
 from plasmatui.model.words import OperationState, StepResult
+from plasmatui.operations.members.gate import remember_health
+from plasmatui.operations.members.verdict import NodeHealth
 from plasmatui.operations.update.change import Start
 from plasmatui.operations.update.go_back import Reason
 from plasmatui.operations.update.method import OldSystem
@@ -37,3 +41,18 @@ def test_a_message_becomes_the_value_of_its_step(id_, message, value):
     step = StepRecord(id_, "", "", 1.0, 2.0, StepResult.DONE, message)
     (read,) = upgraded(NodeRecord("node01", OperationState.RUNNING, steps=(step,))).steps
     assert msgspec.json.decode(read.value, type=type(value)) == value
+
+
+BEFORE = NodeHealth(services=("etcd", "sshd"), votes=("etcd",), failed=("a@b:c.service",), works=("yes",))
+AS_TEXT = (
+    "services: etcd sshd; groups: -; votes: etcd; failed: a@b:c.service; checks: -; unwell: -; unseen: -; boot: -; "
+    "works: yes"
+)
+
+
+@pytest.mark.parametrize("stored", [BEFORE, AS_TEXT])
+async def test_the_health_before_an_update_is_read_back_as_a_value_and_from_the_text_of_a_release(stored):
+    async def remember(id_, read, kind):
+        return msgspec.json.decode(msgspec.json.encode(stored), type=kind)
+
+    assert await remember_health(SimpleNamespace(remember=remember)) == BEFORE
