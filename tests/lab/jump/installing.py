@@ -36,7 +36,8 @@ def checkouts() -> dict[str, str]:
 
 def prepare(root: Path) -> None:
     """Give the jump host the node's nix, nixos-anywhere, and `adapt-flake`, which points a generated flake here."""
-    programs = dict.fromkeys(("nix", "nix-store", "nix-instantiate"), f'exec {_NIX} "$@"')
+    # nix would take the loader for itself, and start it as its hook for remote builds. It ignores that key of nix.conf.
+    programs = dict.fromkeys(("nix", "nix-store", "nix-instantiate"), f'exec {_NIX} --option build-hook "" "$@"')
     programs["nixos-anywhere"] = f'exec bash {SOURCES}/nixos-anywhere/src/nixos-anywhere.sh "$@"'
     programs["adapt-flake"] = _ADAPT_FLAKE
     for name, text in programs.items():
@@ -45,8 +46,7 @@ def prepare(root: Path) -> None:
     for name in ("nix/var/nix", "etc/nix"):  # without the first, nix would make a store in the home
         (root / name).mkdir(parents=True, exist_ok=True)
     run("chroot", root, "chown", "-R", "admin:", "/nix")
-    own = "flake-registry =\nbuild-hook = /usr/local/bin/nix __build-remote\n"
-    (root / "etc/nix/nix.conf").write_text((DEBIAN / "root/etc/nix/nix.conf").read_text() + own)
+    (root / "etc/nix/nix.conf").write_text((DEBIAN / "root/etc/nix/nix.conf").read_text() + "flake-registry =\n")
     modules = root / "opt/modules"
     shutil.copytree(NODE / "flake", modules / "lab")
     (modules / "lab/settings.json").write_text('{"loader": "grub"}')
