@@ -32,6 +32,7 @@ from tests.bench import (
     replay,
     screen,
     service,
+    twelve,
     watch,
     workloads,
 )
@@ -41,6 +42,7 @@ BENCHES: dict[str, Callable[[Report], Awaitable[None]]] = {
     "boot-scripts": bootservice.scripts,
     "initrds": bootservice.initrds,
     "blank": blank.first_boot,
+    "twelve": twelve.twelve,
     "command": commands.power_status,
     "run": commands.run_action,
     "systemd": service.run_action,

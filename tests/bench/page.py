@@ -1,7 +1,7 @@
 """Run the benches of docs/performance.md, and write their rows anew: `python -m tests.bench.page [BENCH ...]`.
 
 The page is written after each bench. The rows of benches that were not chosen, or that failed, stay as they are. Each
-bench has its peers or yardsticks from its own run, and names the load under which it began.
+bench has its peers from its own run, and names the load under which it began.
 """
 
 from __future__ import annotations
@@ -10,23 +10,27 @@ import asyncio
 import os
 import platform
 import re
-import subprocess
 import sys
 import time
 import traceback
-from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
 from tests.bench import cockpit, consoles, replay
 from tests.bench.__main__ import BENCHES, cancel_on_signals
-from tests.bench.report import Figure, Report, child_cpu, median
+from tests.bench.report import Figure, Report
 
 PAGE = Path(__file__).parents[2] / "docs/performance.md"
 HEAD = "| Bench (load) | Measured | plasmatui | Beside it | Ratio |\n|---|---|---|---|---|\n"
 COCKPIT = "cockpit of 1000 nodes"
 
 ROWS = {
+    "twelve": {
+        "12 nodes: power status": "12 nodes: `power status`",
+        "12 nodes: nodes": "`nodes`",
+        "12 nodes: key to paint p50": "key to paint",
+        "12 nodes: update": "a whole `update` without reboots: real SSH, simulated nix",
+    },
     "command": {
         "power status, 64 BMCs, engine running": "`power status`, 64 BMCs, engine running",
         "power status, 64 BMCs, no engine yet": "no engine: CPU",
@@ -44,15 +48,15 @@ ROWS = {
         f"{COCKPIT}: to the power of all nodes": "1000 nodes: start until all power states are known",
         f"{COCKPIT}, at rest: engine": "at rest: engine's CPU",
         f"{COCKPIT}, at rest: engine's memory": "at rest: engine's memory",
-        f"{COCKPIT}, at rest: key to paint p99": "at rest: key to paint",
+        f"{COCKPIT}, at rest: key to paint p50": "at rest: key to paint",
         f"{COCKPIT}, 200 boot at once: engine": "200 boot: engine's CPU",
         f"{COCKPIT}, 200 boot at once: engine's memory": "200 boot: engine's memory",
-        f"{COCKPIT}, 200 boot at once: key to paint p99": "200 boot: key to paint",
+        f"{COCKPIT}, 200 boot at once: key to paint p50": "200 boot: key to paint",
     },
     "bad-link": {
         "the 13 keys of :mark node005": "200 nodes at 120x40: output for typing `:mark node005`",
         "a change of view at 120x40, the dearest": "a change of view, at most",
-        "key at 256 kbit/s and 150 ms while 16 nodes boot: p99": "key to paint at 256 kbit/s while 16 nodes boot",
+        "key at 256 kbit/s and 150 ms while 16 nodes boot: p50": "key to paint at 256 kbit/s while 16 nodes boot",
     },
     "tcp": {"16 TCP consoles: CPU per MB": "16 TCP consoles at full rate: CPU per MB"},
     "sol": {"6 SOL consoles, 3 % loss: CPU per MB": "6 SOL consoles, 3 % packet loss: CPU per MB"},
@@ -67,12 +71,12 @@ ROWS = {
     "replay-console": {"replay of 1 M console lines: CPU": "a million console lines: CPU"},
     "kubernetes": {"CPU of one poll, 1000 nodes and 1900 pods": "poll 1000 nodes and 1900 pods: CPU"},
     "updates": {
-        "update of 1000 nodes: CPU for each": "update of 1000 nodes, per node: CPU",
+        "update of 1000 nodes: CPU for each": "update of 1000 nodes without SSH, nix or health checks, per node: CPU",
         "update of 1000 nodes: written for each": "written",
         "update of 1000 nodes: sent for each": "sent to a client",
     },
     "year": {
-        "after 365 days: memory": "a year of daily updates of 100 nodes: memory",
+        "after 365 days: memory": "a year of such updates, daily, of 100 nodes: memory",
         "after 365 days: disk": "disk",
         "after 365 days: CPU of start": "the engine's start: CPU",
         "after 365 days: CPU of nodes": "`nodes`: CPU",
@@ -90,49 +94,22 @@ SHORTER = {
 """Long benches without the parts that have no row."""
 
 
-YARDSTICK = """
-import json, re
-for number in range(200_000):
-    line = json.dumps({"node": f"node{number % 1000:03}", "count": number})
-    re.search(r"node(\\d+)", json.loads(line)["node"])
-"""
-"""A fixed piece of Python for the rows without a peer. Other figures are compared with it, so it must not change."""
-BARE = "import asyncio, sqlite3, ssl; print(open('/proc/self/status').read().split('VmRSS:')[1].split()[0])"
-CELLS = 120 * 40
-
-
-def yardsticks() -> dict[str, tuple[str, float]]:
-    """Measure what a figure without a peer is compared with now, by its unit."""
-    seconds = median([child_cpu([sys.executable, "-c", YARDSTICK]) for _ in range(3)])
-    kilobytes = int(subprocess.run([sys.executable, "-c", BARE], capture_output=True, check=True).stdout)
-    return {
-        "s": ("yardstick", seconds),
-        "ms": ("yardstick", seconds * 1000),
-        "%": ("yardstick per 10 s", seconds * 10),
-        "MB": ("bare Python", kilobytes / 1024),
-        "B": ("a byte per cell", CELLS),
-    }
-
-
-def beside_yardstick(figure: Figure, sticks: dict[str, tuple[str, float]]) -> Figure:
-    if figure.reference or figure.unit not in sticks:
-        return figure
-    return replace(figure, beside=sticks[figure.unit][0], reference=sticks[figure.unit][1])
-
-
 def amount(value: float, unit: str) -> str:
     return f"{float(f'{value:.3g}'):,g} {unit}"
 
 
 def rows_of(bench: str, figures: dict[str, Figure], load: float) -> str:
-    """Return the lines of a bench. Raises ValueError if a figure is missing, or has nothing beside it."""
+    """Return the lines of a bench. Raises ValueError if a figure is missing."""
     lines = []
     for name, words in ROWS[bench].items():
-        if (figure := figures.get(name)) is None or not figure.ratio:
-            raise ValueError(f"{bench}: not measured, or with nothing beside it: {name}")
+        if (figure := figures.get(name)) is None:
+            raise ValueError(f"{bench}: not measured: {name}")
         first = "" if lines else f" `{bench}` ({load:.1f})"
-        peer, ratio = f"{figure.beside}: {amount(figure.reference, figure.unit)}", float(f"{figure.ratio:.2g}")
-        lines.append(f"|{first} | {words} | {amount(figure.value, figure.unit)} | {peer} | {ratio:g} |\n")
+        peer = "| |"
+        if figure.ratio:
+            ratio = float(f"{figure.ratio:.2g}")
+            peer = f"{figure.beside}: {amount(figure.reference, figure.unit)} | {ratio:g} |"
+        lines.append(f"|{first} | {words} | {amount(figure.value, figure.unit)} | {peer}\n")
     return "".join(lines)
 
 
@@ -155,8 +132,7 @@ async def measure(benches: list[str]) -> int:
         load, begin, report = os.getloadavg()[0], time.monotonic(), Report()
         try:
             await (BENCHES | SHORTER)[bench](report)
-            sticks = await asyncio.to_thread(yardsticks)
-            rows = rows_of(bench, {figure.name: beside_yardstick(figure, sticks) for figure in report.figures}, load)
+            rows = rows_of(bench, {figure.name: figure for figure in report.figures}, load)
         except Exception:  # the other benches still run
             traceback.print_exc()
             failed.append(bench)
