@@ -36,8 +36,8 @@ async def off_and_on(
         if not await _goes_off(switch):
             raise BmcError(
                 "timeout",
-                f"{where}: power {action}: not off {OFF_LIMIT:.0f} s after the order, so it was not powered on again; "
-                "look at its power, then order on",
+                f"{where}: the machine did not switch off within {OFF_LIMIT:.0f} s, so the power {action} stopped "
+                "there. Check it with `power status`, then use `power on`",
             )
     try:
         if while_off is not None:
@@ -47,7 +47,9 @@ async def off_and_on(
         left = "may still be off" if error.lost else "was left off"
         # Not "unsupported" or "rejected", which mean that nothing was done.
         id_ = error.id if error.lost else "left-off"
-        raise BmcError(id_, f"{error.message}. The machine was switched off and {left}: order power on") from error
+        raise BmcError(
+            id_, f"{error.message}. The machine was switched off and {left}. Switch it on with `power on`"
+        ) from error
     return f"{why} {_NAMES.get(action, action)}: it was switched off and on"
 
 
@@ -61,7 +63,10 @@ async def _goes_off(switch: Switch) -> bool:
                         return True
                 except BmcError as error:
                     if not (error.temporary or error.lost):
-                        raise BmcError(error.id, f"{error.message}. The machine was ordered off, and not on") from error
+                        raise BmcError(
+                            error.id,
+                            f"{error.message}. The machine was told to switch off, and was not switched on again",
+                        ) from error
                 await asyncio.sleep(OFF_POLL)
     except TimeoutError:
         return False

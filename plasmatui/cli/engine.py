@@ -49,7 +49,7 @@ async def _start(settings: Settings) -> int:
 
 
 @engine.command()
-@click.option("--force", is_flag=True, help="Even while operations run.")
+@click.option("--force", is_flag=True, help="Stop it even while operations run.")
 @click.pass_obj
 def stop(settings: Settings, force: bool) -> int:
     """Stop the engine. It closes every session with a BMC first."""
@@ -257,7 +257,9 @@ def status_lines(status_: wire.EngineStatus) -> list[str]:
 
 
 @engine.command()
-@click.option("--idle", type=float, metavar="S", help="Exit after S seconds without clients and work; 0: never.")
+@click.option(
+    "--idle", type=float, metavar="S", help="Exit after S seconds without clients and work. With 0, never exit."
+)
 def run(idle: float | None) -> int:
     """Run the engine in the foreground (for systemd: Type=notify)."""
     # The program's entry sends this command to the engine itself before any command line is read; it stands here so

@@ -67,7 +67,7 @@ async def engine(settings: Settings, *, read_only: bool = False, notices: bool =
         refuse_wrong_inventory(path)  # if this is why no engine runs, it is the better message
         raise
     if notices and (current := engine_paths(path).current()) != path:
-        note(f"plasmatui: the link to {clean(str(path))} has moved on: the engine reads {clean(str(current))}")
+        note(f"plasmatui: the link to {clean(str(path))} has changed, and the engine reads {clean(str(current))}")
     async with _greeted(client, notices=notices):
         yield client
 
@@ -105,7 +105,10 @@ async def refresh_running_engine(settings: Settings) -> None:
             await client.ask(wire.RefreshInventory())
     except (EngineError, EngineUnreachableError) as error:
         if not isinstance(error.__cause__, NOBODY):
-            note(f"plasmatui: the engine has not read the change: {clean(str(error))}; then: plasmatui engine reload")
+            note(
+                f"plasmatui: the engine has not read the change: {clean(str(error))}. Correct it, then run `plasmatui "
+                "engine reload`."
+            )
 
 
 @dataclass(frozen=True)
@@ -207,7 +210,8 @@ def expect(reply: wire.ReplyBody, kind: type[Reply]) -> Reply:
     """
     if not isinstance(reply, kind):
         raise EngineUnreachableError(
-            f"the engine answered {type(reply).__name__} instead of {kind.__name__}; restart it: plasmatui engine stop"
+            f"the engine answered {type(reply).__name__} instead of {kind.__name__}. Run `plasmatui engine stop`; the "
+            "next command starts a new engine."
         )
     return reply
 
@@ -269,4 +273,4 @@ def require_writable(settings: Settings) -> None:
         Failure: `--read-only` was given.
     """
     if settings.read_only:
-        raise Failure(REFUSED, "--read-only was given: this command changes machines", "leave --read-only out")
+        raise Failure(REFUSED, "this command changes machines, but --read-only was given", "leave --read-only out")

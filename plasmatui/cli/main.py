@@ -158,7 +158,7 @@ def _unexpected(error: Exception) -> int:
         _say(str(error))
         return UNREACHABLE
     if isinstance(error, EngineUnreachableError):
-        _say(str(error), "plasmatui engine status; plasmatui info names the engine's log")
+        _say(str(error), "run `plasmatui engine status`. `plasmatui info` names the engine's log.")
         return UNREACHABLE
     if isinstance(error, EngineError):
         from plasmatui.cli.failure import code_of_problem

@@ -35,8 +35,8 @@ def pick(text: str, nodes: Sequence[Node]) -> tuple[str, ...]:
         raise Failure(
             USAGE,
             str(error) if str(error).startswith("the node set") else f"node set {text!r}: {error}",
-            "see `plasmatui nodes`, after a change of the inventory `plasmatui engine reload`; "
-            "a set is like node[01-03,07], @worker or @all",
+            "`plasmatui nodes` lists the nodes. If you changed the inventory, run `plasmatui engine reload`. A set "
+            "looks like node[01-03,07], @worker or @all.",
         ) from error
 
 
@@ -61,7 +61,7 @@ def pick_one(name: str, nodes: Sequence[Node]) -> str:
     """
     names = pick(name, nodes)
     if len(names) != 1:
-        raise Failure(USAGE, f"{name!r} means {len(names)} nodes ({fold(names)}); this command takes one")
+        raise Failure(USAGE, f"{name!r} means {len(names)} nodes ({fold(names)}), but this command takes only one")
     return names[0]
 
 

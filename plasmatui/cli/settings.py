@@ -108,7 +108,7 @@ class Settings:
         if self.inventory is None and not os.environ.get("PLASMATUI_INVENTORY") and _is_example(path):
             raise NoInventoryError(
                 f"no inventory found: {path} is the example, and its addresses are made up",
-                "try the simulated rack: plasmatui --sim; to use this file all the same: -i inventory.yaml",
+                "try the simulated rack with `plasmatui --sim`. To use this file anyway, add `-i inventory.yaml`.",
                 config_dir() / "inventory.yaml",
             )
         return path
@@ -143,7 +143,8 @@ def find_inventory(given: Path | None) -> Path:
     looked = "\n".join(f"  {place.absolute()}" for place in places)
     raise NoInventoryError(
         f"no inventory found; $PLASMATUI_INVENTORY is not set, and none of these exists:\n{looked}",
-        "for your own machines: plasmatui setup; or name one with -i FILE, or try the simulated rack: plasmatui --sim",
+        "run `plasmatui setup` for your own machines, or name an inventory with -i FILE. To try a simulated rack, "
+        "run `plasmatui --sim`.",
         places[1],
     )
 

@@ -205,8 +205,8 @@ def unaskable(service: Service) -> str:
     if service.kind in WORKLOADS:
         return "asked through the site's own programs"
     if service.name == "k8shost":
-        return "asked with `kubectl get nodes`, if the inventory has `services: {k8shost: {kind: kubernetes}}`"
-    return "no health address is known; give `health_port` under services in the inventory"
+        return "to check it with `kubectl get nodes`, add `services: {k8shost: {kind: kubernetes}}` to the inventory"
+    return "no health address is known. Set `health_port` under `services` in the inventory"
 
 
 def said(answer: Answer, *, by_status: bool = False) -> ServiceHealth:

@@ -23,7 +23,7 @@ class Verdict:
         group: "" if no raft group is affected.
         healthy_left: healthy voters that remain without the targets and without those already away.
         voters, needed: number of voters, and of a majority. 0 if unknown.
-        reason: one sentence with the counts.
+        reason: the counts in words, without a final period.
         warnings: what the user should know, even if the step is allowed.
         risk: the same as `reason` in a few words, for the progress line; "" if the step is allowed.
         reasons: `reason`, a text for each group. reasons_of_any: the same without the targets' names.
@@ -85,7 +85,7 @@ def verdict(
         decides.healthy_left,
         decides.voters,
         decides.needed,
-        "; ".join(merged(reasons)),
+        ". ".join(merged(reasons)),
         warnings,
         "; ".join(found.risk for found in concerned if found.risk),
         reasons,
@@ -119,7 +119,7 @@ def rest(
         return Verdict(True, reason="no voter of a raft group is concerned", warnings=warnings)
     decides = min(concerned, key=lambda found: (found.allowed, found.healthy_left - found.needed))
     reasons = tuple(found.reason for found in concerned if found.allowed == decides.allowed)
-    reason = "; ".join(merged(reasons))
+    reason = ". ".join(merged(reasons))
     return replace(decides, reason=reason, warnings=warnings, risk="" if decides.allowed else reason, reasons=reasons)
 
 
@@ -135,13 +135,14 @@ def _judge_rest(group: RaftGroup, leavers: frozenset[str], away: frozenset[str],
     counted, needed = len(left), len(left) // 2 + 1
     if group.fault:
         return Verdict(False, group.name, healthy, counted, needed, f"{group.name}: {group.fault}")
-    told = f"{group.name}: without {_named(leavers & {m.node for m in group.voters})} {counted} voters would be left"
+    who = _named(leavers & {member.node for member in group.voters})
+    told = f"{group.name}: removing {who} leaves {counted} {'voter' if counted == 1 else 'voters'}"
     if healthy < needed:
-        reason = f"{told}, {healthy} of them healthy, and {needed} are a majority"
+        reason = f"{told}, {healthy} of them healthy, and quorum needs {needed}"
     elif counted == needed:
-        reason = f"{told}, which may not lose one more"
+        reason = f"{told}, so one failure would stop the group"
     else:
-        even = f", an even number that bears no more losses than {counted - 1}" if counted % 2 == 0 else ""
+        even = f". {counted} voters tolerate no more failures than {counted - 1}" if counted % 2 == 0 else ""
         reason = f"{told}, {healthy} of them healthy{even}"
     allowed = healthy >= needed < counted
     return Verdict(allowed, group.name, healthy, counted, needed, reason)
@@ -206,7 +207,7 @@ def _untold(
     if not concerned or restores:
         return Verdict(True, warnings=(told,))
     many = "are voters" if len(concerned) > 1 else "is a voter"
-    reason = f"{told}, and {_named(concerned)} {many} by the inventory: a majority cannot be shown"
+    reason = f"{told}. The inventory says that {_named(concerned)} {many}, so quorum may be lost"
     return Verdict(False, group.name, reason=reason, risk=told)
 
 
@@ -235,11 +236,10 @@ def _reason(
     lost += [f"{node} {DRAINED if node in group.drained else NOT_LISTED}" for node in _dropped(group)]
     named = f" ({', '.join(lost)})" if lost else ""
     counts = f"{group.name}: {before} of {len(group.voters) + len(_dropped(group))} voters healthy{named}"
-    be = "is" if needed == 1 else "are"
     remedy = _unlisted(group) if left < needed else ""
     if before < needed:
-        return f"{counts}: the majority is lost already, {needed} {be} needed{remedy}"
-    return f"{counts}; without {who} {left} would be left, {needed} {be} needed{remedy}"
+        return f"{counts}. Quorum needs {needed}, so it is already lost{remedy}"
+    return f"{counts}. Taking {who} out leaves {left}, and quorum needs {needed}{remedy}"
 
 
 def _unlisted(group: RaftGroup) -> str:
@@ -273,7 +273,7 @@ def _condition(group: RaftGroup, member: Member) -> str:
 def _warnings(group: RaftGroup, targets: frozenset[str]) -> tuple[str, ...]:
     found = []
     if group.leader_node in targets:
-        found.append(f"{group.name}: {group.leader_node} leads; another leader will be elected")
+        found.append(f"{group.name}: {group.leader_node} leads, so another leader will be elected")
     if not group.leader:
         found.append(f"{group.name}: no leader is known")
     if group.disagreement:
@@ -290,7 +290,7 @@ def _standing(
     found: tuple[str, ...] = ()
     strange = (targets & voters) - {member.node for member in group.members}
     if strange:
-        found += (f"{group.name}: {_named(strange)} should vote by the inventory, but the group does not list it",)
+        found += (f"{group.name}: {_named(strange)} is a voter in the inventory, but the group does not list it",)
     healthy, needed = _healthy(group, group.voters, away, voters), len(group.voters) // 2 + 1
     if healthy < needed:
         found += (f"{group.name}: its majority is lost: {healthy} of {len(group.voters)} voters healthy",)

@@ -140,8 +140,9 @@ async def shown_started(clients: ClusterClients, checks: HealthChecks, node: str
         return Shown(True, f"{service} on {node} is started")  # the step that puts it back waits until it is ready
     health = await checks.check(node, service)
     if health.status is not Health.OK:
-        ok = None if not health.askable else False
-        return Shown(ok, f"{service} on {node}: {health.status.value}: {health.message}")
+        if not health.askable:
+            return Shown(None, f"{service} ({health.message})")
+        return Shown(False, f"{service} on {node}: {health.status.value}: {health.message}")
     if not clients.inventory.services[service].raft:
         return Shown(True, f"{service} on {node} is healthy: {health.message}")
     return joined(await read_group(clients, service), node)

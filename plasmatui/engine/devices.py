@@ -201,7 +201,7 @@ class Devices:
 
 def _no_bmc(node: str) -> wire.Problem:
     return wire.Problem(
-        "no-bmc", f"{node}: the inventory names no BMC for it; add one as `bmc:`, or commands as `power:`"
+        "no-bmc", f"{node}: the inventory names no BMC for it. Add one as `bmc:`, or power commands as `power:`"
     )
 
 

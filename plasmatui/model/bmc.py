@@ -48,7 +48,7 @@ class BootDevice(msgspec.Struct, frozen=True):
     uefi: Annotated[
         bool | None,
         Option(
-            "--uefi/--bios", "Firmware mode of the override; without: the inventory's, else the BMC's.",
+            "--uefi/--bios", "Boot in UEFI or BIOS mode. Default: the inventory's mode, else the BMC's current mode.",
             title="boot mode", keys="u", choices={None: "unchanged", True: "uefi", False: "bios"},
         ),
     ] = None  # fmt: skip

@@ -16,13 +16,14 @@ class CommandError(Exception):
         id: "ssh-refused", "ssh-hostkey-changed" (ids of findings), "ssh-lost", "ssh-timeout", "sudo-refused",
             "command-failed", "program-missing" or "refused".
         message: one line: what happened, on which host, why, what to do. Never a secret.
+        fault: `message` without the remedy, if that was given separately.
         lasting: whether another try fails, too, until an administrator has fixed the cause.
     """
 
     def __init__(self, id: str, message: str, *, lasting: bool = False) -> None:  # noqa: A002 - a finding's id
         super().__init__(message)
         self.id = id
-        self.message = message
+        self.message = self.fault = message
         self.lasting = lasting
 
 

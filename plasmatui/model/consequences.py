@@ -142,10 +142,12 @@ class GuardVerdict(msgspec.Struct, frozen=True, omit_defaults=True):
     Attributes:
         refused: the nodes that would be refused at their turn. `Plan.refused` is set only if none could go.
         voters_take_turns: the voters cannot be out together, so each waits for the one before.
+        lines: `Plan.refused` in parts: why it is refused, what helps, and how to override the guard.
     """
 
     refused: dict[str, GuardRefusal] = {}
     voters_take_turns: bool = False
+    lines: tuple[str, ...] = ()
 
     def lets_one_pass(self, overridden: Collection[str]) -> bool:
         """Whether a refused node could go if the guards of these workloads were overridden."""

@@ -10,6 +10,8 @@ import asyncssh
 from plasmatui.model.command import CommandError
 from plasmatui.text import clean_line
 
+_CHECK_SSHD = "Check that sshd runs there and can be reached"
+
 
 class Why(enum.StrEnum):
     """Reasons why a connection failed."""
@@ -57,27 +59,27 @@ def explained(error: Exception, where: str, login: str, limit: float) -> Connect
     if isinstance(error, TimeoutError):
         return _refused(where, f"no answer within {limit:g} s", Why.SILENT)
     if isinstance(error, asyncssh.PermissionDenied):
-        remedy = "add the public key to authorized_keys there"
-        return _refused(where, f"{login} is not accepted; {remedy}", Why.DENIED, lasting=True)
+        remedy = "Add the public key to authorized_keys there"
+        return _refused(where, f"{login} is not accepted", Why.DENIED, remedy, lasting=True)
     if isinstance(error, socket.gaierror):
         return _refused(where, f"its name cannot be resolved: {said}", Why.NAME)
     if "Too many authentication failures" in said:
-        remedy = "name the right one as `IdentityFile` or `ssh.key`, or add it to authorized_keys there"
-        return _refused(where, f"sshd gave up before all keys were tried; {remedy}", Why.DENIED, lasting=True)
+        remedy = "Name the right key as `IdentityFile` or `ssh.key`, or add it to authorized_keys there"
+        return _refused(where, "sshd gave up before all keys were tried", Why.DENIED, remedy, lasting=True)
     if isinstance(error, ConnectionRefusedError):
-        return _refused(where, "connection refused; see that sshd runs there and can be reached", Why.REFUSED)
+        return _refused(where, "connection refused", Why.REFUSED, _CHECK_SSHD)
     if isinstance(error, ConnectionError | asyncssh.ConnectionLost):
         return _refused(
             where,
-            f"sshd there ended the connection before the login ({said or 'connection lost'}); see that sshd runs there "
-            "and what it logs: it refuses hosts for a minute after failed logins (PerSourcePenalties), and when too "
-            "many log in at once (MaxStartups)",
+            f"sshd there ended the connection before the login ({said or 'connection lost'})",
             Why.DROPPED,
+            "Check its log: sshd refuses a host for a minute after failed logins (PerSourcePenalties), and when too "
+            "many log in at once (MaxStartups)",
         )
     if isinstance(error, OSError):
         why = Why.SILENT if "timed out" in said else Why.UNREACHABLE
-        return _refused(where, f"{error.strerror or said}; see that sshd runs there and can be reached", why)
-    return _refused(where, f"{said}; see that sshd runs there and can be reached", Why.PROTOCOL)
+        return _refused(where, error.strerror or said, why, _CHECK_SSHD)
+    return _refused(where, said, Why.PROTOCOL, _CHECK_SSHD)
 
 
 def behind_proxy(where: str, output: str) -> ConnectError:
@@ -86,8 +88,11 @@ def behind_proxy(where: str, output: str) -> ConnectError:
     if "open failed" not in text and "refused by peer" not in text:  # the jump host did not get as far as to try
         return _refused(where, f"the way to it failed: {text}", Why.DROPPED)
     why = Why.REFUSED if "Connection refused" in text else Why.UNREACHABLE
-    return _refused(where, f"{text}; see that sshd runs there and can be reached from the jump host", why)
+    return _refused(where, text, why, f"{_CHECK_SSHD} from the jump host")
 
 
-def _refused(where: str, what: str, why: Why, *, lasting: bool = False) -> ConnectError:
-    return ConnectError("ssh-refused", f"ssh to {where}: {what}", why, lasting=lasting)
+def _refused(where: str, what: str, why: Why, remedy: str = "", *, lasting: bool = False) -> ConnectError:
+    fault = f"ssh to {where}: {what}"
+    error = ConnectError("ssh-refused", f"{fault}. {remedy}" if remedy else fault, why, lasting=lasting)
+    error.fault = fault
+    return error

@@ -30,7 +30,7 @@ _CHECK: Final = "validate_server_host_key"
 _OLD: Final = ("ssh-rsa",)
 """Offered only if `HostKeyAlgorithms` names it."""
 
-_ALLOW: Final = "`ssh: {host_keys: accept-new}` in the inventory must allow to do without"
+_ALLOW: Final = "`ssh: {host_keys: accept-new}` in the inventory must allow a login without that check"
 _NOTHING_ELSE: Final = ((),) * 6
 
 
@@ -117,10 +117,12 @@ class Judge(asyncssh.SSHClient):
         key, rules = presented.key, self._target.settings.rules
         self._offered, self._forbidden = key, forbidden(presented, rules)
         if key in self.known[2] or presented.authority in self.known[2]:
-            self._forbidden = "is revoked in known_hosts; give the machine another"
+            self._forbidden = "is revoked in known_hosts. Give the machine a new key"
         rivals = [each for each in self.keys_of_ip if each.algorithm == key.algorithm]
         if rivals and key not in rivals and presented.authority is None:
-            self._forbidden = "is not the one that is known for its IP address (CheckHostIP); remove the wrong line"
+            self._forbidden = (
+                "is not the one that is known for its IP address (CheckHostIP). Remove the wrong line from known_hosts"
+            )
         if self._forbidden:
             raise asyncssh.HostKeyNotVerifiable(self._forbidden)
         try:
@@ -160,15 +162,15 @@ class Judge(asyncssh.SSHClient):
         return ConnectError("ssh-hostkey-changed", f"{where}{self._changed()}", Why.HOST_KEY, lasting=True)
 
     def _changed(self) -> str:
-        another = "another system answers at its address, or the connection is intercepted; look at its console"
+        another = "another system answers at its address, or the connection is intercepted. Look at its console"
         if isinstance(self._trust, Pinned):
             return f"is not one that its console showed in this boot: {another}"
         if isinstance(self._trust, AcceptNew):
             return f"is not the one that it had before in this boot: it was booted again, {another}"
         if self._target.role is Role.INSTALLER:
             return (
-                "is not the one that is known: an installer has a new one at every boot; it must print the fingerprint "
-                f"on the serial console, or {_ALLOW}"
+                "is not the one that is known: an installer has a new key at every boot. It must print the "
+                f"fingerprint on the serial console, or {_ALLOW}"
             )
         return (
             "is not the one that is known: it was reinstalled, or the connection is intercepted. Compare the "

@@ -24,7 +24,7 @@ class Try:
     """A failed attempt during a wait.
 
     Attributes:
-        number: from 1. after: seconds since the wait began. reason: one clean line for the user.
+        number: from 1. after: seconds since the wait began. reason: one clean line, without a remedy.
         pause: seconds until the next attempt. why: set if there was no connection.
     """
 
@@ -140,7 +140,7 @@ class _Tries:
         left = self.left
         pause = min(pause, left)
         if self._on_try is not None:
-            self._on_try(Try(self._number, self._limit - left, error.message, pause, why))
+            self._on_try(Try(self._number, self._limit - left, error.fault, pause, why))
         if left <= 0:
             message = f"{what} within {self._limit:g} s: {error.message}"
             if isinstance(error, ConnectError):

@@ -193,7 +193,7 @@ class PlasmaVmc:
         if placement.homeless:
             vm, why = placement.homeless[0]
             evidence = tuple(f"{each.id}: {reason}" for each, reason in placement.homeless)
-            text = f"VM {vm.id} has no place: {why}; make room, or stop the VM"
+            text = f"VM {vm.id} has no place: {why}. Make room on another node, or stop the VM"
             raise WorkloadError(text, id="no-capacity", lasting=True, evidence=evidence)
         return placement.moves[0]
 

@@ -321,15 +321,15 @@ async def test_a_voter_that_the_inventory_does_not_know_as_one_is_guarded(guard:
     cluster.members = {name: ["n1", "n2", "w1"] for name in GROUPS}
     cluster.dead = {"n1"}
     refused, *_ = await guard.look(frozenset({"w1"}))
-    assert "without w1 1 would be left" in refused
-    assert "without w1 1 would be left" in told(await guard.enter("w1", 7, override=False))
+    assert "Taking w1 out leaves 1" in refused
+    assert "Taking w1 out leaves 1" in told(await guard.enter("w1", 7, override=False))
 
 
 async def test_a_refusal_names_the_operation_that_has_the_other_voter(guard: QuorumGuard, cluster: Cluster) -> None:
     cluster.dead = {"n5"}
     assert await guard.enter("n1", 6, override=False) is None
     refused, *_ = await guard.look(frozenset({"n2"}))
-    assert "; operation 6 works on n1: plasmatui ops follow 6 waits for its end; --override-quorum" in refused
+    assert "Operation 6 works on n1. Wait for its end with `plasmatui ops follow 6`. To force it" in refused
 
 
 async def test_what_was_taken_up_from_a_dead_engine_is_not_overtaken(guard: QuorumGuard) -> None:
@@ -341,14 +341,14 @@ async def test_what_was_taken_up_from_a_dead_engine_is_not_overtaken(guard: Quor
 async def test_nodes_retire_as_long_as_one_more_may_be_lost(guard: QuorumGuard, cluster: Cluster) -> None:
     refused, notes, _ = await guard.look(frozenset({"n5"}), Absence.RETIRES)
     assert (refused, len(notes)) == ("", 1)
-    assert "4 voters would be left, 4 of them healthy, an even number" in notes[0]
+    assert "leaves 4 voters, 4 of them healthy. 4 voters tolerate no more failures than 3" in notes[0]
     refused, *_ = await guard.look(frozenset({"n3", "n4", "n5"}), Absence.RETIRES)
-    assert "2 voters would be left, which may not lose one more; --override-quorum" in refused
+    assert "leaves 2 voters, so one failure would stop the group. To force it, add --override-quorum" in refused
     cluster.dead = {"n1"}
     assert (await guard.look(frozenset({"n1", "n5"}), Absence.RETIRES))[0] == ""
     cluster.dead = {"n1", "n2"}
     refused, *_ = await guard.look(frozenset({"n5"}), Absence.RETIRES)
-    assert "4 voters would be left, 2 of them healthy, and 3 are a majority" in refused
+    assert "leaves 4 voters, 2 of them healthy, and quorum needs 3" in refused
     cluster.dead = set()
     cluster.members = {name: ["n1", "n2", "n3"] for name in GROUPS}
     assert "refuses it" in told(await guard.enter("n3", 9, override=False, absence=Absence.RETIRES))

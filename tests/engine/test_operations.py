@@ -283,7 +283,7 @@ async def test_a_cycle_whose_off_is_not_seen_is_done_when_it_is_on(rig: Rig, qui
     rig.machine().power_is, rig.machine().deaf = Power.ON, True
     record = await rig.run(power(PowerAction.CYCLE), "n1")
     assert (record.state, node(record).error, node(record).after) == (DONE, "", "on")
-    assert "never reported off; check the console" in node(record).message
+    assert "never reported off. Check on the console" in node(record).message
     assert results(node(record))["wait-off"] is StepResult.UNCERTAIN
     assert results(node(record))["wait-on"] is StepResult.DONE
 
@@ -409,7 +409,7 @@ async def test_cancel_leaves_waits_and_begins_nothing(rig: Rig) -> None:
     record = rig.ledger.records[7]
     assert [each.state for each in record.nodes] == [CANCELLED] * 3
     assert record.state is CANCELLED
-    assert node(record, "n1").message == 'cancelled by ben after "Switch the power on"; its effect was not waited for'
+    assert node(record, "n1").message == 'cancelled by ben after "Switch the power on", without waiting for its effect'
     assert results(node(record, "n1"))["wait-on"] is StepResult.SKIPPED
     assert results(node(record, "n2"))["power-on"] is StepResult.DONE
     assert node(record, "n3").steps == ()
@@ -475,7 +475,7 @@ async def test_boot_device_is_read_back(rig: Rig) -> None:
     ("before", "after", "message"),
     [
         (True, "pxe uefi", ""),
-        (False, "pxe bios-mode", "BIOS mode as before"),
+        (False, "pxe bios-mode", "BIOS mode, as before"),
         (None, "pxe", "no firmware mode is known"),
     ],
 )
@@ -539,7 +539,7 @@ async def test_a_mode_that_the_bmc_does_not_say_is_no_difference(rig: Rig) -> No
     rig.machine().boot_lie = BootDevice(Device.PXE)
     record = await rig.run(BootDeviceOrder(BootDevice(Device.PXE, uefi=True)), "n1")
     assert record.state is DONE
-    assert "no firmware mode to set" in node(record).message
+    assert "cannot set the firmware mode" in node(record).message
 
 
 async def test_identify_goes_out_by_itself(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -412,7 +412,7 @@ def test_a_step_that_a_former_engine_began_in_vain_asks_the_guard_again(day: Rac
     assert not day.world.is_out("n1")
     assert message(day) == "waiting: flaredb can lose no more voters; n2 does not answer"
     day.nobody_waits_any_longer()
-    assert "1 would be left, 2 are needed" in message(day)
+    assert "leaves 1, and quorum needs 2" in message(day)
     assert "waited" in message(day)
 
 
@@ -426,7 +426,7 @@ def test_an_operation_that_is_held_while_the_guard_looks_asks_it_again(day: Rack
     day._run(lambda: day.runner.release(1, "anna"))
     day.wait_until_nothing_waits()
     assert day.world.ours == []
-    assert "1 would be left, 2 are needed" in message(day)
+    assert "leaves 1, and quorum needs 2" in message(day)
 
 
 def test_a_held_operation_lets_others_have_its_turn_and_can_be_cancelled(day: Rack) -> None:
@@ -521,7 +521,7 @@ async def test_a_rack_without_raft_services_is_no_matter_of_the_guard(unseen: Un
 
 async def test_once_a_group_was_seen_its_silence_refuses(unseen: Unseen) -> None:
     unseen.memory.put(SEEN + "chainfire", b"1")
-    assert "a majority cannot be shown" in told(await unseen.guard.enter("n1", 1, override=False))
+    assert "so quorum may be lost" in told(await unseen.guard.enter("n1", 1, override=False))
 
 
 async def test_a_bmc_that_hangs_leaves_the_power_unknown(unseen: Unseen, monkeypatch: pytest.MonkeyPatch) -> None:

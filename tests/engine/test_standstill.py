@@ -106,7 +106,7 @@ async def test_after_a_long_standstill_a_person_releases_operations(monkeypatch:
     rig.runner.stood_still(60.0)
     assert not rig.record().held
     rig.runner.stood_still(8 * 3600.0)
-    assert rig.record().held == "this host stood still for 480 min; plasmatui ops release 1 lets it go on"
+    assert rig.record().held == "this host stood still for 480 min. To let it go on, run `plasmatui ops release 1`"
     rig.runner.release(1, "ada")
     assert (await rig.ended()).state is OperationState.DONE
 

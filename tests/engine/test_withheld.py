@@ -126,7 +126,7 @@ async def test_what_another_version_began_is_held_until_a_person_decides(
         assert isinstance(waits, wire.OperationReply)
         assert (
             waits.operation.nodes[0].message
-            == "n1: operation 1 cannot be continued; plasmatui ops cancel 1 frees the node"
+            == "n1: operation 1 cannot be continued. To free the node, run `plasmatui ops cancel 1`."
         )
         for request in (wire.ReleaseOperation(1), wire.HoldOperation(1)):
             with pytest.raises(EngineError, match="this version cannot continue it"):

@@ -101,7 +101,7 @@ def test_a_voter_that_shuts_down_counts_as_out_after_a_cancel(etcd):
         soft = plasmatui.begin("power soft n1")
         plasmatui.waits(soft, "+ done Ask")
         plasmatui.ok(f"ops cancel {soft}")
-        assert "its effect was not waited for" in plasmatui(f"ops follow {soft}").text
+        assert "without waiting for its effect" in plasmatui(f"ops follow {soft}").text
 
         off = plasmatui.begin("power off n2")
         plasmatui.waits(off, "n1 counts as out until its last order has taken effect")

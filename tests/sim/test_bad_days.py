@@ -137,7 +137,7 @@ def test_killed_engine(held: Site) -> None:
     assert nodes["node01"]["ok"]
     broken = [name for name, node in nodes.items() if node["error"] and node["error"]["id"] == "uncertain"]
     assert broken == ["node03"], "the node that was under way, and no other"
-    assert "check the power" in nodes[broken[0]]["error"]["message"]
+    assert "is on or off" in nodes[broken[0]]["error"]["message"]
     assert nodes["node08"]["state"] == "cancelled"
     assert nodes["node08"]["error"]["message"] == "the engine ended before node08 was begun"
     assert "failed" in held.cli("ops", "list").out

@@ -74,7 +74,7 @@ def test_a_voter_is_drained_and_a_second_one_refused(rack: Site, operator: Opera
 
     refused = operator.plan(DrainOrder(), "node02").refused
     assert "chainfire and flaredb: 2 of 3 voters healthy (node01 is drained)" in refused
-    assert "2 are needed" in refused
+    assert "quorum needs 2" in refused
     before_it = operator.states()["node02"]
     for order in (DrainOrder(), PowerOrder(PowerAction.CYCLE), RollbackOrder()):
         record = operator.run(order, "node02")
@@ -104,7 +104,7 @@ def test_a_drained_node_is_drained_and_no_problem(rack: Site, operator: Operator
     health = rack.cli("health", "node02")
     assert health.code == 3, "a group hangs on one more voter"
     assert "node02  drained" in health.out
-    assert "undrain node02 brings it back" in health.out
+    assert "undrain node02` brings it back" in health.out
     assert "silent" not in health.out
     assert {name: state.findings for name, state in operator.states().items() if state.findings} == {}
     rack.cli("power", "off", "node02", "--yes")

@@ -78,7 +78,7 @@ def test_nothing_is_taken_out_for_what_cannot_be_written_down(rack: Site, operat
         for order in (ReprovisionOrder(), ReplaceOrder()):
             refused = planned(operator, order, "node04")
             assert refused.error == "journal"
-            assert "nothing that destroys data is begun without it" in refused.skipped
+            assert "Nothing that destroys data starts without the journal" in refused.skipped
         for order in (DecommissionOrder(), SshKeysRotateOrder()):
             refused = planned(operator, order, "node04")
             assert refused.error == "inventory"

@@ -130,7 +130,7 @@ def test_nodes_outside_the_set_are_not_locked_out(rack: Site, operator: Operator
     assert key_in_use(rack) == old
     unattended = rack.cli("sshkeys", "rotate", ",".join(NODES[:3]), "--key", record.order.new, "--yes")
     assert (unattended.code, key_in_use(rack)) == (1, old)
-    assert "--yes waits for nobody" in unattended.err
+    assert "--yes does not wait for an answer" in unattended.err
     number = operator.start(record.order, *NODES[:3])
     operator.wait(number, "the question", lambda record: record.nodes[0].state is OperationState.HELD)
     operator.ask(wire.ReleaseOperation(number, "node01", "switch"))

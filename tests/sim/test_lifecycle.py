@@ -193,11 +193,11 @@ def test_a_worker_is_decommissioned_with_its_guests_moved(rack: Site, operator: 
 
 def test_voters_are_decommissioned_as_long_as_one_more_may_be_lost(rack: Site, operator: Operator) -> None:
     refused = operator.plan(DecommissionOrder(), "node03", "node04", "node05").refused
-    assert "without node03, node04 and node05 2 voters would be left, which may not lose one more" in refused
+    assert "removing node03, node04 and node05 leaves 2 voters, so one failure would stop the group" in refused
     told_off = rack.cli("decommission", "node0[3-5]", "--confirm", "decommission 3")
     assert told_off.code == 4, told_off.err
     plan = operator.plan(DecommissionOrder(), "node05")
-    assert any("an even number that bears no more losses than 3" in note for note in plan.notes)
+    assert any("4 voters tolerate no more failures than 3" in note for note in plan.notes)
     record = operator.run(DecommissionOrder(), "node05")
     assert record.state is DONE, told(record)
     record = operator.run(DecommissionOrder(), "node04")

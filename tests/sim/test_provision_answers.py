@@ -289,7 +289,7 @@ def test_a_cancel_withdraws_the_answers_and_a_retry_installs() -> None:
         lab.operator.ask(wire.CancelOperation(number))
         record = lab.operator.ended(number)
         assert record.state is OperationState.CANCELLED
-        assert "an installer that has them goes on" in record.nodes[0].message
+        assert "an installer that already has them continues" in record.nodes[0].message
         assert (lab.get(url), lab.offers.get(NODE), lab.wipes) == (404, None, 0)
         lab.template.write_text(preseed())
         assert_installed(lab, lab.retry(record))

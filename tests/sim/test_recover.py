@@ -49,10 +49,7 @@ def cures(record: OperationRecord) -> list[str]:
 
 def test_a_node_that_is_well_is_left_alone(rack: Site, operator: Operator) -> None:
     plan = operator.plan(RecoverOrder(), "node01")
-    assert (
-        "node01 is healthy: power: on; SSH: answers; services: all that can be queried are healthy"
-        in plan.nodes[0].skipped
-    )
+    assert "node01: it is healthy, so there is nothing to recover." in plan.nodes[0].skipped
 
 
 def test_units_that_failed_are_started(rack: Site, operator: Operator) -> None:

@@ -111,7 +111,7 @@ def test_an_eject_that_fails_is_reported_and_does_not_fail_the_boot(lab: Lab, mo
     monkeypatch.setattr(media, "eject", refuse)
     (node,) = lab.operator.run(BootOrder(), NODE).nodes
     assert node.state is OperationState.DONE
-    assert f"(the drive is locked): plasmatui bootdev none {NODE} --eject" in node.message
+    assert f"(the drive is locked). To eject it, run `plasmatui bootdev none {NODE} --eject" in node.message
 
 
 def test_nothing_is_switched_if_the_iso_cannot_be_made(lab: Lab) -> None:

@@ -197,7 +197,7 @@ def test_power_order_for_a_node_that_is_held_halfway_names_the_way(rack, operato
     operator.ask(wire.HoldOperation(drain))
     waiting = operator.ended(number)
     for text in (waiting.nodes[0].message, operator.plan(CYCLE, NODE).nodes[0].skipped):
-        assert f"plasmatui ops cancel {drain} {NODE} frees" in text
+        assert f"plasmatui ops cancel {drain} {NODE}`" in text
     operator.ask(wire.CancelOperation(drain, (NODE,)))
     assert operator.run(CYCLE, NODE).state is DONE
 

@@ -156,17 +156,17 @@ def test_a_node_that_somebody_resumed_is_drained_again(operator, slurm):
 
 
 def test_a_drain_that_could_not_cordon_says_that_work_may_come(operator, slurm, monkeypatch):
-    assert "and it gets no new work" in operator.run(DrainOrder(), BUSY).nodes[0].message
+    assert "and the node gets no new work" in operator.run(DrainOrder(), BUSY).nodes[0].message
     answer, refusal = slurm.answer, Completed(1, err=b"slurm_update error: Invalid user id")
     monkeypatch.setattr(slurm, "answer", lambda *words: refusal if "update" in words else answer(*words))
-    assert "and it may still get new work from slurm" in operator.run(DrainOrder(), IDLE).nodes[0].message
+    assert "and the node may still get new work from slurm" in operator.run(DrainOrder(), IDLE).nodes[0].message
 
 
 def test_override_of_a_silent_cluster_leaves_the_quorum_guard(rack, slurm, operator):
     slurm.down = True
     off = PowerOrder(PowerAction.OFF)
     plan = operator.plan(off, "node01", IDLE)
-    assert "--override slurm overrides only this" in plan.refused
+    assert "To override only this guard, add --override slurm." in plan.refused
     assert [plan.verdict.lets_one_pass(each) for each in ((), ("slurm",))] == [False, True]
     with pytest.raises(EngineError, match=r"\(slurm\), not 'quorum'"):
         operator.ask(start_request(plan, guards=("quorum",)))

@@ -53,7 +53,7 @@ async def follow(watcher: Watcher, record: OperationRecord, *, unattended: bool 
             current = watcher.operations[record.number]
     except EngineUnreachableError as error:
         raise EngineUnreachableError(
-            f"{error}; whether operation {record.number} ended is not known: plasmatui ops show {record.number}"
+            f"{error}. To see whether operation {record.number} has ended, run `plasmatui ops show {record.number}`."
         ) from error
     finally:
         live.clear()
@@ -65,7 +65,10 @@ async def _decline(watcher: Watcher, record: OperationRecord) -> None:
         if node.state is OperationState.HELD and "stop" in node.answers and time.time() >= node.patient_until:
             with contextlib.suppress(EngineError):  # it was answered meanwhile
                 await watcher.client.ask(wire.ReleaseOperation(record.number, node.node, "stop"))
-                note(f"{node.node}: answered stop, since --yes waits for nobody; to answer yourself, add --detach")
+                note(
+                    f"{node.node}: answered stop, because --yes does not wait for an answer. To answer yourself, add "
+                    "--detach."
+                )
 
 
 def _news(record: OperationRecord, printed: set[str]) -> list[str]:
@@ -89,8 +92,10 @@ def waits(record: OperationRecord) -> list[str]:
         if node.behind:
             behind.setdefault(node.behind, []).append(node.node)
     return [
-        f"plasmatui: {fold(nodes)} {'waits' if len(nodes) == 1 else 'wait'} for operation {number}; "
-        f"to end that one: plasmatui ops cancel {number}"
+        (
+            f"plasmatui: {fold(nodes)} {'waits' if len(nodes) == 1 else 'wait'} for operation {number}. To end that "
+            f"operation, run `plasmatui ops cancel {number}`."
+        )
         for number, nodes in behind.items()
     ]
 

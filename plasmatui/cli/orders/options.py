@@ -63,7 +63,7 @@ def _seconds(ctx: click.Context, param: click.Parameter, text: str | None) -> fl
     return seconds
 
 
-_PLAN = click.option("--plan", is_flag=True, help="Print the steps, with the commands known beforehand; do nothing.")
+_PLAN = click.option("--plan", is_flag=True, help="Only print the plan, with its steps and commands.")
 _YES = click.option("--yes", "-y", is_flag=True, help="Do not ask, and stop a node that asks a question later.")
 _CONFIRM = click.option(
     "--confirm",
@@ -81,7 +81,7 @@ _OVERRIDE = click.option(
     "--override-quorum",
     metavar="CLUSTER",
     default="",
-    help="Go on although any guard refuses: the cluster's name.",
+    help="Override every guard. Give the cluster's name as confirmation.",
 )
 _OVERRIDE_ONE = click.option(
     "--override",
@@ -89,7 +89,9 @@ _OVERRIDE_ONE = click.option(
     multiple=True,
     help="Go on although this Kubernetes, Slurm or Ceph refuses or cannot be asked. The other guards stay.",
 )
-_BREAK = click.option("--break-lock", is_flag=True, help="Go on although others locked nodes; for admins.")
+_BREAK = click.option(
+    "--break-lock", is_flag=True, help="Continue on nodes that others have locked. Only admins may do this."
+)
 _JSON = click.option("--json", "as_json", is_flag=True, help="Machine-readable output.")
 
 

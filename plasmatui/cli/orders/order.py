@@ -63,7 +63,7 @@ def give_order(settings: Settings, order: Order, node_set: str, options: OrderOp
 
 def warn_of_unused_pace(order: Order, options: OrderOptions) -> None:
     """Name the pace options that have no effect, because the order's nodes take turns."""
-    if not (turns := order.turns(1)):
+    if not order.turns(1):
         return
     used = order.turns(1) != order.turns(2) or (isinstance(order, RollbackOrder) and order.batch == options.parallel)
     given = {
@@ -72,8 +72,8 @@ def warn_of_unused_pace(order: Order, options: OrderOptions) -> None:
         "--per-rack": options.per_rack,
     }
     if unused := [flag for flag, value in given.items() if value is not None]:
-        how = "; --batch N sets how many" if hasattr(order, "batch") else ""
-        note(f"plasmatui: ignoring {' and '.join(unused)}: {turns.partition(';')[0].lower()}{how}")
+        how = ". Use --batch N to say how many go at once." if hasattr(order, "batch") else ""
+        note(f"plasmatui: ignoring {' and '.join(unused)}: the nodes take turns{how}")
 
 
 def start(
@@ -104,7 +104,7 @@ def start(
             return outcome
         text = f"the plan has changed, and nothing was done: {clean('; '.join(outcome.differences))}"
         if options.unattended:
-            raise Failure(REFUSED, text, "see the new plan: the same command with --plan")
+            raise Failure(REFUSED, text, "to see the new plan, run the same command with --plan")
         note(f"plasmatui: {text}")
         plan = outcome.plan
 
@@ -117,7 +117,9 @@ def check_guard(plan: Plan, options: OrderOptions) -> None:
         Failure: a lock or the guard blocks the order.
     """
     if plan.locked and not options.break_lock:
-        raise Failure(REFUSED, f"refused: {plan.locked}", "ask who locked it; an admin can use --break-lock")
+        raise Failure(
+            REFUSED, f"refused: {plan.locked}", "ask the person who locked it. An admin can add --break-lock."
+        )
     if plan.locked:
         note(f"plasmatui: the lock is broken: {clean(plan.locked)}")
     if plan.own_locks and (options.yes or options.confirm):  # else the question shows it
@@ -126,7 +128,8 @@ def check_guard(plan: Plan, options: OrderOptions) -> None:
         numbers = " and ".join(map(str, sorted({node.basis.awaited for node in awaited})))
         note(f"plasmatui: acting at once although operation {numbers} waits for {fold(node.node for node in awaited)}")
     if options.refusal(plan):
-        raise Failure(REFUSED, f"refused: {plan.refused}", "see what it would do: the same command with --plan")
+        why = "\n".join(plan.verdict.lines) or plan.refused
+        raise Failure(REFUSED, f"refused: {why}", "to see what it would do, run the same command with --plan")
     if options.override_quorum:
         why = f", which says: {plan.refused}" if plan.refused else ""
         note(f"plasmatui: the quorum guard is overridden{why}")
@@ -170,8 +173,9 @@ async def check_role(client: EngineClient, order: Order, names: tuple[str, ...],
             )
         raise Failure(
             REFUSED,
-            f"this needs the role {needed}, and you are {role} here: see policy.access of the inventory",
-            "see what it would do: the same command with --plan",
+            f"this needs the role {needed}, and you are {role} here. Roles are set in `policy.access` of the "
+            "inventory.",
+            "to see what it would do, run the same command with --plan",
         )
 
 
@@ -237,7 +241,8 @@ async def follow_on(
                 if ends > MOST_ENDS:
                     raise
                 note(
-                    f"plasmatui: the engine has ended; the next one continues operation {record.number}: waiting for it"
+                    "plasmatui: the engine has ended. Waiting for the next engine, which continues operation "
+                    f"{record.number}."
                 )
                 crashed = not watcher.client.dismissed
                 try:

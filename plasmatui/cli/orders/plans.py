@@ -118,8 +118,10 @@ def plan_lines(plan: Plan) -> list[TextLine]:
 
 
 def _refusals(plan: Plan) -> list[TextLine]:
-    refusals = filter(None, (plan.locked, plan.refused and f"Quorum guard refuses: {plan.refused}"))
-    return [text_line((f"{PLAIN['error']} {text}", "bold role-error")) for text in refusals]
+    why, *advice = plan.verdict.lines or (plan.refused,)
+    refusals = filter(None, (plan.locked, why and f"Quorum guard refuses: {why}"))
+    lines = [text_line((f"{PLAIN['error']} {text}", "bold role-error")) for text in refusals]
+    return [*lines, *(text_line((f"  {text}", "")) for text in advice)]
 
 
 def _targets(plan: Plan) -> list[TextLine]:
@@ -137,7 +139,7 @@ def _asked(plan: Plan) -> list[TextLine]:
 def _left_out(plan: Plan) -> str:
     """Return a message that every node is skipped, and what to do if known."""
     if _needs_installer(plan):
-        return "every node of the set is left out; an installation needs the installer to be up"
+        return "every node of the set is left out, because an installation needs a running installer"
     return "every node of the set is left out"
 
 
@@ -167,7 +169,7 @@ def warn_of_skipped(plan: Plan, as_json: bool) -> None:
         hint = f"plasmatui boot {names}, or plasmatui provision {names} for both in one"
         code = FAILED if all(node.error for node in plan.nodes) else USAGE
         if all(node.error in REFUSALS for node in plan.nodes):
-            raise Failure(REFUSED, "refused: every node of the set is left out; nothing was done")
+            raise Failure(REFUSED, "refused: every node of the set is left out, so nothing was done")
         raise Failure(code, f"nothing to do: {_left_out(plan)}", hint if _needs_installer(plan) else "")
 
 

@@ -21,7 +21,7 @@ def _nodes_of_newest(order: RecoverClusterOrder) -> str:
         newest = read_backup(find_backups(place)[-1])
     except (BackupError, IndexError) as error:
         why = str(error) if isinstance(error, BackupError) else f"no backup lies in {place}"
-        hint = "plasmatui backup list DIR; where only the engine's user may read DIR, name the nodes (SET)"
+        hint = "run `plasmatui backup list DIR`. If only the engine's user may read DIR, name the nodes (SET)."
         raise Failure(USAGE, why, hint) from None
     return fold(newest.head.nodes)
 

@@ -15,7 +15,12 @@ from plasmatui.model.words import without_node
 
 @click.command()
 @click.argument("node_set", metavar="[SET]", default=ALL, required=False, shell_complete=complete_set)
-@click.option("--all", "everything", is_flag=True, help="Also what all machines share; the default for one node.")
+@click.option(
+    "--all",
+    "everything",
+    is_flag=True,
+    help="Also show the settings that all machines share. This is the default for one node.",
+)
 @click.option("--json", "as_json", is_flag=True, help="Machine-readable output.")
 @click.pass_obj
 def bios(settings: Settings, node_set: str, everything: bool, as_json: bool) -> int:

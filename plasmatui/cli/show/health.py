@@ -59,7 +59,11 @@ _OUT = 4
 @click.argument("node_set", metavar="[SET]", default=ALL, shell_complete=complete_set)
 @click.option("--json", "as_json", is_flag=True, help="Machine-readable output.")
 @click.option("--watch", is_flag=True, help="Show it again at every change, until ctrl-c.")
-@click.option("--systems", is_flag=True, help="Also ask the systems over SSH: what runs, what boots next, first boots.")
+@click.option(
+    "--systems",
+    is_flag=True,
+    help="Also ask each node over SSH which system it runs, which it boots next, and how its first boot went.",
+)
 @click.option("--declared", is_flag=True, help="As --systems, and compare with the flake. Takes minutes for each node.")
 @click.option(
     "--replication", is_flag=True, help="Also write a value into each raft group and read it at the other members."
@@ -197,7 +201,7 @@ def _code(seen: _Seen, names: Iterable[str]) -> int:
 def _text(seen: _Seen, names: tuple[str, ...]) -> str:
     nodes = _of(seen, names)
     if not nodes:
-        return "no node of the set runs a service: `services` of its profile in the inventory names them"
+        return "no node of the set runs a service. Name services under `services` in the node's profile"
     parts = [_matrix(seen, nodes)]
     odd = [line for each in nodes for line in _troubles(each, seen.states[each.node])]
     if odd:
@@ -234,7 +238,7 @@ def _troubles(node: NodeServices, state: NodeState) -> list[tuple[str, str]]:
     """Return the problems as (node, line)."""
     word = state_word(state)
     if word in ON_PURPOSE:
-        return [(node.node, f"drained; plasmatui undrain {node.node} brings it back")] if word == "drained" else []
+        return [(node.node, f"drained. `plasmatui undrain {node.node}` brings it back")] if word == "drained" else []
     if word == "down":
         return [(node.node, f"{LOST} -> plasmatui sel {node.node}; plasmatui power on {node.node}")]
     lines = node_troubles(state) + cordon_lines(state)

@@ -43,7 +43,8 @@ def cancel(settings: Settings, number: int, node_set: str, as_json: bool) -> int
     if left := [node.node for node in chosen if not node.state.ended]:
         result(f"{what}: being cancelled")
         note(
-            f"{fold(left)}: a wait ends at once, a change in progress when that is safe; plasmatui ops follow {number}"
+            f"{fold(left)}: a step that waits ends at once, and a step that changes the node ends when that is safe. "
+            f"Watch it with `plasmatui ops follow {number}`."
         )
     else:
         result(f"{what}: {', '.join(sorted({node.state for node in chosen})) if nodes else record.state}")
@@ -74,7 +75,7 @@ def hold(settings: Settings, number: int, as_json: bool) -> int:
     result(f"operation {record.number}: held")
     running = [node.node for node in record.nodes if node.state is OperationState.RUNNING]
     if running:
-        note(f"what is on its way is finished: {fold(running)}")
+        note(f"these nodes have started, and are finished first: {fold(running)}")
     note(f"go on with: plasmatui ops release {number}")
     return DONE
 

@@ -158,7 +158,7 @@ async def _note(settings: Settings, node: str, text: str, clear: bool) -> tuple[
 
 @click.command()
 @click.argument("node_set", metavar="SET", shell_complete=complete_set)
-@click.option("--reason", required=True, metavar="R", help="Why; everybody sees it.")
+@click.option("--reason", required=True, metavar="R", help="The reason, which everybody sees.")
 @click.option(
     "--until", metavar="T", help="When the lock ends: after a duration (90s, 10m, 2h), at 14:30 or on a date."
 )
@@ -182,7 +182,7 @@ def lock(settings: Settings, node_set: str, reason: str, until: str | None, as_j
 
 @click.command()
 @click.argument("node_set", metavar="SET", shell_complete=complete_set)
-@click.option("--break-lock", is_flag=True, help="Also locks of others; for admins.")
+@click.option("--break-lock", is_flag=True, help="Also remove locks of others. Only admins may do this.")
 @_JSON
 @click.pass_obj
 def unlock(settings: Settings, node_set: str, break_lock: bool, as_json: bool) -> int:

@@ -180,7 +180,9 @@ def _ending(found: Iterable[ServiceHealth], now: float) -> dict[str, Finding]:
     ended: list[str] = []
     for each in found:
         if each.ends and each.ends <= now:
-            ended.append(f"{each.service}: its certificate has ended; it answers over connections of before only")
+            ended.append(
+                f"{each.service}: its certificate has ended, so only connections that were already open still work"
+            )
         elif each.ends and each.ends < now + SOON:
             days.setdefault(int((each.ends - now) // 86400), []).append(each.service)
     lines = [f"{', '.join(names)}: it ends in {count} days" for count, names in sorted(days.items())]

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 SEEN = "raft:"
 """Journal key: a raft group once had voters. If it is silent now, this is not a new cluster."""
 
-OVERRIDE = "--override-quorum CLUSTER overrides this"
+OVERRIDE = "To force it, add --override-quorum CLUSTER"
 
 POLL = 0.5
 """Seconds between two readings of the raft groups while a voter is expected to go down."""
@@ -141,13 +141,13 @@ class QuorumGuard:
         if any(found.group for found in verdicts.values()):
             notes += tuple(f"{text}: other voters wait for that" for text in self._awaited(targets))
         hint = self._hint(groups, targets) if refused else ""
+        lines = _sentences(refused[min(refused)], hint, OVERRIDE) if refused and not allowed else ()
         verdict = GuardVerdict(
-            {node: GuardRefusal(GuardName.QUORUM, f"{reason}{hint}") for node, reason in refused.items()},
+            {node: GuardRefusal(GuardName.QUORUM, _text(reason, hint)) for node, reason in refused.items()},
             voters_take_turns=not stay_out and not all(found.allowed for found in together.values()),
+            lines=lines,
         )
-        return Judgement(
-            f"{refused[min(refused)]}{hint}; {OVERRIDE}" if refused and not allowed else "", notes, verdict
-        )
+        return Judgement(" ".join(lines), notes, verdict)
 
     def _together(self, groups: tuple[RaftGroup, ...], voters: list[str]) -> dict[str, Verdict]:
         """Judge voters that could each go alone, with those before them out."""
@@ -171,8 +171,8 @@ class QuorumGuard:
         refused = {
             node: GuardRefusal(GuardName.WORKLOADS, each.text, each.services) for node, each in found.nodes.items()
         }
-        text = f"{found.all.text}; {_overrides(found.all.services)}" if found.all else ""
-        return Judgement(text, found.notes, GuardVerdict(refused))
+        lines = _sentences(found.all.text, *_overrides(found.all.services)) if found.all else ()
+        return Judgement(" ".join(lines), found.notes, GuardVerdict(refused, lines=lines))
 
     async def _blocked(
         self, node: str, step: Step | None, overridden: Collection[str], *, override: bool
@@ -185,7 +185,7 @@ class QuorumGuard:
         if not found:
             return None
         ends = Ends.PERSON if found.lasting else Ends.TURN if self._others(node) else Ends.RECOVERY
-        return Refusal(f"the guard refuses it: {found.text}; {_overrides(found.services)}", ends, found.text)
+        return Refusal(_text(f"the guard refuses it: {found.text}", *_overrides(found.services)), ends, found.text)
 
     async def _look_after(self, nodes: frozenset[str]) -> Judgement:
         """Return what would be left of the groups if all of `nodes` were gone for good."""
@@ -194,8 +194,9 @@ class QuorumGuard:
         found = self._rest(await self._groups(), nodes)
         if found.allowed:
             return Judgement(notes=merged((*found.reasons, *found.warnings)))
-        verdict = GuardVerdict(dict.fromkeys(sorted(nodes), GuardRefusal(GuardName.QUORUM, found.reason)))
-        return Judgement(f"{found.reason}; {OVERRIDE}", merged(found.warnings), verdict)
+        lines = _sentences(found.reason, OVERRIDE)
+        verdict = GuardVerdict(dict.fromkeys(sorted(nodes), GuardRefusal(GuardName.QUORUM, lines[0])), lines=lines)
+        return Judgement(" ".join(lines), merged(found.warnings), verdict)
 
     async def enter(
         self,
@@ -211,7 +212,7 @@ class QuorumGuard:
         async def judge() -> Refusal | None:
             here = number in self._away.get(node, ())
             if absence is not Absence.AWAY and not here and (other := self._changing(node)):
-                told = f"{other}; the members of the raft groups are changed for one voter at a time"
+                told = f"{other}, and only one voter at a time may join or leave the raft groups."
                 return Refusal(told, Ends.TURN if self._others(node) else Ends.RECOVERY, other)
             refusal = None if override else await self._refusal(node, absence, restores=restores)
             return refusal or await self._blocked(node, step, overridden, override=override or restores)
@@ -222,7 +223,7 @@ class QuorumGuard:
                 refusal = await claim
             except CoordinationError as error:
                 if not (override or restores):
-                    return Refusal(f"{node} is a voter, and {error}; {OVERRIDE}", Ends.RECOVERY, str(error))
+                    return Refusal(_text(f"{node} is a voter, and {error}", OVERRIDE), Ends.RECOVERY, str(error))
                 refusal = await judge()
             if refusal is None:
                 self._away.setdefault(node, set()).add(number)
@@ -242,8 +243,9 @@ class QuorumGuard:
             found = self._rest(groups, target)
         if found.allowed:
             return None
-        told = f"the quorum guard refuses it: {found.reason}{self._hint(groups, target)}"
-        return Refusal(told, self._ends(groups, target, absence), f"{found.risk}{self._elsewhere(target)}")
+        told = _text(f"the quorum guard refuses it: {found.reason}", self._hint(groups, target))
+        risk = "; ".join(filter(None, (found.risk, self._elsewhere(target))))
+        return Refusal(told, self._ends(groups, target, absence), risk)
 
     def _ends(self, groups: tuple[RaftGroup, ...], target: frozenset[str], absence: Absence) -> Ends:
         """Return what can end the refusal: our own operation, the recovery of a voter, or only a person."""
@@ -268,18 +270,18 @@ class QuorumGuard:
         busy = {node: max(numbers) for node, numbers in self._away.items() if numbers and node in voting - targets}
         if busy:
             node, number = min(busy.items())
-            return f"; operation {number} works on {node}: plasmatui ops follow {number} waits for its end"
+            return f"Operation {number} works on {node}. Wait for its end with `plasmatui ops follow {number}`"
         if awaited := self._awaited(targets):
-            return f"; {awaited[0]}"
+            return awaited[0]
         missing = {member.node for group in groups for member in group.voters if not member.healthy}
         missing.update(node for group in groups if group.shrinks for node in group.missing)
         out = sorted((self._out() & missing) - self._lost() - targets)
-        return f"; plasmatui undrain {out[0]} brings a voter back" if out else ""
+        return f"Run `plasmatui undrain {out[0]}` first" if out else ""
 
     def _elsewhere(self, targets: frozenset[str]) -> str:
         """Return which other voters are taken away by engines on other hosts, and who ordered it, "" for none."""
         taken = [(node, holder) for node, holder in self._coordinator.away().items() if node not in targets]
-        return "".join(f"; {node} is reserved by {holder}" for node, holder in taken[:3])
+        return "; ".join(f"{node} is reserved by {holder}" for node, holder in taken[:3])
 
     def _changing(self, node: str) -> str:
         """Describe another voter that an operation works on, "" if there is none or `node` has no vote."""
@@ -398,9 +400,17 @@ class QuorumGuard:
         return self._effects.nodes.union(taken)
 
 
-def _overrides(services: Iterable[str]) -> str:
+def _sentences(*parts: str) -> tuple[str, ...]:
+    return tuple(f"{part.removesuffix('.')}." for part in parts if part)
+
+
+def _text(*parts: str) -> str:
+    return " ".join(_sentences(*parts))
+
+
+def _overrides(services: Iterable[str]) -> tuple[str, str]:
     options = " ".join(f"--override {name}" for name in services)
-    return f"{options} overrides only this; --override-quorum CLUSTER overrides every guard"
+    return f"To override only this guard, add {options}", "To override every guard, add --override-quorum CLUSTER"
 
 
 def _explained(reason: str, unknown: tuple[str, ...]) -> str:
@@ -408,5 +418,5 @@ def _explained(reason: str, unknown: tuple[str, ...]) -> str:
     if not unknown:
         return reason
     some = ", ".join(unknown[:3]) + (" ..." if len(unknown) > 3 else "")
-    told = f"{reason}; no cluster was seen from here yet, but there may be one: {some}"
-    return f"{told}. A first provisioning wants the voters off, or in their installer"
+    told = f"{reason}. No cluster was seen from here yet, but there may be one: {some}"
+    return f"{told}. For a first provisioning, the voters must be off or in their installer"

@@ -305,13 +305,13 @@ class OperationRequests:
         if record is None or record.partial:
             record = next(iter(await self._journal.operations(1, number)), None)
         if record is None:
-            raise ProblemError("refused", f"there is no operation {number}; plasmatui ops list shows them")
+            raise ProblemError("refused", f"there is no operation {number}. `plasmatui ops list` shows the operations.")
         return record
 
     def _not_running(self, number: int) -> ProblemError:
         if number in self._withheld.numbers:
             return ProblemError("refused", f"operation {number}: {self._store.operations[number].held}")
-        return ProblemError("refused", f"operation {number} is not running; plasmatui ops list shows what does")
+        return ProblemError("refused", f"operation {number} is not running. `plasmatui ops list` shows which are.")
 
     def _overridden(self, body: wire.StartOrder | wire.RetryOperation) -> bool:
         """Check the names of a request's overrides. Return whether it overrides all guards."""
@@ -330,4 +330,4 @@ class OperationRequests:
 
 
 def _stopping() -> ProblemError:
-    return ProblemError("refused", "the engine is being stopped: nothing is begun any more")
+    return ProblemError("refused", "the engine is being stopped, so it starts no new work")

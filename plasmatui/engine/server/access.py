@@ -90,8 +90,8 @@ class Gatekeeper:
         access = self._access()
         if access is None:
             raise RefusedError(
-                f"this engine belongs to user {os.getuid()}, not to user {peer.uid}; it is shared when its inventory "
-                "has policy.access"
+                f"this engine belongs to user {os.getuid()}, not to user {peer.uid}. To share it, add policy.access "
+                "to its inventory."
             )
         try:
             async with asyncio.timeout(LOOKUP_LIMIT):
@@ -106,8 +106,8 @@ class Gatekeeper:
                 self._refused.add(peer.uid)
                 self._on_refused(found.user, peer.uid)
             raise RefusedError(
-                f"{found.user} (user {peer.uid}) has no role here: policy.access of the inventory names neither the "
-                "user nor a group of it; ask who runs the engine"
+                f"{found.user} (user {peer.uid}) has no role here. Neither the user nor one of the user's groups is "
+                "in policy.access of the inventory. Ask the person who runs the engine."
             )
         self._refused.discard(peer.uid)
         return Standing(found.user, found.role)

@@ -42,7 +42,7 @@ class Shared(Generic[T]):
             async with asyncio.timeout(self._limit):
                 return await asyncio.shield(task)
         except TimeoutError:
-            text = f"{self._name} was not checked within {self._limit:g} s; the look goes on, ask again"
+            text = f"{self._name} was not checked within {self._limit:g} s. The check continues, so ask again later."
             raise ProblemError("timeout", text) from None
 
     def forget(self) -> None:

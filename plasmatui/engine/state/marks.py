@@ -133,8 +133,12 @@ class MarkRequests:
         locked = self.against(nodes, session.id.origin)
         if locked and not break_lock:
             self._audit_refusal(session, nodes, "an act on it", locked)
-            may = "--break-lock overrides it" if session.role is Role.ADMIN else "an admin may break it"
-            raise ProblemError("locked", f"{locked}; {may}, and who locked it may unlock it: plasmatui unlock")
+            may = (
+                "To override the lock, add --break-lock."
+                if session.role is Role.ADMIN
+                else "An admin may break the lock."
+            )
+            raise ProblemError("locked", f"{locked}. Whoever locked it can run `plasmatui unlock`. {may}")
 
     async def refresh(self) -> None:
         """Read the current locks of other hosts. If they cannot be reached, the known ones apply."""
@@ -166,7 +170,9 @@ class MarkRequests:
         elif not text or len(text) > LONGEST:
             raise ProblemError("refused", f"a note has from 1 to {LONGEST} characters, this one {len(text)}")
         elif len(before) >= MOST_NOTES:
-            raise ProblemError("refused", f"{node} has {MOST_NOTES} notes already: plasmatui note {node} --clear")
+            raise ProblemError(
+                "refused", f"{node} has {MOST_NOTES} notes already. Remove them with `plasmatui note {node} --clear`."
+            )
         else:
             after = (*before, NodeNote(clean_line(session.id.user), time.time(), text))
         changed = NotesChanged(after, session.id.user)
@@ -245,7 +251,10 @@ class MarkRequests:
             first = later = True
         if not first:
             await self.refresh()
-            raise ProblemError("locked", f"{node} was locked or unlocked on another host at this moment: look again")
+            raise ProblemError(
+                "locked",
+                f"{node} was locked or unlocked on another host at this moment. Check its state, and try again.",
+            )
         if later:
             self.coordinator.facts.tell(f"lock/{node}", _encode(changed))
             self._memory.put(UNSHARED + node, _encode(changed))
@@ -281,7 +290,10 @@ class MarkRequests:
 
 def _going_on(number: int, order: str, finishes: bool, nodes: str) -> str:
     if finishes:
-        return f"operation {number} ({order}) has begun with {nodes} and goes on; plasmatui ops cancel {number} ends it"
+        return (
+            f"operation {number} ({order}) has begun with {nodes} and goes on. To end it, run `plasmatui ops cancel "
+            f"{number}`"
+        )
     return f"operation {number} ({order}) has not touched {nodes} yet, and will not while the lock stands"
 
 

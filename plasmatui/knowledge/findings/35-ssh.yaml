@@ -9,8 +9,8 @@ findings:
       the console.
     seen: The connection to port 22 is refused or dropped, the key is not accepted, or the host key is not known.
     example:
-      - 'ssh to node07 (installer, 10.0.100.57 port 22): connection refused; see that sshd runs there and can be reached'
-      - 'ssh to node07 (installer, 10.0.100.57 port 22): key ~/.ssh/id_ed25519 for user root is not accepted; add the public key to authorized_keys there'
+      - 'ssh to node07 (installer, 10.0.100.57 port 22): connection refused. Check that sshd runs there and can be reached'
+      - 'ssh to node07 (installer, 10.0.100.57 port 22): key ~/.ssh/id_ed25519 for user root is not accepted. Add the public key to authorized_keys there'
 
   - id: ssh-hostkey-changed
     severity: error

@@ -113,7 +113,7 @@ findings:
       The engine or the connection ended during a step that changes something, and it cannot be determined whether the
       step took effect.
     example:
-      - 'node07: Switch the power off and on: it was begun, and it is not known whether it was done.'
+      - 'node07: Switch the power off and on: this step was started, and it is not known whether it finished.'
 
   - id: inventory
     severity: error
@@ -130,4 +130,4 @@ findings:
       Free some disk space, or correct the journal's permissions: `plasmatui engine status` says what is wrong.
     seen: SQLite reports that the journal cannot be written.
     example:
-      - 'node07: Wipe and format the disks is not begun, since the journal is not kept: see plasmatui engine status'
+      - 'node07: Wipe and format the disks was not started, because the journal is not kept.'

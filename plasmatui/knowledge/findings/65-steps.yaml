@@ -10,7 +10,7 @@ findings:
       `plasmatui ops retry NUMBER`.
     seen: The step did not end within its limit, which the plan shows.
     example:
-      - 'node07: the BMC accepted the order, but did not report on within 60 s; look at plasmatui sel node07'
+      - 'node07: the BMC accepted the order, but did not report on within 60 s. Check its event log with `plasmatui sel node07`.'
 
   - id: left-off
     severity: error
@@ -19,7 +19,7 @@ findings:
     remedy: Run `plasmatui power on NODE`. If the BMC still refuses, look at `plasmatui sel NODE`.
     seen: The BMC took the order to switch off, and refused the next one for a minute or for good.
     example:
-      - 'node07: BMC 10.0.10.56:443: HTTP 400. The machine was switched off and was left off: order power on'
+      - 'node07: BMC 10.0.10.56:443: HTTP 400. The machine was switched off and was left off. Switch it on with `power on`'
 
   - id: refused
     severity: error
@@ -30,7 +30,7 @@ findings:
       nodes; `--override-quorum CLUSTER` ignores that guard and may stop the cluster.
     seen: The step is refused, in the plan or right before it begins.
     example:
-      - 'chainfire: 2 of 3 voters healthy (node01 in transition); without node02 1 would be left, 2 are needed'
+      - 'chainfire: 2 of 3 voters healthy (node01 in transition). Taking node02 out leaves 1, and quorum needs 2'
 
   - id: locked
     severity: error
@@ -61,7 +61,7 @@ findings:
     remedy: Run `plasmatui ops retry NUMBER` to continue with the remaining steps.
     seen: A user pressed `K` on the screen or ran `plasmatui ops cancel`.
     example:
-      - cancelled after "Switch the power on"; its effect was not waited for
+      - cancelled after "Switch the power on", without waiting for its effect
 
   - id: skipped
     severity: info
@@ -70,7 +70,7 @@ findings:
     remedy: Fix the reason and run the command again for that node.
     seen: The plan shows the reason next to the node.
     example:
-      - node04 is out of service on purpose; plasmatui undrain node04 brings it back
+      - node04 is out of service on purpose. To bring it back, run `plasmatui undrain node04`.
 
   - id: no-bmc
     severity: error

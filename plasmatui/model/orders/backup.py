@@ -33,7 +33,7 @@ class BackupOrder(BaseOrder, frozen=True, tag="backup"):
     live: Annotated[
         bool,
         Option(
-            "--live", "Do not stop services. Their data is then as after a power failure.",
+            "--live", "Do not stop services. The backup is then like a disk after a power failure.",
             title="services", keys="r",
             choices={False: "stopped meanwhile", True: "left running: as after a power failure"},
         ),

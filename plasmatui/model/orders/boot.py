@@ -11,7 +11,7 @@ from plasmatui.model.words import Role
 Firmware = Annotated[
     bool | None,
     Option(
-        "--uefi/--bios", "Firmware mode of the boot override. Default: the inventory's, else the BMC's.",
+        "--uefi/--bios", "Boot in UEFI or BIOS mode. Default: the inventory's mode, else the BMC's current mode.",
         title="boot mode", keys="u", choices={None: "unchanged", True: "uefi", False: "bios"},
     ),
 ]  # fmt: skip

@@ -31,8 +31,8 @@ class ReplaceOrder(BaseOrder, frozen=True, tag="replace"):
     """
 
     uefi: Firmware = None
-    mac: Annotated[str, Option("--mac", "The new machine's MAC; the inventory is changed.", "MAC")] = ""
-    bmc: Annotated[str, Option("--bmc", "The new machine's BMC; the inventory is changed.", "ADDRESS")] = ""
+    mac: Annotated[str, Option("--mac", "The new machine's MAC. It is written into the inventory.", "MAC")] = ""
+    bmc: Annotated[str, Option("--bmc", "The new machine's BMC. It is written into the inventory.", "ADDRESS")] = ""
     flake: Flake = msgspec.UNSET
 
 

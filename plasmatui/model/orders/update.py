@@ -42,7 +42,8 @@ WithoutWayBack = Annotated[
     bool,
     Option(
         "--without-way-back",
-        "Reboot also a node whose boot loader cannot boot a system once. If it does not boot, you need its console.",
+        "Reboot even if the boot loader cannot fall back to the old system. If the node then fails to boot, you need "
+        "its console.",
         title="way back", keys="u", choices={False: "required", True: "not required"},
     ),
 ]  # fmt: skip
@@ -62,8 +63,8 @@ class UpdateOrder(BaseOrder, frozen=True, tag="update"):
         RebootRule,
         Option(
             "--reboot",
-            "When to reboot. auto: if kernel, initrd or kernel parameters change, or the system cannot be "
-            "activated live; instead: reboot, and do not activate it live.",
+            "When to reboot. `auto` reboots if the kernel, initrd or kernel parameters change, or if the system "
+            "cannot be activated live. `instead` reboots without activating it live first.",
             "auto|never|always|instead",
             title="reboot", keys="r", choices=tuple(RebootRule),
         ),
@@ -78,9 +79,9 @@ class UpdateOrder(BaseOrder, frozen=True, tag="update"):
     flake: Flake = msgspec.UNSET
     busy: tuple[str, ...] = ()
     """Nodes with pods or jobs, which come after the empty ones, filled in by the plan."""
-    next_boot: Annotated[bool, Option("--next-boot", "Take effect at the next boot only; nothing is tried now.")] = (
-        False
-    )
+    next_boot: Annotated[
+        bool, Option("--next-boot", "Use the new system from the next boot on. It is not tested now.")
+    ] = False
     keep_going: Annotated[bool, Option("--keep-going", "Update the others if a node's system does not build.")] = False
     substitute: Annotated[bool, Option("--use-substitutes", "Nodes fetch what their binary caches have.")] = False
     ssh_port: Annotated[
@@ -99,7 +100,7 @@ class UpdateOrder(BaseOrder, frozen=True, tag="update"):
 
     def wrong(self) -> str:
         if self.next_boot and self.reboot in (RebootRule.ALWAYS, RebootRule.INSTEAD):
-            return f"--next-boot does not reboot; leave it or --reboot {self.reboot} out"
+            return f"--next-boot does not reboot. Use either it or --reboot {self.reboot}"
         return ""
 
     def turns(self, copies: int) -> str:
@@ -162,14 +163,14 @@ class RollbackOrder(BaseOrder, frozen=True, tag="rollback"):
     next_boot: Annotated[
         bool,
         Option(
-            "--next-boot", "Take effect at the next boot only; nothing is restarted now.",
+            "--next-boot", "Use that generation from the next boot on. Nothing is restarted now.",
             title="takes effect", keys="w", choices={False: "now", True: "at the next boot"},
         ),
     ] = False  # fmt: skip
     reboot: Annotated[
         bool,
         Option(
-            "--reboot", "Reboot the node if the generation needs it: another kernel, or --next-boot.",
+            "--reboot", "Reboot the node if the generation has another kernel, or if --next-boot is given.",
             title="reboot where needed", keys="b", choices={False: "no", True: "yes"},
         ),
     ] = False  # fmt: skip

@@ -175,11 +175,11 @@ async def _start_again(work: NodeWork, service: Service, failure: NodeFailedErro
         before = f"{failure}; and " if failure is not None else ""
         raise NodeFailedError(error.id, f"{before}{error.message}", error.evidence) from None
     if failure is None and work.left:
-        raise NodeLeftError(f"{work.left}; {service.name} runs again, the backup of {work.node} is incomplete")
+        raise NodeLeftError(f"{work.left}; {service.name} runs again, but the backup of {work.node} is incomplete")
     if isinstance(failure, NodeLeftError):
-        raise NodeLeftError(f"{failure}; {service.name} runs again, the backup of {work.node} is incomplete")
+        raise NodeLeftError(f"{failure}; {service.name} runs again, but the backup of {work.node} is incomplete")
     if failure is not None:
-        text = f"{failure.message}; {service.name} runs again, the backup of {work.node} is incomplete"
+        text = f"{failure.message}; {service.name} runs again, but the backup of {work.node} is incomplete"
         raise NodeFailedError(failure.id, text, failure.evidence)
 
 

@@ -167,7 +167,7 @@ def _problem(order: BackupOrder, site: Site) -> str:
         return f"the directory {order.directory!r} is not absolute"
     for name in order.services:
         if name not in known:
-            return f"--service {name}: the inventory has no such service; there are: {', '.join(known)}"
+            return f"--service {name}: the inventory has no such service. It has these: {', '.join(known)}"
         if not known[name].data:
             return f"--service {name}: its data directory is not known: give it as services.{name}.data"
     return ""
@@ -196,7 +196,7 @@ async def _look(order: BackupOrder, plan: NodePlan, site: Site, leads: dict[str,
     if node in leads and not order.live:
         notes.append(f"{node} leads {leads[node]}, and comes last; another leader is elected meanwhile")
     if order.live:
-        notes.append(f"{node}: --live: the data is as after a power failure; the manifest says so")
+        notes.append(f"{node}: with --live, the backup is like a disk after a power failure, and its manifest says so")
     if order.secrets:
         notes.append(f"{node}: the backup contains its secrets: protect it as carefully as them")
     return NodePlan(node, steps(order, node, site), "", (*plan.notes, *notes))

@@ -71,7 +71,10 @@ async def _service(host: Host, service: Service) -> ServiceData:
     if path is None and service.data == KINDS["consul"].data:
         path = await real_path(host, "/var/lib/consul")  # where NixOS keeps it
     if path is None:
-        text = f"{host.node}: {service.name} has no {service.data}; services.{service.name}.data names another"
+        text = (
+            f"{host.node}: {service.name} has no {service.data}. If its data is elsewhere, set "
+            f"services.{service.name}.data in the inventory"
+        )
         raise NodeFailedError("data-missing", text)
     size = await directory_bytes(host, path)
     return ServiceData(service.name, path, size, await is_active(host, service.unit_name))

@@ -135,7 +135,9 @@ def _look(order: RecoverClusterOrder, plan: NodePlan, backup: Backup, site: Site
         *(note for note in restore_plan.notes_of(node, manifest, parts) if "recover-cluster" not in note),
     ]
     if others:
-        notes.append(f"not in the backup: {', '.join(others)}; plasmatui replace makes new members of them afterwards")
+        notes.append(
+            f"not in the backup: {', '.join(others)}. Afterwards, make them new members with `plasmatui replace`"
+        )
     return NodePlan(node, _steps(order, node, parts, site), "", tuple(notes))
 
 

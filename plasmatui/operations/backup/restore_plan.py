@@ -273,7 +273,7 @@ def notes_of(node: str, manifest: NodeManifest, parts: tuple[Part, ...]) -> tupl
         notes.append(f"{node}: {part.service}, {units.size(part.bytes)}, {how}")
         if part.raft is not None and part.raft.voters:
             notes.append(
-                f"{node}: {part.service}: a member of a running group copies missing data from the others; where "
-                "they are gone too: plasmatui recover-cluster"
+                f"{node}: {part.service}: a member of a running group copies missing data from the others. If the "
+                "others are gone too, use `plasmatui recover-cluster`"
             )
     return tuple(notes)

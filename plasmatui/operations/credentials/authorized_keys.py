@@ -58,7 +58,7 @@ async def read_keys(host: Host) -> tuple[str, str]:
         raise NodeFailedError("ssh-refused", f"{host.node}: the user that logs in has no home directory")
     if (await host.run(("test", "-L", path), limit=LIMIT, sudo=False)).status == 0:
         raise NodeFailedError(
-            "ssh-refused", f"{host.node}: {path} is a link: its keys are kept elsewhere; change them there"
+            "ssh-refused", f"{host.node}: {path} is a link, so its keys are managed elsewhere. Change them there."
         )
     if (await host.run(("test", "-e", path), limit=LIMIT, sudo=False)).status != 0:
         return path, ""

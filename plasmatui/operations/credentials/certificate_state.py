@@ -131,7 +131,7 @@ async def _see_well(node: str, site: Site, services: list[str]) -> None:
         if seen.status is not Health.OK and not seen.finding.startswith("certificate-"):
             raise NodeFailedError(
                 "service-unhealthy",
-                f"{node}: {seen.service} is already unhealthy: {seen.message}; fix that first",
+                f"{node}: {seen.service} is already unhealthy: {seen.message}. Fix that first.",
                 (seen.message,),
             )
 
@@ -144,7 +144,10 @@ def _notes(
     if own:
         notes.append(f"{node}: {', '.join(sorted(own))}: not issued for this node's files, and left as it is")
     if silent:
-        notes.append(f"{node}: {', '.join(silent)}: no health address is known; restart by hand what uses it")
+        notes.append(
+            f"{node}: {', '.join(silent)}: no health address is known. Restart the programs that use the certificate "
+            "by hand"
+        )
     return tuple(notes)
 
 

@@ -104,10 +104,16 @@ async def look(
         elif bmc is None:
             found.append(NodePlan(node, skipped=f"{node}: the inventory names no BMC for it", error="no-bmc"))
         elif public:
-            why = f"{node}: the password would lie in the flake, which nix makes readable for all; use --dir"
+            why = (
+                f"{node}: the password would lie in the flake, which nix makes readable for everybody. Choose another "
+                "place with --dir."
+            )
             found.append(NodePlan(node, skipped=why, error="refused"))
         elif accounts[bmc.address, bmc.port, bmc.username] > 1:
-            why = f"{node}: other nodes use the same account of this BMC, and would be locked out; change it by hand"
+            why = (
+                f"{node}: other nodes use the same account of this BMC, and would be locked out. Change the password "
+                "by hand."
+            )
             found.append(NodePlan(node, skipped=why, error="refused"))
         else:
             found.append(await previewed(plan, _naming(node, f"{_directory(order, site)}/{node}-OPERATION"), site))

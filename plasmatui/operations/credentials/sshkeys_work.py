@@ -58,7 +58,8 @@ def _problem(order: SshKeysRotateOrder) -> str:
     """Return why no key can be rotated, or ""."""
     if not order.old:
         return (
-            "ssh.key is not given in the inventory: the keys are those of an agent or of the user; replace them there"
+            "ssh.key is not given in the inventory, so the keys come from an agent or from your ~/.ssh. Replace them "
+            "there."
         )
     old = Path(os.path.expanduser(order.old))
     if old.with_name(f"{old.name}-cert.pub").exists():
@@ -99,8 +100,10 @@ def _notes(order: SshKeysRotateOrder, site: Site, chosen: frozenset[str], silent
     if silent:
         notes.append(f"{fold(silent)}: no answer, left out; before ssh.key is switched, you are asked whether to go on")
     if outside:
-        notes.append(f"{fold(outside)}: not in the set; those must let the new key in, or nothing is switched")
-    notes += [f"{host}: must let the new key in, too; add it there first" for host in _other_hosts(site)]
+        notes.append(
+            f"{fold(outside)}: not in the set. These nodes must accept the new key too, or nothing is switched"
+        )
+    notes += [f"{host}: must accept the new key too. Add it there first" for host in _other_hosts(site)]
     return tuple(notes)
 
 

@@ -51,9 +51,9 @@ STALL = 600.0
 """Seconds without output after which nixos-anywhere counts as stuck: its own waits have no limit."""
 
 _LEAVES = {
-    Phase.DISKO: "the installer may still be formatting: treat the old data on the disks as lost",
+    Phase.DISKO: "the installer may still be formatting, so treat the old data on the disks as lost",
     Phase.MOUNT: "nothing was changed",
-    Phase.INSTALL: "the new system is incomplete; plasmatui ops retry continues without wiping again",
+    Phase.INSTALL: "the new system is incomplete. `plasmatui ops retry` continues without wiping again",
     Phase.REBOOT: "the machine may still reboot",
 }
 
@@ -256,7 +256,7 @@ class Calls:
 
     async def _judge(self, run: JobRun, ending: Ending, phase: Phase) -> None:
         if ending.uncertain:
-            raise NodeFailedError("uncertain", f"{self.work.node}: nixos-anywhere vanished: this host ended it")
+            raise NodeFailedError("uncertain", f"{self.work.node}: nixos-anywhere was ended by something on this host")
         found = await asyncio.to_thread(_why, ending.code, run.tail(), phase)
         if found is not None:
             stage, failure = found

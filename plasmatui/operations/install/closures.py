@@ -124,7 +124,7 @@ async def _copy(work: NodeWork, run: JobRun, log: BuildLog, toplevel: str, subst
         ending = await run.start(argv, env)
     log.finish()
     if ending.uncertain:
-        raise NodeFailedError("uncertain", f"{work.node}: nix copy vanished: this host ended it")
+        raise NodeFailedError("uncertain", f"{work.node}: nix copy was ended by something on this host")
     if ending.code != 0:
         raise await explained(work.node, ending.code, log.printed, Stage.CLOSURE_COPY)
 

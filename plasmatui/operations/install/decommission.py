@@ -110,7 +110,7 @@ def leftovers(inventory: Inventory, node: str) -> tuple[str, ...]:
         if certificate.node == node and not certificate.problem:
             found.append(f"certificate to revoke: {certificate.place} (openssl x509 -noout -serial -in ...)")
     if inventory.secrets:
-        found.append(f"its secrets stay in {inventory.secrets}/{node}; its key can be used until they are deleted")
+        found.append(f"its secrets stay in {inventory.secrets}/{node}, and its key can be used until you delete them")
     return tuple(found)
 
 
@@ -130,7 +130,9 @@ async def decommission(work: NodeWork, order: DecommissionOrder) -> None:
     if node in site.inventory().nodes:
         confirmed = next((each.disks for each in order.disks if each.node == node), ())
         if order.erase and not confirmed:
-            raise NodeFailedError("refused", f"{node}: its disks were not confirmed; give the order again for a plan")
+            raise NodeFailedError(
+                "refused", f"{node}: its disks were not confirmed. Give the order again to get a new plan."
+            )
         await _leave_cluster(work)
         if order.erase:
             work.tell(LifecycleChanged(Lifecycle.RETIRED))  # also if the erase fails, it is no longer in service

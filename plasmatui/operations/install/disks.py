@@ -50,8 +50,8 @@ async def _check_installer(node: str, host: Host, site: Site) -> None:
         named = next((line for line in text.splitlines() if line.startswith("PRETTY_NAME")), "no os-release")
         raise NodeFailedError(
             "not-an-installer",
-            f"{node} runs no NixOS installer (no VARIANT_ID=installer): nothing is wiped; boot it with "
-            f'plasmatui boot {node}, or give the image system.nixos.variant_id = "installer"',
+            f"{node} runs no NixOS installer (no VARIANT_ID=installer), so nothing is wiped. Boot the installer with "
+            f'`plasmatui boot {node}`. An image of your own needs system.nixos.variant_id = "installer".',
             (named,),
         )
     await observe_installer(node, host, site)
@@ -100,7 +100,7 @@ async def installer_disks(node: str, site: Site) -> tuple[tuple[Disk, ...], tupl
     found = match(wanted, await read_disks(node, host))
     _refuse(node, found.problems)
     better = tuple(
-        f"write {lasting} for {name} in the inventory: that may be another disk after a reboot"
+        f"write {lasting} for {name} in the inventory, because the present name may mean another disk after a reboot"
         for name, disk in zip(wanted, found.disks, strict=True)
         if not name.startswith(LASTING) and (lasting := nix_disks.lasting_name(disk))
     )
@@ -138,8 +138,8 @@ async def check_disks(
             was = f"{seen.model} ({seen.serial})" if seen is not None else "not among them"
             raise NodeFailedError(
                 "disk-order-differs",
-                f"{work.node}: {disk.name} is {disk.model} ({disk.serial}), which is not what was confirmed: {was}; "
-                "nothing was wiped; plan the operation again",
+                f"{work.node}: {disk.name} is {disk.model} ({disk.serial}), which is not what was confirmed: {was}. "
+                "Nothing was wiped. Give the order again.",
             )
     unnamed = [disk for disk in now if not disk.name.startswith(LASTING) and not _was_seen(disk, confirmed)]
     if unnamed and not wiped:
@@ -178,7 +178,7 @@ def _kept(node: str, layout: Layout, there: tuple[nix_disks.Disk, ...]) -> dict[
         for disk in found:
             problem = "the layout wipes it under another name" if disk.path in wiped else ""
             if problem := problem or objection(device.name, layout.disk[device.name], disk):
-                text = f"{node}: {device.device} ({disk.title}) must not be changed, but {problem}; nothing was wiped"
+                text = f"{node}: {device.device} ({disk.title}) must not be changed, but {problem}. Nothing was wiped."
                 raise NodeFailedError("data-disk-differs", text)
             kept[device.device] = disk
     return kept

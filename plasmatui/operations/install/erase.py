@@ -92,7 +92,11 @@ async def with_erased_disks(plan: NodePlan, site: Site) -> NodePlan:
         return NodePlan(node, skipped=f"{node}: {text}: give it a profile without `install` first", error="refused")
     names = _names(node, site)
     if not names:
-        return NodePlan(node, skipped=f"{node}: the inventory names no disk of it; add `disks: [...]`", error="refused")
+        return NodePlan(
+            node,
+            skipped=f"{node}: the inventory names no disk for it. Add `disks: [...]` to the node.",
+            error="refused",
+        )
     slow = "the erase can take far longer than estimated: up to a day and more for a disk that must be overwritten"
     plan = msgspec.structs.replace(plan, notes=(*plan.notes, slow))
     try:

@@ -53,8 +53,8 @@ async def fitted(work: NodeWork, source: Source) -> dict[str, bytes]:
         if poll.last:
             raise NodeFailedError(
                 "quorum-lost",
-                f"{work.node}: its {CONFIG} says bootstrap, and there is a cluster without a leader; a second "
-                "bootstrap would split it. Bring its voters back first: plasmatui health",
+                f"{work.node}: its {CONFIG} says bootstrap, and there is a cluster without a leader. A second "
+                "bootstrap would split the cluster. Bring its voters back first; `plasmatui health` shows them.",
             )
         work.progress("the cluster elects a leader")
     joining = joined_config(config, work.site.inventory(), leader)

@@ -81,7 +81,7 @@ class Follower:
             self._alive = time.monotonic()
         elif time.monotonic() - self._alive >= (DEAD if self._dialogs else GRACE):
             if off or boot is None:
-                text = f"{work.node} is off; its installer must report, and then reboot"
+                text = f"{work.node} is off. Its installer must report, and then reboot instead of switching off"
                 raise NodeFailedError("installer-failed", text)
             raise why_stopped(work, boot)
         await work.site.boots.news(work.node, 1.0)

@@ -83,7 +83,7 @@ def note(seen: Seen, disks: Collection[str], macs: Collection[str]) -> str:
     there = {card.mac for card in seen.hardware.cards}
     missing = ", ".join(mac for mac in macs if there and mac not in there)
     where = f"; it goes into nodes/{seen.file.parent.name}/{FILE} of the flake" if seen.file is not None else ""
-    lacks = f"; the inventory's {missing} is not among them: the new system will not use it" if missing else ""
+    lacks = f"; the inventory's {missing} is not among them, so the new system will not use it" if missing else ""
     return f"hardware: {seen.hardware.title(disks)}{lacks}{where}"
 
 

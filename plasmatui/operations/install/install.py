@@ -79,7 +79,7 @@ def install_steps(node: str, site: Site) -> tuple[Step, ...]:
             "Check that the node runs a NixOS installer",
             f"ssh {node} (installer) cat /etc/os-release",
             LOOK_LIMIT,
-            proof="it says VARIANT_ID=installer; another live system is refused",
+            proof="it says VARIANT_ID=installer",
             phase=Phase.PREPARE,
         ),
         Step(
@@ -157,9 +157,7 @@ async def install(work: NodeWork, order: InstallOrder) -> None:
     """Install the node."""
     confirmed = next((each.disks for each in order.disks if each.node == work.node), None)
     if confirmed is None:
-        raise NodeFailedError(
-            "refused", f"{work.node}: its disks were not confirmed; plan the installation again: plasmatui install"
-        )
+        raise NodeFailedError("refused", f"{work.node}: its disks were not confirmed. Run `plasmatui install` again.")
     prepared = await prepare(work, boots=False, kexec=order.kexec)
     if order.kexec:
         await start_installer(work, prepared.tools, prepared.built)

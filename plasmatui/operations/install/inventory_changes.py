@@ -61,6 +61,6 @@ async def _amend(work: NodeWork, change: Change) -> None:
     try:
         diff = await work.site.amend(change)
     except EditError as error:
-        raise NodeFailedError("inventory", f"{work.node}: {error}; edit the inventory by hand") from error
+        raise NodeFailedError("inventory", f"{work.node}: {error}. Edit the inventory by hand.") from error
     for line in diff.splitlines() or ["the inventory says so already"]:
         work.log(line)

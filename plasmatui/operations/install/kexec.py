@@ -37,7 +37,7 @@ ASK_LIMIT = 60.0
 KEXEC_LIMIT = 1800.0
 """Seconds to download the image, of about 400 MB, and to start it."""
 
-_LEAVES = "no disk was changed; if the node runs the installer, a reboot brings its old system back"
+_LEAVES = "no disk was changed. If the node runs the installer, a reboot brings its old system back"
 
 
 def kexec_steps(node: str) -> tuple[Step, ...]:
@@ -90,7 +90,9 @@ async def _host_key(host: Host) -> str:
     file = f"/etc/ssh/ssh_host_{kind}_key"
     ran = await host.run(("cat", f"{file}.pub"), limit=ASK_LIMIT, sudo=False)
     if host.host_key not in ran.out.decode(errors="replace"):
-        text = f"its host key is not in {file} and {file}.pub, so the installer could not be verified: copy it there"
+        text = (
+            f"its host key is not in {file} and {file}.pub, so the installer could not be verified. Copy the key there"
+        )
         raise NodeFailedError("kexec-failed", f"{host.node}: {text}")
     return host.host_key
 

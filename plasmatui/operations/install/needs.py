@@ -57,7 +57,7 @@ async def _with_needs(plan: NodePlan, nix: Nix, end: float, doubts: Doubts, *, b
         async with asyncio.timeout_at(end):
             configuration = await read_configuration(nix)
     except TimeoutError:
-        text = "its configuration was not evaluated in time: it is checked before the machine is touched"
+        text = "its configuration was not evaluated in time for this plan. It is checked before the machine is touched"
         plan = msgspec.structs.replace(plan, notes=(*plan.notes, text))
     except (CommandError, NodeFailedError) as error:
         return NodePlan(plan.node, skipped=error.message, error=error.id)
@@ -85,7 +85,7 @@ def _spared(plan: NodePlan, layout: Layout) -> NodePlan:
     if not kept:
         return plan
     named = ", ".join(f"{device} ({name})" for device, name in kept.items())
-    text = f"leaves alone: {named}; what is on them is compared with the layout before anything is wiped"
+    text = f"leaves alone: {named}. Their contents are compared with the layout before anything is wiped"
     disks = tuple(disk for disk in plan.disks if disk.name not in kept and disk.path not in kept)
     return msgspec.structs.replace(plan, disks=disks, notes=(*plan.notes, text))
 
@@ -104,7 +104,9 @@ async def check_login(node: str, site: Site, configuration: Configuration | None
 
     if configuration is not None and configuration.asks:
         text = "the disk layout asks for a passphrase while disks are formatted, where nobody can type one"
-        raise NodeFailedError("install-failed", f"{node}: {text}: name a file with it (passwordFile, or keylocation)")
+        raise NodeFailedError(
+            "install-failed", f"{node}: {text}. Name a file that contains it (passwordFile, or keylocation)"
+        )
     if refused := await asyncio.to_thread(shut_out, node, site.inventory(), configuration, boots=boots):
         raise NodeFailedError("ssh-refused", refused)
 
@@ -153,5 +155,5 @@ def check_room(node: str, layout: Layout, sizes: Mapping[str, int]) -> None:
     """
     known = {device.name: sizes[device.device] for device in layout.devices if device.device in sizes}
     if problem := shortage(layout, known):
-        text = f"{node}: its disk layout does not fit: {problem}; nothing was wiped"
-        raise NodeFailedError("install-no-space", f"{text}; choose smaller sizes, or another layout")
+        text = f"{node}: its disk layout does not fit: {problem}. Nothing was wiped"
+        raise NodeFailedError("install-no-space", f"{text}. Choose smaller sizes, or another layout.")

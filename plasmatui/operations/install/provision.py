@@ -121,8 +121,8 @@ async def look_again(
 
 
 def _not_drainable(node: str) -> NodePlan:
-    ways = f"plasmatui power on {node}, or plasmatui replace {node}, which does not drain"
-    return NodePlan(node, skipped=f"{node}: it is off, so its VMs cannot be moved: {ways}")
+    ways = f"Run `plasmatui power on {node}` first, or use `plasmatui replace {node}`, which does not drain."
+    return NodePlan(node, skipped=f"{node}: it is off, so its VMs cannot be moved. {ways}")
 
 
 async def _with_hardware(plan: NodePlan, site: Site) -> NodePlan:
@@ -136,7 +136,9 @@ def with_disks(plan: NodePlan, disks: tuple[Disk, ...], site: Site) -> NodePlan:
     if plan.skipped:
         return plan
     if not disks:
-        return NodePlan(plan.node, skipped=f"{plan.node}: the inventory names no disk of it; add `disks: [...]`")
+        return NodePlan(
+            plan.node, skipped=f"{plan.node}: the inventory names no disk for it. Add `disks: [...]` to the node."
+        )
     note = "model, size and serial are read in the installer, and compared with the layout, before anything is wiped"
     notes = () if site.inventory().installer_of(plan.node) else (note,)
     return NodePlan(plan.node, plan.steps, "", (*plan.notes, *notes), disks)

@@ -76,7 +76,7 @@ async def look(order: ReplaceOrder, plans: tuple[NodePlan, ...], site: Site) -> 
     """Add to each plan what the groups report about the node, which leader it would join through, and the inventory
     change."""
     if _changes(order) and len(plans) > 1:
-        text = "--mac and --bmc are one machine's: replace one node at a time with them"
+        text = "--mac and --bmc describe one machine. With them, replace one node at a time."
         return order, tuple(NodePlan(plan.node, skipped=f"{plan.node}: {text}") for plan in plans)
     plans = await provision.installable(plans, site)
     return order, tuple(await asyncio.gather(*(_look(order, plan, site) for plan in plans)))
@@ -154,7 +154,7 @@ async def _see_bmc(work: NodeWork) -> None:
             (AGAIN, STOP),
         )
         if answer == STOP:
-            raise NodeLeftError("left out of the cluster, since the answer was stop; plasmatui ops retry continues")
+            raise NodeLeftError("left out of the cluster, because the answer was stop. `plasmatui ops retry` continues")
 
 
 async def _bmc_says(work: NodeWork) -> str:

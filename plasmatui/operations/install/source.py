@@ -42,7 +42,7 @@ async def add_hardware(work: NodeWork, *, written: bool) -> bool:
         try:
             added = await asyncio.to_thread(_overlay, source, copy, flake.directory / own, directory / own, mark)
         except OSError as error:
-            text = f"{work.node}: the locked flake cannot be copied to add {own}: {error}; nothing was wiped by this"
+            text = f"{work.node}: the locked flake cannot be copied to add {own}: {error}. Nothing was wiped."
             raise NodeFailedError("install-failed", text) from error
         if added:
             work.log(f"builds from the locked flake, with {own} as it was written")

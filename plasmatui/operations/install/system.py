@@ -57,8 +57,8 @@ def _look_at_boot(work: NodeWork) -> None:
     if boot.outcome == "installer-up":
         raise NodeFailedError(
             "rebooted-to-network",
-            f"{work.node} came up in the installer again instead of its new system; "
-            f"plasmatui bootdev disk {work.node} --persistent, or see the boot order in its firmware",
+            f"{work.node} came up in the installer again instead of its new system. Run `plasmatui bootdev disk "
+            f"{work.node} --persistent`, or change the boot order in its firmware.",
         )
 
 

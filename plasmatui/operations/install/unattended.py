@@ -57,7 +57,8 @@ _DOING: Final = {
     Phase.FETCHED: "the installer has its answers",
 }
 _GOES_ON: Final = (
-    "its answers are withdrawn, but an installer that has them goes on: look at its console, or plasmatui power off {}"
+    "its answers are withdrawn, but an installer that already has them continues. Look at its console, or run "
+    "`plasmatui power off {}`"
 )
 
 
@@ -112,7 +113,7 @@ async def with_answers(plan: NodePlan, site: Site) -> NodePlan:
         answers = await _fill(site.inventory(), plan.node, "TOKEN", trial=True)
     except NodeFailedError as error:
         return NodePlan(plan.node, skipped=error.message, error=error.id)
-    note = "its installer wipes as soon as it runs, and as its answers say: no disk is read or compared before"
+    note = "its installer wipes the disks that its answers name as soon as it runs. No disk is checked before that"
     if answers.unnamed_disks:
         note = f"its answers do not name {', '.join(answers.unnamed_disks)}: the installer may wipe ANY disk"
     return msgspec.structs.replace(plan, notes=(*plan.notes, note))
@@ -203,7 +204,7 @@ def _own_offer(work: NodeWork) -> Offer | None:
 
 def _offer(work: NodeWork) -> Offer:
     if (offer := _own_offer(work)) is None:
-        text = "the boot service's record of this installation is gone; look at its console before you try again"
+        text = "the boot service's record of this installation is gone. Look at its console before you try again"
         raise NodeFailedError("uncertain", f"{work.node}: {text}")
     return offer
 
@@ -244,7 +245,11 @@ async def _release(work: NodeWork, filled: Filled) -> None:
 
 
 def _stranger(offer: Offer) -> str:
-    return f"{offer.refused} asked in its name, and was refused: that is not its address" if offer.refused else ""
+    return (
+        f"{offer.refused} asked in its name, and was refused, because that is not the node's address"
+        if offer.refused
+        else ""
+    )
 
 
 # --- waiting ------------------------------------------------------------------------------------------------------
@@ -310,12 +315,12 @@ def host_keys(report: str) -> list[str]:
 async def _wait_system(work: NodeWork) -> None:
     from plasmatui.remote.target import Role
 
-    hosts, follower = work.site.hosts(), Follower(work, "it is installed; plasmatui ops retry goes on")
+    hosts, follower = work.site.hosts(), Follower(work, "it is installed. `plasmatui ops retry` continues")
     if not hosts.knows(await hosts.target(work.node, Role.SYSTEM)):
         raise NodeFailedError(
             "ssh-refused",
-            f"{work.node} is installed, but its report had no SSH host key: add the key to known_hosts, then "
-            f"plasmatui ops retry {work.number}. Let the answers post /etc/ssh/ssh_host_*.pub to {{{{ report }}}}",
+            f"{work.node} is installed, but its report had no SSH host key. Add the key to known_hosts, then run "
+            f"`plasmatui ops retry {work.number}`. Let the answers post /etc/ssh/ssh_host_*.pub to {{{{ report }}}}",
         )
     waiting = system(work).wait_up(BACK_LIMIT, on_try=lambda each: work.log_attempt(each.reason))
     answers = asyncio.create_task(waiting, name=f"ssh to {work.node}")

@@ -193,7 +193,9 @@ async def drain(work: NodeWork, order: DrainOrder) -> None:
 async def _drain_while_off(work: NodeWork) -> None:
     node = work.node
     if not await work.look("see-off", lambda: is_off((node,), work.site)):
-        raise NodeFailedError("refused", f"{node} was switched on since the plan was made: plasmatui drain {node}")
+        raise NodeFailedError(
+            "refused", f"{node} was switched on since the plan was made. Run `plasmatui drain {node}` again."
+        )
     await empty(work, work.peers, off=True)
     work.tell(LifecycleChanged(Lifecycle.DRAINED, (CORDONED,)))
     work.update(after="drained", message="it is off, so nothing was moved or stopped")
@@ -306,7 +308,10 @@ async def _systemctl(work: NodeWork, verb: str, step: ServiceStep) -> bool:
     except CommandFailedError as error:
         if error.status != NO_SUCH_UNIT or step.service == VMS or work.site.inventory().services[step.service].raft:
             raise
-        work.update(message=f"{step.service} was left as it is: there is no unit {step.unit}; set the service's `unit`")
+        work.update(
+            message=f"{step.service} was left as it is, because there is no unit {step.unit}. "
+            "Set the service's `unit` in the inventory."
+        )
         return False
     return True
 
@@ -320,7 +325,7 @@ async def _until_shown(work: NodeWork, step: ServiceStep, look: Callable[[], Awa
             work.log(seen.message)
             return
         if seen.ok is None:
-            work.update(message=f"not verified: {seen.message}")
+            work.update(message=f"not checked: {seen.message}")
             return
         if work.left:
             raise NodeLeftError(f"{work.left} at {step.unit}; {seen.message}")

@@ -39,12 +39,15 @@ def why_not_join(groups: tuple[RaftGroup, ...], node: str) -> tuple[str, str] | 
         member = group.member(node)
         if member is not None:
             text = f"{node}: {group.name} has a member {member.id} already ({member.condition})"
-            return "refused", f"{text}; plasmatui reprovision or replace reinstalls a member"
+            return "refused", f"{text}. To reinstall a member, use `plasmatui reprovision` or `plasmatui replace`."
     for group in groups:
         if not group.readable or not group.leader:
             causes = "; ".join(f"{asked}: {cause}" for asked, cause in list(group.unknown.items())[:3])
             text = f"{group.name} has no leader that its members agree on" + (f" ({causes})" if causes else "")
-            return "quorum-lost", f"{node}: {text}; see plasmatui health, and plasmatui provision for the first voters"
+            return "quorum-lost", (
+                f"{node}: {text}. Check the cluster with `plasmatui health`. For the first voters of a new cluster, "
+                "use `plasmatui provision`."
+            )
     return None
 
 
@@ -87,9 +90,8 @@ async def see_out(work: NodeWork) -> None:
     if not alive:
         return
     answer = await work.ask(
-        f"{node} is a healthy member of {' and '.join(alive)}: it is not out, and its VMs still run. plasmatui "
-        f"reprovision drains it first. Answer {REPLACE} to switch it off and replace it anyway, {STOP} to leave "
-        "it as it is",
+        f"{node} is a healthy member of {' and '.join(alive)}, and its VMs still run. `plasmatui reprovision` would "
+        f"drain it first. Answer {REPLACE} to switch it off and replace it anyway, {STOP} to leave it as it is",
         (REPLACE, STOP),
     )
     if answer == STOP:

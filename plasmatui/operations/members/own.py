@@ -66,8 +66,8 @@ async def look(order: OwnOrder, plans: tuple[NodePlan, ...], site: Site) -> tupl
             NodePlan(plan.node, skipped=why, error="inventory") if why else plan
             for plan, why in zip(plans, reasons, strict=True)
         )
-    there = f"there are {', '.join(actions)}" if actions else "it has none: name some below `actions`"
-    text = f"the inventory has no action {order.name}; {there}"
+    there = f"It has these: {', '.join(actions)}" if actions else "Define one under `actions`"
+    text = f"the inventory has no action {order.name}. {there}."
     return order, tuple(NodePlan(plan.node, skipped=text, error="unsupported") for plan in plans)
 
 

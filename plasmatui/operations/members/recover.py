@@ -153,18 +153,22 @@ async def look(order: RecoverOrder, plans: tuple[NodePlan, ...], site: Site) -> 
 async def _look(plan: NodePlan, site: Site) -> NodePlan:
     node = plan.node
     if was_drained(node, site) or site.state(node).is_draining:
-        return NodePlan(node, skipped=f"{node} is out of service on purpose; plasmatui undrain {node} brings it back")
+        return NodePlan(
+            node, skipped=f"{node} is out of service on purpose. To bring it back, run `plasmatui undrain {node}`."
+        )
     now = await observe(node, site)
     repair = next_repair(now)
     if repair is None:
-        return NodePlan(node, skipped=f"{node} is healthy: {'; '.join((*now.lines(), *_left_out(node, site)))}")
+        return NodePlan(
+            node, skipped=" ".join((f"{node}: it is healthy, so there is nothing to recover.", *_left_out(node, site)))
+        )
     for line in (*now.lines(), f"suggested: {_words(repair, node, now)}"):
         plan = with_note(plan, f"{node}: {line}")
     return plan
 
 
 def _left_out(node: str, site: Site) -> tuple[str, ...]:
-    left = f"an order that failed has left it out of service: plasmatui undrain {node}"
+    left = f"A failed order has left it out of service. Run `plasmatui undrain {node}`."
     return (left,) if node in site.cordoned() else ()
 
 
@@ -174,10 +178,13 @@ def _words(repair: Repair, node: str, now: Condition) -> str:
         Repair.UNLOCK: f"the passphrase of its disk, by the inventory's means or on plasmatui console {node}",
         Repair.RESTART: "starting its units",
         Repair.REBOOT: "a boot",
-        Repair.ROLLBACK: "its generation before",
+        Repair.ROLLBACK: "a rollback to its previous generation",
         Repair.REPLACE: f"plasmatui replace {node}, which wipes its disks",
-        Repair.UNIT: f"it does its work, so read why {', '.join(now.units)} failed: plasmatui ssh {node}, journalctl",
-        Repair.PERSON: f"a person: see its power, network and console (plasmatui console {node}), and its SSH",
+        Repair.UNIT: (
+            f"its services work, so log in with `plasmatui ssh {node}` and read in its journal why "
+            f"{', '.join(now.units)} failed"
+        ),
+        Repair.PERSON: f"check its power, network and SSH by hand, and look at `plasmatui console {node}`",
     }[repair]
 
 
@@ -279,7 +286,10 @@ async def _wait_out_silence(work: NodeWork) -> Signs:
         if work.interruptions == interruptions:
             return signs
         if await is_off((work.node,), work.site):
-            text = f"{work.node} was switched off by another order, so it stays off: plasmatui power on {work.node}"
+            text = (
+                f"{work.node} was switched off by another order, so it stays off. To switch it on, run `plasmatui "
+                f"power on {work.node}`."
+            )
             raise NodeFailedError("not-recovered", text)
         silence = SILENCE
 

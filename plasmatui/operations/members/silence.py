@@ -143,7 +143,7 @@ async def wait_for_life(work: NodeWork, patience: float, silence: float) -> Sign
 def require_restartable(work: NodeWork, signs: Signs) -> None:
     """Raise `NodeFailedError` unless the BMC may, and can, restart the node."""
     if signs.life is Life.LOCKED:
-        text = f"it may well run, so its power is left alone: {signs.text}"
+        text = f"it may still be running, so its power is left alone: {signs.text}"
         raise NodeFailedError("ssh-refused", text, (signs.text,))
     if (problem := work.site.machines.unusable(work.node)) is not None:
         raise NodeFailedError(problem.id, f"it does not answer, and has no BMC to switch its power: {problem.message}")
@@ -166,7 +166,10 @@ async def restart_by_bmc(work: NodeWork, signs: Signs) -> None:
             await work.site.machines.wait_power(work.node, Power.OFF, SHUTDOWN_TIMEOUT)
         signs, power = await signs_of(work.node, work.site), await controller.power()
         if signs.life not in (Life.SILENT, Life.DEAD) and power is not Power.OFF:
-            text = f"it lives and did not shut down, so its power is left alone: see plasmatui console {work.node}"
+            text = (
+                "it still runs and did not shut down, so its power is left alone. Look at `plasmatui console "
+                f"{work.node}`."
+            )
             raise NodeFailedError("ssh-lost", text, (signs.text,))
     work.log(f"{work.node} is booted by its BMC: {signs.text}")
     await restart(work, power)

@@ -26,7 +26,7 @@ def again_step(node: str, units: Iterable[str]) -> Step:
     """Return the step that starts the services again."""
     return Step(
         STEP,
-        "Only if it cannot be taken out: start what was stopped",
+        "If the drain fails, start the stopped services again",
         f"ssh {node} systemctl start {' '.join(units)}",
         WELL_LIMIT + SYSTEMCTL_LIMIT * 3,
         precondition="a step failed or was cancelled, or a raft group is unhealthy without the node",
@@ -71,7 +71,7 @@ async def _back(work: NodeWork) -> str:
     facts = work.site.state(work.node).facts.workloads
     open_ = [each.service for each in facts if each.kind in ("kubernetes", "slurm") and not each.cordoned]
     gets = f"may still get new work from {' and '.join(open_)}" if open_ else "gets no new work"
-    return f"; {text}, and it {gets}: plasmatui undrain {work.node} brings it back into service"
+    return f"; {text}, and the node {gets}. To put it back into service, run `plasmatui undrain {work.node}`."
 
 
 async def _start(work: NodeWork, services: tuple[str, ...]) -> None:

@@ -148,7 +148,7 @@ class Unlocker:
                 if why is Why.HOST_KEY:
                     reason = f"the host key on port {initrd.PORT} is not {initrd.HOST_KEY}, so no passphrase was sent"
                 else:
-                    reason = error.message.partition("; ")[0]
+                    reason = error.fault
                 # For most of a boot nothing listens there, which is not worth a line in the log.
                 self._failed("ssh", reason, log=why not in (Why.REFUSED, Why.UNREACHABLE, Why.SILENT))
                 interval = REFUSED_LOGIN_INTERVAL if why in (Why.DENIED, Why.HOST_KEY) else INTERVAL

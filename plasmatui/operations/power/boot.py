@@ -233,8 +233,8 @@ async def power_up(work: NodeWork, boot_device: BootDevice) -> None:
     if not await work.look("wait-on", lambda: work.site.machines.wait_power(work.node, Power.ON, limit * 0.95)):
         raise NodeFailedError(
             "timeout",
-            f"{work.node}: the BMC accepted the order, but did not report on within {limit:g} s; "
-            f"look at plasmatui sel {work.node}",
+            f"{work.node}: the BMC accepted the order, but did not report on within {limit:g} s. Check its event log "
+            f"with `plasmatui sel {work.node}`.",
         )
 
 
@@ -253,7 +253,7 @@ async def to_installer(work: NodeWork, boot_device: BootDevice) -> None:
         await virtual_cd.eject(work)  # a silent console has not shown the kernel
         if await work.look("wait-ssh", partial(_ssh, work, learner)):
             break
-        text = "its console showed the host key while no engine ran: it is booted again"
+        text = "its console showed the host key while no engine ran, so the node is booted again"
         work.amend(StepResult.SKIPPED, text)
         work.log(text)
     await netboot.end_offer(work)
@@ -364,7 +364,7 @@ def why_stopped(work: NodeWork, boot: BootTimeline) -> NodeFailedError:
     errors = [finding for finding in boot.findings if finding.severity is Severity.ERROR]
     if not errors:
         at = boot.reached or "the beginning"
-        return NodeFailedError("stalled", f"{work.node}: the boot stopped after {at}; look at its console")
+        return NodeFailedError("stalled", f"{work.node}: the boot stopped after {at}. Look at its console.")
     root = errors[0]
     return NodeFailedError(root.id, f"{work.node}: {root.cause} {root.remedy}", root.evidence)
 
@@ -373,13 +373,13 @@ def _other(work: NodeWork, boot: BootTimeline, goal: str) -> NodeFailedError:
     if goal == "healthy":
         return NodeFailedError(
             "rebooted-to-network",
-            f"{work.node} came up in the installer instead of the system on its disk; "
-            f"plasmatui bootdev disk {work.node}, then boot it again",
+            f"{work.node} came up in the installer instead of the system on its disk. Run `plasmatui bootdev disk "
+            f"{work.node}`, and then boot it again.",
         )
     return NodeFailedError(
         "wrong-boot",
-        f"{work.node} came up from its disk instead of the network: see the boot order in its firmware, and whether "
-        f"the boot server answered: plasmatui timeline {work.node}",
+        f"{work.node} came up from its disk instead of the network. Check the boot order in its firmware. `plasmatui "
+        f"timeline {work.node}` shows whether the boot server answered.",
     )
 
 
@@ -514,6 +514,6 @@ async def _probe(work: NodeWork, goal: str) -> None:
         except NoAddressError:
             continue  # it may be learnt yet
         except CommandError as error:
-            work.log_attempt(error.message)
+            work.log_attempt(error.fault)
         else:
             return

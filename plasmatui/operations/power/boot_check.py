@@ -104,7 +104,7 @@ def _from_builtin_servers(
         if node is None or inventory.installer_of(node.name):
             return plan
         if not chosen and (missing := missing_image(node, inventory, Path(inventory.pxe.assets))):
-            return _refused(plan, f"there is no installer to boot ({missing} is missing): plasmatui images fetch")
+            return _refused(plan, f"there is no installer to boot ({missing} is missing). Run `plasmatui images fetch`")
         advice = "; reserve that address on the router" if status.mode is Mode.PROXY else ""
         note = f"its MAC and address are learnt, and written into the inventory{advice}"
         return plan if node.macs else _noted(plan, note)
@@ -149,7 +149,11 @@ def _from_own_servers(plan: NodePlan, inventory: Inventory, pending: frozenset[s
         return _refused(plan, f"the boot script of {inventory.pxe.server} would send it to its disk: {_cure(node)}")
     own = inventory.ssh_entries.get(node.name)
     if not (node.provisioning_ip or (own and own.address) or inventory.installer_of(node.name)):
-        return _noted(plan, "it has no provisioning_ip, so its installer may not be found: add one, and reserve it")
+        return _noted(
+            plan,
+            "it has no provisioning_ip, so its installer may not be found. Add an address, and reserve it on the "
+            "DHCP server",
+        )
     return plan
 
 
@@ -159,8 +163,8 @@ def _cure(node: Node) -> str:
     if not node.profile:
         return "it has no profile. Give it one in the inventory, and render the servers' files again"
     return (
-        f"publish one from plasmatui render --only ipxe --pending {node.name}. Or run plasmatui serve, which orders "
-        "tell by themselves; behind nginx, set pxe.boot_service and render nginx's file again"
+        f"publish the script from `plasmatui render --only ipxe --pending {node.name}`. Or use `plasmatui serve`, "
+        "which needs no such step. Behind nginx, set pxe.boot_service and render nginx's file again"
     )
 
 

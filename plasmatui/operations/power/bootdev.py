@@ -22,11 +22,11 @@ from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.work import NodeWork
 
 UNVERIFIED = "unverified: the BMC cannot report it"
-NO_MODE = "the BMC has no firmware mode to set: the machine boots as its firmware is set up"
-UNKNOWN_MODE = "no firmware mode is known; a UEFI machine needs --uefi, or firmware: uefi in the inventory"
-KEPT_BIOS = "BIOS mode as before; a UEFI machine needs --uefi, or firmware: uefi in the inventory"
-IN_POST = "the BMC takes no override during the self-test: it is set while the machine is off"
-KEPT = "the BMC applies it to every boot, not only the next: run plasmatui bootdev none after the boot"
+NO_MODE = "the BMC cannot set the firmware mode, so the machine boots in the mode that its firmware is set to"
+UNKNOWN_MODE = "no firmware mode is known. A UEFI machine needs --uefi, or `firmware: uefi` in the inventory"
+KEPT_BIOS = "it boots in BIOS mode, as before. A UEFI machine needs --uefi, or `firmware: uefi` in the inventory"
+IN_POST = "the BMC accepts no boot override during the self-test, so the override is set while the machine is off"
+KEPT = "the BMC applies the override to every boot, not only the next. Run `plasmatui bootdev none` after the boot"
 
 
 def steps(order: BootDeviceOrder, node: str, site: Site) -> tuple[Step, ...]:

@@ -60,7 +60,10 @@ async def with_isos(plans: Sequence[NodePlan], inventory: Inventory) -> tuple[No
             return NodePlan(plan.node, skipped=_refusal(plan.node, error), error="refused")
         if plan.node not in by_hand:
             return plan
-        note = f"no Redfish BMC can insert its ISO, so attach it yourself: plasmatui images iso {plan.node} -o FILE"
+        note = (
+            f"no Redfish BMC can insert its ISO, so attach it yourself. `plasmatui images iso {plan.node} -o FILE` "
+            "writes it"
+        )
         return msgspec.structs.replace(plan, notes=(*plan.notes, note))
 
     return tuple(map(checked, plans))

@@ -97,7 +97,8 @@ async def change_power(work: NodeWork, order: PowerOrder) -> None:
         if before is Power.OFF:
             raise NodeFailedError(
                 "refused",
-                f"{work.node} is off, there is nothing to {action}: switch it on with plasmatui power on {work.node}",
+                f"{work.node} is off, so there is nothing to {action}. To switch it on, run `plasmatui power on "
+                f"{work.node}`.",
             )
     elif before is goal:
         work.skip(f"power-{action}", f"it is {goal} already")
@@ -140,7 +141,7 @@ async def restart(work: NodeWork, before: Power) -> None:
     except BmcError as error:
         if error.id != "rejected" or await controller.power() is not Power.OFF:
             raise
-        work.log(f"{work.node} was switched off meanwhile: it is switched on instead of cycled")
+        work.log(f"{work.node} was switched off meanwhile, so it is switched on instead of cycled")
         await controller.order_power(PowerAction.ON)
 
 
@@ -180,7 +181,9 @@ async def _see_off(work: NodeWork) -> str:
     look = work.look("wait-off", lambda: _reached(work, Power.OFF, limit * _SHARE, brief=True))
     if await look:
         return ""
-    text = "the BMC accepted the power cycle, but never reported off; check the console to see whether it restarted"
+    text = (
+        "the BMC accepted the power cycle, but never reported off. Check on the console whether the machine restarted"
+    )
     work.amend(StepResult.UNCERTAIN, f"{work.node}: {text}")
     return text
 
@@ -192,7 +195,7 @@ async def _wait(work: NodeWork, wanted: Power, action: PowerAction) -> None:
         return
     if action is PowerAction.SOFT:
         text = f"{work.node} did not shut down within {limit:g} s"
-        hint = f"look at its console, or force it: plasmatui power off {work.node}"
+        hint = f"look at its console, or cut the power with `plasmatui power off {work.node}`"
     else:
         text = f"{work.node}: the BMC accepted the order, but did not report {wanted} within {limit:g} s"
         hint = f"look at plasmatui sel {work.node}"

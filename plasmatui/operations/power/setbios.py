@@ -82,7 +82,7 @@ async def look(
         if plan.skipped:
             return plan
         if not wanted:
-            return NodePlan(node, skipped=f"{node}: there are no bios: settings in the profile; add them, or use --set")
+            return NodePlan(node, skipped=f"{node}: its profile has no `bios` settings. Add them, or use --set.")
         try:
             bios = await asyncio.wait_for(site.machines.controller(node).bios(), PLAN_LIMIT)
         except TimeoutError:
@@ -116,7 +116,7 @@ async def set_bios(work: NodeWork, order: SetBiosOrder) -> None:
     else:
         work.skip(canary.WAIT.id, "nothing differs")
         work.skip("set-bios", "nothing differs")
-    pending = f"pending until the next boot; then compare with plasmatui bios {work.node}"
+    pending = f"pending until the next boot. Check the settings then with `plasmatui bios {work.node}`"
     work.update(
         after=_listed(changes or wanted), message=pending if wanted.keys() & bios.pending.keys() else "in effect"
     )

@@ -82,7 +82,7 @@ async def _order(work: NodeWork, soft: bool, unsent: Callable[[str], None]) -> N
             await work.controller().order_power(PowerAction.SOFT)
             if await machines.wait_power(node, Power.OFF, SOFT_LIMIT):
                 return
-            work.log(f"{node} did not shut down within {SOFT_LIMIT:g} s; it is switched off")
+            work.log(f"{node} did not shut down within {SOFT_LIMIT:g} s, so its power is cut")
         await work.controller().order_power(PowerAction.OFF)
         await machines.wait_power(node, Power.OFF, OFF_LIMIT)
     except BmcError as error:

@@ -81,7 +81,10 @@ async def eject_at_end(site: Site, node: str, operation: OperationRecord) -> str
     try:
         await site.machines.controller(node, operation.by).set_boot_device(_without(inserted))
     except BmcError as error:
-        problem = f"its ISO may still be in the virtual CD ({error.message}): plasmatui bootdev none {node} --eject"
+        problem = (
+            f"its ISO may still be in the virtual CD ({error.message}). To eject it, run `plasmatui bootdev none "
+            f"{node} --eject`"
+        )
     if _inserted(site, node, operation.mark) is not None:  # or the next operation has the node already
         site.memory.put(_KEY + node, b"")
     site.ledger.audit(

@@ -20,7 +20,7 @@ from plasmatui.operations.runner.work import NodeWork
 
 WAIT: Final = Step(
     "wait-turn",
-    "Wait for its turn: one BMC goes first, and a failure stops the rest",
+    "Wait for its turn: one BMC goes first, and the others follow if it succeeds",
     "-",
     7 * 86400.0,
     effect=Effect.QUEUES,

@@ -78,12 +78,21 @@ def claim(number: int, row: NodeRecord, pause: Pause, *, lends: bool, power: boo
     cancel = f"plasmatui ops cancel {number} {node}"
     if stands:
         way = f"plasmatui ops release {number} {node} {STOP}" if STOP in row.answers else cancel
-        return Claim(Access.REFUSED, number, f"{node}: operation {number} is held halfway; {way} frees the node")
+        return Claim(
+            Access.REFUSED, number, f"{node}: operation {number} is held halfway. To free the node, run `{way}`."
+        )
     if step is not None and _waits_for_machine(row, step):
-        text = f'operation {number} waits for {node} ("{step.text}"); this order acts at once, and that one goes on'
+        text = (
+            f'operation {number} waits for {node} ("{step.text}"). This order acts at once, and operation {number} '
+            "continues."
+        )
         return Claim(Access.CUTS_IN, number, text)
     if step is not None and step.effect is Effect.MOVES_WORK and now - step.begin >= STUCK_DRAIN:
-        return Claim(Access.REFUSED, number, f"{node}: operation {number} waits until it is empty; {cancel} frees it")
+        return Claim(
+            Access.REFUSED,
+            number,
+            f"{node}: operation {number} waits until the node is drained. To free the node, run `{cancel}`.",
+        )
     return waiting(node, number)
 
 

@@ -98,7 +98,7 @@ class Contract:
         accept = (
             ""
             if any(each.proven for each in found)
-            else f"; if it is right, plasmatui accept {node} accepts this machine"
+            else f". If this is the right machine, run `plasmatui accept {node}`"
         )
         return Problem(FINDING, f"{first.text}. Correct the inventory{accept}")
 
@@ -130,8 +130,11 @@ class Contract:
             reason := in_use(node, self._uses[node][1], self._site, takes_over=getattr(self.order, "kexec", False))
         ):
             return None
-        ways = f"plasmatui reprovision {node} drains and reinstalls it; if it is dead or off: plasmatui replace {node}"
-        return Problem("refused", f"it is in use ({reason}), so nothing is installed over it: {ways}")
+        ways = (
+            f"To drain and reinstall it, run `plasmatui reprovision {node}`. If it is dead or off, run `plasmatui "
+            f"replace {node}`."
+        )
+        return Problem("refused", f"it is in use ({reason}), so nothing is installed over it. {ways}")
 
     def described(self, plan: NodePlan) -> NodePlan:
         """Return a node's plan with its basis, and with a summary if it disturbs the node."""

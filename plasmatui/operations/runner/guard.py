@@ -121,7 +121,9 @@ class GuardCheck:
                 waited = loop.time() - begin
                 turns = refusal.ends is Ends.TURN and not self._taken
                 if refusal.ends is Ends.PERSON or (waited >= patience and not turns):
-                    return refusal.text + (f"; waited {waited:.0f} s for it" if waited >= PACE else "")
+                    return refusal.text + (
+                        f" The step waited {waited:.0f} s for this to change." if waited >= PACE else ""
+                    )
                 self._say(f"waits its turn: {refusal.text}" if turns else f"waiting: {refusal.risk or refusal.text}")
                 with contextlib.suppress(TimeoutError):
                     async with asyncio.timeout(PACE):

@@ -50,7 +50,7 @@ async def locked(order: Order, nodes: tuple[str, ...], site: Site) -> tuple[Orde
             found = await _renewed(found, site) if order.renew_lock else found
     except (CommandError, OutputError, TimeoutError, ValueError) as error:
         why = str(error) or f"timed out after {TIMEOUT:g} s"
-        note = f"The flake is not locked, so each node gets it as it is at its build: {why}"
+        note = f"The flake is not locked, so an edit during the operation reaches the nodes that are built later: {why}"
         return with_flake(order, None), f"{generated} {note}".strip()
     site.memory.put(_key(found, site), b"1")
     return with_flake(order, found), generated
@@ -148,9 +148,14 @@ async def _renewed(flake: LockedFlake, site: Site) -> LockedFlake:
     directory = inventory.flake_directory
     try:
         if directory is None:
-            raise ValueError(f"{inventory.flake} is not on this host; run nix flake update there, and push the result")
+            raise ValueError(
+                f"{inventory.flake} is not on this host. Run `nix flake update` where you edit the flake, and push "
+                "the result."
+            )
         if not os.access(directory, os.W_OK):
-            raise ValueError(f"the engine may not write to {directory}; run nix flake update there as its owner")
+            raise ValueError(
+                f"the engine may not write to {directory}. Run `nix flake update` there as the directory's owner."
+            )
         if site.progress is not None:
             site.progress("fetching the newest inputs of the flake")
         old = lockfile.read(lockfile.stored(flake))

@@ -35,8 +35,8 @@ _UNREACHED = ("ssh-refused", "ssh-hostkey-changed", "ssh-lost", "ssh-timeout")
 """Errors that SSH makes of a node that is off."""
 
 AGENT = (
-    "SSH logins need your agent: after a logout they fail until you run plasmatui in a new login. Stay logged in, or "
-    "set `ssh.key`"
+    "SSH logins need your agent. If you log out, they fail until you run plasmatui again. Stay logged in, or set "
+    "`ssh.key`."
 )
 
 
@@ -121,7 +121,9 @@ async def _judged(order: Order, plans: tuple[NodePlan, ...], disturbed: tuple[st
     steps = [step for plan in plans for step in plan.steps if step.disruptive]
     workloads = await site.guard.ask_workloads(frozenset(disturbed), steps, together=kind.waves is None)
     refusals = workloads.verdict.refused | quorum.verdict.refused
-    verdict = msgspec.structs.replace(quorum.verdict, refused=refusals)
+    verdict = msgspec.structs.replace(
+        quorum.verdict, refused=refusals, lines=quorum.verdict.lines or workloads.verdict.lines
+    )
     return Judgement(quorum.refused or workloads.refused, (*quorum.notes, *workloads.notes), verdict)
 
 
@@ -149,7 +151,7 @@ def obstacle(kind: Kind, node: str, site: Site, claim: Claim) -> Problem | None:
         return Problem("refused", claim.text)
     if entry_is_outdated(node, site):
         text = "has changed in the inventory, and an operation still uses its old entry"
-        return Problem("busy", f"{node} {text}; give the order again when that has ended")
+        return Problem("busy", f"{node} {text}. Give the order again when that has ended.")
     return site.machines.unusable(node) if kind.bmc and not by_hand else None
 
 
@@ -159,7 +161,10 @@ def in_use(plan: NodePlan, claim: Claim) -> NodePlan:
     holder = claim.holder if plan.skipped and claim.access is Access.WAITS else 0
     if not holder:
         return plan
-    why = f"operation {holder} works on it; when it has ended (plasmatui ops follow {holder}), give the order again"
+    why = (
+        f"operation {holder} works on it. Wait for its end with `plasmatui ops follow {holder}`, then give the order "
+        "again."
+    )
     return NodePlan(plan.node, skipped=f"{plan.node}: {why}", error=plan.error)
 
 

@@ -28,13 +28,16 @@ async def unwritable(steps: Iterable[Step], site: Site) -> Problem | None:
     if any(step.destroys for step in steps):
         why = await site.ledger.trouble() or await asyncio.to_thread(_no_room, site.jobs)
         if why:
-            text = f"{why}; nothing that destroys data is begun without it: plasmatui engine status names the place"
+            text = (
+                f"{why}. Nothing that destroys data starts without the journal. `plasmatui engine status` shows where "
+                "it is."
+            )
             return Problem("journal", text)
     if any(step.effect is Effect.EDITS_INVENTORY for step in steps):
         try:
             await asyncio.to_thread(check_writable, site.inventory().path)
         except EditError as error:
-            text = f"{error}; let the engine's user write the file and its directory, or edit it by hand"
+            text = f"{error}. Let the engine's user write the file and its directory, or edit the file by hand."
             return Problem("inventory", text)
     return None
 

@@ -32,7 +32,7 @@ TURN_LIMIT = 7 * 86400.0
 WINDOW_PACE = 5.0
 """Seconds between two checks whether a maintenance window is open."""
 
-HANDOVER = "the API cannot transfer leadership; a new leader is elected when it restarts"
+HANDOVER = "the API cannot transfer leadership, so a new leader is elected when the node restarts"
 HANDED_OVER = "it hands the leadership over first"
 
 HANDOVER_LIMIT = 60.0
@@ -157,7 +157,7 @@ def out_steps(order: Rolling, node: str, site: Site) -> tuple[Step, ...]:
         found.append(
             Step(
                 "wait-window",
-                "Check the window again: a drain may take long",
+                "Check that the maintenance window is still open",
                 "-",
                 TURN_LIMIT,
                 precondition=only,
@@ -249,7 +249,7 @@ async def in_maintenance(
         except NodeFailedError as error:
             if insist or error.id == "refused":
                 raise
-            work.log(f"{error.message}; it is unhealthy, so this does not hold its repair up")
+            work.log(f"{error.message}. The node is unhealthy, so its repair continues anyway.")
         yield
     except LeftOutError:
         raise

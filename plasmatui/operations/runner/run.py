@@ -369,7 +369,7 @@ class Run:
         return str(boot.number) if boot is not None else "0", system.boot_id if system is not None and current else ""
 
     def _void(self, node: NodeRecord, why: str) -> None:
-        text = f"{why}, so nothing was done; give it again if it is still needed"
+        text = f"{why}, so nothing was done. Give the order again if it is still needed."
         self._end(msgspec.structs.replace(node, state=OperationState.FAILED, error="refused", message=text))
 
     def _start(self, node: NodeRecord) -> None:
@@ -381,8 +381,8 @@ class Run:
             return
         except KeyError:
             text = (
-                f"{node.node} is no longer in the inventory; put it back, plasmatui engine reload, then "
-                f"plasmatui ops retry {self.header.number}"
+                f"{node.node} is no longer in the inventory. Put it back, run `plasmatui engine reload`, and then "
+                f"`plasmatui ops retry {self.header.number}`."
             )
             self._end(msgspec.structs.replace(node, state=OperationState.FAILED, error="unknown-node", message=text))
             return

@@ -267,7 +267,7 @@ class Runner:
         held = record.held
         if away > STALE and not held:
             gone = f"{away / 60:.0f} min" if math.isfinite(away) else "an unknown time, since the clock was set back"
-            held = f"no engine ran for {gone}; plasmatui ops release {record.number} lets it go on"
+            held = f"no engine ran for {gone}. To let it go on, run `plasmatui ops release {record.number}`"
         record = msgspec.structs.replace(record, nodes=nodes, state=OperationState.RUNNING, held=held)
         text = f"{record.cli} (operation {record.number})"
         self._site.ledger.audit(record.by, "", text, "resumed", origin=record.origin, operation=record.number)
@@ -311,7 +311,7 @@ class Runner:
         """Start no further node and no further step until `release`. Raises `UnknownOperationError`."""
         run = self._run(number)
         self._site.ledger.audit(by, "", f"hold operation {number}", "done", origin=origin, operation=number)
-        run.hold(f"held by {by}; plasmatui ops release {number} lets it go on")
+        run.hold(f"held by {by}. To let it go on, run `plasmatui ops release {number}`")
         return run.record
 
     def release(
@@ -332,7 +332,8 @@ class Runner:
         for number, run in self._runs.items():
             if seconds > STALE and not run.header.held:
                 run.hold(
-                    f"this host stood still for {seconds / 60:.0f} min; plasmatui ops release {number} lets it go on"
+                    f"this host stood still for {seconds / 60:.0f} min. To let it go on, run `plasmatui ops release "
+                    f"{number}`"
                 )
 
     async def close(self, limit: float = CLOSE_LIMIT) -> None:
@@ -458,7 +459,7 @@ class Runner:
             return NodeRecord(node, OperationState.FAILED, error=problem.id, message=problem.message)
         confirmed = msgspec.structs.replace(Basis(), **self._queue(node, claim)) if bases is None else bases.get(node)
         if confirmed is None:
-            text = f"{node} was left out of the plan that was confirmed; give the order again for it"
+            text = f"{node} was left out of the plan that was confirmed. Give a new order for this node."
             return NodeRecord(node, OperationState.FAILED, error="refused", message=text)
         usual = functools.partial(self._site.ledger.usual, word_of(order))
         phases = Phases(contract.steps_of(node), usual, self._site.inventory().policy.phase_times)
@@ -546,7 +547,7 @@ def _interrupted_node(node: NodeRecord, wall: float) -> NodeRecord:
     if not node.steps:
         text = f"the engine ended before {node.node} was begun"
         return msgspec.structs.replace(node, state=OperationState.CANCELLED, error="cancelled", message=text)
-    text = f'the engine ended during "{node.steps[-1].text}": check the power of {node.node}'
+    text = f'the engine ended during "{node.steps[-1].text}". Check whether {node.node} is on or off.'
     steps = tuple(_interrupted_step(step, wall) for step in node.steps)
     return msgspec.structs.replace(node, state=OperationState.FAILED, steps=steps, error="uncertain", message=text)
 

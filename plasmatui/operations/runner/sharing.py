@@ -80,7 +80,10 @@ class Sharing:
         if not (number := self._locks.holder(node)):
             return Claim()
         if (holder := self._running.get(number)) is None:
-            text = f"{node}: operation {number} cannot be continued; plasmatui ops cancel {number} frees the node"
+            text = (
+                f"{node}: operation {number} cannot be continued. To free the node, run `plasmatui ops cancel "
+                f"{number}`."
+            )
             return Claim(Access.REFUSED, number, text) if claimant.power else claims.waiting(node, number)
         pause = holder.pause(node)
         first = kind_of(order_of(holder.header)).prepares or (pause is Pause.PACE and claimant.follows(holder))

@@ -70,5 +70,7 @@ class TurnCheck:
             text = f"{node} is no longer as the plan described it: {'; '.join(differences)}"
             question = f"{text}. Answer {CONTINUE} to go on as planned, {STOP} to leave the node as it is"
             if self._unattended or await self._ask(question, (CONTINUE, STOP)) == STOP:
-                raise NodeFailedError("refused", f"{text}; it was not disturbed. Give the order again for a new plan")
+                raise NodeFailedError(
+                    "refused", f"{text}. The node was not disturbed. Give the order again to get a new plan."
+                )
             accept(basis)

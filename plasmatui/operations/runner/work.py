@@ -394,11 +394,14 @@ class NodeWork:
             self.update(state=OperationState.CANCELLED, error="cancelled", message=str(error))
         except asyncio.CancelledError:
             if not self._suspended:
-                text = f"the engine was stopped during {self._last_step()}; the state of the machine is unknown"
+                text = f"the engine was stopped during {self._last_step()}, so the state of the machine is unknown"
                 self.update(state=OperationState.FAILED, error="uncertain", message=text)
             raise
         except Exception as error:
-            text = f"{self.node}: the engine failed ({type(error).__name__}); its log has the details"
+            text = (
+                f"{self.node}: the engine failed ({type(error).__name__}). `plasmatui info` names the engine's log, "
+                "which has the details."
+            )
             self.update(state=OperationState.FAILED, error="internal", message=text)
             raise
         else:
@@ -466,7 +469,8 @@ class NodeWork:
         try:
             if not await self._context.intent() and step.destroys:
                 text = (
-                    f"{self.node}: {step.text} is not begun, since the journal is not kept: see plasmatui engine status"
+                    f"{self.node}: {step.text} was not started, because the journal is not kept. See `plasmatui "
+                    "engine status`."
                 )
                 raise NodeFailedError("journal", text)
             async with self._guard.watched(step.limit, self._at_risk), asyncio.timeout(step.limit) as self._limit:
@@ -515,7 +519,7 @@ class NodeWork:
         self._end(started, StepResult.UNCERTAIN, "interrupted before the result was known")
         warning = " It deletes data." if step.destroys else ""
         answer = await self.ask(
-            f"{self.node}: {step.text}: it was begun, and it is not known whether it was done.{warning} "
+            f"{self.node}: {step.text}: this step was started, and it is not known whether it finished.{warning} "
             f"Answer {AGAIN} to repeat it, {DONE} to treat it as done, {STOP} to leave the node as it is",
             (AGAIN, DONE, STOP),
         )
@@ -700,7 +704,7 @@ class NodeWork:
         acted = [step for step in self.record.steps if step.result is StepResult.DONE and step.effect.changes]
         if not acted:
             return f"{self._leave}; nothing had been changed"
-        return f'{self._leave} after "{acted[-1].text}"; its effect was not waited for'
+        return f'{self._leave} after "{acted[-1].text}", without waiting for its effect'
 
     # --- the record --------------------------------------------------------------------------------------------------
 
@@ -793,11 +797,10 @@ class NodeWork:
         self.site.ledger.log(self.number, self.node, text)
 
     def log_attempt(self, reason: str) -> None:
-        """Log why SSH does not answer yet, once for as long as the reason stays the same. Nothing is wrong so far, so
-        the remedy is left out."""
+        """Log why SSH does not answer yet, once for as long as the reason stays the same."""
         if reason != self._attempt:
             self._attempt = reason
-            self.log(f"waiting for SSH: {reason.partition('; ')[0]}")
+            self.log(f"waiting for SSH: {reason}")
 
     def tell(self, payload: Payload) -> None:
         """Record a new fact about the node."""

@@ -146,7 +146,7 @@ async def ended(
             if error.lasting:
                 raise
             if silence and poll.elapsed - heard > silence:
-                text = f"{work.node}: it did not answer any more after the activation was begun: {error.message}"
+                text = f"{work.node}: it stopped answering after the activation had started: {error.message}"
                 raise NodeFailedError("ssh-lost", text, (error.message,)) from error
             work.progress(f"{error.message}; the activation goes on there")  # it may restart sshd or the network
             continue

@@ -144,7 +144,7 @@ async def _verify_grub(work: NodeWork, found: Loader, target: Target) -> None:
     if found.environment.get(grub.NEXT_ENTRY):
         found = await read_loader(work, target.system, (found.once_argv(""),))
     if left := found.environment.get(grub.NEXT_ENTRY):
-        text = f"{work.node}: GRUB would boot {clean_line(left, 120)}; clear next_entry in {grub.ENVIRONMENT}"
+        text = f"{work.node}: GRUB would boot {clean_line(left, 120)}. Clear next_entry in {grub.ENVIRONMENT}."
         raise NodeFailedError("bootloader-failed", text)
     if found.entry(target.system) is None:
         raise _no_entry(work, found, target)
@@ -175,6 +175,6 @@ def _no_entry(work: NodeWork, found: Loader, target: Target) -> NodeFailedError:
     name = f"generation {target.number}" if target.number else "the new generation"
     return NodeFailedError(
         "bootloader-failed",
-        f"{work.node}: the boot loader has no entry for {name}; see whether /boot is full",
+        f"{work.node}: the boot loader has no entry for {name}. Check whether /boot is full.",
         tuple(f"generation {each.number}: {each.id}" for each in found.entries[:6]),
     )

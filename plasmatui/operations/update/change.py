@@ -76,15 +76,20 @@ def pin_step(node: str) -> Step:
 def change_steps(method: Method, node: str, site: Site) -> tuple[Step, ...]:
     """Return the steps of `change_system`. Those of the way back run only if the new system is unhealthy."""
     ssh = f"ssh {node} "
-    read = Step("read-running", "Read what it runs now: the way back", f"{ssh}realpath /run/current-system/init", LIMIT)
+    read = Step(
+        "read-running",
+        "Record the system that it runs now, for a rollback",
+        f"{ssh}realpath /run/current-system/init",
+        LIMIT,
+    )
     action = "boot" if method.next_boot else "switch"
     permanent = (
         *_delete_step(node, site),
         Step(
             "switch",
-            "Make it boot next: profile and boot loader"
+            "Make the new system the default for the next boot"
             if method.next_boot
-            else "Make it permanent: profile and boot loader",
+            else "Make the new system permanent",
             f"{ssh}nix-env -p {PROFILE} --set TOPLEVEL; {ssh}TOPLEVEL/bin/switch-to-configuration {action}",
             3.0 * trials.TRIAL_LIMIT,
             proof="the boot loader's default is read back",
@@ -128,7 +133,7 @@ def _delete_step(node: str, site: Site) -> tuple[Step, ...]:
     """Return the step that deletes old generations before the boot loader is written; none if the inventory keeps
     all."""
     keep = site.inventory().policy.keep_generations
-    text = f"Delete old generations: the newest {keep} stay, and whatever runs or ran before"
+    text = f"Delete old generations: keep the newest {keep}, the running one and the previous one"
     call = f"ssh {node} nix-env -p {PROFILE} --delete-generations OLD..."
     return (Step("delete-old", text, call, LIMIT, effect=Effect.HARMLESS, repeatable=True),) if keep else ()
 
@@ -308,7 +313,10 @@ async def _after_failure(work: NodeWork, change: Change, error: NodeFailedError)
     tried = work.history.last("see-health")
     if tried is not None and tried.result is StepResult.DONE:
         await _make_permanent(work, change, live=True)
-        text = f"{error.message}; it runs the new system, and waits for its reboot: plasmatui reboot {work.node}"
+        text = (
+            f"{error.message}. The node runs the new system, but still needs a reboot. Run `plasmatui reboot "
+            f"{work.node}`."
+        )
         return NodeFailedError("refused", text)
     with contextlib.suppress(CommandError, NodeFailedError):  # a rollback would only activate the running system
         await disarm(work)
@@ -329,7 +337,7 @@ async def _leave_unchanged(work: NodeWork, change: Change, error: NodeFailedErro
         work.log(failure.message)
     state = "nothing was changed on it"
     if work.history.begun("see-health") or work.history.begun("reboot"):
-        state = "it runs the new system until its next boot; repeat the order to make that permanent"
+        state = "it runs the new system until its next boot. Repeat the order to make it permanent"
     return NodeFailedError(error.id, f"{error.message}; {state}", error.evidence, error.remedy)
 
 
@@ -390,7 +398,7 @@ async def _verify(work: NodeWork, change: Change, *, live: bool) -> None:
             (f"{facts.running} runs, {facts.profile} boots next, {change.new.system} is meant",),
         )
     if not live and (why := not_live(work)):
-        work.update(message=f"{why}; it runs its old system until it is rebooted: plasmatui reboot {work.node}")
+        work.update(message=f"{why}. The node runs its old system until you run `plasmatui reboot {work.node}`")
     elif live and facts.reboot_needed:
         work.update(message="reboot to use its kernel")
     work.update(after=f"generation {facts.generation}{'' if live else ' at the next boot'}")

@@ -90,7 +90,9 @@ def warnings(
     ports = options.get(_PORTS)
     # A forwarded port is not sshd's own, so only a node that is reached on 22 is known to lose its login.
     if isinstance(ports, list) and ports and ssh_port == 22 and not any(port in ports for port in (22, order.ssh_port)):
-        found.append(f"its sshd moves to port {ports[0]}, so it would go back by itself: give --ssh-port {ports[0]}")
+        found.append(
+            f"its sshd moves to port {ports[0]}, so the node would roll back by itself. Add --ssh-port {ports[0]}"
+        )
     if reboots is not Reboot.NO:
         found += reboot_warnings(options, unlocks=unlocks)
     return tuple(clean_line(text, 300) for text in found)
@@ -101,7 +103,7 @@ def reboot_warnings(options: Mapping[str, Any], *, unlocks: bool = False) -> lis
     keys, devices, key_files, crypttab = (_named(options, name) for name in (_KEYS, _LUKS, _KEY_FILES, _CRYPTTAB))
     found = []
     if lost := [name for name, directory in keys.items() if str(directory).startswith("/run/")]:
-        found.append(f"its reboot loses deployment.keys ({_some(lost)}): send them again with colmena upload-keys")
+        found.append(f"its reboot loses deployment.keys ({_some(lost)}). Send them again with `colmena upload-keys`")
     asking = [name for name in devices if not key_files.get(name) and "-device=" not in str(crypttab.get(name))]
     if asking and not options.get(_CLEVIS) and not unlocks:
         found.append(f"at its reboot somebody may have to type the passphrase of {_some(asking)}")

@@ -130,7 +130,7 @@ def _bmc_steps(node: str, site: Site, boot_id: str) -> tuple[Step, ...]:
     return (
         Step(
             "power-cycle",
-            "Boot the old system by the BMC: by the power button, or by cutting the power if it is dead",
+            "Boot the old system through the BMC: press the power button, or cut the power if the node is dead",
             ", or ".join(calls),
             RESTART_TIMEOUT,
             precondition=silent,

@@ -82,7 +82,7 @@ async def _read_options(work: NodeWork) -> dict[str, Any]:
         with work.unlimited():
             return (await Nix.of(work).read((), OPTIONS)).options
     except (CommandError, NodeFailedError, TimeoutError) as error:
-        work.log(f"its options cannot be read, so nothing is warned of: {error}")
+        work.log(f"its options cannot be read, so the plan may lack warnings: {error}")
         return {}
 
 
@@ -153,7 +153,7 @@ class _Preview:
         state = await read_boot_state(plan.node, self._site, new, parts)
         plan = with_consequences(plan, self._method, state, options)
         if self._method.leaves_alone(state.facts, state.changes, new):
-            self.details.setdefault(("nothing to change: the flake's system runs already",), set()).add(plan.node)
+            self.details.setdefault(("nothing to change: it already runs the flake's system",), set()).add(plan.node)
             return replace(plan, consequences=replace(plan.consequences, restarts=(), packages=0, unchanged=True))
         return plan
 

@@ -63,7 +63,7 @@ def reboot_steps(method: Method, node: str) -> tuple[Step, ...]:
     return (
         Step(
             "check-reboot",
-            "Check whether it needs a reboot: another kernel, initrd or parameters, or it refused the activation",
+            "Check whether it needs a reboot, such as for a new kernel, initrd or kernel parameters",
             f"{ssh}realpath /run/booted-system/kernel ...",
             LIMIT,
         ),
@@ -221,7 +221,7 @@ async def _check(work: NodeWork, change: Change) -> None:
     if facts.booted not in (change.new.system, change.runs):
         evidence = (f"{facts.booted} instead of {change.new.system}",)
         if (await read_loader(work, change.old.default)).environment.get(grub.NEXT_ENTRY):
-            text = f"{work.node}: GRUB has not tried the new system: the machine may boot from a copy of /boot"
+            text = f"{work.node}: GRUB has not tried the new system. The machine may be booting from a copy of /boot"
             raise NodeFailedError("bootloader-failed", text, evidence)
         raise NodeFailedError("generation-drift", f"{work.node} booted another system than the new one", evidence)
     if facts.running != change.runs:

@@ -70,7 +70,10 @@ async def _look(plan: NodePlan, site: Site) -> NodePlan:
         changes = await read_changes(site.hosts().system(plan.node), facts.next) if is_known else ()
     except CommandError as error:
         return NodePlan(plan.node, skipped=error.message, cause=error.id)
-    other = f"{plan.node}: it boots another system than it runs: {facts.next.partition('-')[2]}"
+    other = (
+        f"{plan.node}: its next boot starts a different system from the one that runs now: "
+        f"{facts.next.partition('-')[2]}"
+    )
     notes = (*plan.notes, *((other,) if facts.next not in (facts.base, "") else ()))
     consequences = msgspec.structs.replace(plan.consequences, reboots=Reboot.YES, boot_changes=changes)
     return msgspec.structs.replace(plan, notes=notes, consequences=consequences)

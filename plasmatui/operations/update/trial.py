@@ -56,8 +56,8 @@ def trial_steps(method: Method, node: str) -> tuple[Step, ...]:
     return (
         Step(
             "arm",
-            f"Set automatic rollback: the old system comes back unless this is cancelled within {method.confirm} s "
-            "after the new one is active",
+            f"Set automatic rollback: the old system comes back if SSH does not answer within {method.confirm} s "
+            "after the activation",
             f"{ssh}systemd-run --unit={back} --on-active={trials.ARM_DELAY} --property=After={trial} "
             f"--property='ExecStartPre=sleep {method.confirm}' OLD/bin/switch-to-configuration test",
             LIMIT,  # so that the guard is asked before anything is changed
@@ -68,7 +68,7 @@ def trial_steps(method: Method, node: str) -> tuple[Step, ...]:
         ),
         Step(
             "test",
-            "Activate the new system for now: a reboot would return to the old one",
+            "Activate the new system on trial: a reboot would return to the old one",
             f"{ssh}systemd-run --unit={trial} TOPLEVEL/bin/switch-to-configuration test",
             trials.TRIAL_LIMIT + silence(method),
             proof="the unit's result on the node",
@@ -106,7 +106,7 @@ async def try_new(work: NodeWork, change: Change) -> None:
         except NodeFailedError:
             if not work.site.stood_still(begin) or not await _went_back(work, change):
                 raise
-            work.log("the node rolled back while this host stood still; the trial is repeated")
+            work.log("the node rolled back while this host stood still, so the new system is tried again")
 
 
 async def _try_once(work: NodeWork, change: Change, begin: float) -> None:
@@ -144,7 +144,7 @@ async def _void(work: NodeWork, change: Change) -> None:
         return
     went_back = await _went_back(work, change)  # for a silent node, the steps wait
     if went_back and armed.result is not None:
-        work.log("the node rolled back while no engine ran; the trial is repeated")
+        work.log("the node rolled back while no engine ran, so the new system is tried again")
         work.history.forget("arm", "test")
 
 

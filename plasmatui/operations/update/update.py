@@ -123,7 +123,8 @@ async def _update(work: NodeWork, order: UpdateOrder) -> None:
             work.turns.spare(work.node)  # the new system has not run, so the next node is the canary
     if order.ssh_port and system(work).target.port == order.ssh_port:
         work.update(
-            message=f"its sshd listens on port {order.ssh_port}: set that in the inventory or in ssh's settings"
+            message=f"its sshd listens on port {order.ssh_port}. Set that port in the inventory or in your SSH "
+            "configuration"
         )
 
 

@@ -35,7 +35,7 @@ BAD_INPUT = [
     (("power", "on", "node01", "--parallel", "0"), 2, "parallel"),
     (("bootdev", "pxe"), 2, "SET"),
     (("identify", "node01", "--on", "--off", "--yes"), 2, "exclude"),
-    (("console", "node[01-02]"), 2, "takes one"),
+    (("console", "node[01-02]"), 2, "takes only one"),
     (("console", "node01", "--read-only", "--steal"), 2, "--steal"),
     (("powr",), 2, "power"),
     (("ops", "show", "x"), 2, "x"),

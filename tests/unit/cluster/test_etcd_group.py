@@ -78,7 +78,7 @@ async def test_members_are_told_with_their_leader_and_database(clients: ClusterC
     assert group.leader == next(member.id for member in group.members if member.role == "leader")
     assert all(member.database and member.lag is not None and member.version[0] == "3" for member in group.members)
     assert (group.fault, group.disagreement, refusal(group, "n1")) == ("", "", "")
-    assert "without n1 and n2 1 would be left, 2 are needed" in refusal(group, "n1", "n2")
+    assert "Taking n1 and n2 out leaves 1, and quorum needs 2" in refusal(group, "n1", "n2")
 
 
 async def test_what_is_written_is_read_at_every_member(clients: ClusterClients) -> None:
@@ -94,7 +94,7 @@ async def test_a_member_that_was_killed_makes_the_others_indispensable(
     try:
         group = await read_group(clients, "store")
         assert "n2 no connection to port" in refusal(group, "n1")
-        assert "2 are needed" in refusal(group, "n1")
+        assert "quorum needs 2" in refusal(group, "n1")
         assert refusal(group, "n2") == ""
     finally:
         servers.start("n2")
@@ -106,7 +106,7 @@ async def test_members_that_stand_still_are_lost(clients: ClusterClients, server
     servers.pause("n3")
     try:
         group = await read_group(clients, "store")
-        assert "the majority is lost already, 2 are needed" in refusal(group, "n1")
+        assert "Quorum needs 2, so it is already lost" in refusal(group, "n1")
         seen = await HealthChecks(clients).node("n2")
         assert (seen[0].status, seen[0].finding) == (Health.UNKNOWN, "service-silent")
     finally:
@@ -123,7 +123,7 @@ def test_a_member_that_never_started_counts_for_the_majority() -> None:
     assert [(member.id, member.condition) for member in group.voters if not member.healthy] == [
         ("unnamed 4", "never started")
     ]
-    assert "without n1 2 would be left, 3 are needed" in refusal(group, "n1")
+    assert "Taking n1 out leaves 2, and quorum needs 3" in refusal(group, "n1")
 
 
 def told_by(answering: int, extra: dict[str, object] | None = None, silent: str = "n3") -> RaftGroup:
@@ -140,7 +140,7 @@ def told_by(answering: int, extra: dict[str, object] | None = None, silent: str 
 
 def test_a_silent_member_is_lost_whatever_it_is_called() -> None:
     group = told_by(2, {"ID": "3", "name": "etcd-c", "peerURLs": ["https://c.internal:2380"]})
-    assert "without n1 1 would be left, 2 are needed" in refusal(group, "n1")
+    assert "Taking n1 out leaves 1, and quorum needs 2" in refusal(group, "n1")
 
 
 def test_a_voter_outside_the_inventory_is_named_unless_a_silent_node_may_run_it() -> None:
@@ -155,7 +155,7 @@ def test_a_member_that_was_never_removed_counts_as_lost_though_its_node_has_a_ne
     member = group.member("n3")
     assert member is not None
     assert (member.key, member.healthy) == ("3", True)
-    assert "without n1 2 would be left, 3 are needed" in refusal(group, "n1")
+    assert "Taking n1 out leaves 2, and quorum needs 3" in refusal(group, "n1")
 
 
 async def test_a_full_database_refuses_every_voter(clients: ClusterClients, servers: EtcdServers) -> None:

@@ -27,7 +27,7 @@ def test_one_of_three_may_go_and_the_risk_is_told() -> None:
     found = verdict([group()], frozenset({"node02"}), NONE, voters=VOTERS)
     assert found.allowed
     assert (found.group, found.healthy_left, found.voters, found.needed) == ("chainfire", 2, 3, 2)
-    assert found.reason == "chainfire: 3 of 3 voters healthy; without node02 2 would be left, 2 are needed"
+    assert found.reason == "chainfire: 3 of 3 voters healthy. Taking node02 out leaves 2, and quorum needs 2"
     assert found.warnings == ("chainfire: one more lost voter breaks the majority",)
 
 
@@ -35,7 +35,7 @@ def test_a_second_one_is_refused_with_counts_and_the_lost_one_named() -> None:
     found = verdict([group(node03="unhealthy")], frozenset({"node02"}), NONE)
     assert not found.allowed
     assert found.reason == (
-        "chainfire: 2 of 3 voters healthy (node03 unhealthy); without node02 1 would be left, 2 are needed"
+        "chainfire: 2 of 3 voters healthy (node03 unhealthy). Taking node02 out leaves 1, and quorum needs 2"
     )
 
 
@@ -100,19 +100,19 @@ def test_nodes_that_do_not_vote_are_no_matter_but_a_lost_majority_is_told() -> N
 def test_a_voter_of_the_inventory_that_the_group_does_not_list_is_told() -> None:
     found = verdict([group(nodes=("node01", "node03"))], frozenset({"node02"}), NONE, voters=VOTERS)
     assert found.allowed
-    assert found.warnings == ("chainfire: node02 should vote by the inventory, but the group does not list it",)
+    assert found.warnings == ("chainfire: node02 is a voter in the inventory, but the group does not list it",)
 
 
 def test_a_lost_majority_refuses_every_voter_and_says_so() -> None:
     found = verdict([group(node01="down", node03="down")], frozenset({"node03"}), NONE)
     assert not found.allowed
-    assert "the majority is lost already, 2 are needed" in found.reason
+    assert "Quorum needs 2, so it is already lost" in found.reason
 
 
 def test_an_only_voter_is_refused() -> None:
     found = verdict([group(nodes=("node01",))], frozenset({"node01"}), NONE)
     assert not found.allowed
-    assert found.reason == "chainfire: 1 of 1 voters healthy; without node01 0 would be left, 1 is needed"
+    assert found.reason == "chainfire: 1 of 1 voters healthy. Taking node01 out leaves 0, and quorum needs 1"
 
 
 def test_learners_neither_count_nor_need_a_guard() -> None:
@@ -127,8 +127,8 @@ def test_what_cannot_be_read_refuses_voters_of_the_inventory_only() -> None:
     found = verdict([dark], frozenset({"node02"}), NONE, voters=VOTERS)
     assert not found.allowed
     assert found.reason == (
-        "chainfire: its members cannot be read (node01: no connection to port 2379 in time), "
-        "and node02 is a voter by the inventory: a majority cannot be shown"
+        "chainfire: its members cannot be read (node01: no connection to port 2379 in time). "
+        "The inventory says that node02 is a voter, so quorum may be lost"
     )
     assert verdict([dark], frozenset({"worker01"}), NONE, voters=VOTERS).allowed
 
@@ -172,7 +172,7 @@ def test_a_leader_a_disagreement_and_unverified_tls_are_warned_of() -> None:
     seen = replace(group(), disagreement="the leader: a says b", verified=False)
     warnings = verdict([seen], frozenset({"node01"}), NONE).warnings
     assert warnings == (
-        "chainfire: node01 leads; another leader will be elected",
+        "chainfire: node01 leads, so another leader will be elected",
         "chainfire: its members disagree on the leader: a says b",
         "chainfire: read over TLS without verification",
         "chainfire: one more lost voter breaks the majority",
@@ -283,7 +283,7 @@ def test_a_voter_that_the_inventory_does_not_have_is_named_with_what_to_do() -> 
     found = verdict([seen], frozenset({"node02"}), NONE)
     assert not found.allowed
     assert found.reason == (
-        "chainfire: 2 of 3 voters healthy (node03 not in the inventory); without node02 1 would be left, 2 are needed. "
-        "node03 at node03:2380: this voter counts as lost, because only nodes of the inventory are asked. Add its "
-        "machine to the inventory, or remove the member from chainfire if it is gone"
+        "chainfire: 2 of 3 voters healthy (node03 not in the inventory). Taking node02 out leaves 1, and quorum "
+        "needs 2. node03 at node03:2380: this voter counts as lost, because only nodes of the inventory are asked. "
+        "Add its machine to the inventory, or remove the member from chainfire if it is gone"
     )

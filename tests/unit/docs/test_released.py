@@ -35,6 +35,9 @@ def released() -> dict[str, dict[str, Any]]:
     return found
 
 
+pytestmark = pytest.mark.filterwarnings("ignore:plasmatui.* is now :DeprecationWarning")  # old names are the point
+
+
 @pytest.mark.parametrize("kind", [kind for kind in SURFACE if kind != "python"])
 def test_what_was_released_is_still_there(kind: str) -> None:
     now, before = SURFACE[kind](), released()[kind]

@@ -101,7 +101,7 @@ async def test_a_refused_key_and_a_missing_key(sshd: Sshd) -> None:
 async def test_nobody_listens(sshd: Sshd) -> None:
     connections = sshd.connections_to()
     await sshd.close()
-    with pytest.raises(CommandError, match="see that sshd runs there") as caught:
+    with pytest.raises(CommandError, match="Check that sshd runs there") as caught:
         await connections.commands(sshd.host).run(["true"])
     assert (caught.value.id, caught.value.lasting) == ("ssh-refused", False)
 

@@ -146,7 +146,7 @@ async def test_a_cycle_that_does_not_get_off_says_so_and_does_not_order_on(
     monkeypatch.setattr(powering, "OFF_POLL", 0.01)
     allow(stub, "On", "ForceOff")
     stub.system["PowerState"] = "On"
-    with pytest.raises(BmcError, match="not powered on again") as caught:
+    with pytest.raises(BmcError, match="did not switch off within") as caught:
         await make().order_power(PowerAction.CYCLE)
     assert caught.value.id == "timeout"
     assert types(stub) == ["ForceOff"]
