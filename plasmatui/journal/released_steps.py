@@ -287,12 +287,6 @@ def _of_a_change(id_: str, message: str) -> object:
     return message
 
 
-def stored_health(text: str) -> dict[str, list[str]]:
-    """Return the fields of a node's health before an update, which versions up to 0.4.0 stored as one text."""
-    parts = (part.partition(": ") for part in text.split("; "))
-    return {name: [word for word in words.split() if word != "-"] for name, _, words in parts}
-
-
 def _old_system(text: str) -> dict[str, object]:
     number, default, running, specialisation = [*text.split(" ", 3), "", "", ""][:4]
     return {

@@ -12,7 +12,6 @@ import msgspec
 
 from plasmatui.cluster.calls import members_calls
 from plasmatui.inventory.inventory import NO_UNIT
-from plasmatui.journal.released_steps import stored_health
 from plasmatui.model.command import CommandError
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Case, Phase
@@ -115,7 +114,14 @@ async def remember_health(work: NodeWork) -> NodeHealth:
         return msgspec.structs.replace(baseline(samples), checks=("passed",) if checked else ())
 
     found = await work.remember("see-before", read, NodeHealth | str)
-    return msgspec.convert(stored_health(found), NodeHealth) if isinstance(found, str) else found
+    return _from_text(found) if isinstance(found, str) else found
+
+
+def _from_text(text: str) -> NodeHealth:
+    """Read the form in which versions up to 0.4.0 stored the health, so that their operations continue."""
+    parts = (part.partition(": ") for part in text.split("; "))
+    fields = {name: [word for word in words.split() if word != "-"] for name, _, words in parts}
+    return msgspec.convert(fields, NodeHealth)
 
 
 def _has_restarts(units: Units) -> bool:
