@@ -103,7 +103,7 @@ def waits(record: OperationRecord) -> list[str]:
 def interrupted(number: int, taken_back: tuple[str, ...] = ()) -> Failure:
     """Return how a command ends that was interrupted while it followed an operation."""
     if taken_back:
-        text = f"Operation {number} had not begun with {fold(taken_back)}, and was taken back there"
+        text = f"Operation {number} had not begun with {fold(taken_back)}, and was withdrawn for them"
         return Failure(INTERRUPTED, text, "to leave an order waiting, give it with --detach")
     return Failure(
         INTERRUPTED,

@@ -64,7 +64,9 @@ def _seconds(ctx: click.Context, param: click.Parameter, text: str | None) -> fl
 
 
 _PLAN = click.option("--plan", is_flag=True, help="Only print the plan, with its steps and commands.")
-_YES = click.option("--yes", "-y", is_flag=True, help="Do not ask, and stop a node that asks a question later.")
+_YES = click.option(
+    "--yes", "-y", is_flag=True, help="Do not ask for confirmation. If a question comes up later, that node is stopped."
+)
 _CONFIRM = click.option(
     "--confirm",
     metavar="PHRASE",

@@ -166,7 +166,7 @@ def warn_of_skipped(plan: Plan, as_json: bool) -> None:
         if as_json:
             print_json({"nodes": {node.node: {"ok": False, "error": _error_json(node)} for node in plan.nodes}})
         names = fold(node.node for node in plan.nodes)
-        hint = f"plasmatui boot {names}, or plasmatui provision {names} for both in one"
+        hint = f"run `plasmatui boot {names}` first, or `plasmatui provision {names}` to boot and install"
         code = FAILED if all(node.error for node in plan.nodes) else USAGE
         if all(node.error in REFUSALS for node in plan.nodes):
             raise Failure(REFUSED, "refused: every node of the set is left out, so nothing was done")

@@ -66,7 +66,9 @@ _OUT = 4
 )
 @click.option("--declared", is_flag=True, help="As --systems, and compare with the flake. Takes minutes for each node.")
 @click.option(
-    "--replication", is_flag=True, help="Also write a value into each raft group and read it at the other members."
+    "--replication",
+    is_flag=True,
+    help="Also test replication: write a value at each leader, and read it from the other members.",
 )
 @click.pass_obj
 def health(
@@ -281,7 +283,7 @@ def _node_json(seen: _Seen, name: str) -> dict[str, Any]:
         id_ = odd.finding if odd is not None and odd.finding else "service-unhealthy"
         if state.health is Health.UNKNOWN and (odd is None or not odd.finding):
             id_ = "unknown"
-        where = f"{odd.service}: {odd.message}" if odd is not None else "no service of it can be asked from here"
+        where = f"{odd.service}: {odd.message}" if odd is not None else "none of its services can be asked from here"
         if state_word(state) == "down":
             id_, where = POWER_LOST, LOST
         elif state.power.value is Power.OFF:

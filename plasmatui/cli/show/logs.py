@@ -41,7 +41,7 @@ def _complete(ctx: click.Context, param: click.Parameter, typed: str) -> list[st
 
 @click.command()
 @click.argument("words", metavar="[dhcp|tftp|http|console] [SET]", nargs=-1, shell_complete=_complete)
-@click.option("-f", "--follow", is_flag=True, help="Go on with what comes, until ctrl-c.")
+@click.option("-f", "--follow", is_flag=True, help="Keep printing new lines, until ctrl-c.")
 @click.option("--since", metavar="T", help="Only lines since T: a duration (90s, 10m, 2h), 14:30 or a date.")
 @click.option("--grep", metavar="PATTERN", default="", help="Only lines that match this regular expression.")
 @click.option(

@@ -39,7 +39,7 @@ _NOT_ASKED_YET = (BmcStatus.UNKNOWN, BmcStatus.CONNECTING)
 @click.command()
 @click.argument("node_set", metavar="[SET]", default=ALL, shell_complete=complete_set)
 @click.option("--json", "as_json", is_flag=True, help="Machine-readable output.")
-@click.option("--watch", is_flag=True, help="Go on with one line per event, until ctrl-c.")
+@click.option("--watch", is_flag=True, help="Keep running, and print one line for each event, until ctrl-c.")
 @at_option
 @click.pass_obj
 def nodes(settings: Settings, node_set: str, as_json: bool, watch: bool, at: str | None) -> int:

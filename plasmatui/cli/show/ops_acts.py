@@ -113,7 +113,11 @@ async def _release(settings: Settings, number: int, node: str, answer: str) -> O
             raise Failure(USAGE, f"the answer for {node} is missing", _asked(record, node))
         if not node and not record.held:
             asked = "\n".join(held_words(record))
-            raise Failure(REFUSED, f"operation {number} is not held as a whole", asked or "nothing is asked of anybody")
+            raise Failure(
+                REFUSED,
+                f"operation {number} is not held. To answer the question of one node, name that node",
+                asked or "nothing is asked of anybody",
+            )
         reply = await client.ask(wire.ReleaseOperation(number, node, answer))
         return expect(reply, wire.OperationReply).operation
 
@@ -121,7 +125,7 @@ async def _release(settings: Settings, number: int, node: str, answer: str) -> O
 def _asked(record: OperationRecord, node: str) -> str:
     """Return a node's question, with the commands that answer it."""
     questions = [text for text in held_words(record) if text.startswith(f"{node}: ")]
-    return questions[0] if questions else f"{node} waits for no answer in operation {record.number}"
+    return questions[0] if questions else f"{node} has no open question in operation {record.number}"
 
 
 @click.command()

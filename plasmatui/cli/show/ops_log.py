@@ -27,7 +27,7 @@ PACE = 1.0
 @click.command()
 @click.argument("number", type=click.IntRange(1))
 @click.argument("node", shell_complete=complete_node)
-@click.option("-f", "--follow", is_flag=True, help="Go on until the node has ended.")
+@click.option("-f", "--follow", is_flag=True, help="Keep printing until the node is finished.")
 @click.option("--json", "as_json", is_flag=True, help="Machine-readable output.")
 @click.pass_obj
 def log(settings: Settings, number: int, node: str, follow: bool, as_json: bool) -> int:

@@ -273,7 +273,7 @@ def news_of(before: GroupState | None, after: GroupState) -> str:
     if before is None or not before.readable or not after.readable or before.leader == after.leader:
         return ""
     if not after.leader:
-        return f"{after.name}: no leader is known, before it was {before.leader}"
+        return f"{after.name}: no leader is known. The last one was {before.leader}"
     return f"{after.name}: {after.leader} leads" + (f", before it was {before.leader}" if before.leader else "")
 
 

@@ -8,7 +8,9 @@ from plasmatui.model.order import BaseOrder, Option, order
 from plasmatui.model.system import Flake
 from plasmatui.model.words import RebootRule
 
-_BATCH = "Non-voting nodes at once. The first node of a profile goes alone, and voters go one by one."
+_BATCH = (
+    "How many non-voting nodes are updated at once. The first node of a profile goes alone, and voters go one by one."
+)
 Batch = Annotated[
     int, Option("--batch", _BATCH, "N", least=1, title="workers at once", keys="b", choices=(1, 2, 4, 8, 16))
 ]
@@ -83,7 +85,9 @@ class UpdateOrder(BaseOrder, frozen=True, tag="update"):
         bool, Option("--next-boot", "Use the new system from the next boot on. It is not tested now.")
     ] = False
     keep_going: Annotated[bool, Option("--keep-going", "Update the others if a node's system does not build.")] = False
-    substitute: Annotated[bool, Option("--use-substitutes", "Nodes fetch what their binary caches have.")] = False
+    substitute: Annotated[
+        bool, Option("--use-substitutes", "Let the nodes fetch packages from their binary caches.")
+    ] = False
     ssh_port: Annotated[
         int, Option("--ssh-port", "The port to which the new system moves sshd.", "PORT", least=1, most=65535)
     ] = 0

@@ -198,5 +198,5 @@ async def _look(order: BackupOrder, plan: NodePlan, site: Site, leads: dict[str,
     if order.live:
         notes.append(f"{node}: with --live, the backup is like a disk after a power failure, and its manifest says so")
     if order.secrets:
-        notes.append(f"{node}: the backup contains its secrets: protect it as carefully as them")
+        notes.append(f"{node}: the backup contains the node's secrets, so protect it as you protect them")
     return NodePlan(node, steps(order, node, site), "", (*plan.notes, *notes))

@@ -43,7 +43,7 @@ def backup_steps(name: str, place: str, limit: float) -> tuple[Step, ...]:
         ),
         Step(
             f"stream-{name}",
-            f"Take a snapshot of {name}, which runs on",
+            f"Take a snapshot of {name}, while it keeps running",
             f"GET {PATH} > {place}/{name}.snapshot",
             limit,
             effect=Effect.HARMLESS,
@@ -53,7 +53,7 @@ def backup_steps(name: str, place: str, limit: float) -> tuple[Step, ...]:
 
 
 def load_step(name: str) -> Step:
-    text = f"Load the snapshot into {name} once it has a leader; the first voter does that for all"
+    text = f"Load the snapshot into {name} once it has a leader (done once, by the first voter)"
     return Step(f"load-{name}", text, f"PUT {PATH}", LOAD_TIMEOUT, effect=Effect.HARMLESS, repeatable=True)
 
 

@@ -36,7 +36,7 @@ async def recover_cluster(work: NodeWork, order: RecoverClusterOrder) -> None:
             await work.look("read-back", lambda: _read_back(work, items))
     except NodeFailedError as error:
         old = ", ".join(item.old for item in items)
-        raise NodeFailedError(error.id, f"{error.message}; what was there before is in {old}", error.evidence) from None
+        raise NodeFailedError(error.id, f"{error.message}. The previous data is in {old}", error.evidence) from None
     for item in items:
         work.skip(f"put-back-{item.part.service}", "it is healthy")
     with work.uncancelled():
@@ -147,7 +147,7 @@ async def _read_back(work: NodeWork, items: tuple[Item, ...]) -> None:
 async def _read_witness(work: NodeWork, item: Item | None) -> None:
     wanted = item.part.raft.witness if item is not None and item.part.raft is not None else ""
     if not wanted:
-        work.log("the backup left no key here by which it could be known again")
+        work.log("the backup wrote no marker key here, so the restore cannot be verified")
         return
     clients = work.site.cluster()
     if not await marker.see(clients, work.node, wanted, READ_LIMIT * 0.5):

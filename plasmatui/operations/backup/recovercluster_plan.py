@@ -162,7 +162,10 @@ def why_alive(groups: tuple[RaftGroup, ...]) -> str:
             others = "plasmatui restore, reprovision or replace repairs single nodes"
             return f"{group.name} is running, led by {group.leader}: {others}"
         if group.voters and len(healthy) * 2 > len(group.voters):
-            return f"{group.name}: {', '.join(healthy)} are healthy and a majority: wait for their election"
+            return (
+                f"{group.name}: {', '.join(healthy)} are healthy and form a majority. Wait until they have elected a "
+                "leader"
+            )
     return ""
 
 

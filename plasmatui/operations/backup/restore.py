@@ -158,7 +158,9 @@ async def _check(work: NodeWork, parts: tuple[tuple[Path, Part], ...], contents:
         path = await real_path(host, service.data or part.path) or part.path
         parent = path.rpartition("/")[0]
         if await real_path(host, parent) is None:
-            raise NodeFailedError("data-missing", f"{work.node}: {parent} is not there, so {path} cannot be")
+            raise NodeFailedError(
+                "data-missing", f"{work.node}: {path} cannot be created, because {parent} does not exist"
+            )
         if (await host.run(("findmnt", "--mountpoint", path), limit=LIMIT)).status == 0:
             text = f"{work.node}: {path} is a mount point, so its data cannot be moved aside; nothing was touched"
             raise NodeFailedError(
@@ -302,7 +304,7 @@ async def _compare(work: NodeWork, item: Item) -> None:
     host = system(work)
     if item.part.codec == SNAPSHOT:
         if not await _exists(host, f"{item.beside}/member"):
-            text = f"{work.node}: {item.beside} holds no data; its data was not changed"
+            text = f"{work.node}: {item.beside} is empty, so the service's data was not changed"
             raise NodeFailedError("restore-failed", text)
         return
     sums = check_list(item.contents, item.beside)

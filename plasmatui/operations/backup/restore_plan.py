@@ -134,7 +134,7 @@ def copy_steps(part: Part, ssh: str, *, loaded: bool = False) -> tuple[Step, ...
     return (
         Step(
             f"copy-{name}",
-            f"Unpack {name} beside its data, which is not changed",
+            f"Unpack the backup of {name} beside the current data",
             f"{ssh}etcdutl snapshot restore --data-dir={beside} {part.file}"
             if part.codec == SNAPSHOT
             else f"{ssh}tar --extract --directory={beside} < {part.file}",
@@ -201,7 +201,7 @@ def back_step(part: Part, unit: str, ssh: str) -> Step:
     """Return the step that puts the old data back."""
     return Step(
         f"put-back-{part.service}",
-        "Only if it does not start: move the old data back and start with it",
+        "If the service does not start, move the old data back and start it again",
         f"{ssh}mv {part.path}.before-restore-TIME {part.path}; {ssh}systemctl start {unit}",
         BACK_LIMIT,
         precondition="something above failed",
@@ -256,7 +256,10 @@ def _look(order: RestoreOrder, plan: NodePlan, site: Site) -> NodePlan:
         return NodePlan(node, skipped=str(error))
     snapshots = [part.service for part in manifest.parts if part.codec == SNAPSHOT]
     if named := [name for name in order.services if name in snapshots]:
-        text = "a snapshot is of the whole group: plasmatui recover-cluster, or replace for a single member"
+        text = (
+            "a snapshot restores the whole group. Use `plasmatui recover-cluster` for that, or `plasmatui replace` "
+            "for a single member"
+        )
         return NodePlan(node, skipped=f"{node}: {', '.join(named)}: {text}")
     missing = [name for name in order.services if manifest.part(name) is None]
     if missing or not parts:

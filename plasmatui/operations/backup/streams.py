@@ -29,7 +29,7 @@ class Stalls:
         try:
             await self._limit.__aexit__(*error)  # type: ignore[arg-type]
         except TimeoutError:
-            text = f"{self._work.node}: {self._what}: not a byte for {STALL:g} s"
+            text = f"{self._work.node}: {self._what}: no data has arrived for {STALL:g} s"
             raise NodeFailedError("stalled", text) from None
 
     def moved(self) -> None:

@@ -142,7 +142,10 @@ def _notes(
     stopped = [service for service in services if service not in running]
     notes = [f"{node}: {', '.join(stopped)}: stopped, and left so"] if stopped else []
     if own:
-        notes.append(f"{node}: {', '.join(sorted(own))}: not issued for this node's files, and left as it is")
+        notes.append(
+            f"{node}: {', '.join(sorted(own))}: its certificate does not come from this node's files, so it is left "
+            "as it is"
+        )
     if silent:
         notes.append(
             f"{node}: {', '.join(silent)}: no health address is known. Restart the programs that use the certificate "

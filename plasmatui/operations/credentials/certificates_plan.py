@@ -52,7 +52,7 @@ def _new_files(node: str, key: str, certificate: str, secrets: str) -> tuple[Ste
         ),
         Step(
             "upload",
-            "Upload them beside the old ones, with the same owner",
+            "Upload the new files beside the old ones, with the same owner",
             f"ssh {node} write {key}.new-OPERATION and {certificate}.new-OPERATION",
             FILES_LIMIT,
             effect=Effect.HARMLESS,
@@ -69,7 +69,7 @@ def _new_files(node: str, key: str, certificate: str, secrets: str) -> tuple[Ste
         ),
         Step(
             "place",
-            "Put them in place; the old ones stay beside them",
+            "Put the new files in place, and keep the old ones beside them",
             f"ssh {node} mv {key}.new-OPERATION {key}, and the certificate",
             FILES_LIMIT,  # so that the guard is asked before anything is changed
             proof="both files in place are the new ones",
@@ -105,7 +105,7 @@ def _end(node: str, key: str, certificate: str, secrets: str) -> tuple[Step, ...
         ),
         Step(
             "put-back",
-            "Only if a service does not accept it: put the old files back and restart with them",
+            "If a service rejects the new certificate, put the old files back and restart it",
             f"ssh {node} mv {key}.old-OPERATION {key}, and the certificate; systemctl restart",
             PUT_BACK_LIMIT,  # no guard: the node counts as lost since `place`, and this brings it back
             precondition="something above failed",
@@ -115,7 +115,7 @@ def _end(node: str, key: str, certificate: str, secrets: str) -> tuple[Step, ...
         ),
         Step(
             "adopt",
-            "Keep them on this host for the next installation; the replaced files are kept in _old",
+            "Keep the new files on this host for the next installation, and the replaced ones in _old",
             f"mv {secrets}/{NEXT}/{node}/* {secrets}/{node}/",
             ISSUE_LIMIT,
             effect=Effect.HARMLESS,

@@ -88,7 +88,7 @@ async def rotate(work: NodeWork, order: CertsRotateOrder) -> None:
     await work.act("issue", lambda: _issue(work, order), seen=lambda: _is_staged(work))
     pair = await asyncio.to_thread(pairs.staged, inventory, work.node)
     if pair is None and not work.history.was_done("adopt"):
-        raise NodeFailedError("secrets", f"{work.node}: what was issued is gone from {inventory.secrets}")
+        raise NodeFailedError("secrets", f"{work.node}: the new key and certificate are missing in {inventory.secrets}")
     if pair is not None:
         await _deploy(work, files, found, pair)
     await work.act("adopt", lambda: _adopt(work))
@@ -119,13 +119,14 @@ async def _deploy(work: NodeWork, files: NodeFiles, found: Found, pair: Pair) ->
         try:
             await work.act("remove-old", lambda: certificate_files.remove(host, files))
         except NodeFailedError as second:  # the first failure is the cause
-            work.log(f"what was laid there could not be removed: {second.message}")
+            work.log(f"the uploaded files could not be removed: {second.message}")
         raise error from None
     except NodeLeftError as error:
         if not _changed(work):
             raise
         text = (
-            f"the new files are in place; {', '.join(taken) or 'no service'} took them, the others do when they start"
+            f"the new files are in place; {', '.join(taken) or 'no service'} loaded them, and the others will at "
+            "their next start"
         )
         raise NodeLeftError(f"{error}; {text}") from None
     work.skip("put-back", "every service took the new certificate")

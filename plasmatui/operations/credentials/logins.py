@@ -58,7 +58,7 @@ def after_rotation(node: str, inventory: Inventory) -> str:
     if known and has_key(_of_image(inventory, node) or "", public):
         return ""
     add = "" if known else f"add {inventory.ssh.key}.pub to {_keys_file(inventory)}, "
-    return f"next, or no node can be installed: {add}plasmatui images build, plasmatui images deploy"
+    return f"no node can be installed until you do this: {add}plasmatui images build, plasmatui images deploy"
 
 
 def _public(inventory: Inventory) -> str:

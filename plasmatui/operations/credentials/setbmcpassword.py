@@ -59,7 +59,7 @@ def steps(order: SetBmcPasswordOrder, node: str, site: Site) -> tuple[Step, ...]
     known = node in site.inventory().bmcs
     change, login = (site.machines.describe(node, what) if known else "-" for what in ("set-password", "power"))
     return (
-        Step("find-password", "Log in, first with the password of a change that failed", login, 2 * ASK_LIMIT),
+        Step("find-password", "Log in. If an earlier change failed, try its password first", login, 2 * ASK_LIMIT),
         canary.WAIT,
         Step("make-password", "Write a random password to a new file", f"write {file}, mode 0600", 60.0),
         Step(
@@ -247,7 +247,7 @@ async def _refusal(work: NodeWork, password: Secret | None) -> BmcError | None:
 async def _verify(work: NodeWork, session: Controller, new: Secret, answer: Answer, refusal: str) -> None:
     """Raises `NodeFailedError`, which says which password works, if the new one does not."""
     if await _which(work, session, new, answer) is Which.OLD:
-        why = refusal or f"{work.node}: its BMC does not take a login with the new password"
+        why = refusal or f"{work.node}: its BMC rejects a login with the new password"
         raise NodeFailedError("rejected", f"{why}. The old password still works, and stays in the inventory")
 
 

@@ -49,7 +49,7 @@ def steps(order: SshKeysRotateOrder, node: str, site: Site) -> tuple[Step, ...]:
         ),
         Step(
             "wait-others",
-            "Wait until every node of the set accepts it; if one does not, nothing is switched and the old key stays",
+            "Wait until every node of the set accepts the new key. Otherwise the old key stays in use",
             "-",
             TOGETHER_LIMIT,
             effect=Effect.QUEUES,
@@ -59,7 +59,7 @@ def steps(order: SshKeysRotateOrder, node: str, site: Site) -> tuple[Step, ...]:
             "Name the new key in the inventory, once for all nodes",
             f"edit {site.inventory().path}: ssh.key: {new}",
             SWITCH_LIMIT,
-            precondition="nodes outside the set accept it too; if one does not answer, a person is asked",
+            precondition="nodes outside the set accept the new key too. You are asked if one does not answer",
             proof="the engine uses it",
             effect=Effect.EDITS_INVENTORY,
             phase=Phase.SWITCH,

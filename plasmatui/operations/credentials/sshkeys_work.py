@@ -84,7 +84,9 @@ async def _look(order: SshKeysRotateOrder, plan: NodePlan, site: Site) -> NodePl
     except (CommandError, NodeFailedError) as error:
         if isinstance(error, ConnectError) and error.why in (Why.REFUSED, Why.UNREACHABLE, Why.SILENT, Why.DROPPED):
             return NodePlan(plan.node, skipped=error.message, cause=error.id)
-        return NodePlan(plan.node, steps, notes=(*plan.notes, f"{error.message}: as it is, nothing would be switched"))
+        return NodePlan(
+            plan.node, steps, notes=(*plan.notes, f"{error.message}. Until that is mended, the key will not be changed")
+        )
     lines = sum(1 for line in text.splitlines() if line.strip() and not line.lstrip().startswith("#"))
     own = has_key(text, await asyncio.to_thread(public_line, order.old))
     keys = "1 key" if lines == 1 else f"{lines} keys"
@@ -94,9 +96,7 @@ async def _look(order: SshKeysRotateOrder, plan: NodePlan, site: Site) -> NodePl
 
 def _notes(order: SshKeysRotateOrder, site: Site, chosen: frozenset[str], silent: tuple[str, ...]) -> tuple[str, ...]:
     outside = [node for node in site.inventory().nodes if node not in chosen]
-    notes = [
-        f"put {order.new}.pub into the flake and the netboot images, which bring the old key with each installation"
-    ]
+    notes = [f"put {order.new}.pub into the flake and the netboot images, or each installation brings the old key back"]
     if silent:
         notes.append(f"{fold(silent)}: no answer, left out; before ssh.key is switched, you are asked whether to go on")
     if outside:
@@ -257,7 +257,7 @@ async def _see_outside(work: NodeWork, order: SshKeysRotateOrder) -> None:
             (SWITCH, STOP),
         )
         if answer == STOP:
-            raise NodeLeftError("not switched, since the answer was stop; both keys are accepted")
+            raise NodeLeftError("ssh.key was not changed, since the answer was stop. The node accepts both keys")
 
 
 async def _asked(ask: Callable[[], Awaitable[bool]]) -> bool | str:
@@ -285,6 +285,8 @@ async def _remove(work: NodeWork, order: SshKeysRotateOrder, old: str) -> None:
             await _enter(work, order.new)
         except CommandError as error:
             await write_keys(host, path, text)
-            why = f"after the old key was taken out the new one was refused ({error.message}); it was put back"
+            why = (
+                f"the new key was refused after the old one was removed ({error.message}), so the old key was put back"
+            )
             raise NodeFailedError("ssh-refused", f"{work.node}: {why}") from None
         work.log(f"{path}: the old key was taken out")

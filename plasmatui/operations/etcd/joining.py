@@ -122,7 +122,7 @@ async def _start(work: NodeWork, service: Service, settings: dict[str, str]) -> 
     for path in found.out.decode(errors="replace").split():
         aside = f"{path}.before-{work.mark}"
         await host.run(("mv", "-T", "--", path, aside), limit=COMMAND_LIMIT, check=True)
-        work.log(f"{path} was of another group; it is in {aside}")
+        work.log(f"{path} belonged to another group, and was moved to {aside}")
     file, drop_in = SETTINGS.format(service.name), DROP_IN.format(unit)
     directories = tuple(dict.fromkeys(each.rpartition("/")[0] for each in (file, drop_in)))
     await host.run(("mkdir", "-p", "--", *directories), limit=COMMAND_LIMIT, check=True)
@@ -167,4 +167,6 @@ async def _group(work: NodeWork, name: str) -> RaftGroup:
 
 
 def _refused(work: NodeWork, name: str, error: ServiceError) -> NodeFailedError:
-    return NodeFailedError("join-refused", f"{work.node}: {name} does not take it: {error.message}", (error.message,))
+    return NodeFailedError(
+        "join-refused", f"{work.node}: {name} refuses the new member: {error.message}", (error.message,)
+    )

@@ -39,7 +39,7 @@ def backup_steps(service: Service, place: str, limit: float) -> tuple[Step, ...]
         Step(f"read-group-{name}", f"Read the state of {name}'s raft group", "POST /v3/maintenance/status", LOOK_LIMIT),
         Step(
             f"stream-{name}",
-            f"Take a snapshot of {name}, which runs on",
+            f"Take a snapshot of {name}, while it keeps running",
             f"POST /v3/maintenance/snapshot > {place}/{name}.snapshot",
             limit,
             proof="the SHA-256 behind the snapshot is right",

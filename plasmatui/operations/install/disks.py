@@ -196,7 +196,7 @@ async def _ask(work: NodeWork, disks: list[Disk]) -> None:
         (WIPE, STOP),
     )
     if answer == STOP:
-        raise NodeLeftError("left before anything was wiped, since the answer was stop")
+        raise NodeLeftError("nothing was wiped, since the answer was stop")
 
 
 def _refuse(node: str, problems: tuple[DiskProblem, ...]) -> None:

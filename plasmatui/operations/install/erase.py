@@ -103,7 +103,7 @@ async def with_erased_disks(plan: NodePlan, site: Site) -> NodePlan:
         async with asyncio.timeout(RUNNING_LIMIT):
             there = await read_disks(node, site.hosts().system(node))
     except (CommandError, NodeFailedError, TimeoutError):
-        note = "its disks are read in the installer; if it has others than these, you are asked about them"
+        note = "its disks are read in the installer. If there are more than these, you are asked about them"
         return msgspec.structs.replace(plan, disks=tuple(map(Disk, names)), notes=(*plan.notes, note))
     disks = tuple(_shown(name, nix_disks.find_disk(name, there)) for name in names)
     choice = choose(names, disks, there)
@@ -173,7 +173,7 @@ async def _ask(work: NodeWork, why: str, disks: Sequence[nix_disks.Disk], *, kee
         (ERASE, KEEP, STOP) if keep else (ERASE, STOP),
     )
     if answer == STOP:
-        raise NodeLeftError(f"left in its installer, with nothing erased: {why}, and the answer was stop")
+        raise NodeLeftError(f"nothing was erased, since the answer was stop ({why}). The node still runs its installer")
     return answer
 
 

@@ -61,7 +61,8 @@ async def fitted(work: NodeWork, source: Source) -> dict[str, bytes]:
     if joining == config:
         return {}
     work.log(
-        f"{CONFIG}: the cluster is running, so the node joins it: bootstrap: false, leader_url: {joining['leader_url']}"
+        f"{CONFIG}: the cluster is running, so the node joins it (bootstrap: false, leader_url: "
+        f"{joining['leader_url']})"
     )
     return {CONFIG: (json.dumps(joining, indent=2) + "\n").encode()}
 

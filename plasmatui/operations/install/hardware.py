@@ -114,7 +114,10 @@ def _with(configuration: Configuration, seen: Seen) -> Configuration:
 async def take_in(work: NodeWork, seen: Seen) -> bool:
     """Write the hardware into the node's configuration. Return whether that changed it."""
     if seen.file is None:
-        work.log("its hardware is not written: the flake imports no nodes/NODE/hardware.nix, or a custom one")
+        work.log(
+            "its hardware is not written, because the flake either does not import nodes/NODE/hardware.nix or has an "
+            "edited one"
+        )
         return False
     try:
         text = module(work.node, seen.generated, seen.hardware)
@@ -176,4 +179,4 @@ async def check_hardware(work: NodeWork, configuration: Configuration, disks: Co
             (GO_ON, STOP),
         )
         if answer == STOP:
-            raise NodeLeftError("left before anything was wiped, since the answer was stop")
+            raise NodeLeftError("nothing was wiped, since the answer was stop")

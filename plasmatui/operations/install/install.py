@@ -90,7 +90,7 @@ def install_steps(node: str, site: Site) -> tuple[Step, ...]:
         ),
         Step(
             "check-hardware",
-            "Write its hardware into the configuration, build again if that changed it, and check that it can boot",
+            "Write the node's hardware into its configuration, rebuild if needed, and check that the system can boot",
             f"ssh {node} (installer) nixos-generate-config --no-filesystems --show-hardware-config",
             BUILD_LIMIT,
         ),

@@ -75,7 +75,7 @@ async def look_at_running(plan: NodePlan, site: Site) -> NodePlan:
     if missing or not disks:
         why = f"its running system has no disk {missing[0]}" if missing else "the inventory names none of its `disks`"
         return NodePlan(plan.node, skipped=f"{plan.node}: {why}", error="disko-device-missing")
-    note = f"runs {running.name or 'Linux'} now, which is ended without draining and then erased"
+    note = f"runs {running.name or 'Linux'} now. That system is stopped without a drain, and then erased"
     return msgspec.structs.replace(plan, disks=disks, notes=(*plan.notes, note))
 
 

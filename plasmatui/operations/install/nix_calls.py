@@ -147,7 +147,7 @@ class Nix:
             return kept
         ran, log = await self._evaluate(argv)
         if ran.code != 0 and "evaluation aborted" in log.printed and essential(self._program(), at) != command:
-            self.listener.log("the evaluation aborted; it is repeated without the options that plasmatui reads")
+            self.listener.log("the evaluation aborted, and is repeated without the options that plasmatui reads")
             ran, log = await self._evaluate(essential)
         output = await self._output(ran, log)
         self._keep(command, output)

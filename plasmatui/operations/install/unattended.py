@@ -88,7 +88,7 @@ def machine_steps(installer: Installer, uefi: bool | None, node: str, site: Site
         Step("wait-request", "Watch the boot until the node asks the boot service", "boot watch", BOOT_LIMIT),
         Step(
             "run-installer",
-            "Release installer and answers, and wait for its report",
+            "Serve the installer and its answer file, and wait for its report",
             f"boot {installer.kernel} {installer.args}",
             installer.timeout,
             settles=True,
@@ -177,7 +177,7 @@ async def _fill(inventory: Inventory, node: str, token: str, *, trial: bool = Fa
         assert installer is not None
         answers = fill(inventory, node, token, public_half, trial=trial)
         if not inventory.nodes[node].macs:
-            raise AnswersError("it has no `mac`, by which the boot service would know it")
+            raise AnswersError("it has no `mac`, so the boot service cannot recognise it")
         if missing := missing_files(installer, Path(os.path.expanduser(inventory.pxe.assets))):
             raise AnswersError(f"{missing[0]} is missing: copy the installer's kernel and initrd below pxe.assets")
         if offers_of(inventory) is None:

@@ -235,9 +235,9 @@ def _summary(sample: Sample, stayed: int) -> str:
     count = sum(map(sample.answers, sample.services))
     votes = [group.name for group in sample.groups if (member := group.member(sample.node)) and member.voter]
     parts = (
-        f"{count} services healthy" if count else "no service of it could be asked",
+        f"{count} services healthy" if count else "none of its services could be asked",
         f"voter of {' and '.join(votes)}" if votes else "",
-        "no unit has failed that had not before",
+        "no further unit has failed",
         f"for {stayed} s" if stayed else "",
         *(f"as before: {each.text}" for each in ailments(sample)),
     )

@@ -83,7 +83,7 @@ def steps(order: RecoverOrder, node: str, site: Site) -> tuple[Step, ...]:
         BACK_LIMIT + SETTLE + DIAGNOSE_LIMIT,
         precondition="it waits for the passphrase",
     )
-    by_bmc = ", else by the power button; the power is cut only if it is dead" if cycle else ""
+    by_bmc = ", or else by the power button. Cut the power only if it is dead" if cycle else ""
     own = (
         Step("diagnose", "Check what is wrong with it", looks, DIAGNOSE_LIMIT, phase=Phase.PREPARE),
         *(power_on if on else ()),
@@ -93,7 +93,7 @@ def steps(order: RecoverOrder, node: str, site: Site) -> tuple[Step, ...]:
             "Start the units that do not run",
             f"{ssh}systemctl restart UNITS ({units})",
             RESTART_LIMIT,
-            precondition="SSH answers, and some do not run",
+            precondition="SSH answers, and some units do not run",
             effect=Effect.STARTS_SERVICE,
             phase=Phase.RUN,
             repeatable=True,
@@ -111,10 +111,10 @@ def steps(order: RecoverOrder, node: str, site: Site) -> tuple[Step, ...]:
         Step("read-boot", "Read which boot it is in", f"{ssh}cat /proc/sys/kernel/random/boot_id", DIAGNOSE_LIMIT),
         Step(
             "reboot",
-            f"Reboot it by its system{by_bmc}",
+            f"Reboot it through its operating system{by_bmc}",
             ", or ".join(filter(None, (f"{ssh}systemctl reboot", cycle))),
             RESTART_TIMEOUT,
-            precondition="it does not do its work, and starting its units has not helped",
+            precondition="its services are unhealthy, and starting its units has not helped",
             effect=Effect.STOPS_MACHINE,
             phase=Phase.REBOOT,
         ),

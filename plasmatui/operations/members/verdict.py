@@ -157,7 +157,7 @@ def _silent(health: ServiceHealth) -> bool:
 def _unhealthy(sample: Sample, service: str) -> Problem:
     health = sample.health.get(service)
     if health is None:
-        return Problem("service-unhealthy", f"{service} it is gone from the inventory", service)
+        return Problem("service-unhealthy", f"{service} is no longer in the inventory", service)
     return Problem(health.finding or "service-unhealthy", f"{service} {health.status}: {health.message}", service)
 
 

@@ -135,7 +135,7 @@ def power_steps(boot: BootDevice, node: str, site: Site) -> tuple[Step, ...]:
         Step("read-power", "Read the power", describe(node, "power"), ASK_LIMIT),
         Step(
             "power-up",
-            "Switch the power on, or off and on again where it is on",
+            "Switch the power on, or off and on again if it is on",
             f"{describe(node, PowerAction.ON)}, or {describe(node, PowerAction.CYCLE)}",
             CYCLE_LIMIT,
             delayed=True,

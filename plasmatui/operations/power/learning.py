@@ -149,7 +149,7 @@ class Learner:
             waiting = {each.mac: whose(evidence, self._work.node) for each, evidence in self._open().items()}
             needless = waiting.get(mac, Verdict.OTHER) is Verdict.OTHER or Verdict.OURS in waiting.values()
             if needless and self._work.answer(NO):
-                self._work.log(f"the question about {mac} is needless now")
+                self._work.log(f"the question about {mac} no longer needs an answer")
                 return
 
     def _address(self, arrival: Arrival) -> str:

@@ -53,7 +53,7 @@ def withdraw(inventory: Inventory, node: str, mark: str) -> str:
         for path in _state_files(inventory):
             Offers(path).change(node, lambda offer: None if offer is None or offer.owner == mark else offer)
     except StateFileError as error:
-        return f"the boot service offers its installer until the offer's time is over: {error}"
+        return f"the boot service keeps offering the installer until the offer expires: {error}"
     return ""
 
 

@@ -43,7 +43,7 @@ def steps(order: SetBiosOrder, node: str, site: Site) -> tuple[Step, ...]:
         canary.WAIT,
         Step(
             "set-bios",
-            "Store those that are not in effect",
+            "Store the settings that differ from the current ones",
             f"{change}: {_listed(_wanted(order, node, site))}",
             2 * ASK_LIMIT,
             effect=Effect.HARMLESS,

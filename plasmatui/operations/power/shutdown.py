@@ -47,7 +47,7 @@ def off_steps(node: str, site: Site, *, soft: bool) -> tuple[Step, ...]:
 
 def _described(node: str, site: Site, what: PowerAction | str) -> str:
     if site.machines.unusable(node) is not None:
-        return f"(no BMC of {node} that can be asked: by hand)"
+        return f"(checked by hand, since no BMC of {node} can be asked)"
     return site.machines.describe(node, what)
 
 
@@ -110,4 +110,4 @@ async def _see_off(work: NodeWork) -> None:
         (OFF, STOP),
     )
     if answer == STOP:
-        raise NodeLeftError("left because it may be on, since the answer was stop")
+        raise NodeLeftError("the answer was stop, so the node is left as it is. It may still be on")

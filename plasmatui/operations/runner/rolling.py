@@ -168,7 +168,7 @@ def out_steps(order: Rolling, node: str, site: Site) -> tuple[Step, ...]:
     found += [
         Step(
             f"move-leader-{name}",
-            f"If it leads {name}, hand that over",
+            f"If it leads {name}, hand the leadership to another voter",
             call,
             HANDOVER_LIMIT,
             effect=Effect.HARMLESS,

@@ -589,7 +589,7 @@ class Run:
     def _finish(self) -> None:
         for node in self._nodes:
             if not node.state.ended:
-                self._end(_cancelled(node, "the engine was stopped before it was begun"))
+                self._end(_cancelled(node, "the engine was stopped before this node's turn"))
         state = outcome(tuple(self._nodes), cancelled=bool(self._leave) or self._kind.waves is None)
         self.header = msgspec.structs.replace(self.header, state=state, end=time.time(), held="")
         self._site.ledger.changed(self.header)

@@ -87,7 +87,7 @@ async def _choose(work: NodeWork, change: Change, found: Loader) -> str:
     stored = grub.parse_environment(block.out.decode(errors="replace")).get(grub.NEXT_ENTRY)
     if chosen.status != 0 or (found.kind is Kind.GRUB and stored != entry.id):
         output = clean_line(chosen.err.decode(errors="replace").strip(), 200)
-        return f"{found.kind.value} does not take a choice for one boot{f' ({output})' if output else ''}"
+        return f"{found.kind.value} cannot select a system for one boot only{f' ({output})' if output else ''}"
     return ""
 
 
@@ -137,7 +137,9 @@ async def verify_default(work: NodeWork, found: Loader, target: Target, runs: st
     if not found.boots(number, *systems):
         if not (await _pin_default(work, found, number, target.system)).boots(number, *systems):
             raise NodeFailedError("bootloader-failed", f"{work.node}: {_other_default(found, number)}")
-        work.update(message='an EFI variable makes it boot next; `bootctl set-default ""` there clears that')
+        work.update(
+            message='an EFI variable makes it boot next. To clear that, run `bootctl set-default ""` on the node'
+        )
 
 
 async def _verify_grub(work: NodeWork, found: Loader, target: Target) -> None:

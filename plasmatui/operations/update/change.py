@@ -97,7 +97,12 @@ def change_steps(method: Method, node: str, site: Site) -> tuple[Step, ...]:
             phase=Phase.SWITCH if method.next_boot else Phase.CHECK,
             repeatable=True,
         ),
-        Step("verify-system", "Read back what runs and what boots next", f"{ssh}realpath /run/current-system", LIMIT),
+        Step(
+            "verify-system",
+            "Check which system runs, and which boots next",
+            f"{ssh}realpath /run/current-system",
+            LIMIT,
+        ),
     )
     if method.next_boot:
         return (read, *initrd_key_steps(node, site), *permanent)
@@ -395,7 +400,7 @@ async def _verify(work: NodeWork, change: Change, *, live: bool) -> None:
         raise NodeFailedError(
             "generation-drift",
             f"{work.node} does not run, or would not boot, the new system",
-            (f"{facts.running} runs, {facts.profile} boots next, {change.new.system} is meant",),
+            (f"{facts.running} runs, {facts.profile} boots next, but both should be {change.new.system}",),
         )
     if not live and (why := not_live(work)):
         work.update(message=f"{why}. The node runs its old system until you run `plasmatui reboot {work.node}`")

@@ -87,7 +87,7 @@ async def keep_lock(work: NodeWork) -> None:
         except OSError as error:
             problem = str(error)
         if problem:
-            text = f"the renewed lock was not kept, so give --renew-lock with the next update, too: {problem}"
+            text = f"the renewed lock was not kept, so add --renew-lock to the next update, too: {problem}"
             work.update(message="; ".join(filter(None, (work.record.message, text))))
 
     with work.uncancelled():

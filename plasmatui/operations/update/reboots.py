@@ -92,7 +92,7 @@ def reboot_steps(method: Method, node: str) -> tuple[Step, ...]:
             "Reboot",
             f"{ssh}systemctl reboot",
             LIMIT,
-            precondition=", and ".join(filter(None, (only, "the quorum guard, asked again, allows it"))),
+            precondition=", and ".join(filter(None, (only, "the quorum guard still allows it"))),
             proof="another boot id",
             effect=Effect.STOPS_MACHINE,
             case=case,

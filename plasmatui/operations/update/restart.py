@@ -43,7 +43,13 @@ def steps(order: RebootOrder, node: str, site: Site) -> tuple[Step, ...]:
     ssh = f"ssh {node} "
     boot_id = f"{ssh}cat /proc/sys/kernel/random/boot_id"
     return (
-        Step("read-system", "Read what it runs and boots next", f"{ssh}realpath {PROFILE}", LIMIT, phase=Phase.PREPARE),
+        Step(
+            "read-system",
+            "Read which system it runs, and which it boots next",
+            f"{ssh}realpath {PROFILE}",
+            LIMIT,
+            phase=Phase.PREPARE,
+        ),
         turn_step(order, site, "every node answers"),
         before_step(),
         *out_steps(order, node, site),

@@ -112,7 +112,7 @@ async def _update(work: NodeWork, order: UpdateOrder) -> None:
         # A node with nothing to change ends before the turns begin, so that it is not chosen as the canary.
         if old.default == target.system and _ends_unchanged(work, order, await _state(work, target), target):
             return
-        left = "its new system is built and copied, nothing else was changed on it"
+        left = "its new system is built and copied, but nothing else was changed on it"
         if not order.next_boot:
             await wait_turn(work, order, left, had_turn=has_begun(work))
         state = await _state(work, target)
