@@ -34,7 +34,7 @@ APPLY: Final = """(config: let
       || b.length units > b.length (b.attrNames networkd.networks);
     matches = (if networkd.enable then map match networks else [ ]) ++ map (name: { names = [ name ]; })
       (b.attrNames net.interfaces ++ b.concatMap below [ "bonds" "bridges" "vlans" "macvlans" "vswitches" ]);
-  in if !(config ? networking.useDHCP) || automatic || matches == [ ] && !networkd.enable then null else {
+  in if !(config ? networking.localCommands) || automatic || matches == [ ] && !networkd.enable then null else {
     inherit matches;
     renames = !net.usePredictableInterfaceNames || b.any renames (b.attrValues networkd.links)
       || has "NAME *=" config.services.udev.extraRules;

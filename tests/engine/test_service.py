@@ -180,6 +180,11 @@ async def test_every_request_is_answered(start: Start, tmp_path: Path) -> None:
         wire.HoldOperation(99),
         wire.ReleaseOperation(99),
         wire.RetryOperation(99),
+        wire.DismissOperation(99),
+        wire.KeepPlan(),
+        wire.AskPlan(99),
+        wire.AskPlanOutput(99),
+        wire.DropPlan(99),
         wire.AskOperationLog(1, "n1"),
         wire.ListOperations(),
         wire.ListEvents(),
@@ -236,7 +241,7 @@ async def test_every_request_is_answered(start: Start, tmp_path: Path) -> None:
                 problems[type(body)] = error.problem.id
     refused = (
         *(wire.CancelOperation, wire.HoldOperation, wire.ReleaseOperation, wire.RetryOperation),
-        *(wire.ActivateImage, wire.RollBackImage),
+        *(wire.ActivateImage, wire.RollBackImage, wire.DismissOperation, wire.AskPlan, wire.AskPlanOutput),
     )
     unsupported = (wire.VerifyImage, wire.AskDriftDiff, wire.AskJournal)
     inventory = (wire.Reload, wire.EnrolNode)

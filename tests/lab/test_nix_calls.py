@@ -35,6 +35,7 @@ def build(tmp_path, monkeypatch):
     locked = LockedFlake(f"path:{tmp_path}/f", path=f"{tmp_path}/f")
     inventory = dataclasses.replace(load(tmp_path / "inventory.yaml"), locked_flake=locked.reference)
     site = SimpleNamespace(inventory=lambda: inventory, evaluated={}, building=asyncio.Semaphore(), progress=None)
+    site.output = lambda line: None
     evaluations, run_local = [], nix_calls.run_local
 
     async def run(argv, *more):

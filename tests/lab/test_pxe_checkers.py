@@ -202,10 +202,9 @@ def test_the_netboot_image_is_an_installer_that_shows_its_host_keys(flake: Path)
     base = evaluate(flake, f"builtins.elemAt ({call}).config 0")
     assert base["system"]["nixos"]["variant_id"] == "installer"
     unit = base["systemd"]["services"]["ssh-fingerprints"]
-    assert 'ssh-keygen -lf "$key"' in unit["script"]
-    assert unit["serviceConfig"]["TTYPath"] == "/dev/ttyS0"
-    assert "serial-getty@ttyS0.service" in unit["before"]
-    assert base["boot"]["kernelParams"][1].startswith("console=ttyS0")
+    assert all(words in unit["script"] for words in ("ssh-keygen -lf", "ttyS*", "Serial port: $t"))
+    assert "getty-pre.target" in unit["before"]
+    assert base["boot"]["kernelParams"] == ["console=tty0"]  # each profile adds its serial port
 
 
 @pytest.mark.needs("nix-instantiate")

@@ -80,4 +80,4 @@ async def test_flake_elsewhere_is_not_renewed(site, tmp_path, monkeypatch):
     inventory = site.inventory()
     monkeypatch.setattr("plasmatui.nix.flake.reference", lambda _: str(tmp_path / "f"))
     site.inventory = lambda: dataclasses.replace(inventory, flake="github:example/fleet")
-    assert "Run `nix flake update` there" in new_packages.not_renewed((await plan(site, renew_lock=True))[0])
+    assert "Run `nix flake update` where" in new_packages.not_renewed((await plan(site, renew_lock=True))[0])

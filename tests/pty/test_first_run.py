@@ -33,4 +33,4 @@ def test_first_run(private_directories: Path) -> None:
         screen.see(rf"{line} \|   drivr: ")
         screen.send(b"q")
         assert screen.wait(60) == 2
-        screen.see("next: correct it")
+        screen.see("next: correct the file")

@@ -52,7 +52,7 @@ def test_an_action_is_planned_run_and_logged(rack: Site) -> None:
     assert line.startswith("label node04 1")
     assert "own label node04" in rack.cli("audit", "node04").out
     unknown = rack.cli("run", "lable", "node04", "--yes")
-    assert "the inventory has no action lable; there are label" in unknown.err
+    assert "the inventory has no action lable. It has these: label" in unknown.err
 
 
 def test_hooks_run_when_a_node_is_drained_and_when_it_is_back(rack: Site) -> None:

@@ -14,7 +14,7 @@ PAGE = (PAGES / "first-steps.md").read_text()
 
 
 async def test_the_first_order(rack_cockpit) -> None:
-    keys = re.search(r"press `(.)`, choose `(.)` \(on\), read, press `(.)`", " ".join(PAGE.split()))
+    keys = re.search(r"press `(.)` and (enter) to choose `on`, read, press `(.)`", " ".join(PAGE.split()))
     assert keys is not None
     async with rack_cockpit(nodes=1, on=0) as ui:
         await ui.plan(keys[1], keys[2])
