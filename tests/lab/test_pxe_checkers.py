@@ -204,7 +204,7 @@ def test_the_netboot_image_is_an_installer_that_shows_its_host_keys(flake: Path)
     unit = base["systemd"]["services"]["ssh-fingerprints"]
     assert all(words in unit["script"] for words in ("ssh-keygen -lf", "ttyS*", "Serial port: $t"))
     assert "getty-pre.target" in unit["before"]
-    assert base["boot"]["kernelParams"] == ["console=tty0"]  # each profile adds its serial port
+    assert base["boot"]["kernelParams"] == ["loglevel=4"]  # the boot script names each node's serial port
 
 
 @pytest.mark.needs("nix-instantiate")
