@@ -91,7 +91,9 @@ class Load:
         return cls(*found, *await asyncio.to_thread(type_keys, terminal, cockpit.plain, MEASURED))
 
 
-def type_keys(terminal: Terminal, plain: Terminal, seconds: float) -> tuple[list[float], list[float], list[float]]:
+def type_keys(
+    terminal: Terminal, plain: Terminal, seconds: float, cursor: bytes = BRACKET
+) -> tuple[list[float], list[float], list[float]]:
     """Milliseconds from a cursor key to the first output that paints the cursor in the grid, and of a key of the plain
     app, by turns. Then the screen's processor time in the first, which a busy host changes much less."""
     chance = random.Random(1)
@@ -111,7 +113,7 @@ def type_keys(terminal: Terminal, plain: Terminal, seconds: float) -> tuple[list
         terminal.read(chance.uniform(0.06, 0.1))
         used, begin = cpu_seconds(terminal.pid), time.perf_counter()
         terminal.send(SIDEWAYS[len(times) % 2])
-        assert terminal.read(20.0, until=BRACKET), "no cursor within 20 s of its key"
+        assert terminal.read(20.0, until=cursor), "no cursor within 20 s of its key"
         times.append((time.perf_counter() - begin) * 1000)
         work.append((cpu_seconds(terminal.pid) - used) * 1000)
     return times, beside, work

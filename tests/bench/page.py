@@ -29,7 +29,7 @@ ROWS = {
         "12 nodes: power status": "12 nodes: `power status`",
         "12 nodes: nodes": "`nodes`",
         "12 nodes: key to paint p50": "key to paint",
-        "12 nodes: update": "a whole `update` without reboots: real SSH, simulated nix",
+        "12 nodes: update": "a whole `update`: real SSH, simulated nix",
     },
     "command": {
         "power status, 64 BMCs, engine running": "`power status`, 64 BMCs, engine running",

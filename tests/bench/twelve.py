@@ -49,7 +49,7 @@ def _keys(report, ours):
         assert terminal.read(60.0, b"by rack"), terminal.output[-2000:]
         assert plain.read(20.0, b"key "), "the plain app does not start"
         terminal.read(3.0)
-        times, beside, _ = type_keys(terminal, plain, 10.0)
+        times, beside, _ = type_keys(terminal, plain, 10.0, "▌".encode())
     report.add(Figure("12 nodes: key to paint p50", median(times), "ms", median(beside), "plain app"))
 
 
