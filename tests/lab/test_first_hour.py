@@ -80,6 +80,7 @@ def test_three_commands_lead_to_the_installer_s_login(lab: JumpLab) -> None:
         "BMC password": BMC_PASSWORD,
         "Names": "",
         "Firmware": "" if lab.setup.uefi else "bios",
+        "May this host answer DHCP": "",
         "Card that": "",
         r"at first sight\?": "",
         r"Install them here\?": "n",

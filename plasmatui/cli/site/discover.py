@@ -124,7 +124,8 @@ def show_bmcs(found: Sequence[Found]) -> None:
     """Print a table of the BMCs, and what is not secure about them."""
     note(table(("BMC", "ANSWERS", "MAKER", "MODEL", "SERIAL", "NAME"), (_row(each) for each in found)))
     if pinned := sum(bool(each.pin) for each in found):
-        note(f"{pinned} certificates are pinned as they were shown now, since no CA of this host vouches for them")
+        whose = "1 BMC" if pinned == 1 else f"{pinned} BMCs"
+        note(f"No CA of this host vouches for {whose}, so the certificate that each shows now is pinned.")
     if plain := dict.fromkeys(each.label for each in found if each.redfish and each.tls is False):
         note(f"without TLS, so that the password is sent unencrypted: {', '.join(plain)}")
 
