@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 from time import monotonic
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Protocol
 
 from plasmatui.model import wire
 from plasmatui.model.operation import OperationRecord
@@ -15,14 +15,21 @@ from plasmatui.report.operation import order_text
 from plasmatui.ui.context import app_of
 
 if TYPE_CHECKING:
-    from plasmatui.ui.commands.operations import OperationActions
     from plasmatui.ui.dialogs.order import OrderDialog, Outcome
     from plasmatui.ui.screens.host import Host
     from plasmatui.ui.terminal.bell import Bell
 
 
+class Operations(Protocol):
+    """What starts and cancels operations."""
+
+    def start(self, outcome: Outcome | None) -> None: ...
+
+    def cancel(self, record: OperationRecord, nodes: tuple[str, ...], /) -> None: ...
+
+
 class PendingPlans:
-    def __init__(self, main: Host, operations: OperationActions, bell: Bell) -> None:
+    def __init__(self, main: Host, operations: Operations, bell: Bell) -> None:
         self._main = main
         self._operations = operations
         self._bell = bell
