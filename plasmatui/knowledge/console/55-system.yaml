@@ -67,10 +67,9 @@ rules:
     match: (?P<text>Timed out waiting for device \S+?)\.?(?:,? trying to mount anyway\.?)?$
     example: '[ TIME ] Timed out waiting for device /dev/sda1.'
 
-  # Our installers print this on every port.
+  # Our installers print this on every port, also on one to which firmware and kernel have written nothing.
   - signal: serial-port
     match: '^Serial port: (?P<text>tty(?:S|AMA)\d{1,2})$'
-    phases: [system, up]
     example: 'Serial port: ttyS1'
 
   # A client's key in an authentication message is not a host key.

@@ -38,6 +38,7 @@ _PHASE: Final = {
     K.INITRD: Phase.USER,
     K.STAGE2: Phase.USER,
     K.SYSTEMD: Phase.USER,
+    K.SERIAL_PORT: Phase.USER,
     K.LOGIN: Phase.USER,
     K.REBOOT: Phase.FIRMWARE,
     K.POWER_OFF: Phase.FIRMWARE,

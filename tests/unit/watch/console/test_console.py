@@ -449,3 +449,11 @@ def test_a_shell_of_last_resort_is_no_installer() -> None:
         "BusyBox v1.36.1 () built-in shell (ash)\r\n\r\n/ # "
     )
     assert {*kinds(text)} == {K.KERNEL, K.EMERGENCY}
+
+
+def test_an_installer_is_heard_on_a_port_to_which_firmware_and_kernel_wrote_nothing():
+    key = "SHA256:" + "A" * 43
+    reader = ConsoleReader("node01", "console")
+    reader.lost_power()
+    signals = reader.feed(f"\r\nSerial port: ttyS1\r\n256 {key} root@nixos (ED25519)\r\n".encode(), 0.0)
+    assert [(each.kind, each.text) for each in signals] == [(K.SERIAL_PORT, "ttyS1"), (K.HOST_KEY, key)]
