@@ -514,7 +514,7 @@ class NodeWork:
         if found is False:
             # This check is not recorded: if the engine restarts before the step runs, it must check again.
             self.update(steps=self.record.steps[:-1])
-            self.log(f"{step.text}: this step was interrupted before it had any effect")
+            self.log(f"{step.text}: this step was interrupted before it had finished")
             return False
         self._end(started, StepResult.UNCERTAIN, "interrupted before the result was known")
         warning = " It deletes data." if step.destroys else ""
