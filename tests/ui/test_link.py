@@ -9,7 +9,7 @@ import pytest
 from plasmatui.client import EngineUnreachableError
 from plasmatui.model import wire
 from plasmatui.model.node import PowerState
-from plasmatui.model.operation import DrainOrder, NodeRecord, OperationRecord, Pace
+from plasmatui.model.operation import DrainOrder, NodeRecord, OperationRecord, Pace, StepRecord
 from plasmatui.model.words import OperationState, Power
 from plasmatui.ui.state import link
 from tests.ui.fake import NOW, FakeWorld
@@ -213,3 +213,23 @@ async def test_a_directory_that_is_not_ours_is_said(cockpit, monkeypatch) -> Non
     world.connect = connect  # type: ignore[method-assign]
     async with cockpit(world) as ui:
         await ui.settle(lambda: "/run/x belongs to user 7" in ui.text())
+
+
+async def test_an_answer_does_not_replace_the_progress_that_arrived_right_behind_it(cockpit, monkeypatch) -> None:
+    def running(progress: str, omitted: int = 0) -> OperationRecord:
+        step = StepRecord("drain", "Drain it", "-", NOW, progress=progress)
+        row = NodeRecord("node01", OperationState.RUNNING, steps=(step,), omitted=omitted)
+        return OperationRecord(1, DrainOrder(), "anna", "plasmatui drain", NOW, OperationState.RUNNING, (row,), Pace())
+
+    async with cockpit() as ui:
+        context = ui.main.context
+        context.store.remember_operation(running("", omitted=1))
+
+        async def ask(_):
+            """Both come in one read, so the change is applied before the task that asked runs again."""
+            ui.world.push(operations=(running("1 job left"),))
+            return wire.Operations((running(""),))
+
+        monkeypatch.setattr(context.link, "ask", ask)
+        await context.link.load_operation(1)
+        assert context.store.operations[1].nodes[0].steps[-1].progress == "1 job left"

@@ -83,7 +83,8 @@ class Link:
         assert isinstance(reply, wire.Operations)
         for record in reply.operations:
             known = self.store.operations.get(number)
-            if known is None or record.state.ended or not known.state.ended:  # else a push was faster than the answer
+            # A change that was sent after the answer is applied before this task runs again. It is whole, and newer.
+            if known is None or record.state.ended or (known.partial and not known.state.ended):
                 self.store.remember_operation(record)
         return self.store.operations.get(number)
 
