@@ -80,8 +80,8 @@ def _keys(report: Report, terminal: Terminal) -> None:
     passed = time.perf_counter() - begin
     load = f"{(terminal.received - before) / passed:.0f} B/s, {(cpu_seconds(terminal.pid) - used) / passed:.0%} CPU"
     what = f"key at 256 kbit/s and 150 ms while {BOOTING} nodes boot"
-    report.add(Figure(f"{what}: p50", percentile(times, 0.5), "ms", DELAY * 1000, "round trip"))
-    report.add(Figure(f"{what}: p99", percentile(times, 0.99), "ms", DELAY * 1000, "round trip", KEY_GOAL, note=load))
+    report.add(Figure(f"{what}: p50", percentile(times, 0.5), "ms"))
+    report.add(Figure(f"{what}: p99", percentile(times, 0.99), "ms", goal=KEY_GOAL, note=load))
 
 
 def _pipeline(report: Report, terminal: Terminal) -> None:
@@ -99,4 +99,4 @@ def _pipeline(report: Report, terminal: Terminal) -> None:
         terminal.send(b"e")
         assert terminal.read(5.0, until=b"commands" if index % 2 else b"pipeline")
         times.append((time.perf_counter() - begin + DELAY / 2) * 1000)
-    report.add(Figure("key in the pipeline: p99", percentile(times, 0.99), "ms", DELAY * 1000, "round trip", KEY_GOAL))
+    report.add(Figure("key in the pipeline: p99", percentile(times, 0.99), "ms", goal=KEY_GOAL))

@@ -56,7 +56,7 @@ ROWS = {
     "bad-link": {
         "the 13 keys of :mark node005": "200 nodes at 120x40: output for typing `:mark node005`",
         "a change of view at 120x40, the dearest": "a change of view, at most",
-        "key at 256 kbit/s and 150 ms while 16 nodes boot: p99": "slowest key at 256 kbit/s while 16 nodes boot",
+        "key at 256 kbit/s and 150 ms while 16 nodes boot: p50": "key to paint while 16 nodes boot",
     },
     "tcp": {"16 TCP consoles: CPU per MB": "16 TCP consoles at full rate: CPU per MB"},
     "sol": {"6 SOL consoles, 3 % loss: CPU per MB": "6 SOL consoles, 3 % packet loss: CPU per MB"},

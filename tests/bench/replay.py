@@ -60,10 +60,9 @@ async def large_logs(report: Report, racks: tuple[tuple[int, int], ...] = RACKS)
 async def large_console(report: Report) -> None:
     """A million lines in the consoles of a rack."""
     with tempfile.TemporaryDirectory(prefix="pt-") as name:
-        consoles = write_consoles(Path(name, "rack"), CONSOLES, LINES)
+        write_consoles(Path(name, "rack"), CONSOLES, LINES)
         _, cpu, memory = _replayed(name)
-        grep = child_cpu(["grep", "-ciE", "error|fail|panic|fatal|cannot|unable", *map(str, consoles)])
-    report.add(Figure("replay of 1 M console lines: CPU", cpu, "s", grep, "grep -ciE", goal=SECONDS))
+    report.add(Figure("replay of 1 M console lines: CPU", cpu, "s", goal=SECONDS))
     report.add(Figure("replay of 1 M console lines: memory", memory, "MB", goal=MEGABYTES))
 
 
