@@ -40,7 +40,7 @@ def choose(directory: Path, cluster: str, nodes: Collection[str], voters: Collec
 def why_not(backup: Backup, cluster: str, nodes: Collection[str], voters: Collection[str]) -> str:
     """Return why a backup cannot be used for the recovery, or "" if it can."""
     if backup.head.cluster != cluster:
-        return f"it is of the cluster {backup.head.cluster}"
+        return f"it belongs to the cluster {backup.head.cluster}"
     parts = [(name, part) for name, manifest in backup.nodes.items() for part in manifest.parts]
     groups = {part.service for _, part in parts if part.service != CONFIGURATION and part.raft is not None}
     if not groups:
@@ -55,5 +55,5 @@ def why_not(backup: Backup, cluster: str, nodes: Collection[str], voters: Collec
         wanted = next(iter(voters_seen), frozenset(voters))
         there = {name for name, part in parts if part.service == service and name in nodes} & wanted
         if len(there) * 2 <= len(wanted):
-            return f"{service}: it holds {len(there)} of {len(wanted)} voters that take part, a majority is needed"
+            return f"{service}: it holds {len(there)} of {len(wanted)} voters that take part, but a majority is needed"
     return ""

@@ -215,10 +215,15 @@ def read_manifest(path: Path, cluster: str, node: str) -> NodeManifest:
     manifest = read_json(path, NodeManifest)
     _check(path, manifest.version, *(part.service for part in manifest.parts))
     if (manifest.cluster, manifest.node) != (cluster, node):
-        raise BackupError(f"{path}: it is of {clean_line(manifest.node, 60)} of {clean_line(manifest.cluster, 60)}")
+        raise BackupError(
+            f"{path}: it belongs to the node {clean_line(manifest.node, 60)} of the cluster "
+            f"{clean_line(manifest.cluster, 60)}"
+        )
     for part in manifest.parts:
         if part.file != f"{part.service}{SUFFIXES.get(part.codec, '?')}" or not _DIGEST.fullmatch(part.sha256):
-            raise BackupError(f"{path}: {clean_line(part.service, 60)}: no archive of it is named that this can read")
+            raise BackupError(
+                f"{path}: {clean_line(part.service, 60)}: the manifest names no archive that this version can read"
+            )
         if not part.path.startswith("/") or ".." in part.path.split("/") or part.path.rstrip("/") == "":
             raise BackupError(f"{path}: {clean_line(part.path, 100)!r} is not a directory of a node")
     return manifest
@@ -226,7 +231,10 @@ def read_manifest(path: Path, cluster: str, node: str) -> NodeManifest:
 
 def _check(path: Path, version: int, *names: str) -> None:
     if version != VERSION:
-        raise BackupError(f"{path}: version {version}; this program knows {VERSION}: use the one that wrote it")
+        raise BackupError(
+            f"{path}: the backup has format version {version}, and this plasmatui knows {VERSION}. Use the plasmatui "
+            "that wrote it"
+        )
     for name in names:
         if not _NAME.fullmatch(name):
             raise BackupError(f"{path}: {clean_line(name, 60)!r} is not a name")

@@ -78,16 +78,16 @@ def verify_part(directory: Path, part: Part, progress: Progress) -> Contents:
     try:
         size = path.stat().st_size
         if size != part.bytes:
-            raise BackupError(f"{path}: it has {size} bytes, and was written with {part.bytes}")
+            raise BackupError(f"{path}: it has {size} bytes, but had {part.bytes} when it was written")
         found = _digest(path, progress)
         if found != part.sha256:
-            raise BackupError(f"{path}: its SHA-256 is {found[:12]}..., and was {part.sha256[:12]}...: it is damaged")
+            raise BackupError(f"{path}: it is damaged: its SHA-256 is {found[:12]}... instead of {part.sha256[:12]}...")
         if part.codec == SNAPSHOT:
             return _snapshot(path, size, found, progress)
         with opened(path, part.codec) as stream:
             return _contents(path, stream, part.path.rstrip("/").rpartition("/")[2], progress)
     except (tarfile.TarError, zlib.error, EOFError, ValueError, OverflowError) as error:
-        raise BackupError(f"{path}: it is no whole archive: {clean_line(str(error), 200)}") from None
+        raise BackupError(f"{path}: it is not a complete archive: {clean_line(str(error), 200)}") from None
     except OSError as error:
         raise BackupError(f"{path}: {error.strerror or error}") from None
 
@@ -108,7 +108,7 @@ def _snapshot(path: Path, size: int, digest: str, progress: Progress) -> Content
                 progress(0)
                 left -= len(data)
             if file.read() != summed.digest():
-                raise BackupError(f"{path}: the SHA-256 behind the snapshot is not its own: it is damaged")
+                raise BackupError(f"{path}: it is damaged: the snapshot does not match the SHA-256 at its end")
     return Contents((Member("", "directory", 0o700, 0, 0, 0), Member(path.name, "file", 0o600, 0, 0, size, digest)))
 
 
@@ -136,7 +136,7 @@ def opened(path: Path, codec: str) -> Iterator[IO[bytes]]:
         return
     program = shutil.which("zstd")
     if program is None:
-        raise BackupError(f"{path}: this host has no zstd to read it with: install it")
+        raise BackupError(f"{path}: this host has no zstd to read it with. Install zstd")
     argv = (program, "--decompress", "--stdout", "--quiet", "--", str(path))
     process = subprocess.Popen(argv, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
     assert process.stdout is not None
@@ -196,7 +196,10 @@ def _kind(path: Path, info: tarfile.TarInfo) -> str:
 
 def _file_digest(path: Path, archive: tarfile.TarFile, info: tarfile.TarInfo, progress: Progress) -> str:
     if info.issparse():  # tar only writes them on request, and a tiny entry may expand to an endless file of zeros
-        raise BackupError(f"{path}: the member {clean_line(info.name, 120)!r} is sparse, which a backup's never is")
+        raise BackupError(
+            f"{path}: the member {clean_line(info.name, 120)!r} is a sparse file, which plasmatui never writes into a "
+            "backup"
+        )
     digest = hashlib.sha256()
     content = archive.extractfile(info)
     assert content is not None

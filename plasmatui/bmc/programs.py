@@ -58,12 +58,14 @@ class ProgramPower:
         command = getattr(self._commands, action)
         if not command and action is PowerAction.SOFT:
             raise self._error(
-                "unsupported", f"no command for soft; plasmatui power off {self.target.node} forces it off"
+                "unsupported",
+                "`power` has no command for soft. To force the machine off, run `plasmatui power off "
+                f"{self.target.node}`",
             )
         if not command:
             if action is PowerAction.RESET and self._commands.cycle:
                 await self._do(self._commands.cycle)
-                return "no command for reset: its power was cycled"
+                return "`power` has no command for reset, so the power was cycled"
             return await off_and_on(self, action, self.target.node, "no command for")
         wanted = {PowerAction.ON: Power.ON, PowerAction.OFF: Power.OFF, PowerAction.SOFT: Power.OFF}.get(action)
         try:

@@ -121,14 +121,14 @@ def _authority(inventory: Inventory, directory: Path) -> Certificate | None:
         except CertificateError as error:
             raise IssueError(f"{place / CA_CERT}: {error}; put the CA's certificate there") from None
         if not is_there(place / CA_KEY):
-            raise IssueError(f"{place / CA_KEY} is not there: put the key of the CA {found.subject} there")
+            raise IssueError(f"{place / CA_KEY} is missing. Put the key of the CA {found.subject} there")
         if not found.authority:
             raise IssueError(f"{place / CA_CERT}: {found.subject} is no CA; put the CA's certificate there")
         return found
     if named:
         raise IssueError(
-            f"there is a CA already, {inventory.ca} (cluster.ca): put it as {place / CA_CERT} and its key as "
-            f"{place / CA_KEY}, or issue with it where its key is"
+            f"there is a CA already, {inventory.ca} (cluster.ca). Copy it to {place / CA_CERT} and its key to "
+            f"{place / CA_KEY}, or issue the certificates on the host that has its key"
         )
     return None
 
@@ -260,7 +260,7 @@ def open_authority(inventory: Inventory, passphrase: Secret) -> tuple[_Key, x509
     """Return key and certificate of the existing CA. Raises IssueError if there is none, or it cannot be used."""
     plan = make_plan(inventory, (), renew=False)
     if plan.ca is None:
-        raise IssueError(f"there is no CA in {plan.directory / AUTHORITY}: plasmatui certs issue makes one")
+        raise IssueError(f"there is no CA in {plan.directory / AUTHORITY}. To create one, run `plasmatui certs issue`")
     _refuse_ended(plan.ca.parsed)
     try:
         return _load_key(plan.directory / AUTHORITY / CA_KEY, _revealed(passphrase), plan.ca), plan.ca.parsed
@@ -374,8 +374,8 @@ def _refuse_ended(ca: x509.Certificate) -> int:
     left = (ca.not_valid_after_utc - datetime.datetime.now(datetime.UTC)).days
     if left < 1:
         raise IssueError(
-            f"the CA has ended, or ends within a day: move {AUTHORITY} out of the secrets, then `plasmatui certs issue "
-            "--renew` makes a new CA and new certificates"
+            f"the CA has expired, or expires within a day. Move {AUTHORITY} out of the secrets directory. Then "
+            "`plasmatui certs issue --renew` makes a new CA and new certificates"
         )
     return left
 

@@ -46,7 +46,7 @@ def why_not(inventory: Inventory, passphrase: Secret) -> str:
     except CertificateError as error:
         return f"{inventory.ca} (cluster.ca): {error}"
     if ca not in [each.parsed for each in trusted]:
-        return f"the CA in {inventory.secrets} is not among those of {inventory.ca} (cluster.ca), which clients trust"
+        return f"the CA in {inventory.secrets} is not in {inventory.ca} (cluster.ca), so clients would not trust it"
     return ""
 
 
@@ -86,7 +86,7 @@ def faults(inventory: Inventory, node: str, pair: Pair) -> tuple[str, ...]:
         return (str(error),)
     found = []
     if not key_fits(certificate, pair.key):
-        found.append("the key is not the certificate's")
+        found.append("the key does not match the certificate")
     if not certificate.issued_by(ca):
         found.append(f"it was not issued by {ca.subject}")
     if missing := missing_names(certificate, names(inventory, node)):
@@ -103,7 +103,7 @@ def adopt(inventory: Inventory, node: str) -> None:
     """
     pair = staged(inventory, node)
     if pair is None:
-        raise IssueError(f"{staged_at(inventory, node)} holds no whole key and certificate")
+        raise IssueError(f"{staged_at(inventory, node)} does not contain both a key and a certificate")
     try:
         put_pair(Path(inventory.secrets), node, pair)
     except OSError as error:

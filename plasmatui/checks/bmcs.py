@@ -18,7 +18,7 @@ from plasmatui.model.words import BmcStatus, ConsoleStatus, Power
 
 _NO_BMC = "the inventory names no BMC"
 _NO_CONSOLE = "the inventory names neither a BMC nor a console"
-_NO_MODE = "its firmware mode is not known: over IPMI a network boot then uses BIOS mode"
+_NO_MODE = "its firmware mode is not known, so a network boot over IPMI uses BIOS mode"
 _PIN = re.compile(r"sha256:[0-9a-f]{64}")
 _FIRST_ANSWER = 15.0
 """Seconds to wait for BMCs that the engine has not queried yet."""
@@ -78,7 +78,9 @@ async def credentials(context: Context) -> Found:
         password = read[id(entry.password)]
         if isinstance(password, SecretError):
             found[name] = Found(
-                FAILED, f"no password: {password}", "provide the secret that bmc_defaults.password names to the engine"
+                FAILED,
+                f"no password: {password}",
+                "give the engine the variable or file that bmc_defaults.password names",
             )
         elif (entry.username.lower(), password) in VENDOR_LOGINS:
             fix = f"plasmatui set-bmc-password {name}"

@@ -160,7 +160,9 @@ async def names(context: Context) -> Found:
         missing = missing_names(certificate, (clients.host_name(node),))
         fix = f"plasmatui certs rotate {node}"
         if not certificate.names:
-            one = Found(WARNING, f"it names {certificate.subject} as common name only, which many clients refuse", fix)
+            one = Found(
+                WARNING, f"it names {certificate.subject} only as its common name, and many clients refuse that", fix
+            )
         elif missing:
             one = Found(FAILED, f"it does not name {missing[0]}", fix)
         else:

@@ -18,16 +18,16 @@ async def voters(context: Context) -> Found:
     names = [node.name for node in context.nodes if node.voter]
     if not names:
         return skipped("no profile votes")
-    fix = "give another node a profile with voter: true, or take one away"
+    fix = "give another node a profile with voter: true, or remove one voter"
     if len(names) % 2 == 0:
         return Found(
             WARNING,
-            f"{len(names)} vote: an even number tolerates no more failures than one voter less",
+            f"there are {len(names)} voters, which tolerate no more failures than {len(names) - 1}",
             fix,
             tuple(names),
         )
     if len(names) < 3:
-        return Found(WARNING, f"{len(names)} votes: if it fails, the cluster fails", fix, tuple(names))
+        return Found(WARNING, f"there is only {len(names)} voter. If it fails, the cluster fails", fix, tuple(names))
     return Found(OK, f"{len(names)} vote")
 
 
@@ -98,7 +98,9 @@ async def margin(context: Context) -> Found:
         elif healthy < needed:
             found[name] = Found(FAILED, f"its majority is lost: {healthy} of {count} voters healthy ({why})", fix)
         elif healthy == needed and count > 1:
-            found[name] = Found(WARNING, f"one more lost voter breaks it: {healthy} of {count} healthy ({why})", fix)
+            found[name] = Found(
+                WARNING, f"it loses its majority if one more voter fails: {healthy} of {count} healthy ({why})", fix
+            )
         else:
             found[name] = Found(OK)
     return together(found, "{} groups", _NO_GROUP)

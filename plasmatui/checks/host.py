@@ -74,7 +74,10 @@ async def flake(context: Context) -> Found:
     except (OSError, ValueError) as error:  # OutputError is a ValueError
         return Found(FAILED, clean_line(str(error), 200), f"nix flake show {inventory.flake}")
     if missing:
-        fix = "plasmatui render --only flake -o DIR, add them to nixosConfigurations, or name their `configuration`"
+        fix = (
+            "add these nodes to nixosConfigurations, or set their `configuration`. `plasmatui render --only flake -o "
+            "DIR` generates a flake"
+        )
         return together({name: Found(FAILED, "the flake has no configuration", fix) for name in missing}, "", "")
     return Found(OK, f"{len(inventory.nodes)} nodes")
 
@@ -84,12 +87,12 @@ async def disks(context: Context) -> Found:
         if not names:
             return Found(
                 WARNING,
-                "no disk is named, so that it cannot be installed",
-                "plasmatui inventory, then disks: in the inventory",
+                "no disk is named, so it cannot be installed",
+                "find its disks with `plasmatui inventory`, and add them as `disks:` to the node",
             )
         odd = [name for name in names if not re.match(r"/dev/disk/by-(id|path|vdev)/", name)]
         if odd:
-            fix = "ls -l /dev/disk/by-id on the installer, and name that"
+            fix = "run `ls -l /dev/disk/by-id` on the installer, and use the disk's name from there"
             return Found(WARNING, f"{odd[0]} may be another disk at the next boot", fix)
         return Found(OK)
 
@@ -182,7 +185,7 @@ async def _sources(context: Context) -> Mapping[str, SourceState]:
 async def log_sources(context: Context) -> Found:
     found = {}
     for name, source in (await _sources(context)).items():
-        fix = f"see that {name} on {source.where} exists and can be read"
+        fix = f"check that {name} on {source.where} exists and can be read"
         well = source.status == "running"
         found[name] = Found(OK) if well else Found(FAILED, source.message or source.status, fix)
     return together(found, "{} sources", _NO_LOGS)
@@ -193,7 +196,7 @@ async def log_recent(context: Context) -> Found:
     now = time.time()
     found = {}
     for name, source in (await _sources(context)).items():
-        fix = f"see that {name} on {source.where} is the log that the server writes"
+        fix = f"check that {name} on {source.where} is the log that the server writes"
         if source.status != "running" or source.format == "nginx-error":
             found[name] = skipped("no source can be read")
         elif not source.last:

@@ -149,7 +149,11 @@ async def boot_service_health(context: Context) -> Found:
         health = json.loads(part.data)
         status, problems = str(health["status"]), [str(each) for each in health.get("problems", ())]
     except (ValueError, KeyError, TypeError, RecursionError):
-        return Found(UNKNOWN, f"http://{place}/health: HTTP {part.status}, and no health: another boot service?")
+        return Found(
+            UNKNOWN,
+            f"http://{place}/health: HTTP {part.status} without a health report. Another program may be answering "
+            "there",
+        )
     if status != "healthy":
         return Found(
             FAILED, f"{place} is {status}: {'; '.join(problems[:3]) or 'no reason given'}", "plasmatui serve explain"

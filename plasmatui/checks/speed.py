@@ -84,7 +84,7 @@ async def latency(context: Context) -> Found:
             why = next((f"port {port.port}: {each.fault}" for each in tries if each and each.fault), "it needs bash 5")
             return Found(UNKNOWN, why)
         slow = best > MAX_LATENCY
-        return Found(WARNING if slow else OK, f"{best * 1000:.2f} ms", "raft groups want less than 5 ms" * slow)
+        return Found(WARNING if slow else OK, f"{best * 1000:.2f} ms", "raft groups need a latency below 5 ms" * slow)
 
     return _listed({f"{a} to {b}": await one(a, b) for a, b in _pairs(context)}, _NO_PAIR)
 

@@ -25,13 +25,19 @@ async def _one(context: Context, name: str, limit: float = LIMIT, *, whole: bool
     try:
         return await fetch(str(pxe.server), name, port=context.tftp_port, limit=limit, whole=whole)
     except TftpError as error:
-        return Found(FAILED, f"{where}: {error}", f"ls -l {root} on the PXE server; it must be there for all to read")
+        return Found(
+            FAILED,
+            f"{where}: {error}",
+            f"run `ls -l {root}` on the PXE server. The file must exist and be readable by everybody",
+        )
     except TimeoutError:
         return Found(
             FAILED, f"{where} does not answer", f"systemctl status {tftp_unit(context.inventory)} on the PXE server"
         )
     except OSError as error:
-        return Found(FAILED, f"{where}: {error.strerror or error}", "check the route to the PXE server, its firewall")
+        return Found(
+            FAILED, f"{where}: {error.strerror or error}", "check the route to the PXE server, and its firewall"
+        )
     except ValueError as error:
         return Found(UNKNOWN, str(error), "correct pxe.loaders in the inventory")
 
@@ -103,5 +109,5 @@ async def _returns(context: Context, arch: str, name: str) -> Found:
         return Found(WARNING, f"the version of {name} could not be read: {got.reason}")
     if not (version := loader.hanging_ipxe(got.data)):
         return Found(OK)
-    reason = f"{name} is iPXE {version}, which can hang when a machine that tried the network goes on to its disk"
+    reason = f"{name} is iPXE {version}, which can hang when it hands the boot over to the disk"
     return Found(WARNING, reason, f"serve iPXE 1.21.1 or later, or its snponly.efi (pxe.loaders.{arch})")

@@ -73,5 +73,8 @@ async def _bundle(settings: Settings, node_set: str, directory: Path, since: flo
         result(reply.directory)
         for each in reply.left_out:
             note(clean(f"left out: {each}"))
-        note(f"{len(reply.files)} files; look into them before you pass them on: plasmatui replay {reply.directory}")
+        note(
+            f"{len(reply.files)} files. Check them before you share them. To read them, run: plasmatui replay "
+            f"{reply.directory}"
+        )
     return DONE

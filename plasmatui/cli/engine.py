@@ -246,7 +246,7 @@ def status_lines(status_: wire.EngineStatus) -> list[str]:
         for other in status_.engines
     ]
     if status_.idle_exit:
-        lines.append(f"leaves after {units.duration(status_.idle_exit)} without clients and work")
+        lines.append(f"the engine exits after {units.duration(status_.idle_exit)} without clients or work")
     for client in status_.clients:
         mode = ", read-only" if client.read_only else ""
         lines.append(

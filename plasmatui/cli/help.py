@@ -6,12 +6,12 @@ from typing import Final
 
 from plasmatui.cli.commands import SIM_NODES, command_names
 
-ABOUT: Final = "Mission control for bare metal, in a terminal. Without a command: the screen."
+ABOUT: Final = "Mission control for bare metal. Without a command, it opens the screen."
 
 OPTIONS: Final = {
     "-i, --inventory FILE": "The inventory to use, or ssh://HOST/PATH.",
     "--sim [N]": f"Use a simulated rack of N nodes ({SIM_NODES} without a number).",
-    "--read-only": "Look only: nothing can be changed through this client.",
+    "--read-only": "Only look. This client cannot change anything.",
     "--theme NAME": "Theme of the screen.",
     "--ascii": "Draw with ASCII only.",
     "--no-mouse": "Leave the mouse to the terminal.",
@@ -31,7 +31,7 @@ GROUPS: Final = {
         "ops": "List, follow, release, cancel and retry operations.",
     },
     "Maintain nodes": {
-        "update": "Update to the systems in the flake, with a way back.",
+        "update": "Update nodes from the flake; roll back those that fail.",
         "rollback": "Return to an earlier system.",
         "generations": "List the systems that a node can return to.",
         "reboot": "Reboot, one node after the other.",
@@ -53,11 +53,11 @@ GROUPS: Final = {
         "bios": "Compare BIOS settings and firmware versions.",
         "set-bios": "Set BIOS settings, for the next boot.",
         "restart-bmc": "Restart the BMC, not its machine.",
-        "accept": "Accept a new board or host name as this node.",
+        "accept": "Confirm that a node has a new board or host name.",
     },
     "Find the cause": {
         "explain": "Explain a finding or an error, and say what to do.",
-        "replay": "Say from log files why boots stopped; needs no inventory.",
+        "replay": "Explain failed boots from log files. Needs no inventory.",
         "bundle": "Write logs, consoles and events to a directory.",
     },
     "Work with others": {
@@ -71,7 +71,7 @@ GROUPS: Final = {
         "backup": "Take, list and verify backups.",
         "restore": "Replace the data of nodes with a backup.",
         "recover-cluster": "Restore a cluster whose voters have all lost their data.",
-        "reprovision": "Drain a member that runs, and wipe it for a new system.",
+        "reprovision": "Drain a running member, wipe it and install it again.",
         "replace": "Replace a member that is dead, or has new hardware.",
         "decommission": "Remove nodes for good.",
         "certs": "List, issue and rotate certificates.",
@@ -80,7 +80,7 @@ GROUPS: Final = {
     },
     "Set up a site": {
         "setup": "Prepare this host to boot your machines; asks what it needs.",
-        "check": "List the mistakes of the inventory; --online: of the rack.",
+        "check": "Check the inventory. With --online, check the rack too.",
         "import": "Make an inventory from a spreadsheet or another tool's list.",
         "discover": "Make an inventory from the BMCs of a network.",
         "enrol": "Give a node a MAC address, or add a machine.",
@@ -94,7 +94,7 @@ GROUPS: Final = {
         "install": "Skip the boot, because the installer runs already.",
     },
     "plasmatui itself": {
-        "engine": "Start, stop, reload or ask the background process.",
+        "engine": "Start, stop, reload or inspect the background process.",
         "clusters": "List the engines of this host, and those of other hosts.",
         "info": "Print versions and paths.",
         "sim": "Run a simulated rack until ctrl-c.",

@@ -172,7 +172,7 @@ def _unexpected(error: Exception) -> int:
         _say(f"{os.fsdecode(error.filename)}: {error.strerror}", "run this as the user that the file belongs to")
         return USAGE
     path = write_crash_file(error)
-    place = str(path) if path is not None else "nowhere: the crash file cannot be written"
+    place = str(path) if path is not None else "not saved, because the crash file cannot be written"
     _say(
         f"unexpected error ({type(error).__name__}); the engine and its operations are not affected",
         f"report it with {place}",

@@ -13,7 +13,9 @@ from plasmatui.cli.output import note
 from plasmatui.model import wire
 
 at_option = click.option(
-    "--at", metavar="T", help="As it was known at T: 10m (ago), 14:30, 2026-11-21 or '2026-11-21 14:30'."
+    "--at",
+    metavar="T",
+    help="Show the state as it was at the time T: 10m (ago), 14:30, 2026-11-21 or '2026-11-21 14:30'.",
 )
 
 
@@ -37,7 +39,7 @@ def past_of(text: str) -> float:
     """
     at = moment_of("--at", text)
     if at > time.time():
-        raise Failure(USAGE, f"--at {text}: that lies ahead", "name a moment that is over")
+        raise Failure(USAGE, f"--at {text}: that lies ahead", "name a time in the past")
     return at
 
 
@@ -45,4 +47,4 @@ def note_of(past: wire.Past) -> None:
     """Say which moment is shown, and if no data is stored for it."""
     note(f"plasmatui: as known at {units.moment(past.at)}, {units.age(time.time() - past.at)} ago")
     if past.silent:
-        note(f"plasmatui: no engine ran then: this was known at {units.moment(past.silent)}")
+        note(f"plasmatui: no engine ran at that time, so this is the state at {units.moment(past.silent)}")

@@ -142,7 +142,7 @@ class EngineClient:
             writer.close()
             raise EngineUnreachableError(
                 f"the engine (process {pid}) takes connections on {socket}, but did not answer within "
-                f"{HANDSHAKE_LIMIT:g} s: it is stopped or hangs; look at it, or end it: kill -CONT {pid}; kill {pid}"
+                f"{HANDSHAKE_LIMIT:g} s. It is suspended or hangs. To end it, run: kill -CONT {pid}; kill {pid}"
             ) from error
         except (OSError, EOFError, ValueError, RecursionError) as error:
             writer.close()

@@ -98,7 +98,7 @@ def _why_not(remote: Remote, ssh: subprocess.Popen[bytes], errors: IO[bytes]) ->
     lines = [line.strip() for line in errors.read().decode(errors="replace").splitlines() if line.strip()]
     said = clean_line("; ".join(line.rstrip(".") for line in lines[-4:]), 600) or "it gave no reason"
     if ssh.returncode == _SSH_FAILED:
-        return f"the login on {remote.host} failed: {said}. `{' '.join(remote.login())}` must work without a question"
+        return f"the login on {remote.host} failed: {said}. `{' '.join(remote.login())}` must log in without any prompt"
     if ssh.returncode == _NOT_FOUND:
         return f"plasmatui is not installed on {remote.host}, or is not in the PATH that ssh gives to commands"
     if "No such command 'pipe'" in said:

@@ -84,7 +84,7 @@ async def _set_one(clients: ClusterClients, instance: str, backend: str, wanted:
         return BackendChange(instance, backend, wanted, False, None, told, uncertain=error.uncertain)
     state = await read_backend(clients, instance, backend)
     if state is None:
-        told, confirmed = f"FiberLB on {instance} took {wanted}, and cannot be read back", None
+        told, confirmed = f"FiberLB on {instance} accepted the state {wanted}, but the state cannot be read back", None
     else:
         confirmed = state.lower() in _SAME[wanted]
         told = f"FiberLB on {instance}: {backend} is {state}"

@@ -364,8 +364,10 @@ def _decoded(data: bytes, node: str, service: str, status: int, *, strict: bool)
     except (msgspec.DecodeError, UnicodeError, RecursionError, ValueError):
         if status >= 400 or not strict:  # the status is enough
             return None
-        told = f"HTTP {status}, but the answer is no JSON that can be read"
-        remedy = f"Check that {service} and nothing else listens at its port: `services.{service}` in the inventory."
+        told = f"HTTP {status}, but the answer is not valid JSON"
+        remedy = (
+            f"Another program may be listening at that port. Check the port in `services.{service}` of the inventory."
+        )
         raise ServiceError(REJECTED, node, service, told, remedy, status=status) from None
     return cleaned(found)
 
@@ -376,9 +378,14 @@ def refusal(answer: Answer, what: str) -> ServiceError:
     told = f"{what}: HTTP {answer.status}{f': {said}' if said else ''}"
     remedy = ""
     if answer.status in (401, 403):
-        remedy = f"It wants a login: check `cluster.token` or `services.{answer.service}.token` in the inventory."
+        remedy = (
+            f"The service requires a login. Check `cluster.token` or `services.{answer.service}.token` in the "
+            "inventory."
+        )
     elif answer.status in (404, 405, 501):
-        remedy = f"It does not offer this: check the port of `services.{answer.service}` in the inventory."
+        remedy = (
+            f"The service does not know this request. Check the port of `services.{answer.service}` in the inventory."
+        )
     elif answer.status >= 500:
         remedy = f"Look at {answer.log} on {answer.node}."
     uncertain = answer.status >= 500 and not what.startswith("GET")

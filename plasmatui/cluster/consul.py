@@ -35,7 +35,7 @@ async def read_consul(clients: ClusterClients, name: str) -> RaftGroup:
     def status(member: Member) -> str:
         reported = health.get(member.key, "its health is not reported")
         return (
-            "not healthy: it does not reach the leader"
+            "not healthy, because it cannot reach the leader"
             if reported == "healthy" and member.node in cut_off
             else reported
         )

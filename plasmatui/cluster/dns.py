@@ -42,7 +42,7 @@ async def ask(
     try:
         question = dns.message.make_query(name, kind)
     except dns.exception.DNSException as error:
-        raise ValueError(f"{name!r} is no DNS name: {error}") from None
+        raise ValueError(f"{name!r} is not a DNS name: {error}") from None
     family = socket.AF_INET6 if ":" in address else socket.AF_INET
     with socket.socket(family, socket.SOCK_DGRAM) as sock:
         sock.setblocking(False)

@@ -81,7 +81,8 @@ def from_network(
             reason = clean_line(cause.reason or cause.strerror or "handshake ended", 80)
             return ServiceError(
                 SILENT, node, service, f"TLS fails at port {port}: {reason}",
-                f"Check that the service speaks HTTPS at port {port}: `services` in the inventory.",
+                f"Check that the service speaks HTTPS at port {port}. The port is set under `services` in the "
+"inventory.",
             )  # fmt: skip
     remedy = f"Look at {status} on {node}, at its firewall and at `services.{service}` in the inventory."
     if isinstance(error, httpx.ConnectTimeout | httpx.PoolTimeout):
@@ -95,7 +96,7 @@ def from_network(
     elif isinstance(error, httpx.NetworkError) or "isconnected" in str(error) or "peer closed" in str(error):
         told = "it closed the connection before the answer was complete"
     else:
-        told = f"its answer is no HTTP that can be read: {clean_line(str(error), 120)}"
+        told = f"its answer is not valid HTTP: {clean_line(str(error), 120)}"
         return ServiceError(REJECTED, node, service, told, remedy, uncertain=uncertain)
     if uncertain:
         told += "; whether it took effect is not known"
@@ -132,10 +133,12 @@ def _distrust(error: ssl.SSLError, node: str, service: str, name: str) -> Servic
     reason = REASONS.get(code, clean_line(message, 120))
     if code == EXPIRED:
         told = f"its certificate cannot be used: {reason}"
-        remedy = f"Issue a new certificate for {name} and restart {service}; compare {node}'s clock with this host's."
+        remedy = (
+            f"Issue a new certificate for {name} and restart {service}. Also compare {node}'s clock with this host's."
+        )
         return ServiceError(EXPIRED_CERTIFICATE, node, service, told, remedy)
     if code in (62, 64):  # OpenSSL: another host name, another IP address
-        remedy = f"Issue a certificate for {name}; check that the node's address in the inventory is its own."
+        remedy = f"Issue a certificate for {name}. Also check that the inventory has the right address for this node."
         return ServiceError(UNTRUSTED, node, service, f"its certificate is not trusted: {reason}, not {name}", remedy)
     remedy = "Give the CA that signed it as `cluster.ca` in the inventory, or install a certificate of that CA."
     return ServiceError(UNTRUSTED, node, service, f"its certificate is not trusted: {reason}", remedy)

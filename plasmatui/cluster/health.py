@@ -133,7 +133,9 @@ class HealthChecks:
 
         seen = await ask_until_sure(ask, lambda each: each.late and key not in self._late, self._stood_still)
         if seen is None:
-            seen = ServiceHealth(node, service.name, message="not known: this host stood still while it was asked")
+            seen = ServiceHealth(
+                node, service.name, message="not known, because this host was suspended or paused during the check"
+            )
         elif seen.late:
             self._late.add(key)
         else:
@@ -203,7 +205,7 @@ class HealthChecks:
 def unaskable(service: Service) -> str:
     """Return why the health of a service without a health port is unknown."""
     if service.kind in WORKLOADS:
-        return "asked through the site's own programs"
+        return "checked with the cluster's own programs"
     if service.name == "k8shost":
         return "to check it with `kubectl get nodes`, add `services: {k8shost: {kind: kubernetes}}` to the inventory"
     return "no health address is known. Set `health_port` under `services` in the inventory"
@@ -245,9 +247,11 @@ def _message(answer: Answer, word: str, details: Mapping[str, str], status: Heal
     if not word and status is Health.OK:
         parts.append(f"HTTP {answer.status}")
     elif not word:
-        parts.append("its answer gives no status" if isinstance(answer.body, dict) else "its answer is no JSON object")
+        parts.append(
+            "its answer gives no status" if isinstance(answer.body, dict) else "its answer is not a JSON object"
+        )
     elif status is Health.UNKNOWN and answer.status < 300:
-        parts[0] = f"it says {word}, which is no known status"
+        parts[0] = f"it says {word}, which is not a known status"
     parts += unsound or [f"{key} {value}" for key, value in details.items() if key not in _STATUS][:4]
     return ", ".join(parts)[:200]
 

@@ -122,7 +122,7 @@ async def _exchange(transport: httpx.AsyncHTTPTransport, request: httpx.Request,
         ends = certificate.end(stream.get_extra_info("ssl_object")) if stream is not None else 0.0
         head = Reply(response.status_code, response.headers.get("date", ""), b"", ends)
         if response.headers.get("content-encoding", "identity").lower() != "identity":
-            raise UnfitError("the answer is compressed although that was not asked for", head)
+            raise UnfitError("the answer is compressed although compression was not requested", head)
         data = bytearray()
         async for chunk in response.aiter_raw():
             data += chunk

@@ -85,8 +85,8 @@ _REFUSALS: Final = (
         re.compile(r"health check timeout", re.IGNORECASE),
         "first-boot-timeout",
         "its own {group} did not become healthy in time",
-        "Look at `systemctl status {group}.service` and `journalctl -u {group}.service` on the node: "
-        "certificates, port, permissions of its secrets.",
+        "Look at `systemctl status {group}.service` and `journalctl -u {group}.service` on the node. Check its "
+        "certificates, its port and the permissions of its secrets.",
     ),
     _Refusal(
         re.compile(r"configuration file not found", re.IGNORECASE),
@@ -99,7 +99,7 @@ _REFUSALS: Final = (
         re.compile(r"certificate|tls|x509", re.IGNORECASE),
         "join-refused",
         "a TLS certificate is not accepted",
-        "Check that node and leader have certificates of the same CA that are valid, and the node's clock.",
+        "Check that the node and the leader have valid certificates from the same CA. Also check the node's clock.",
         documented=False,
     ),
     _Refusal(
@@ -113,8 +113,8 @@ _REFUSALS: Final = (
         re.compile(r"join request failed", re.IGNORECASE),
         "join-refused",
         "the leader cannot be reached or refuses it",
-        "Check `leader_url` in the node's cluster-config.json, that the leader runs, and the firewall; "
-        "then restart {group}-cluster-join.service on the node.",
+        "Check `leader_url` in the node's cluster-config.json. Check that the leader runs and that no firewall "
+        "blocks it. Then restart {group}-cluster-join.service on the node.",
     ),
 )
 _COMPLETE: Final = re.compile(r"cluster join complete", re.IGNORECASE)

@@ -130,7 +130,7 @@ async def remove_member(clients: ClusterClients, group: RaftGroup, id: str) -> s
 
         return await remove(clients, group, next(member for member in group.members if member.id == id))
     if not usable_id(id):
-        raise ValueError(f"{group.name}: the member id {id!r} cannot stand in a request")
+        raise ValueError(f"{group.name}: the member id {id!r} has characters that are not allowed in a URL")
     gone = (404, 410)
     leaver = next((member.node for member in group.members if member.id == id), "")
     path = f"/admin/member/{quote(id, safe='')}"
@@ -153,7 +153,9 @@ async def _change(
     others = [node for node in group.asked if node != group.leader_node]
     order = [group.leader_node] if group.leader_node else []
     order += sorted(others, key=lambda node: node == leaver)  # the member to remove is asked last
-    failure = ServiceError(SILENT, "the cluster", group.name, "no member answers that could change the membership")
+    failure = ServiceError(
+        SILENT, "the cluster", group.name, "none of the members that could change the membership answers"
+    )
     for node in order:
         try:
             answer = await clients.ask(method, node, group.name, path, body)

@@ -15,6 +15,14 @@ DRAINED = "is drained"
 
 
 @dataclass(frozen=True)
+class Remark:
+    """What the guard has to say about one raft group. `words` do not name the group."""
+
+    group: str
+    words: str
+
+
+@dataclass(frozen=True)
 class Verdict:
     """Whether a disruptive step is allowed, decided by one group: the one that refuses, or else the one with the
     least margin.
@@ -23,10 +31,11 @@ class Verdict:
         group: "" if no raft group is affected.
         healthy_left: healthy voters that remain without the targets and without those already away.
         voters, needed: number of voters, and of a majority. 0 if unknown.
-        reason: the counts in words, without a final period.
-        warnings: what the user should know, even if the step is allowed.
-        risk: the same as `reason` in a few words, for the progress line; "" if the step is allowed.
-        reasons: `reason`, a text for each group. reasons_of_any: the same without the targets' names.
+        reasons: the counts in words, for each group that decides.
+        cautions: what the user should know, even if the step is allowed.
+        risk: the same as `reasons` in a few words, for the progress line; "" if the step is allowed.
+        reasons_of_any: the same as `reasons`, without the targets' names.
+        advice: what follows the reasons once, whichever groups they are about.
     """
 
     allowed: bool
@@ -34,20 +43,29 @@ class Verdict:
     healthy_left: int = 0
     voters: int = 0
     needed: int = 0
-    reason: str = ""
-    warnings: tuple[str, ...] = ()
+    reasons: tuple[Remark, ...] = ()
+    cautions: tuple[Remark, ...] = ()
     risk: str = ""
-    reasons: tuple[str, ...] = ()
-    reasons_of_any: tuple[str, ...] = ()
+    reasons_of_any: tuple[Remark, ...] = ()
+    advice: str = ""
+
+    @property
+    def reason(self) -> str:
+        """The reasons and the advice as one text, without a final period."""
+        return ". ".join(filter(None, (*merged(self.reasons), self.advice))) or "no voter of a raft group is concerned"
+
+    @property
+    def warnings(self) -> tuple[str, ...]:
+        """The cautions as texts."""
+        return merged(self.cautions)
 
 
-def merged(texts: Iterable[str]) -> tuple[str, ...]:
-    """Return texts of the form `GROUP: words`, with those that say the same about several groups as one."""
+def merged(remarks: Iterable[Remark]) -> tuple[str, ...]:
+    """Return texts of the form `GROUP: words`, with one text for all groups of which the same is said."""
     groups: dict[str, list[str]] = {}
-    for text in dict.fromkeys(texts):
-        group, colon, words = text.partition(": ")
-        groups.setdefault(f"{colon}{words}", []).append(group)
-    return tuple(f"{_named(names)}{words}" for words, names in groups.items())
+    for remark in dict.fromkeys(remarks):
+        groups.setdefault(remark.words, []).append(remark.group)
+    return tuple(f"{_named(names)}: {words}" for words, names in groups.items())
 
 
 def verdict(
@@ -73,23 +91,22 @@ def verdict(
             does not refuse then: there is nothing left to lose.
     """
     judged = [_judge(group, targets, away, voters, bootstrapping=bootstrapping, restores=restores) for group in groups]
+    return _decided(judged)
+
+
+def _decided(judged: Sequence[Verdict]) -> Verdict:
+    """Return the verdict of the group that decides, with what the other groups add to it."""
     concerned = [found for found in judged if found.group]
-    warnings = tuple(dict.fromkeys(warning for found in judged for warning in found.warnings))
+    cautions = tuple(dict.fromkeys(caution for found in judged for caution in found.cautions))
     if not concerned:
-        return Verdict(True, reason="no voter of a raft group is concerned", warnings=warnings)
+        return Verdict(True, cautions=cautions)
     decides = min(concerned, key=lambda found: (found.allowed, found.healthy_left - found.needed))
-    reasons = tuple(found.reason for found in concerned if found.allowed == decides.allowed)
-    return Verdict(
-        decides.allowed,
-        decides.group,
-        decides.healthy_left,
-        decides.voters,
-        decides.needed,
-        ". ".join(merged(reasons)),
-        warnings,
-        "; ".join(found.risk for found in concerned if found.risk),
-        reasons,
-        tuple(text for found in concerned for text in found.reasons_of_any or (found.reason,)),
+    return replace(
+        decides,
+        reasons=tuple(reason for found in concerned if found.allowed == decides.allowed for reason in found.reasons),
+        cautions=cautions,
+        risk="; ".join(found.risk for found in concerned if found.risk),
+        reasons_of_any=tuple(reason for found in concerned for reason in found.reasons_of_any or found.reasons),
     )
 
 
@@ -112,15 +129,8 @@ def rest(
 ) -> Verdict:
     """Decide whether `leavers` may be removed from the groups permanently. The rest must keep its majority, even if
     one more voter fails. Arguments as for `verdict`."""
-    judged = [_judge_rest(group, leavers, away, voters) for group in groups]
-    concerned = [found for found in judged if found.group]
-    warnings = tuple(dict.fromkeys(warning for found in judged for warning in found.warnings))
-    if not concerned:
-        return Verdict(True, reason="no voter of a raft group is concerned", warnings=warnings)
-    decides = min(concerned, key=lambda found: (found.allowed, found.healthy_left - found.needed))
-    reasons = tuple(found.reason for found in concerned if found.allowed == decides.allowed)
-    reason = ". ".join(merged(reasons))
-    return replace(decides, reason=reason, warnings=warnings, risk="" if decides.allowed else reason, reasons=reasons)
+    found = _decided([_judge_rest(group, leavers, away, voters) for group in groups])
+    return replace(found, risk="" if found.allowed else found.reason)
 
 
 def _judge_rest(group: RaftGroup, leavers: frozenset[str], away: frozenset[str], voters: frozenset[str]) -> Verdict:
@@ -134,9 +144,9 @@ def _judge_rest(group: RaftGroup, leavers: frozenset[str], away: frozenset[str],
     healthy = _healthy(group, left, away, voters)
     counted, needed = len(left), len(left) // 2 + 1
     if group.fault:
-        return Verdict(False, group.name, healthy, counted, needed, f"{group.name}: {group.fault}")
+        return Verdict(False, group.name, healthy, counted, needed, _about(group, group.fault))
     who = _named(leavers & {member.node for member in group.voters})
-    told = f"{group.name}: removing {who} leaves {counted} {'voter' if counted == 1 else 'voters'}"
+    told = f"removing {who} leaves {counted} {'voter' if counted == 1 else 'voters'}"
     if healthy < needed:
         reason = f"{told}, {healthy} of them healthy, and quorum needs {needed}"
     elif counted == needed:
@@ -145,7 +155,7 @@ def _judge_rest(group: RaftGroup, leavers: frozenset[str], away: frozenset[str],
         even = f". {counted} voters tolerate no more failures than {counted - 1}" if counted % 2 == 0 else ""
         reason = f"{told}, {healthy} of them healthy{even}"
     allowed = healthy >= needed < counted
-    return Verdict(allowed, group.name, healthy, counted, needed, reason)
+    return Verdict(allowed, group.name, healthy, counted, needed, _about(group, reason))
 
 
 def _judge(
@@ -164,7 +174,7 @@ def _judge(
     unplaced = _unplaced(group, voters)
     hit = [member for member in group.voters if member.node in targets]
     if not hit and not targets & unplaced:
-        return Verdict(True, warnings=_standing(group, targets, away, voters))
+        return Verdict(True, cautions=_standing(group, targets, away, voters))
     down = targets | away
     left = _healthy(group, group.voters, down, voters)
     before = _healthy(group, group.voters, away - targets, voters)
@@ -173,18 +183,22 @@ def _judge(
     lost = _healthy(group, group.voters, frozenset(), voters) < needed  # those held by operations may still be up
     allowed = left >= needed or (restores and lost)
     reason = _reason(group, targets, away, before, left, needed, _named(targets))
-    warnings = _warnings(group, targets)
+    cautions = _about(group, *_warnings(group, targets))
     if not allowed and bootstrapping and not any(member.healthy for member in hit) and not targets & unplaced:
-        told = f"{group.name}: {_named(targets)} did not join yet, the cluster is being formed"
-        return Verdict(True, group.name, left, counted, needed, told, warnings)
+        told = f"{_named(targets)} has not joined yet, because the cluster is still being formed"
+        return Verdict(True, group.name, left, counted, needed, _about(group, told), cautions)
     if allowed and left == needed:
-        warnings += (f"{group.name}: one more lost voter breaks the majority",)
+        cautions += _about(group, "one more lost voter breaks the majority")
     if group.fault and not restores:
-        reason = f"{group.name}: {group.fault}"
-        return Verdict(False, group.name, left, counted, needed, reason, warnings, reason)
+        risk = f"{group.name}: {group.fault}"
+        return Verdict(False, group.name, left, counted, needed, _about(group, group.fault), cautions, risk)
     risk = "" if allowed else _risk(group, targets, away, before, needed)
-    of_any = _reason(group, targets, away, before, left, needed, "one of them")
-    return Verdict(allowed, group.name, left, counted, needed, reason, warnings, risk, reasons_of_any=(of_any,))
+    of_any = _about(group, _reason(group, targets, away, before, left, needed, "one of them"))
+    return Verdict(allowed, group.name, left, counted, needed, _about(group, reason), cautions, risk, of_any)
+
+
+def _about(group: RaftGroup, *texts: str) -> tuple[Remark, ...]:
+    return tuple(Remark(group.name, words) for words in texts)
 
 
 def _dropped(group: RaftGroup) -> tuple[str, ...]:
@@ -198,17 +212,17 @@ def _untold(
 ) -> Verdict:
     """Return the verdict for a group that cannot be read."""
     if bootstrapping:  # silence is expected then, so its causes would only hide what matters
-        return Verdict(True, warnings=(f"{group.name}: there is no cluster yet",))
+        return Verdict(True, cautions=_about(group, "there is no cluster yet"))
     if group.readable:
-        told = f"{group.name}: {', '.join(group.asked)} lists no voter"
+        told = f"{', '.join(group.asked)} lists no voter"
     else:
         causes = "; ".join(f"{node}: {cause}" for node, cause in list(group.unknown.items())[:3])
-        told = f"{group.name}: its members cannot be read ({causes or 'there is nobody to ask'})"
+        told = f"its members cannot be read ({causes or 'there is nobody to ask'})"
     if not concerned or restores:
-        return Verdict(True, warnings=(told,))
+        return Verdict(True, cautions=_about(group, told))
     many = "are voters" if len(concerned) > 1 else "is a voter"
     reason = f"{told}. The inventory says that {_named(concerned)} {many}, so quorum may be lost"
-    return Verdict(False, group.name, reason=reason, risk=told)
+    return Verdict(False, group.name, reasons=_about(group, reason), risk=f"{group.name}: {told}")
 
 
 def _unplaced(group: RaftGroup, voters: frozenset[str]) -> frozenset[str]:
@@ -235,7 +249,7 @@ def _reason(
     lost += [f"{m.id} in transition" for m in group.voters if m.healthy and m.node and m.node in away - targets]
     lost += [f"{node} {DRAINED if node in group.drained else NOT_LISTED}" for node in _dropped(group)]
     named = f" ({', '.join(lost)})" if lost else ""
-    counts = f"{group.name}: {before} of {len(group.voters) + len(_dropped(group))} voters healthy{named}"
+    counts = f"{before} of {len(group.voters) + len(_dropped(group))} voters healthy{named}"
     remedy = _unlisted(group) if left < needed else ""
     if before < needed:
         return f"{counts}. Quorum needs {needed}, so it is already lost{remedy}"
@@ -273,28 +287,28 @@ def _condition(group: RaftGroup, member: Member) -> str:
 def _warnings(group: RaftGroup, targets: frozenset[str]) -> tuple[str, ...]:
     found = []
     if group.leader_node in targets:
-        found.append(f"{group.name}: {group.leader_node} leads, so another leader will be elected")
+        found.append(f"{group.leader_node} leads, so another leader will be elected")
     if not group.leader:
-        found.append(f"{group.name}: no leader is known")
+        found.append("no leader is known")
     if group.disagreement:
-        found.append(f"{group.name}: its members disagree on {group.disagreement}")
+        found.append(f"its members disagree on {group.disagreement}")
     if not group.verified:
-        found.append(f"{group.name}: read over TLS without verification")
+        found.append("read over TLS without verification")
     return tuple(found)
 
 
 def _standing(
     group: RaftGroup, targets: frozenset[str], away: frozenset[str], voters: frozenset[str]
-) -> tuple[str, ...]:
+) -> tuple[Remark, ...]:
     """Return a note about a group in which no target votes."""
     found: tuple[str, ...] = ()
     strange = (targets & voters) - {member.node for member in group.members}
     if strange:
-        found += (f"{group.name}: {_named(strange)} is a voter in the inventory, but the group does not list it",)
+        found += (f"{_named(strange)} is a voter in the inventory, but the group does not list it",)
     healthy, needed = _healthy(group, group.voters, away, voters), len(group.voters) // 2 + 1
     if healthy < needed:
-        found += (f"{group.name}: its majority is lost: {healthy} of {len(group.voters)} voters healthy",)
-    return found
+        found += (f"its majority is lost: {healthy} of {len(group.voters)} voters healthy",)
+    return _about(group, *found)
 
 
 def _named(nodes: Iterable[str]) -> str:

@@ -19,7 +19,7 @@ NEVER_STARTED: Final = "never started"
 NOT_IN_INVENTORY: Final = "not in the inventory"
 """Status of an etcd member on a machine that the inventory does not have: nobody can ask whether it runs."""
 
-NOT_LISTED: Final = "is a voter in the inventory, but no member"
+NOT_LISTED: Final = "is a voter in the inventory, but not a member of the group"
 
 HEALTHY_WORDS: Final = frozenset({"healthy", "ok", "up", "alive", "active", "online"})
 

@@ -135,7 +135,7 @@ def _flaredb_point(clients: ClusterClients, name: str) -> _Value:
 def _refused(clients: ClusterClients, error: ServiceError) -> str:
     acl = error.status == 403 and clients.inventory.services[error.service].kind == "consul"
     needs = f'; its token needs key "{KEY}" {{ policy = "write" }}' if acl else ""
-    return f"{error.node} did not take it: {error.cause}{needs}"
+    return f"{error.node} did not accept the write: {error.cause}{needs}"
 
 
 def _well(answer: Answer, method: str) -> Answer:
@@ -156,7 +156,7 @@ async def _written(clients: ClusterClients, group: RaftGroup, value: _Value) -> 
     others = [member for member in group.members if member.node != writer]
     replicas = await asyncio.gather(*(_read(each.node, value.has) for each in others if each.node in runs))
     strange = [
-        ReplicaSeen(each.node or each.id, False, problem="the inventory has no such service there to ask")
+        ReplicaSeen(each.node or each.id, False, problem="the inventory does not list this service on that node")
         for each in others
         if each.voter and each.node not in runs
     ]

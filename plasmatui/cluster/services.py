@@ -83,7 +83,7 @@ def _after_stop(service: Service) -> str:
 
 def _after_start(service: Service) -> str:
     if service.raft:
-        return "it is healthy, and the group lists it as healthy under a leader that its members agree on"
+        return "the service is healthy, its group has a leader, and the group lists it as healthy"
     return "it is healthy"
 
 
@@ -130,7 +130,7 @@ def led_without(group: RaftGroup, node: str) -> Shown:
     if not group.leader:
         return Shown(False, f"{group.name}: no leader that a majority agrees on, {counts}")
     if group.leader_node == node:
-        return Shown(False, f"{group.name}: {node} is still called the leader, {counts}")
+        return Shown(False, f"{group.name}: {node} is still reported as the leader, {counts}")
     return Shown(True, f"{group.name} on {node} is stopped; {group.leader} leads, {counts}")
 
 
@@ -151,7 +151,7 @@ async def shown_started(clients: ClusterClients, checks: HealthChecks, node: str
 def joined(group: RaftGroup, node: str) -> Shown:
     """Whether a group lists a node as a healthy member, under a leader that its members agree on. Pure."""
     if not group.readable:
-        return Shown(None, f"{group.name}: no member answers how the group is")
+        return Shown(None, f"{group.name}: no member reports the state of the group")
     member = group.member(node)
     if member is None:
         return Shown(False, f"{group.name}: {node} is not among its {len(group.members)} members")

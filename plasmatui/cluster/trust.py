@@ -53,7 +53,9 @@ class Trust:
             try:
                 context.load_cert_chain(certificate, key or None)
             except ssl.SSLError:
-                raise TrustError(f"{certificate} and {key or certificate} hold no certificate with its key") from None
+                raise TrustError(
+                    f"{certificate} and {key or certificate} do not contain a certificate and its key"
+                ) from None
             except OSError as error:
                 raise TrustError(f"{certificate}, {key}: {error.strerror or error}") from None
             return context

@@ -249,7 +249,7 @@ def choose_targets(
     for vm in sorted(vms, key=lambda vm: (-(vm.memory or 0), -(vm.cores or 0), vm.id)):
         fitting = [room for room in rooms.values() if room.node != vm.node and not room.lacks(vm)]
         if not usable_id(vm.id):
-            homeless.append((vm, "its id cannot stand in a request"))
+            homeless.append((vm, "its id has characters that are not allowed in a URL"))
         elif not fitting:
             homeless.append((vm, _why([room for room in rooms.values() if room.node != vm.node], vm)))
         else:
@@ -302,7 +302,7 @@ async def migrate(clients: ClusterClients, vm: str, target: str, via: Iterable[s
         ValueError: the id cannot be sent back unchanged.
     """
     if not usable_id(vm):
-        raise ValueError(f"the VM id {vm!r} cannot stand in a request")
+        raise ValueError(f"the VM id {vm!r} has characters that are not allowed in a URL")
     failure = ServiceError(REJECTED, target, SERVICE, "there is no node to ask for the migration")
     for node in via:
         try:
@@ -332,7 +332,7 @@ def judge_migration(told: VmList, vm: str, source: str, target: str) -> Migratio
     places = told.places.get(vm, frozenset())
     if len(places) > 1:
         where = " and ".join(sorted(places))
-        return MigrationState(Migration.RUNNING, f"{vm}: lists place it on {where}", found)
+        return MigrationState(Migration.RUNNING, f"{vm}: the VM lists show it on {where}", found)
     if found.node == target and status not in _MOVING | _BROKEN and found.present:
         return MigrationState(Migration.DONE, f"{vm} runs on {target}", found)
     if not found.present or status in _BROKEN:
@@ -347,5 +347,5 @@ def judge_migration(told: VmList, vm: str, source: str, target: str) -> Migratio
     if found.node not in ("", source):
         return MigrationState(Migration.FAILED, f"{vm} runs on {found.node}, not on {target}", found)
     if not found.node:
-        return MigrationState(Migration.UNKNOWN, f"{vm}: no list says where it runs", found)
+        return MigrationState(Migration.UNKNOWN, f"{vm}: no node's VM list says where it runs", found)
     return MigrationState(Migration.RUNNING, f"{vm} still runs on {source}", found)

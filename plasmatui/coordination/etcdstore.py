@@ -114,8 +114,11 @@ class EtcdCoordinator:
     def _reserved_by(self, node: str, holder: Holder) -> str:
         text = f"{node} is reserved by {holder}"
         if holder.engine in self._session.view.engines:
-            return f"{text}; plasmatui ops cancel {holder.operation} {node} on {holder.host} frees it"
-        return f"{text}, whose engine does not answer; if {holder.host} is gone: plasmatui unlock {node} --break-lock"
+            return f"{text}. To free it, run `plasmatui ops cancel {holder.operation} {node}` on {holder.host}"
+        return (
+            f"{text}, whose engine does not answer. If {holder.host} is gone for good, run `plasmatui unlock {node} "
+            "--break-lock`"
+        )
 
     # --- the engine's life ----------------------------------------------------------------------------------------
 
@@ -185,7 +188,8 @@ class EtcdCoordinator:
                     holder is None or (holder.engine, holder.operation) != (self._session.id, record.number)
                 ):
                     return (
-                        f"{node} was given to others while this engine did not run; plasmatui ops retry {record.number}"
+                        f"another engine took over {node} while this engine did not run. To continue, run `plasmatui "
+                        f"ops retry {record.number}`"
                     )
                 if holder is not None and holder.engine != self._session.id:
                     return self._reserved_by(node, holder)
@@ -209,11 +213,11 @@ class EtcdCoordinator:
         except CoordinationError as error:
             if node in self._voters_away():
                 return str(error)
-            return f"{error}; nothing is deleted without it" if destroys else ""
+            return f"{error}. No data is deleted until the shared store can be used" if destroys else ""
         mine = held is not None and value_of(held, Holder).engine == self._session.id
         if mine and (node not in self._voters_away() or self._is_own_claim(node, claimed)):
             return ""
-        return f"{node} was given to others while this engine did not answer"
+        return f"another engine took over {node} while this engine did not answer"
 
     def _is_own_claim(self, node: str, claimed: Mapping[str, Any] | None) -> bool:
         """Return whether the store still has the claim that the guard allowed."""
@@ -274,8 +278,8 @@ class EtcdCoordinator:
             for entry in found.values():
                 if entry.value.engine in view.engines:
                     raise CoordinationError(
-                        f"{node} is reserved by {entry.value}, whose engine is running: plasmatui ops cancel "
-                        f"{entry.value.operation} there"
+                        f"{node} is reserved by {entry.value}, whose engine is running. To free it, run `plasmatui "
+                        f"ops cancel {entry.value.operation}` on that host"
                     )
             if not found:
                 return taken

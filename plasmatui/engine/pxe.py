@@ -157,14 +157,14 @@ class PxeRequests:
         try:
             profile, before, after = await asyncio.to_thread(switch, images)
         except (StoreError, OSError) as error:
-            hint = getattr(error, "hint", "") or f"as a user who may: plasmatui {text}"
+            hint = getattr(error, "hint", "") or f"run `plasmatui {text}` as a user who has the permission"
             message = clean_line(f"{error}; nothing was changed: {hint}", 600)
             self._store.audit(by, "", text, f"failed: {message}", origin=origin)
             raise ProblemError("refused", message) from None
         finally:
             self._images.forget()
         self._store.audit(by, "", text, "done", origin=origin, before=before, after=after)
-        self._store.note(f"{by}: machines of {profile} boot {after} now, before {before or 'nothing'}")
+        self._store.note(f"{by}: machines of {profile} now boot {after} instead of {before or 'nothing'}")
         return wire.ImageSwitched(profile, before, after, await asyncio.to_thread(_script_warnings, images))
 
     def _root(self) -> Path:
@@ -225,13 +225,13 @@ def _compared(path: Path) -> tuple[Prepared, Path, tuple[Compared, ...], bool]:
         named = prepared.inventory.pxe.deployed
         if not named and not is_here(str(prepared.site.server)):
             raise _NothingError(
-                f"the PXE server {prepared.site.server} is another host: name a directory with its files here as "
-                "`pxe.deployed` in the inventory, or run plasmatui render --diff / there"
+                f"the PXE server {prepared.site.server} is another host. Set `pxe.deployed` to a local copy of its "
+                "files, or run `plasmatui render --diff /` on that host"
             )
         directory = Path(os.path.expanduser(named or "/"))
         if not directory.is_dir():
             raise _NothingError(
-                f"{directory} is not a directory: correct `pxe.deployed`, or plasmatui render -o {directory}"
+                f"{directory} is not a directory. Correct `pxe.deployed`, or run `plasmatui render -o {directory}`"
             )
         script = directory / f"{'server/' if is_rendered(directory) else ''}{script_path(prepared.site)}"
         files, images = expected(prepared, read_deployed(script) or "", deployed=(directory,))

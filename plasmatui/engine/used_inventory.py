@@ -147,7 +147,10 @@ class UsedInventory:
         """Tell the clients the inventory's warnings, which nodes have no BMC, and which have another address."""
         self._router.report(self.current)
         changed = self.current.policy.shared != self._shared
-        text = "policy.shared has changed: the engine uses it when it is started again (plasmatui engine stop)"
+        text = (
+            "policy.shared has changed. To make the engine use it, run `plasmatui engine stop`; the next command "
+            "starts a new engine"
+        )
         self._store.notice("policy.shared", text if changed else "")
         for key in [key for key in self._store.notices if key.startswith("inventory ")]:
             self._store.notice(key, "")

@@ -206,7 +206,7 @@ def _ssh(inventory: Inventory, places: Places, problems: Problems) -> None:
     if inventory.ssh.host_keys == "accept-new":
         problems.warning(
             place_of(places, "ssh", "host_keys"),
-            "ssh.host_keys: accept-new trusts any host at an installer's address, expected strict and an "
+            "ssh.host_keys: accept-new trusts any host at an installer's address. It is safer to use strict, with an "
             "image that prints its host key's fingerprint on the serial console",
         )
 
@@ -319,8 +319,8 @@ def _voters(inventory: Inventory, places: Places, problems: Problems) -> None:
         survives = (len(voters) - 1) // 2
         problems.warning(
             place_of(places, "nodes", voters[-1]),
-            f"found {len(voters)} voters ({fold(voters)}), expected an odd number: "
-            f"like {len(voters) - 1} they survive the loss of {survives}",
+            f"found {len(voters)} voters ({fold(voters)}), expected an odd number. They survive the loss of "
+            f"{survives}, the same as {len(voters) - 1} voters",
         )
 
 

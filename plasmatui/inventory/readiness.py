@@ -30,14 +30,15 @@ def operations(inventory: Inventory, places: Places, problems: Problems) -> None
             where = f"neither in {inventory.tools} nor in PATH" if inventory.tools else "not in PATH"
             problems.warning(
                 place_of(places, "tools") if inventory.tools else place_of(places, "flake"),
-                f"{program}, which installs, is {where} here; install it, or name its directory as tools",
+                f"installations need {program}, which is {where} here. Install it, or name its directory as tools",
             )
     _secrets(inventory, places, problems)
     _disks(inventory, places, problems)
     if not inventory.ca and inventory.uses_tls:
         problems.warning(
             place_of(places, "cluster"),
-            "cluster.ca is not given: services are checked against the system's CAs, which seldom issue for clusters",
+            "cluster.ca is not given: services are checked against the system's CAs, which rarely sign a cluster's "
+            "certificates",
         )
     _ssh_key(inventory, places, problems)
 
@@ -73,7 +74,7 @@ def _disks(inventory: Inventory, places: Places, problems: Problems) -> None:
     missing = Gathered(problems, "warning")
     for name, node in inventory.nodes.items():
         if not node.disks:
-            missing.add(place_of(places, "nodes", name), "disks are not given, so that it cannot be installed", name)
+            missing.add(place_of(places, "nodes", name), "disks are not given, so it cannot be installed", name)
     missing.report()
 
 

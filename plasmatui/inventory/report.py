@@ -81,7 +81,10 @@ def check(path: Path, others: Sequence[Check] = ()) -> CheckReport:
         found += own.diagnostics()
     results += [_documented(inventory), *_undefined_profiles(inventory)]
     if len(inventory.nodes) > ENGINE_NODES:
-        text = f"an engine is made for {ENGINE_NODES} nodes, not {len(inventory.nodes)}: give some racks another one"
+        text = (
+            f"an engine is made for {ENGINE_NODES} nodes, not {len(inventory.nodes)}. Run a second engine for some of "
+            "the racks"
+        )
         results.append(CheckResult("size", False, "warning", text))
     found = sorted(set(found), key=lambda d: (d.place.line, d.place.column, d.severity, d.message))
     errors = tuple(d for d in found if d.severity == "error")

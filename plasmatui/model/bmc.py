@@ -55,7 +55,7 @@ class BootDevice(msgspec.Struct, frozen=True):
     image: Annotated[
         str | None,
         Option(
-            "--image", "With cd: the ISO that the BMC shows as a CD. With http: what UEFI HTTP boot fetches.", "URL",
+            "--image", "With cd: the ISO for the BMC's virtual CD. With http: the file for UEFI HTTP boot.", "URL",
             form="image",
         ),
         Option("--eject", "With none: take the ISO out of the virtual CD, too.", sets=""),

@@ -352,18 +352,20 @@ def _changed(own: Evidence) -> Iterator[Contradiction]:
         kind = next((kind for kind in old if kind in new), "")
         if kind and old[kind] != new[kind]:
             text = f"{who} reports {_named(now, kind)}, and reported {_named(before, kind)} before"
-            yield Contradiction(f"changed:{source}", f"{text}: the hardware was replaced, or the address is wrong")
+            yield Contradiction(
+                f"changed:{source}", f"{text}. Either the hardware was replaced, or the address is wrong"
+            )
         names = _short(before.hostname), _short(now.hostname)
         expected = names[1] in (names[0], _short(own.node.name)) or f"name:{names[0]}" in own.accepted.waived
         if not expected and _GENERIC_NAMES.isdisjoint(names):
-            text = f"{who} calls itself {now.hostname}, and was {before.hostname} before"
-            yield Contradiction("changed:name", f"{text}: it was renamed, or the address is wrong")
+            text = f"{who} calls itself {now.hostname}, but its name was {before.hostname} before"
+            yield Contradiction("changed:name", f"{text}. Either it was renamed, or the address is wrong")
 
 
 def _off_but_alive(own: Evidence) -> Iterator[Contradiction]:
     if own.alive:
         text = f"its BMC ({own.routes.get('bmc', '')}) says off, but {own.alive} at its address"
-        yield Contradiction("off:", f"{text}: its `bmc` line or its address belongs to another machine")
+        yield Contradiction("off:", f"{text}. Either its `bmc` line or its address belongs to another machine")
 
 
 def _on_but_silent(own: Evidence, rack: Rack) -> Iterator[Contradiction]:
@@ -394,8 +396,10 @@ def _differs(own: Evidence, rack: Rack) -> Iterator[Contradiction]:
             continue
         if "serial" in both or rack.count(f"agreeing by {own.protocol}", own.model):
             sides = (_named(own.reading(each), "uuid") for each in ("bmc", source))
-            text = f"its BMC reports {next(sides)}, the {_HOSTS[source]} at its address {next(sides)}"
-            yield Contradiction(f"differs:{source}", f"{text}: its `bmc` line or its address is another machine's")
+            text = f"its BMC reports {next(sides)}, but the {_HOSTS[source]} at its address reports {next(sides)}"
+            yield Contradiction(
+                f"differs:{source}", f"{text}. Either its `bmc` line or its address belongs to another machine"
+            )
 
 
 def _renamed(own: Evidence, system: str) -> Iterator[Contradiction]:
@@ -407,7 +411,9 @@ def _renamed(own: Evidence, system: str) -> Iterator[Contradiction]:
     named = f"-nixos-system-{host}-"
     if named in running.running.lower() and named not in system.lower():
         text = f"the system at its address calls itself {host}, and would become {system.partition('-')[2]}"
-        yield Contradiction(f"name:{host}", f"{text}: the address is another machine's, or the host is being renamed")
+        yield Contradiction(
+            f"name:{host}", f"{text}. Either the address belongs to another machine, or the host is being renamed"
+        )
 
 
 # --- helpers ------------------------------------------------------------------------------------------------------

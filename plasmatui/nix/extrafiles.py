@@ -129,7 +129,10 @@ def inspect(
         advice = f"put it into {source.directory} or `install.files`" if source.directory else "see `install.files`"
         found = [*placing.mismatches(placed, places, advice)]
         if reads and places.is_lost(f"/{SECRETS_AT}"):
-            found.append(f"its services read /{SECRETS_AT}, which is in memory and empty at each boot: persist it")
+            found.append(
+                f"its services read /{SECRETS_AT}, which is in memory and is empty after each boot. Make that "
+                "directory persistent"
+            )
         problems += [*found, placing.ON_PURPOSE] if found else []
     if problems:
         raise SecretsError(tuple(problems))
@@ -143,7 +146,10 @@ def _unusable_passphrase(source: Source, places: KeyPlaces) -> Iterator[str]:
     """Yield why the disk that this installation encrypts could never be opened at the prompt of its initrd."""
     for path in (Path(here) for _, here in source.keys if initrd.HOST_KEY_PATH in places.initrd_host_keys):
         if path.name == initrd.DISK_KEY and not initrd.passphrase_in(_read(path)):
-            yield f"{_name(path)} is not one line, so no prompt could take it: openssl rand -hex 32 > {_quoted(path)}"
+            yield (
+                f"{_name(path)} is not one line of text, so it cannot be typed at a prompt. To create a new one, run: "
+                f"openssl rand -hex 32 > {_quoted(path)}"
+            )
 
 
 def _with(source: Source, files: Files, places: KeyPlaces) -> Source:
@@ -209,7 +215,7 @@ def _name_here(key: str) -> str:
 
 def _wrong_key(key: str, path: Path) -> Iterator[str]:
     if not _PLAIN_PATH.fullmatch(key):
-        yield f"disko reads {key!r}, and nixos-anywhere writes files of plain names alone (letters, digits, . _ + -)"
+        yield f"disko reads {key!r}, but nixos-anywhere writes only files with plain names (letters, digits, . _ + -)"
     elif not path.is_file():
         yield f"disko reads {key} in the installer: put that key into {_name(path)}, with mode 0600"
     elif not path.read_bytes()[:65536].strip():

@@ -82,7 +82,7 @@ def parse_loader(outputs: Sequence[bytes], system: str) -> Loader:
     menu = grub.parse_menu(text, environment)
     obstacle = ""
     if name := grub.unwritable(storage):
-        obstacle = f"its /boot is on {name}, where GRUB cannot clear a choice for one boot"
+        obstacle = f"its /boot is on {name}, where GRUB cannot write, so it cannot boot a system only once"
     elif any(not _is_current(entry) and entry.id in menu.locked for entry in menu.entries):
         obstacle = "GRUB asks for a password before it boots another generation"
     loaders = (

@@ -12,7 +12,7 @@ from plasmatui.nix.keyplaces import Decryption, KeyPlaces
 from plasmatui.nix.recipients import opens, recipients_of, ssh_public
 from plasmatui.text import clean_line
 
-ON_PURPOSE = "`install: {check_keys: false}` in the inventory installs all the same"
+ON_PURPOSE = "`install: {check_keys: false}` in the inventory turns this check off"
 LARGEST_SECRET = 64 << 20
 
 
@@ -57,7 +57,7 @@ def unusable(files: Mapping[str, File], places: KeyPlaces) -> Iterator[str]:
     for path in places.host_keys:
         file = files.get(places.stored(path))
         if file is not None and not ssh_public(file.content or b""):
-            yield f"the file for {clean_line(path, 200)} is no SSH private key without a passphrase"
+            yield f"the file for {clean_line(path, 200)} is not an SSH private key without a passphrase"
         elif file is not None and file.mode & 0o077:
             yield f"the file for {clean_line(path, 200)} has mode {file.mode:04o}, and sshd refuses it: chmod 600"
     for path in ("/etc", "/var", "/var/lib", "/nix", "/usr", "/home"):
@@ -74,7 +74,10 @@ def mismatches(files: Mapping[str, File], places: KeyPlaces, advice: str) -> Ite
     for path in places.paths:
         needed = places.stored(path) in files or places.host_keys.get(path) == "ed25519"
         if needed and places.is_lost(path):
-            yield f"it reads {clean_line(path, 200)}, which is in memory and empty at each boot: persist it"
+            yield (
+                f"it reads {clean_line(path, 200)}, which is in memory and is empty after each boot. Make that path "
+                "persistent"
+            )
     for each in places.decryptions:
         yield from _closed(each, {path: key for path in each.keys if (key := _content(files, path, places))}, advice)
 
@@ -82,7 +85,7 @@ def mismatches(files: Mapping[str, File], places: KeyPlaces, advice: str) -> Ite
 def _closed(decryption: Decryption, keys: Mapping[str, bytes], advice: str) -> Iterator[str]:
     if not keys:
         named = clean_line(" or ".join(decryption.keys), 300)
-        yield f"{decryption.tool} decrypts its secrets with {named}, and no such key is at hand: {advice}"
+        yield f"{decryption.tool} decrypts its secrets with {named}, but that key is not available here: {advice}"
         return
     closed = [
         file

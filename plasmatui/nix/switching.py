@@ -93,7 +93,7 @@ def read_outcome(code: int, output: str) -> Outcome:
         if _REFUSED.search(output):
             return Outcome(Result.REFUSED)
     if code == 100:
-        return Outcome(Result.NEEDS_REBOOT, f"{NOT_LIVE}: its init is another one")
+        return Outcome(Result.NEEDS_REBOOT, f"{NOT_LIVE}: it has a different init")
     if code != 4:
         return Outcome(Result.FAILED)
     named = (
@@ -107,7 +107,7 @@ def read_outcome(code: int, output: str) -> Outcome:
 
 _BROKER: Final = "etc/systemd/system/dbus-broker.service"
 
-OTHER_BUS: Final = Outcome(Result.NEEDS_REBOOT, f"{NOT_LIVE}: its D-Bus is another one")
+OTHER_BUS: Final = Outcome(Result.NEEDS_REBOOT, f"{NOT_LIVE}: it has a different D-Bus implementation")
 
 
 def same_bus_argv(toplevel: str) -> tuple[str, ...]:

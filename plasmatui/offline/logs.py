@@ -80,7 +80,9 @@ def examine(
     with TemporaryDirectory(prefix="plasmatui-") as scratch:
         brought = gather(paths, Path(scratch), stdin)
         if brought.bundle is not None and brought.files:
-            raise BundleError(f"{brought.bundle}: a bundle is read alone; name its files to read them with others")
+            raise BundleError(
+                f"{brought.bundle}: a bundle cannot be read together with other files. Name the files inside it instead"
+            )
         bundle = read_bundle(brought.bundle) if brought.bundle is not None else None
         name = "" if good else _name(bundle, brought.files, (known, own), Path(scratch))
         rules = Rulebook(own) if own else None
@@ -214,8 +216,8 @@ def _described(
         say(f"not understood: {', '.join(unknown[:5])}{f' and {len(unknown) - 5} more' if len(unknown) > 5 else ''}")
     if not files:
         raise BundleError(
-            "no line is known or reports a failure: give logs of DHCP, TFTP or web servers, a serial console, or the"
-            " output of an installation"
+            "no line is recognised, and none reports a failure. Give logs of DHCP, TFTP or web servers, a serial "
+            "console, or the output of an installation"
         )
     return tuple(files)
 

@@ -90,7 +90,7 @@ def _resolve(host: str) -> list[str]:
     try:
         return [str(each[4][0]) for each in socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)]
     except OSError:
-        raise NetworkError(f"{host}: this is no address, and no host of that name is known") from None
+        raise NetworkError(f"{host}: this is neither an address nor a known host name") from None
 
 
 def addresses(networks: Sequence[str]) -> tuple[str, ...]:

@@ -74,8 +74,8 @@ class Running(asyncssh.SSHClientSession[bytes]):
         self._over.set_exception(
             CommandError(
                 "ssh-lost",
-                f"ssh to {self._where}: {why or 'the connection was lost'} while a program ran there, which may still "
-                "run; look at the node before it is started again",
+                f"ssh to {self._where}: {why or 'the connection was lost'} while a program ran there. The program may "
+                "still be running, so check the node before you try again",
             )
         )
 

@@ -44,7 +44,7 @@ class AgentGoneError(ConnectError):
         super().__init__(
             "ssh-refused",
             f"ssh to {where}: the SSH agent at {clean_line(agent, 120)} is gone, as after a logout. Run any plasmatui "
-            "command in a login that has an agent, and the engine takes that one; or set `ssh.key`",
+            "command in a login that has an agent, and the engine will use that agent. Or set `ssh.key`",
             Why.DENIED,
         )
 
@@ -86,7 +86,7 @@ def behind_proxy(where: str, output: str) -> ConnectError:
     """Return the error for a host that `ssh -W` or a `ProxyCommand` did not reach. `output`: its last line."""
     text = clean_line(output, 200) or "the connection ended before the login"
     if "open failed" not in text and "refused by peer" not in text:  # the jump host did not get as far as to try
-        return _refused(where, f"the way to it failed: {text}", Why.DROPPED)
+        return _refused(where, f"the jump host or proxy failed: {text}", Why.DROPPED)
     why = Why.REFUSED if "Connection refused" in text else Why.UNREACHABLE
     return _refused(where, text, why, f"{_CHECK_SSHD} from the jump host")
 

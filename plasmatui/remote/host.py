@@ -342,8 +342,9 @@ class Host:
             if status == OLD and SAID in running.tail():
                 raise CommandError(
                     "refused",
-                    f"{self.node}: {shown(argv)} was refused there: another engine has taken the node since; where the "
-                    "etcd of policy.shared was restored from a backup, remove /var/lib/plasmatui/fence on the node",
+                    f"{self.node}: {shown(argv)} was refused there, because another engine has taken over the node. "
+                    "If the etcd of policy.shared was restored from a backup, remove /var/lib/plasmatui/fence on the "
+                    "node",
                 )
             return running, status
 
@@ -419,8 +420,8 @@ class Host:
         if self._sudo(sudo) and (said := refusal(status, errors)):
             raise CommandError(
                 "sudo-refused",
-                f"{self.node}: {shown(argv)} did not run: {said}; let {self._target.user} run everything by "
-                "sudo without a password (NOPASSWD: ALL) there, or log in as root: `ssh.user`",
+                f"{self.node}: {shown(argv)} did not run: {said}. Allow {self._target.user} to use sudo without a "
+                "password on the node (NOPASSWD: ALL), or set `ssh.user` to root",
                 lasting=True,
             )
 

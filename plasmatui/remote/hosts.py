@@ -56,9 +56,9 @@ class Hosts:
         if isinstance(trust, AcceptNew) and self._inventory.ssh.host_keys != "accept-new":
             raise CommandError(
                 "ssh-refused",
-                f"{node}: the installer's host key was not seen on its serial console, and the inventory wants it: "
-                "boot an image that prints its fingerprint there, or allow to do without by "
-                "`ssh: {host_keys: accept-new}`",
+                f"{node}: the installer's host key was not seen on its serial console, so it cannot be verified. Boot "
+                "an image that prints its fingerprint there, or turn this check off with `ssh: "
+                f"{{host_keys: accept-new}}`",
                 lasting=True,
             )
         return self._host(node, Role.INSTALLER, trust)

@@ -166,15 +166,16 @@ class Judge(asyncssh.SSHClient):
         if isinstance(self._trust, Pinned):
             return f"is not one that its console showed in this boot: {another}"
         if isinstance(self._trust, AcceptNew):
-            return f"is not the one that it had before in this boot: it was booted again, {another}"
+            return f"has changed since the last login to this installer: the node was booted again, {another}"
         if self._target.role is Role.INSTALLER:
             return (
-                "is not the one that is known: an installer has a new key at every boot. It must print the "
-                f"fingerprint on the serial console, or {_ALLOW}"
+                "is not the known one. An installer has a new key at every boot, so it must print the fingerprint on "
+                f"the serial console, or {_ALLOW}"
             )
         return (
-            "is not the one that is known: it was reinstalled, or the connection is intercepted. Compare the "
-            f"fingerprint on its console, then: ssh-keygen -R '{self._target.settings.alias or self._target.place}'"
+            "is not the known one. Either the node was reinstalled, or the connection is intercepted. Compare the "
+            "fingerprint on its console, then run: ssh-keygen -R "
+            f"'{self._target.settings.alias or self._target.place}'"
         )
 
     def _make_known(self) -> str:

@@ -196,7 +196,7 @@ def _explained(target: Target, output: str) -> ConnectError:
     text = clean_line(" ".join(lines[-2:]), 300).removesuffix(".") or "ssh failed"
     login = f"ssh {f'-p {target.port} ' * (target.port != 22)}{target.user}@{target.name or target.address}"
     if "Host key verification failed" in output:
-        text = f"{text}; compare its fingerprint with the console once, with: {login}"
+        text = f"{text}. Log in once by hand, and compare its fingerprint with the console: {login}"
         return _failure(target, text, lasting=True, changed="HAS CHANGED" in output)
     if "Permission denied" not in output and "Too many authentication failures" not in output:
         return _failure(target, text)

@@ -129,7 +129,7 @@ class Opener:
             if target.settings.problem:
                 note = f"the settings of ssh were not used: {target.settings.problem}"
             elif await self._ssh_gets_in(target, error):
-                note = f"`ssh {target.name}` gets in and plasmatui does not: {_DIFFERENCES}"
+                note = f"`ssh {target.name}` can log in, but plasmatui cannot: {_DIFFERENCES}"
             else:
                 raise
             raise ConnectError(error.id, f"{error.message} ({note})", error.why, lasting=error.lasting) from error

@@ -140,11 +140,12 @@ def _refused(error: Exception, login: Login, client: _Client, by_password: bool)
         what = "is not the one at host_key" if isinstance(login.host_key, str) else "is not known"
         return CommandError(
             "ssh-refused",
-            f"its host key {client.shown} {what}; compare it with the BMC's own page, then give it as host_key",
+            f"its host key {client.shown} {what}. Compare it with the BMC's web page, then set it as host_key",
         )
     if isinstance(error, asyncssh.KeyExchangeFailed) and not login.legacy:
         return CommandError(
-            "ssh-refused", f"its SSH is too old; legacy: true speaks it where its network is trusted ({said})"
+            "ssh-refused",
+            f"its SSH is too old. If you trust its network, allow old algorithms with `legacy: true` ({said})",
         )
     if isinstance(error, asyncssh.PermissionDenied) and by_password:
         return CommandError("ssh-refused", f"it refuses the password of {login.user}")

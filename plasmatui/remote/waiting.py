@@ -69,7 +69,7 @@ async def wait_up(host: Asked, limit: float, other_than: str, on_try: OnTry | No
                 found = await host.boot_id(limit=min(_ASK_LIMIT, tries.left))
             if found != other_than:
                 return found
-            failure = CommandError("ssh-timeout", f"{host.node} is still in the boot from before")
+            failure = CommandError("ssh-timeout", f"{host.node} has not rebooted yet")
         except CommandError as error:
             failure = error
         except TimeoutError:

@@ -115,7 +115,7 @@ def notes(span: StageSpan, late: str) -> list[Part]:
     if span.tries > 1:
         parts.append((f"  {span.tries} tries", "role-warning"))
     if span.inferred:
-        parts.append(("  not seen, but later stages need it", "role-muted"))
+        parts.append(("  not seen, but implied by a later stage", "role-muted"))
     return parts
 
 

@@ -152,7 +152,7 @@ def _reboots(glyph: Glyphs, known: Consequences, *, several: bool) -> str:
     if known.reboots is Reboot.UNKNOWN:
         return f"{subject} reboots only if it has to."
     if parts:
-        return f"There is no reboot, so this waits for the next one: {parts}."
+        return f"There is no reboot, so these changes take effect only at the next boot: {parts}."
     if known.restarts:
         units = (
             _listed(known.restarts) if len(known.restarts) <= decision.FEW else str(Work(len(known.restarts), "unit"))
@@ -165,10 +165,10 @@ def _way_back(known: Consequences, *, rolling: bool) -> str:
     if known.way_back is WayBack.NONE:
         return f"There is NO WAY BACK{': ' * bool(known.no_way_back)}{known.no_way_back}."
     if known.way_back is WayBack.UNKNOWN:
-        return "Whether there is a way back is not known yet. That is checked on the node."
+        return "It is not known yet whether the node can fall back to its old system. That is checked on the node."
     if known.way_back is WayBack.NOT_NEEDED:
         return ""
-    return f"A node that is not healthy goes back{', and the rest stay as they are' * rolling}."
+    return f"An unhealthy node is rolled back{', and the rest stay as they are' * rolling}."
 
 
 def _quorum(glyph: Glyphs, plan: Plan, taking: list[NodePlan]) -> list[Row]:

@@ -121,7 +121,7 @@ def interrupted_rows(glyph: Glyphs, taking: list[NodePlan]) -> list[Row]:
     hit = [node.node for node in on if any(step.disruptive for step in node.steps)]
     if not 0 < len(hit) < len(taking):
         return []
-    text = f"{glyph['warning']} {len(hit)} of {len(taking)} on, and will be interrupted: "
+    text = f"{glyph['warning']} {len(hit)} of {len(taking)} nodes are on, and will be interrupted: "
     return [[(text, "role-warning"), (fold(hit), "bold role-warning")]]
 
 
@@ -137,7 +137,7 @@ def _reboots(glyph: Glyphs, known: Consequences) -> str:
     if known.reboots is Reboot.UNKNOWN:
         return "only if it has to: that is decided on the node"
     if known.boot_changes:
-        return f"no, so this waits for the next boot: {parts}"
+        return f"no, so these changes take effect at the next boot: {parts}"
     return "" if known.way_back is WayBack.NOT_NEEDED else "no"
 
 

@@ -210,7 +210,7 @@ def replication_line(glyph: Glyphs, at: float, found: Replication) -> TextLine:
         f"{each.node} has it after {each.seconds:.1f} s" if each.ok else f"{each.node}: {each.problem}"
         for each in found.replicas
     ]
-    text = ", ".join(read) or "no other member to read it at"
+    text = ", ".join(read) or "there is no other member to read it from"
     return text_line(head, (f"written at {found.writer}; {text}", "" if found.ok else "role-error"))
 
 

@@ -169,7 +169,9 @@ def _of_running(record: OperationRecord, states: Mapping[str, NodeState], now: f
     asking = [row for row in rows if asks(row)]
     if asking or record.held:
         cause = question(asking[0]) if asking else record.held
-        finding = Finding("held", Severity.WARNING, cause, f"plasmatui ops show {number} says how to release it.", 0.0)
+        finding = Finding(
+            "held", Severity.WARNING, cause, f"To see how to release it, run `plasmatui ops show {number}`.", 0.0
+        )
         yield problem(Source.HELD, "held", asking, finding)
 
 

@@ -162,7 +162,10 @@ class Ceph:
         self.kind = service.kind
         self.members = Members(inventory, service)
         self._service = service
-        login = f"It needs ceph.conf and an admin keyring: name nodes that have them as `services.{self.name}.ssh`."
+        login = (
+            "The ceph command needs ceph.conf and an admin keyring. List nodes that have them in "
+            f"`services.{self.name}.ssh`."
+        )
         self._programs = Programs(inventory, service, hosts, login)
         self._cluster = Reading(self._read)
         self._osd_map = _OsdMap("", 0, 0, (), {})
@@ -187,7 +190,10 @@ class Ceph:
             known(self._facts(node, cluster, 0.0))
         if cluster.unplaced:
             return (
-                Blocker(f"`ceph node ls` names no host for {some(cluster.unplaced)}, which may run on {fold(nodes)}"),
+                Blocker(
+                    f"`ceph node ls` does not say on which host {some(cluster.unplaced)} runs, so that could be "
+                    f"{fold(nodes)}"
+                ),
             )
         drained = {node for node, host in cluster.hosts.items() if host.drained}
         gone = sorted((nodes | out | drained) & cluster.hosts.keys())

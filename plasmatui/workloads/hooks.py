@@ -19,8 +19,8 @@ Run = Callable[[str, OwnCommand], Awaitable[None]]
 """Runs a command to its end as the step with this id. It goes on when the engine restarts."""
 
 _TEXTS: Final = {
-    "drain": "Run the site's own command that takes it out of service",
-    "undrain": "Run the site's own command that brings it back into service",
+    "drain": "Run your hook that takes the node out of service",
+    "undrain": "Run your hook that brings the node back into service",
 }
 
 

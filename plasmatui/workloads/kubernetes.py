@@ -235,9 +235,9 @@ class Kubernetes:
         if pod.terminating:
             return ""
         if not pod.controller and not settings.force:
-            return f"has no controller to make it again: delete it, or set {key}.force"
+            return f"has no controller that would recreate it. Delete it, or set {key}.force"
         if pod.has_local_data and not settings.delete_emptydir_data:
-            return f"would lose its emptyDir: delete it, or set {key}.delete_emptydir_data"
+            return f"would lose its emptyDir. Delete it, or set {key}.delete_emptydir_data"
         return ""
 
     def _last_nodes(
@@ -251,7 +251,7 @@ class Kubernetes:
             return ()
         missing = [name for name, node in listed.items() if name not in going and not node.ready]
         why = f" ({some(missing)} NotReady)" if missing else ""
-        return (Blocker(f"without {fold(going)} no node would be left that takes pods{why}", not (missing or out)),)
+        return (Blocker(f"without {fold(going)} no node could run pods{why}", not (missing or out)),)
 
     # --- calls ----------------------------------------------------------------------------------------------------
 

@@ -109,7 +109,7 @@ class PlasmaVmc:
                 found[node] = Preview(notes=(f"{node}: its VMs are not known: {listed.unknown[node]}",))
                 continue
             placement = await self._place(node, listed, together)
-            lines = [f"VM {vm.id} has no place: {why}" for vm, why in placement.homeless]
+            lines = [f"no other node can take VM {vm.id}: {why}" for vm, why in placement.homeless]
             lines += [f"{node}: {why}" for why in (_placeless(listed),) if why]
             moved = Work(len(placement.moves), "VM", tuple(sorted({move.target for move in placement.moves})))
             details = tuple(f"VM {_name(move.vm)} goes to {move.target}" for move in placement.moves)
@@ -165,7 +165,7 @@ class PlasmaVmc:
         signs = [f"the unit {unit}" for unit in units] or [f"vms_running {running} in /health"] * bool(running)
         placeless = _placeless(listed)
         if (placeless and (signs or running is None)) or (signs and time.monotonic() - self._since >= LAG):
-            text = (placeless or "no list has a VM on it") + (f"; it has {some(signs)}" if signs else "")
+            text = (placeless or "no VM is listed on the node") + (f"; it has {some(signs)}" if signs else "")
             raise WorkloadError(text, "Migrate or stop its VMs by hand, then drain it again.", id=_FAILED, lasting=True)
         return signs
 
@@ -193,7 +193,7 @@ class PlasmaVmc:
         if placement.homeless:
             vm, why = placement.homeless[0]
             evidence = tuple(f"{each.id}: {reason}" for each, reason in placement.homeless)
-            text = f"VM {vm.id} has no place: {why}. Make room on another node, or stop the VM"
+            text = f"no other node can take VM {vm.id}: {why}. Make room on another node, or stop the VM"
             raise WorkloadError(text, id="no-capacity", lasting=True, evidence=evidence)
         return placement.moves[0]
 

@@ -126,7 +126,10 @@ class Programs:
 
     def _missing(self, program: str) -> WorkloadError:
         key = f"services.{self._service.name}"
-        remedy = f"Install it there, or name nodes that have it as `{key}.ssh`, or what starts it as `{key}.wrapper`."
+        remedy = (
+            f"Install the program there. Or list nodes that have it in `{key}.ssh`, or set `{key}.wrapper` to a "
+            "command that starts it."
+        )
         return WorkloadError(f"{self._service.name}: {program} is not found on {self._where}", remedy, lasting=True)
 
     async def _here(self, argv: Sequence[str], stdin: bytes) -> Completed:
@@ -156,7 +159,7 @@ class Programs:
             except CommandError as error:
                 errors.append(error)
                 self._try_last(node)
-        remedy = f"Name nodes that answer as `services.{self._service.name}.ssh`."
+        remedy = f"List nodes that can be reached in `services.{self._service.name}.ssh`."
         lasting = len(errors) == len(self._via) and all(error.lasting for error in errors)
         raise WorkloadError(f"{self._service.name}: {errors[0].message}", remedy, lasting=lasting)
 

@@ -112,8 +112,8 @@ class Slurm:
         self.members = Members(inventory, service)
         self._service = service
         login = (
-            "It needs slurm.conf, a running munged, and a user that is an administrator of Slurm: name a node that has "
-            f"them as `services.{self.name}.ssh`."
+            "Slurm's commands need slurm.conf, a running munged, and a user who is a Slurm administrator. List a "
+            f"node that has these in `services.{self.name}.ssh`."
         )
         self._programs = Programs(inventory, service, hosts, login)
         self._nodes = Reading(self._read_nodes)

@@ -242,7 +242,7 @@ class Members:
         name, kind = self._service.name, self._service.kind
         if not strangers:
             return WorkloadFacts(name, now, kind, ready=False, status="not a member", count=0)
-        problem = f"{name} lists no {node}, but {some(strangers)}, which the inventory does not have"
+        problem = f"{name} does not list {node}. It lists {some(strangers)}, which the inventory does not have"
         remedy = f"Give the node the name or the address that {name} has for it, or take {name} out of its profile."
         return WorkloadFacts(name, now, kind, problem=clean_line(problem, 300), remedy=remedy)
 
@@ -281,7 +281,7 @@ def cluster_steps(service: Service, out: tuple[str, str, str], back: str) -> tup
         ),
         Step(
             f"undrain-{name}",
-            f"Put it back into {name}, unless somebody else took it out",
+            f"Put it back into service in {name}, if it was plasmatui that took it out",
             back,
             RETURN_TIMEOUT,
             effect=Effect.HARMLESS,

@@ -54,7 +54,7 @@ async def test_an_engine_at_work_ends_only_when_forced(start: Start) -> None:
     async with await running.client() as client:
         await client.ask(wire.StartOrder(PowerOrder(PowerAction.ON), ("n1",)))
         refused = await ask(running.paths.socket, End(user="anna"))
-        assert refused.refused == "operation 1 is running: wait for its end, or stop with --force"
+        assert refused.refused == "operation 1 is running. Wait for its end, or add --force to stop the engine anyway"
         assert not running.engine.stopped.is_set()
         assert (await ask(running.paths.socket, End(force=True, user="anna"))).refused == ""
         assert running.engine.stopped.is_set()

@@ -171,7 +171,7 @@ async def test_silence_is_unknown_and_costs_the_quorum_its_margin(start: Start, 
     assert store.states["n2"].health is Health.UNKNOWN
     await until(lambda: "quorum-at-risk" in findings(running, "n1"))
     assert store.groups[0].at_risk
-    told = "chainfire: 2 of 3 voters healthy, 2 are needed; n2 no answer within 3 s"
+    told = "chainfire: 2 of 3 voters are healthy, and quorum needs 2; n2 no answer within 3 s"
     assert findings(running, "n1") == {"quorum-at-risk": told}
     before = len([each for each in cluster.asked if each[0] == "n2" and each[2] == "/health"])
     cluster.silent = {"n2", "n3"}
@@ -362,7 +362,7 @@ def test_certificates_that_end_soon_and_clocks_that_are_off_are_warnings() -> No
     assert findings.keys() == {"certificate-ends-soon", "certificate-expired", "clock-skew"}
     assert findings["certificate-expired"].severity is Severity.ERROR
     assert findings["certificate-ends-soon"].severity is findings["clock-skew"].severity is Severity.WARNING
-    assert findings["certificate-ends-soon"].evidence == ("chainfire: it ends in 12 days",)
+    assert findings["certificate-ends-soon"].evidence == ("chainfire: the certificate expires in 12 days",)
     assert findings["clock-skew"].evidence == ("its clock is about 6s behind this host's",)
     told = services_of("n1", found, None, False)
     assert (told.skew, told.ends) == (-6.0, -day)

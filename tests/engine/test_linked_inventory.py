@@ -132,7 +132,7 @@ async def test_plan_warns_of_a_boot_service_that_cannot_be_told(deploy, start, t
 
         async def warns():
             plan = (await client.ask(wire.PlanOrder(BootOrder(), ("n1",)))).plan
-            return any("boot service cannot be told" in note for note in plan.notes)
+            return any("cannot control the boot service" in note for note in plan.notes)
 
         assert await warns()
         BootStates(tmp_path / boot_states(path).name).prepare()

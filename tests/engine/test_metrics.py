@@ -221,7 +221,7 @@ async def test_a_port_that_is_taken_is_said_and_costs_nothing_else(start: Start)
         taken.listen()
         running: Running = await start(inventory=measured(taken.getsockname()[1]))
         async with await running.client() as client:
-            assert any("no metrics" in notice for notice in client.welcome.notices)
+            assert any("metrics are not served" in notice for notice in client.welcome.notices)
 
 
 @pytest.mark.parametrize(

@@ -494,7 +494,7 @@ async def test_a_voter_that_may_run_an_unseen_cluster_keeps_all_from_being_taken
     unseen.powers["n3"] = power
     refused, *_ = await unseen.guard.look(frozenset(("n1",)))
     assert words in refused
-    assert "there may be one" in refused
+    assert "one may exist" in refused
     assert words in told(await unseen.guard.enter("n1", 1, override=False))
     assert await unseen.guard.enter("n1", 1, override=True) is None
 

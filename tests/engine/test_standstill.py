@@ -78,7 +78,7 @@ async def test_what_failed_in_a_standstill_is_looked_at_anew(
     assert shaky.tries == [*tries, "check", "check"]
     lost = record.nodes[0].steps[0]
     assert lost.result is StepResult.UNCERTAIN
-    assert lost.message.startswith("this host stood still for 55 s meanwhile, so the fault may not be n1's")
+    assert lost.message.startswith("this host was suspended or paused for 55 s meanwhile, so the fault may not be n1's")
 
 
 async def test_what_nobody_can_see_is_not_repeated_without_a_person(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -106,7 +106,10 @@ async def test_after_a_long_standstill_a_person_releases_operations(monkeypatch:
     rig.runner.stood_still(60.0)
     assert not rig.record().held
     rig.runner.stood_still(8 * 3600.0)
-    assert rig.record().held == "this host stood still for 480 min. To let it go on, run `plasmatui ops release 1`"
+    assert (
+        rig.record().held
+        == "this host was suspended or paused for 480 min. To let it go on, run `plasmatui ops release 1`"
+    )
     rig.runner.release(1, "ada")
     assert (await rig.ended()).state is OperationState.DONE
 

@@ -102,8 +102,8 @@ def findings(store: Store, node: str) -> list[str]:
     ("active", "profile", "drift", "finding"),
     [
         (OLD, OLD, "", []),
-        (NEW, NEW, "kernel or initrd waits for a reboot", []),
-        (OLD, NEW, "the next boot takes another system", ["generation-drift"]),
+        (NEW, NEW, "kernel or initrd needs a reboot", []),
+        (OLD, NEW, "the next boot starts a different system", ["generation-drift"]),
         (NEW, OLD, "on trial", ["generation-drift"]),
     ],
 )

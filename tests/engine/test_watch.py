@@ -374,7 +374,7 @@ async def test_a_bundle_replays_to_the_same_boot_and_holds_no_secret(
         assert isinstance(reply, wire.BundleReply)
         with pytest.raises(EngineError, match="not empty"):
             await client.ask(wire.MakeBundle(("n1",), str(directory)))
-        with pytest.raises(EngineError, match="from the root on"):
+        with pytest.raises(EngineError, match="absolute path"):
             await client.ask(wire.MakeBundle(("n1",), "bundle"))
         with pytest.raises(EngineError, match="no node n7"):
             await client.ask(wire.MakeBundle(("n7",), str(directory)))

@@ -113,7 +113,7 @@ def test_a_drain_ends_as_that_of_kubectl(kube, plasmatui, app, available, drains
 
 def test_the_guard_keeps_budgets_and_the_last_node_but_lets_a_dead_one_go(kube, plasmatui):
     kube.app("db", 3, available=2)
-    assert "no node would be left" in plasmatui.refused("drain n[1-3] --yes")
+    assert "no node could run pods" in plasmatui.refused("drain n[1-3] --yes")
     assert "budget default/db (3 healthy, 2 needed) would lose 2" in plasmatui.refused("power off n[1-2] --yes")
 
     kube.sick.add("n3")

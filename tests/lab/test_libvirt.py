@@ -21,7 +21,7 @@ PROGRAM = "~/.local/bin/plasmatui"
 ANSWERS = {
     r"\[sudo\] password": SUDO_PASSWORD,
     r"[Cc]ontinue\?": "",
-    "Names of those": "",
+    "Names of the VMs": "",
     "Card that": "",
     r"Install them here\?": "n",
     r"as root\?": "",

@@ -21,4 +21,4 @@ def test_blank_voters_whose_first_boot_failed_can_be_booted_again() -> None:
 
         made.rack.fault("node02", "console-silent")
         assert operator.run(BootOrder(), "node02").state is OperationState.FAILED
-        assert "there may be one: node02 is on" in operator.plan(BootOrder(), "node01").refused
+        assert "one may exist: node02 is on" in operator.plan(BootOrder(), "node01").refused

@@ -177,7 +177,7 @@ def test_services_that_do_not_use_the_nodes_files_are_not_called_done(rack: Site
     rack.rack.fault("node02", "certificate-untrusted")
     plan = operator.plan(CertsRotateOrder(), "node02")
     rack.rack.clear("node02")
-    assert "certificates that were not issued for this node's files" in plan.nodes[0].skipped
+    assert "certificates that do not come from this node's files" in plan.nodes[0].skipped
     assert in_the_secrets(rack, "node02") == before
 
 
@@ -188,7 +188,7 @@ def test_a_service_that_keeps_an_ended_certificate_is_not_called_done(rack: Site
     rack.rack.clear("node02")
     part = node_of(record, "node02")
     assert (part.state, part.error) == (FAILED, "service-unhealthy"), told(record)
-    assert "shows another certificate: see which file its configuration names" in part.message
+    assert "does not present the new certificate. Check which certificate file its configuration names" in part.message
     assert in_the_secrets(rack, "node02") == before
     assert rack.rack.rack.cluster.nodes["node02"].runs("chainfire")
 

@@ -70,7 +70,10 @@ def test_the_plan_names_the_version_and_refuses_what_cannot_be_booted(lab):
         return lab.operator.plan(BootOrder(netboot=name), NODE).nodes[0].skipped
 
     plan = lab.operator.plan(BootOrder(netboot="rescue"), NODE)
-    assert (plan.order.netboot, plan.nodes[0].notes) == (lab.rescue, (f"it boots the image {lab.rescue}, this once",))
+    assert (plan.order.netboot, plan.nodes[0].notes) == (
+        lab.rescue,
+        (f"it boots the image {lab.rescue} for this boot only",),
+    )
     for name in ("resque", "../nixos/rescue", "."):
         assert "(profiles with one: control-plane, rescue)" in refusal(name)
     assert "its profile is for x86-64" in refusal(publish(lab.root, "arm", "c", images.arm64_kernel()))

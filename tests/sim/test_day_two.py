@@ -82,7 +82,7 @@ def test_a_voter_is_drained_and_a_second_one_refused(rack: Site, operator: Opera
         assert not [step for step in record.nodes[0].steps if not step.id.startswith(("read-", "see-", "wait-", "pin"))]
         assert operator.states()["node02"].lifecycle is before_it.lifecycle
         assert operator.states()["node02"].flags == ()
-    with pytest.raises(EngineError, match="by the cluster's name only"):
+    with pytest.raises(EngineError, match="give the cluster's name"):
         operator.start(DrainOrder(), "node02", override="yes")
     for group in cluster.groups.values():
         assert group.losses == []

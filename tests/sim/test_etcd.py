@@ -260,7 +260,7 @@ def test_a_lost_group_is_made_anew_from_a_snapshot(rack: Site, operator: Operato
     for node in VOTERS:
         rack.rack.clear(node)
     notes = [note for node in operator.plan(RecoverClusterOrder(), *VOTERS).nodes for note in node.notes]
-    assert sum("a snapshot that it wrote while it ran" in note for note in notes) == len(VOTERS), notes
+    assert sum("a snapshot that the running service wrote" in note for note in notes) == len(VOTERS), notes
     record = operator.run(RecoverClusterOrder(), *VOTERS)
     assert record.state is DONE, told(record)
     assert before - written(servers) <= set(range(max(before) - 100, max(before) + 1)), "only what came later is lost"

@@ -98,7 +98,7 @@ def test_nodes_are_added_to_the_cluster_that_lives(rack: Site, operator: Operato
     taken, voter, worker = plan.nodes
     assert "it is in use" in taken.skipped
     assert "plasmatui reprovision node01" in taken.skipped
-    assert any("node05 joins by https://node0" in note for note in voter.notes)
+    assert any("node05 joins the cluster at https://node0" in note for note in voter.notes)
     assert [step.id for step in voter.steps][-4:] == ["start-join", "wait-first-boot", "see-health", "see-joined"]
     assert worker.steps[-1].id == "see-listed"
     record = operator.run(AddOrder(), "node05", "node06")

@@ -366,7 +366,7 @@ def test_own_command_that_stops_nothing_delays_the_next_voter_for_the_stated_tim
     assert carry_out(rack, operator.plan(OwnOrder("kick"), "node01")).state is DONE
     begin = rack.passed
     plan = operator.plan(OFF, "node02")
-    assert (plan.refused, any("node01 counts as out" in note for note in plan.notes)) == ("", True)
+    assert (plan.refused, any("node01 may still go down" in note for note in plan.notes)) == ("", True)
     assert carry_out(rack, plan).state is DONE
     assert rack.passed - begin == pytest.approx(effects.TIMEOUT, abs=10)
 
@@ -401,7 +401,7 @@ def test_installer_whose_host_key_was_shown_while_no_engine_ran_is_booted_again(
 def test_plan_starts_from_the_power_state(rack):
     operator = started(rack)
     for order, way in ((InstallOrder(), "plasmatui boot node06"), (UpdateOrder(), "plasmatui power on node06")):
-        assert operator.plan(order, "node06").nodes[0].skipped.startswith(f"node06: it is off: {way}")
+        assert re.match(rf"node06: it is off\. To .*, run `{way}`", operator.plan(order, "node06").nodes[0].skipped)
 
 
 def test_maintenance_ends_with_undrain_although_the_node_is_off(rack):

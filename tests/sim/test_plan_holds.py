@@ -68,7 +68,10 @@ def test_plan_says_whether_a_node_reboots(operator):
 
 def test_node_that_is_off_is_drained_and_comes_back(rack, operator):
     rack.do(switch_off(rack.rack.rack.machines["node04"]))
-    assert "node04: it is off: plasmatui power on node04" in operator.plan(RebootOrder(), "node04").nodes[0].skipped
+    assert (
+        "node04: it is off. To switch it on, run `plasmatui power on node04`"
+        in operator.plan(RebootOrder(), "node04").nodes[0].skipped
+    )
     record = operator.run(DrainOrder(), "node04")
     assert record.state is DONE, told(record)
     assert operator.states()["node04"].lifecycle is Lifecycle.DRAINED

@@ -271,7 +271,7 @@ def test_nothing_but_a_confirmed_and_unchanged_plan_starts_the_installer() -> No
 def test_a_dialog_holds_the_node_across_a_killed_engine_until_it_is_answered_on_the_console() -> None:
     with started(preseed(disk="")) as lab:
         number = lab.operator.start(ProvisionOrder(), NODE)
-        assert 'stands still at "[!!] Partition disks"' in lab.held(number)
+        assert 'waits for input at "[!!] Partition disks"' in lab.held(number)
         time.sleep(15)  # the clock in its status line moves
         assert lab.operator.record(number).state is OperationState.HELD
         lab.site.stop_engine(signal.SIGKILL)
@@ -289,7 +289,7 @@ def test_a_cancel_withdraws_the_answers_and_a_retry_installs() -> None:
         lab.operator.ask(wire.CancelOperation(number))
         record = lab.operator.ended(number)
         assert record.state is OperationState.CANCELLED
-        assert "an installer that already has them continues" in record.nodes[0].message
+        assert "an installer that has fetched them continues" in record.nodes[0].message
         assert (lab.get(url), lab.offers.get(NODE), lab.wipes) == (404, None, 0)
         lab.template.write_text(preseed())
         assert_installed(lab, lab.retry(record))

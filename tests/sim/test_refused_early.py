@@ -100,11 +100,11 @@ def test_a_key_that_flake_and_image_do_not_have(rack: Site, operator: Operator) 
     new = f"{load(rack.inventory).ssh.key}.pub"
     last = rack.cli("ops", "follow", str(record.number)).out.splitlines()[-1]
     assert f"add {new} to " in last
-    assert last.endswith(" images deploy")
+    assert last.endswith(" images deploy`")
     refused = planned(operator, ReprovisionOrder(), "node04")
     assert refused.error == "ssh-refused"
     keys = rack.rack.rack.provisioning.authorized_keys
-    assert f"add {os.path.expanduser(new)} to {keys}, then plasmatui images build" in refused.skipped
+    assert f"Add {os.path.expanduser(new)} to {keys}. Then run `plasmatui images build`" in refused.skipped
     with keys.open("a") as file, open(new) as key:
         file.write(key.read())
     assert planned(operator, ReprovisionOrder(), "node04").skipped == ""

@@ -101,7 +101,7 @@ def test_the_node_of_an_engine_that_is_gone_is_taken_by_a_person(team: Team) -> 
     wait_for("the other's end", lambda: team.on(1, "unlock", "node03", "--break-lock").code == 0)
     assert "reserved by" not in team.on(1, "drain", "node03", "--plan").out
     assert team.on(0, "engine", "start").code == 0
-    assert "was given to others" in team.on(0, "ops", "follow", str(started["operation"])).out
+    assert "another engine took over" in team.on(0, "ops", "follow", str(started["operation"])).out
 
 
 def test_the_others_are_named(team: Team) -> None:
@@ -121,7 +121,7 @@ def test_without_the_store_no_voter_is_disturbed_and_looking_goes_on(team: Team)
     assert team.on(0, "nodes").code == 0
     assert team.on(0, "drain", "node04", "--yes").code == 0  # no voter
     locked = team.on(0, "lock", "node04", "--reason", "hands inside")
-    assert (locked.code, "only this host knows the lock" in " ".join(locked.err.split())) == (0, True), locked
+    assert (locked.code, "the lock applies only on this host" in " ".join(locked.err.split())) == (0, True), locked
     assert [team.on(0, "engine", word).code for word in ("stop", "start")] == [0, 0]
     team.etcd.start("n1")
     team.etcd.wait_healthy()

@@ -65,7 +65,7 @@ def test_another_d_bus_is_booted_and_not_switched_to(rack: Site, operator: Opera
     assert all(text in notes for text in ("dbus 1.14.10 -> none, -600 kB", "plasmavmc 25.05 -> 26.05"))
     part = booted(rack, operator, name, newer)
     assert step_of(part, "see-changes").message.startswith("the system grows by 300 kB")
-    assert "its D-Bus is another one" in step_of(part, "check-reboot").message
+    assert "it has a different D-Bus implementation" in step_of(part, "check-reboot").message
 
 
 def test_a_system_that_the_node_refuses_to_switch_to_is_booted(rack: Site, operator: Operator) -> None:
@@ -104,7 +104,7 @@ def test_without_a_reboot_such_a_release_boots_next_and_so_does_the_one_before(r
     newer = release(rack, 12, "6.12.95", of="26.05")
     part = operator.run(order, name).nodes[0]
     assert part.after == f"generation {number + 1} at the next boot"
-    assert "its D-Bus is another one. The node runs its old system until you run" in part.message
+    assert "it has a different D-Bus implementation. The node runs its old system until you run" in part.message
     assert system.current is not None
     assert (system.current.version, system.generations[system.default].build.version) == (older, newer)
     assert operator.run(RollbackOrder(to=number), name).state is DONE

@@ -127,7 +127,7 @@ def test_the_window_is_checked_again_after_the_drain(operator, slurm, rack):
 def test_a_node_is_put_back_when_its_cluster_has_seen_the_new_boot(operator, slurm):
     slurm.deaf = True
     number = operator.start(REBOOT, IDLE)
-    waits(operator, number, "slurm has not seen it ready again", IDLE)
+    waits(operator, number, "slurm does not report the node as ready yet", IDLE)
     assert slurm.drained == {IDLE}
 
     slurm.deaf = False
@@ -146,7 +146,7 @@ def test_a_cluster_that_does_not_answer_is_waited_for_and_not_taken_for_empty(op
 
 def test_a_node_that_its_cluster_stops_listing_is_not_taken_for_empty(operator, slurm):
     slurm.changed = lambda: setattr(slurm, "names", ["renamed", IDLE])
-    assert "lists no node02, but renamed" in told(operator.run(DrainOrder(), BUSY))
+    assert "does not list node02. It lists renamed" in told(operator.run(DrainOrder(), BUSY))
 
 
 def test_a_node_that_somebody_resumed_is_drained_again(operator, slurm):

@@ -25,7 +25,7 @@ CONTROL_PLANE = ("chainfire", "flaredb", "iam", "plasmavmc", "prismnet", "flashd
 WORKER = ("plasmavmc", "prismnet")
 UNASKED = "asked with `kubectl get nodes` on a control-plane node, not from here"
 ENDS_SOON = Finding("certificate-ends-soon", Severity.WARNING, "The TLS certificate of a service ends soon.",
-                    "Issue another one.", NOW - 65, ("prismnet: it ends in 12 days",))  # fmt: skip
+                    "Issue another one.", NOW - 65, ("prismnet: the certificate expires in 12 days",))  # fmt: skip
 SILENT = Finding("service-silent", Severity.ERROR, "A service of the cluster does not answer.",
                  "Look at its journal.", NOW - 65, ("iam: no answer within 3 s",))  # fmt: skip
 
@@ -85,7 +85,11 @@ def cluster(size: int = 12) -> FakeWorld:
     world.services = tuple(services.values())
     world.systems = (
         system("node02", joins=(JoinSeen("chainfire", "joined"), JoinSeen("flaredb", "refused", "no leader [/]"))),
-        system("node03", next="25.11.2 (bbbbbb)", drift="the next boot takes another system than the one that runs"),
+        system(
+            "node03",
+            next="25.11.2 (bbbbbb)",
+            drift="the next boot starts a different system from the one that runs now",
+        ),
         system("node05", failed=("smartd.service",)),
         system("node09", declared="25.11.2 (bbbbbb)", evaluated=NOW - 100),
         NodeSystem("node07", NOW - 120, problem="ssh to node07: connection refused"),

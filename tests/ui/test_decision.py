@@ -66,7 +66,7 @@ async def test_dialogs_of_the_real_planner(rack_cockpit) -> None:
         assert first.startswith("Update 5 nodes (node[01-05]), one at a time, node04 first. About ")
         assert [re.sub(r"\d+ VMs", "N VMs", re.sub(r"node\d+", "nodeN", row)) for row in rest] == [
             "Each reboots (Linux 6.12.41 -> 6.12.58). N VMs move.",
-            "A node that is not healthy goes back, and the rest stay as they are.",
+            "An unhealthy node is rolled back, and the rest stay as they are.",
             "+ Quorum is safe. The leader, nodeN, goes last.",
         ]
         assert ui.dialog.query_one("#frame").size.height <= 8
@@ -76,7 +76,7 @@ async def test_dialogs_of_the_real_planner(rack_cockpit) -> None:
         await ui.press("escape")
 
         text = "\n".join(await dialog_of(ui, "power off node[02-07]"))
-        assert "4 of 6 on, and will be interrupted: node[02-05]" in text
+        assert "4 of 6 nodes are on, and will be interrupted: node[02-05]" in text
         assert re.search(r"Loses \d+ VMs, stopped without a drain \(node\[02-05\]\)", text)
         assert "node03 will be refused" in ui.text()
         assert "safe" not in text
@@ -111,7 +111,7 @@ LINUX = (Change("Linux", "6.12.41", "6.12.58"), Change("initrd"))
         (
             Consequences(boot_changes=LINUX[:1], packages=1, growth=2000, way_back=WayBack.NONE, no_way_back="why"),
             [
-                "Reboots no, so this waits for the next boot: Linux 6.12.41 -> 6.12.58",
+                "Reboots no, so these changes take effect at the next boot: Linux 6.12.41 -> 6.12.58",
                 "Changes 1 package; +2 kB",
                 "Way back NONE: why",
             ],

@@ -88,7 +88,7 @@ async def test_replication_is_checked_only_after_a_yes(cockpit) -> None:
         ui.world.answers[wire.CheckReplication] = lambda *_: wire.Replications(
             (
                 Replication("chainfire", "key", "node01", "", (ReplicaSeen("node03", True, 0.3),)),
-                Replication("flaredb", "point", "node01", "node01 did not take it: HTTP 503"),
+                Replication("flaredb", "point", "node01", "node01 did not accept the write: HTTP 503"),
             )
         )
         await opened(ui)
@@ -100,7 +100,7 @@ async def test_replication_is_checked_only_after_a_yes(cockpit) -> None:
         await ui.type("replication")
         await ui.press("enter", "y")
         await ui.settle(lambda: "written at node01; node03 has it after 0.3 s" in ui.text())
-        assert "node01 did not take it: HTTP 503" in ui.text()
+        assert "node01 did not accept the write: HTTP 503" in ui.text()
         assert ui.main.view_name == "health"
 
 

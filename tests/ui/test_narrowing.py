@@ -24,7 +24,7 @@ async def test_filters_with_names_are_kept(cockpit, tmp_path: Path) -> None:
     keep = tmp_path / "screen.json"
     async with cockpit(keep=keep) as ui:
         await ui.press("f")
-        assert "no filter has a name yet" in ui.toasts()[0]
+        assert "no filter is saved yet" in ui.toasts()[0]
         await ui.press("slash")
         await ui.type("node0[12]$ power=on")
         await ui.press("enter", "f", "enter")

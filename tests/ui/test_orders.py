@@ -111,7 +111,7 @@ async def test_a_dialog_outlasts_a_small_terminal_and_a_lost_engine(rack_cockpit
         await ui.pilot.resize_terminal(80, 24)
         ui.context.store.offline("gone")
         await ui.press("y")
-        await ui.settle(lambda: "nothing was done; the same key" in ui.text())
+        await ui.settle(lambda: "nothing was done, because the engine" in ui.text())
         assert (ui.act, ui.world.operations) == ("power", {})
 
 

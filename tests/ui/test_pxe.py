@@ -46,7 +46,7 @@ async def test_everything_is_shown_with_what_is_wrong_and_what_to_do(cockpit) ->
             "1 service failed  1 image damaged  1 file differs  1 unknown machine",
             "10.0.100.10 port 69 does not answer", "fix systemctl status tftpd-hpa",
             "verified active control-plane", "booted by node[01-03]", "damaged", "says [/] 402000000",
-            "fix plasmatui images deploy worker", "nixos/rescue is a directory of your own", "differs",
+            "fix plasmatui images deploy worker", "nixos/rescue was not published by plasmatui", "differs",
             "/etc/kea/kea-dhcp4.conf", "9 files as rendered now", "52:54:00:aa:bb:cc", "Events 8",
         ):  # fmt: skip
             assert part in text, part

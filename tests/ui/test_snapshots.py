@@ -119,7 +119,7 @@ def installing(look: str) -> Any:
     made = world()
     asks, lost, *done = (row(f"node{i:02d}", INSTALL, NOW - 700, usual=1.0) for i in range(2, 7))
     asks = replace(asks, state=OperationState.HELD, steps=asks.steps[:5], answers=("wipe", "stop"),
-                   question="node02: the inventory names disks by names that may change: /dev/sda is QEMU (S1). "
+                   question="node02: the inventory uses disk names that may change at a reboot: /dev/sda is QEMU (S1). "
                    "Answer wipe to wipe them, stop to leave the node as it is")  # fmt: skip
     lost = failed(lost, INSTALL, Phase.WIPE, "disko-device-missing", "node03: no disk has this name")
     nodes = [

@@ -39,7 +39,7 @@ async def test_the_boot_tab_tells_stages_times_and_why(cockpit) -> None:
         assert "to fix          Build it: images build." in text
         assert "6.0x usual (5.0s)" in text
         assert "3 tries" in text
-        assert "not seen, but later stages need it" in text
+        assert "not seen, but implied by a later stage" in text
         assert "1.5 MB of 12 MB 12%" in text
         assert "boot 6" in text
         assert "healthy" in text

@@ -77,7 +77,7 @@ class BootOptions:
         if boot.device not in _CODES:
             raise self._bmc.error("unsupported", f"cannot be told to boot from {boot.device}")
         if boot.image is not None:
-            raise self._bmc.error("unsupported", "has no virtual CD over IPMI: see whether it speaks Redfish")
+            raise self._bmc.error("unsupported", "has no virtual CD over IPMI. Use Redfish if the BMC has it")
         if boot.uefi is None:
             # Use it even if the flags are not valid (any more): many BMCs keep the bit of the last override.
             had = await self._flags()

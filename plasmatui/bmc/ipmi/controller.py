@@ -113,7 +113,7 @@ class IpmiController(IpmiRequests):
             yield
 
     def _closing(self) -> BmcError:
-        return self.error("bmc-unreachable", "was not asked: its session is being closed")
+        return self.error("bmc-unreachable", "was not asked, because its session is being closed")
 
     async def close(self) -> None:
         self._closings += 1
@@ -193,7 +193,7 @@ class IpmiController(IpmiRequests):
                 await session.raise_privilege(limit)  # in case it answers nothing at the level of a new session
         except BmcError as error:
             return error
-        how = "it answers again" if session is silent else "it lost the session, which is open again"
+        how = "it answers again" if session is silent else "the session was lost, and has been opened again"
         return self.error("bmc-reset", f"did not answer for {limit:g} s: {how}")
 
     def _lost(self, why: str) -> None:

@@ -149,7 +149,10 @@ class Logon:
         # Table 22-15. Older BMCs refuse the bit that asks for IPMI 2.0.
         has_it = len(answer.data) > 3 and answer.data[1] & 0x80 and answer.data[3] & 0x02
         if answer.code == INVALID_FIELD or (answer.code == 0 and not has_it):
-            raise LogonError("unsupported", "speaks IPMI 1.5 only; 2.0 is needed, or `power:` with ipmitool -I lan")
+            raise LogonError(
+                "unsupported",
+                "speaks IPMI 1.5 only, and plasmatui needs 2.0. Use `power:` commands with `ipmitool -I lan` instead",
+            )
         return self._open()
 
     @property
@@ -228,5 +231,7 @@ class Logon:
         expected = self._suite.mac(self._key, self._random + struct.pack("<I", self.bmc_id) + self._guid)
         length = self._suite.code_length
         if not hmac.compare_digest(expected[:length], payload[8 : 8 + length]):
-            raise LogonError("bmc-auth", "wants another BMC key (Kg): give it as kg in the inventory, or leave kg out")
+            raise LogonError(
+                "bmc-auth", "expects a different BMC key (Kg). Correct `kg` in the inventory, or remove it"
+            )
         self.seal = Seal(self._suite, self._key, self._client_id, self.bmc_id)

@@ -87,7 +87,7 @@ class PyghmiController(IpmiRequests):
         """Send keystrokes, or a break for None."""
         stdin = self._process.stdin if self._process is not None else None
         if stdin is not None and stdin.transport.get_write_buffer_size() > QUEUE_LIMIT:
-            raise self.error("rejected", "takes what is written too slowly; nothing of the last piece was sent")
+            raise self.error("rejected", "accepts input too slowly, so the last input was not sent")
         self._send({"do": "write", "data": None if data is None else data.hex()})
 
     async def close_console(self, console: _Console) -> None:
@@ -106,7 +106,7 @@ class PyghmiController(IpmiRequests):
             asking.add_done_callback(lambda done: done.cancelled() or done.exception())
             await asyncio.wait({asking})
             if asking.cancelled():
-                raise self.error("bmc-unreachable", "was not asked: its session is being closed")
+                raise self.error("bmc-unreachable", "was not asked, because its session is being closed")
             return asking.result()
 
     async def _exchange(self, request: dict[str, object] | None) -> dict[str, Any]:

@@ -45,7 +45,7 @@ LONGEST_USER, LONGEST_PASSWORD = 16, 20  # IPMI 2.0, sections 13.28 and 22.30
 
 _STATUS, _CONTROL, _IDENTIFY = 0x01, 0x02, 0x04
 _SET_PASSWORD, _NEW_PASSWORD, _SHORT_PASSWORD = 0x47, 0x02, 16
-_NO_BIOS: Final = "has no BIOS settings over IPMI: they need driver redfish or auto"
+_NO_BIOS: Final = "has no BIOS settings over IPMI. They need driver redfish or auto"
 _COLD_RESET: Final = 0x02
 _SYSTEM_GUID: Final = 0x37
 # IPMI 2.0, table 28-4
@@ -150,11 +150,16 @@ class IpmiRequests(ABC):
         if reply.code == _NOT_NOW and goal is not None and await self.power() is goal:
             return ""  # some BMCs refuse the state that the machine has (ironic, bug 1718794)
         if reply.code in TEMPORARY_CODES and reply.again:  # perhaps busy with the first one
-            raise self.error("timeout", f"is busy, and may have taken the {name} whose answer was lost")
+            raise self.error(
+                "timeout", f"is busy. Its answer to the {name} was lost, so it may have accepted that order"
+            )
         if reply.code in _NOT_OFFERED and action in (PowerAction.CYCLE, PowerAction.RESET):
             return await off_and_on(self, action, f"{self.target.node}: BMC {self._where}")
         if reply.code in _NOT_OFFERED and action is PowerAction.SOFT:
-            raise self.error("unsupported", f"offers no {name}; plasmatui power off {self.target.node} forces it off")
+            raise self.error(
+                "unsupported",
+                f"offers no {name}. To force the machine off, run `plasmatui power off {self.target.node}`",
+            )
         self.checked(reply, CHASSIS, _CONTROL, name)
         return "a packet was lost, so the reset was sent again" if reply.again and action is PowerAction.RESET else ""
 

@@ -65,10 +65,11 @@ def refusal(code: int) -> LogonError:
     """Return the error for a login that the BMC refuses with this status code."""
     if code in NO_RESOURCES:
         return LogonError(
-            "bmc-session-limit", "has no free session: close those of other tools; idle ones end after a minute"
+            "bmc-session-limit",
+            "has no free session. Close the sessions of other tools, or wait a minute until idle ones end",
         )
     if code in (0x09, 0x0A):
-        return LogonError("bmc-auth", "refuses this user even the user level: enable it for LAN access")
+        return LogonError("bmc-auth", "gives this user no privilege at all. Enable the user for LAN access")
     if code == _INACTIVE:
         return LogonError("bmc-auth", "refuses the user, which may be disabled or locked (RAKP status 0x08)")
     if code in USER_REFUSED:

@@ -241,7 +241,7 @@ class Session:
         if self._send_error is not None:
             return LogonError("bmc-unreachable", f"cannot be reached: {self._send_error.strerror}")
         if self.heard_at:
-            ignored = f"; proposed were the cipher suites {self._logon.suites}, and it may speak IPMI 1.5 only"
+            ignored = f". plasmatui offered the cipher suites {self._logon.suites}. The BMC may speak IPMI 1.5 only"
             why = ignored if self._logon.opening else ""
             slow = f"began the logon, which timed out after {self._slow_limit:g} s"
             return LogonError("bmc-unreachable", f"{slow}{why}", unclear=True)

@@ -156,7 +156,7 @@ class SolLink:
         pause = min(max(NACK_FIRST, self._nacked), NACK_LONGEST)
         self._nacked += pause
         if self._nacked > NACK_LIMIT:
-            log.debug("nobody takes what is written: %d characters dropped", self._queued)
+            log.debug("the machine does not read its console, so %d characters were dropped", self._queued)
             self._queue.clear()
             self._queued, self._nacked = 0, 0.0
             return
@@ -196,7 +196,7 @@ class SolLink:
         if packet is None:
             return
         if packet.tries == TRIES:
-            self._end(f"what was written is not acknowledged after {TRIES} tries")
+            self._end(f"the BMC did not acknowledge the input after {TRIES} tries")
             return
         packet.tries += 1
         self._timer = self._call_later(RETRY_AFTER, self._transmit)
@@ -266,7 +266,7 @@ class SolConsole:
         if self._link is None:
             return
         if self._link.queued + len(data) > QUEUE_LIMIT:
-            raise self._bmc.error("rejected", "takes what is written too slowly; nothing of the last piece was sent")
+            raise self._bmc.error("rejected", "accepts input too slowly, so the last input was not sent")
         self._link.write(data)
 
     def send_break(self) -> None:
@@ -329,12 +329,13 @@ class SolConsole:
             if not takeover and not await self._is_ours():
                 raise self._bmc.error("sol-in-use", "has its serial console open for another client")
             await self._bmc.command(APP, _DEACTIVATE, _SOL_INSTANCE + bytes(4))
-        raise self._bmc.error("sol-in-use", "gives its serial console back to another client at once")
+        raise self._bmc.error("sol-in-use", "has another client that takes the serial console back at once")
 
     def _refused(self, code: int) -> BmcError:
         if code == _DISABLED:
             return self._bmc.error(
-                "unsupported", "has SOL disabled; enable it: ipmitool sol set enabled true; ipmitool sol payload enable"
+                "unsupported",
+                "has SOL disabled. To enable it, run: ipmitool sol set enabled true; ipmitool sol payload enable",
             )
         if code == _NO_ENCRYPTION:
             return self._bmc.error("unsupported", "refuses its serial console with and without encryption")

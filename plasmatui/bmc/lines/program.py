@@ -108,7 +108,9 @@ class _ProgramConsole:
 
     def send_break(self) -> None:
         raise BmcError(
-            "unsupported", f"{self.stream.where}: a program is sent no serial break; type what it takes for one"
+            "unsupported",
+            f"{self.stream.where}: a serial break cannot be sent to a program. Type that program's own keys for a "
+            "break",
         )
 
     async def close(self) -> None:

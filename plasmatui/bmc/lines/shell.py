@@ -147,8 +147,9 @@ class _ShellConsole:
             prompt = clean_line(_last_line(self._said).decode(errors="replace"), 60)
             raise BmcError(
                 "console-silent",
-                f"{self.stream.where}: shows the prompt {prompt!r}, which may be the BMC's own shell: set port: 2200 "
-                "for OpenBMC, enter: COMMAND to open the console from there, or enter: none if this is the console",
+                f"{self.stream.where}: shows the prompt {prompt!r}, which may be the BMC's own shell. For OpenBMC, "
+                "set `port: 2200`. Otherwise set `enter: COMMAND` to open the console from that shell, or `enter: "
+                "none` if this is already the console",
             )
         starts = (enter,) if enter else known.starts if known else ()
         if known is not None:

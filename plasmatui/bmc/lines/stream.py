@@ -74,6 +74,4 @@ class Stream:
     def check_room(self, waiting: int, more: int) -> None:
         """Raise `BmcError` if too many bytes wait to be written."""
         if waiting + more > QUEUE_LIMIT:
-            raise BmcError(
-                "rejected", f"{self.where} takes what is written too slowly; nothing of the last piece was sent"
-            )
+            raise BmcError("rejected", f"{self.where} accepts input too slowly, so the last input was not sent")

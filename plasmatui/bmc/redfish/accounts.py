@@ -48,4 +48,6 @@ async def own_account(http: RedfishHttp, user: str) -> str:
     for path, account in await walk.whole_members(http, parse.link(service, "Accounts")):
         if account.get("UserName") == user:
             return path
-    raise BmcError("unsupported", f"{http.where}: it lists no account {user}, which may be one of a directory service")
+    raise BmcError(
+        "unsupported", f"{http.where}: it lists no account {user}, which may belong to a directory service such as LDAP"
+    )

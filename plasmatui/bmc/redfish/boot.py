@@ -85,7 +85,9 @@ def check(wanted: BootDevice, has: Override, where: str) -> None:
         offered = clean_line(", ".join(has.targets), 200) or "pxe, disk, bios, cd"
         raise BmcError("unsupported", f"{where}: it cannot boot from {wanted.device}, only from {offered}")
     if wanted.device is Device.HTTP and wanted.image and not has.has_url:
-        raise BmcError("unsupported", f"{where}: it takes no URL: give it by DHCP, or in the firmware's setup")
+        raise BmcError(
+            "unsupported", f"{where}: it does not accept a boot URL. Give the URL by DHCP, or in the firmware's setup"
+        )
     if wanted.persistent and has.enabled and "Continuous" not in has.enabled:
         raise BmcError("unsupported", f"{where}: it sets the boot device for the next boot only, not for every boot")
     if wanted.uefi is not None and has.has_mode and has.modes and _MODES[wanted.uefi] not in has.modes:
@@ -142,6 +144,6 @@ def refusal(wanted: BootDevice, has: Override, error: RefusedError, where: str) 
     now = f" is {_WORDS[has.uefi]} and" if has.uefi is not None else ""
     return BmcError(
         "rejected",
-        f"{where}: its firmware mode{now} cannot be changed by the BMC: choose {_WORDS[wanted.uefi]} in the "
-        "firmware's setup (plasmatui bootdev bios), or order without the mode",
+        f"{where}: its firmware mode{now} cannot be changed by the BMC. Choose {_WORDS[wanted.uefi]} in the "
+        "firmware's setup (`plasmatui bootdev bios` opens it), or give the order without a mode",
     )

@@ -106,10 +106,16 @@ class RedfishController:
         wanted = parse.RESET_TYPES[action]
         kind = next((one for one in wanted if one in allowed or not allowed), "")
         if kind == "PushPowerButton" and system.power is not Power.ON:  # it would switch the machine on
-            raise BmcError("rejected", f"{self.where}: it is not on, and its power button is all that could stop it")
+            raise BmcError(
+                "rejected", f"{self.where}: it is not on, so the power button was not pressed, which could switch it on"
+            )
         if not kind:
             offered = clean_line(", ".join(allowed), 200)
-            forced = f"; plasmatui power off {self.target.node} forces it off" if action is PowerAction.SOFT else ""
+            forced = (
+                f". To force the machine off, run `plasmatui power off {self.target.node}`"
+                if action is PowerAction.SOFT
+                else ""
+            )
             why = f"{self.where}: it does not offer reset type {wanted[0]}, only {offered}{forced}"
             raise BmcError("unsupported", why)
         try:
@@ -287,7 +293,7 @@ class RedfishController:
                     kind = next((one for one in kinds if one in allowed or not allowed), "")
                     await self._http.call("POST", target, {"ResetType": kind} if kind else {})
                     return
-            raise BmcError("unsupported", f"{self.where}: it offers no restart of itself")
+            raise BmcError("unsupported", f"{self.where}: the BMC cannot be restarted over Redfish")
 
         await self._run("restart", work)
 

@@ -334,7 +334,7 @@ class RedfishHttp:
         except (ValueError, RecursionError) as error:
             if response.status_code >= 300 or method != "GET":  # the status is enough
                 return answer
-            raise BmcError("rejected", f"{what}: the answer is no JSON that can be read ({error})") from error
+            raise BmcError("rejected", f"{what}: the answer is not valid JSON ({error})") from error
         return Answer(response.status_code, parse.part(decoded), response.headers)
 
     async def _shown(self) -> str:
@@ -379,7 +379,7 @@ class RedfishHttp:
         ended = isinstance(error, httpx.RemoteProtocolError) and _ENDED.search(str(error))
         if ended or isinstance(error, httpx.NetworkError):
             return _DroppedError()
-        return BmcError("rejected", f"{what}: the answer is no HTTP that can be read: {clean_line(str(error), 120)}")
+        return BmcError("rejected", f"{what}: the answer is not valid HTTP: {clean_line(str(error), 120)}")
 
     def _may_be_old(self, error: BaseException) -> bool:
         """Whether a handshake failed that may succeed with `tls: legacy`. Some old servers just close the
@@ -448,10 +448,10 @@ class RedfishHttp:
         text = f": {told}" if told else ""
         if any(one.endswith(_LIMIT_IDS) for one in ids) or any(words in told.lower() for words in _LIMIT_WORDS):
             return BmcError(
-                "bmc-session-limit", f"{self.where}: it has no free session, close those of other tools{text}"
+                "bmc-session-limit", f"{self.where}: it has no free session. Close the sessions of other tools{text}"
             )
         if any(one.endswith(PASSWORD_CHANGE_MESSAGES) for one in ids):
-            cure = f"it demands a new password: plasmatui set-bmc-password {self._target.node}"
+            cure = f"it demands a new password. Run `plasmatui set-bmc-password {self._target.node}`"
             return PasswordChangeError("bmc-auth", f"{self.where}: {cure}{text}")
         if answer.status in (401, 403) or any(one.endswith(_AUTH_IDS) for one in ids):
             user = clean_line(self._target.username, 40)

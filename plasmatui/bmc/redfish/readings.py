@@ -118,12 +118,13 @@ async def ipmi_port(http: RedfishHttp, system: parse.System) -> int | None:
     if enabled is None:
         raise BmcError(
             "unsupported",
-            f"{http.where}: Redfish carries no console, and this BMC does not say that it has one over IPMI; "
-            "if it has, use driver ipmi",
+            f"{http.where}: Redfish carries no console, and this BMC reports no console over IPMI. If it has one, use "
+            "driver ipmi",
         )
     if not enabled:
         raise BmcError(
-            "console-silent", f"{http.where}: the console needs IPMI, which is switched off: enable it there"
+            "console-silent",
+            f"{http.where}: the console needs IPMI, which is switched off. Enable IPMI in the BMC's settings",
         )
     return port
 

@@ -69,7 +69,9 @@ class Sessions:
         async with self.lock(target):
             last = self._refusals.get(key)
             if last and last.node != target.node and last.password == password and loop.time() < last.until:
-                raise BmcError("bmc-auth", f"{where} was not asked: it has just refused the same login to {last.node}")
+                raise BmcError(
+                    "bmc-auth", f"{where} was not asked, because it has just refused the same login for {last.node}"
+                )
             self._refusals.pop(key, None)
             try:
                 yield

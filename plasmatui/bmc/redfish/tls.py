@@ -86,8 +86,8 @@ def untrusted(error: BaseException) -> str:
     """Return why a handshake failed if the certificate is not trusted, otherwise ""."""
     if isinstance(error, FingerprintError):
         return (
-            f"its certificate is not the pinned one: it shows {error.found}; if the BMC was given a new certificate, "
-            "compare this with what the BMC's own page says and correct verify_tls"
+            f"its certificate is not the pinned one: it shows {error.found}. If the BMC has a new certificate, "
+            "compare this fingerprint with the BMC's web page, and correct verify_tls"
         )
     if isinstance(error, ssl.SSLCertVerificationError):
         reason = REASONS.get(error.verify_code, error.verify_message)

@@ -16,7 +16,7 @@ from plasmatui.cli.settings import Settings
 @click.command()
 @click.argument("node", metavar="NODE", shell_complete=complete_node)
 @click.option("--read-only", "look_only", is_flag=True, help="Only read.")
-@click.option("--steal", is_flag=True, help="Take over typing from others, and the BMC's console session.")
+@click.option("--steal", is_flag=True, help="Take the console from whoever types on it, or holds the BMC's session.")
 @click.pass_obj
 def console(settings: Settings, node: str, look_only: bool, steal: bool) -> int:
     """Open a serial console in this terminal.
@@ -25,7 +25,7 @@ def console(settings: Settings, node: str, look_only: bool, steal: bool) -> int:
     """
     look_only = look_only or settings.read_only
     if look_only and steal:
-        raise Failure(USAGE, "--steal is for typing, --read-only for reading: give one of them")
+        raise Failure(USAGE, "--steal is for typing and --read-only is for reading. Give only one of them")
     return run_async(_console(settings, node, look_only, steal))
 
 

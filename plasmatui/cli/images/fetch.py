@@ -104,7 +104,7 @@ def _download(source: str, arch: str, keys: Sequence[str], directory: Path) -> N
         raise Failure(
             FAILED,
             clean(f"the installer was not fetched: {error}"),
-            "try again, or take it from a mirror or a directory: plasmatui images fetch --from SOURCE",
+            "try again. To use a mirror or a directory, run: plasmatui images fetch --from SOURCE",
         ) from None
     finally:
         line.clear()

@@ -25,7 +25,9 @@ if TYPE_CHECKING:
 SOURCE_VARIABLE = "PLASMATUI_INSTALLER_SOURCE"
 
 _directory = click.Path(path_type=Path, file_okay=False)
-_root = click.option("--root", type=_directory, metavar="DIR", help="HTTP root instead of the inventory's pxe.assets.")
+_root = click.option(
+    "--root", type=_directory, metavar="DIR", help="Use this HTTP root instead of the inventory's pxe.assets."
+)
 _json = click.option("--json", "as_json", is_flag=True, help="Machine-readable output.")
 
 
@@ -136,7 +138,11 @@ def iso(settings: Settings, node: str, output: Path) -> int:
 @images.command("list")
 @click.argument("profiles", nargs=-1, metavar="[PROFILE]...")
 @click.option(
-    "--plan", "nodes", type=click.IntRange(1, 100_000), metavar="N", help="Seconds in which N nodes fetch them."
+    "--plan",
+    "nodes",
+    type=click.IntRange(1, 100_000),
+    metavar="N",
+    help="Show how long N nodes need to fetch the images.",
 )
 @_root
 @_json
@@ -169,7 +175,9 @@ def list_(settings: Settings, profiles: tuple[str, ...], nodes: int | None, root
         )
         return DONE
     for profile in own:
-        note(clean(f"plasmatui: {store.images_directory / profile} is not a version of this store: it is left alone"))
+        note(
+            clean(f"plasmatui: {store.images_directory / profile} was not published by plasmatui, so it is left alone")
+        )
     if not versions:
         result(clean(f"no versions in {store.versions_directory}"))
         return DONE
@@ -235,7 +243,9 @@ def verify(settings: Settings, targets: tuple[str, ...], root: Path | None, as_j
 @click.option(
     "--keep", type=click.IntRange(1, 1000), metavar="N", default=5, show_default=True, help="Versions to keep."
 )
-@click.option("--no-activate", is_flag=True, help="Publish only: machines go on booting the active version.")
+@click.option(
+    "--no-activate", is_flag=True, help="Publish it without activating it. Machines still boot the active version."
+)
 @_root
 @_json
 @click.pass_obj
@@ -258,7 +268,7 @@ def deploy(
 
     directories = _sources(settings, sources)
     if profile and len(directories) != 1:
-        raise Failure(USAGE, "--profile names whose one image it is", "deploy one DIR at a time")
+        raise Failure(USAGE, "--profile can be used with only one image", "deploy one DIR at a time")
     store = store_of(settings, root)
     with told():
         signer = prepare_signing(pxe, store) if (pxe := _pxe_of(settings, root)) is not None else None

@@ -27,7 +27,9 @@ def told() -> Iterator[None]:
     except StoreError as error:
         raise Failure(FAILED, str(error), error.hint) from None
     except OSError as error:
-        raise Failure(FAILED, f"{error.filename}: {error.strerror}", "run it as a user who may") from None
+        raise Failure(
+            FAILED, f"{error.filename}: {error.strerror}", "run the command as a user who has the permission"
+        ) from None
 
 
 @contextlib.contextmanager

@@ -54,7 +54,7 @@ _data_option = click.option(
     type=_DIRECTORY,
     metavar="DIR",
     envvar=["BOOTCFG_DATA_PATH", "MATCHBOX_DATA_PATH"],
-    help="A data directory of bootcfg or of matchbox; without it, the inventory is used.",
+    help="Serve this data directory of bootcfg or matchbox instead of the inventory.",
 )
 
 
@@ -84,11 +84,11 @@ def _file_option(flag: str, default: str, text: str) -> Callable[[F], F]:
     "--address",
     metavar="HOST:PORT",
     envvar=["BOOTCFG_ADDRESS", "MATCHBOX_ADDRESS"],
-    help=f"Where to listen; {ADDRESS} with a data path, else the inventory's server and port.",
+    help=f"Where to listen. Default: the inventory's server and port, or {ADDRESS} with a data path.",
 )
 @_store_options
 @click.option("--log-file", type=click.Path(path_type=Path, dir_okay=False), metavar="FILE", help="Access log.")
-@click.option("--once", is_flag=True, help="With a data path: leave machines to their disks once they are installed.")
+@click.option("--once", is_flag=True, help="With a data path: let installed machines boot from their disks.")
 @click.option("--web-ssl", is_flag=True, envvar="MATCHBOX_WEB_SSL", help="Speak HTTPS instead of HTTP.")
 @_file_option("--web-cert-file", "/etc/matchbox/ssl/server.crt", "The certificate for HTTPS")
 @_file_option("--web-key-file", "/etc/matchbox/ssl/server.key", "Its key")
@@ -178,8 +178,8 @@ def _serve(
     elif states is not None:
         left = sum(machine.state == "installed" for machine in states.all().values())
         note(
-            f"plasmatui serve: {left} machines are installed and left to their disks; every other one that a rule "
-            "matches gets its installer when it boots from the network"
+            f"plasmatui serve: {left} machines are installed, and boot from their disks. Any other machine that "
+            "matches a rule gets its installer at a network boot"
         )
     bound = listener.getsockname()
     shown = f"[{bound[0]}]:{bound[1]}" if ":" in bound[0] else f"{bound[0]}:{bound[1]}"
@@ -241,9 +241,9 @@ def _cannot_listen(error: OSError, host: str, port: int, interface: str, key: st
     if isinstance(error, PermissionError):
         hint = "ports below 1024 need root, or AmbientCapabilities=CAP_NET_BIND_SERVICE in a systemd unit"
     elif interface or key:
-        hint = f"plasmatui serve may run already; otherwise set {key or 'pxe.http_port'} to a free port"
+        hint = f"plasmatui serve may already be running. If it is not, set {key or 'pxe.http_port'} to a free port"
     elif error.errno == errno.EADDRINUSE:
-        hint += "; beside nginx, set pxe.boot_service: 127.0.0.1:8082 and render nginx's file again"
+        hint += ". If nginx uses the port, set `pxe.boot_service: 127.0.0.1:8082` and render nginx's file again"
     return Failure(FAILED, f"cannot listen on {interface or host}:{port}: {error.strerror or error}", hint)
 
 
@@ -406,7 +406,7 @@ def _about_file(files: Images | None, path: str) -> str:
     if not path.startswith("/") or root not in ("images", "assets", "boot"):
         return f"{path or 'no kernel'}: not one of our files"
     if files is None:
-        return f"{path}: no images are served, name them with --images-path"
+        return f"{path}: no images are served. Name their directory with --images-path"
     try:
         file = files.open(below)
     except OSError as error:
@@ -504,7 +504,7 @@ def _macs(store: Store, machine: str) -> tuple[str, ...]:
     nodes = load_inventory(store.settings).nodes
     macs = tuple(mac for name in pick(machine, tuple(nodes.values())) for mac in nodes[name].macs)
     if not macs:
-        raise Failure(USAGE, f"{machine}: the inventory has no MAC of it", "add mac: to the node")
+        raise Failure(USAGE, f"{machine}: the inventory has no MAC for this node", "add mac: to the node")
     return macs
 
 

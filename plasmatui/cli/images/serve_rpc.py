@@ -103,7 +103,10 @@ def _prepare_directory(data: Path) -> None:
     try:
         names = set(os.listdir(data))
         if "boot" in names and not names & {"groups", "profiles"}:
-            message = f"--data-path {data} has bootcfg's files, which would no longer be served beside groups"
+            message = (
+                f"--data-path {data} contains bootcfg's files. They would no longer be served once the API has "
+                "written a group there"
+            )
             raise Failure(USAGE, message, "name matchbox's directory, or an empty one")
         for name in ("groups", "profiles"):
             (data / name).mkdir(0o755, exist_ok=True)

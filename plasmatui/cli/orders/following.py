@@ -103,8 +103,10 @@ def waits(record: OperationRecord) -> list[str]:
 def interrupted(number: int, taken_back: tuple[str, ...] = ()) -> Failure:
     """Return how a command ends that was interrupted while it followed an operation."""
     if taken_back:
-        text = f"Operation {number} had not begun with {fold(taken_back)}, and was withdrawn for them"
-        return Failure(INTERRUPTED, text, "to leave an order waiting, give it with --detach")
+        text = f"Operation {number} was cancelled on {fold(taken_back)}, where it had not started yet"
+        return Failure(
+            INTERRUPTED, text, "if the order should keep waiting in the background, give it again with --detach"
+        )
     return Failure(
         INTERRUPTED,
         f"Stopped watching. Operation {number} continues in the background",

@@ -76,9 +76,13 @@ _CONFIRM = click.option(
 _PACE = (
     click.option("--parallel", type=click.IntRange(1), metavar="N", help="Nodes at once."),
     click.option("--stagger", callback=_seconds, metavar="S", help="Seconds between two starts."),
-    click.option("--per-rack", type=click.IntRange(1), metavar="N", help="Nodes of one rack at once."),
+    click.option(
+        "--per-rack", type=click.IntRange(1), metavar="N", help="How many nodes of one rack are worked on at once."
+    ),
 )
-_DETACH = click.option("--detach", is_flag=True, help="Start, print the operation's number, and leave.")
+_DETACH = click.option(
+    "--detach", is_flag=True, help="Start the operation, print its number, and exit without waiting."
+)
 _OVERRIDE = click.option(
     "--override-quorum",
     metavar="CLUSTER",
@@ -89,7 +93,7 @@ _OVERRIDE_ONE = click.option(
     "--override",
     metavar="SERVICE",
     multiple=True,
-    help="Go on although this Kubernetes, Slurm or Ceph refuses or cannot be asked. The other guards stay.",
+    help="Override the guard of this Kubernetes, Slurm or Ceph service. All other guards still apply.",
 )
 _BREAK = click.option(
     "--break-lock", is_flag=True, help="Continue on nodes that others have locked. Only admins may do this."

@@ -73,7 +73,7 @@ def warn_of_unused_pace(order: Order, options: OrderOptions) -> None:
     }
     if unused := [flag for flag, value in given.items() if value is not None]:
         how = ". Use --batch N to say how many go at once." if hasattr(order, "batch") else ""
-        note(f"plasmatui: ignoring {' and '.join(unused)}: the nodes take turns{how}")
+        note(f"plasmatui: ignoring {' and '.join(unused)}: in this order, the nodes take turns{how}")
 
 
 def start(
@@ -98,8 +98,10 @@ def start(
         except KeyboardInterrupt:
             if started:
                 raise interrupted(started[-1].number, taken_back(started[-1])) from None
-            text = "interrupted before the engine named an operation"
-            raise Failure(INTERRUPTED, text, "plasmatui ops list shows whether one runs") from None
+            text = "interrupted before the engine had confirmed the start"
+            raise Failure(
+                INTERRUPTED, text, "run `plasmatui ops list` to see whether the operation has started"
+            ) from None
         if isinstance(outcome, int):
             return outcome
         text = f"the plan has changed, and nothing was done: {clean('; '.join(outcome.differences))}"
@@ -126,7 +128,10 @@ def check_guard(plan: Plan, options: OrderOptions) -> None:
         note(f"plasmatui: going on despite your own lock: {clean(plan.own_locks)}")
     if options.yes and (awaited := [node for node in plan.nodes if node.basis.awaited]):
         numbers = " and ".join(map(str, sorted({node.basis.awaited for node in awaited})))
-        note(f"plasmatui: acting at once although operation {numbers} waits for {fold(node.node for node in awaited)}")
+        note(
+            f"plasmatui: this order acts at once, although operation {numbers} is waiting for "
+            f"{fold(node.node for node in awaited)}"
+        )
     if options.refusal(plan):
         why = "\n".join(plan.verdict.lines) or plan.refused
         raise Failure(REFUSED, f"refused: {why}", "to see what it would do, run the same command with --plan")

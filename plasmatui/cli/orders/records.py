@@ -231,7 +231,7 @@ def held_words(record: OperationRecord) -> list[str]:
     release = f"plasmatui ops release {record.number}"
     texts = []
     if record.held:
-        way_on = "" if record.unknown or release in record.held else f"; {release} lets it go on"
+        way_on = "" if record.unknown or release in record.held else f". To let it go on, run `{release}`"
         texts.append(f"operation {record.number}: {clean(record.held)}{way_on}")
     for node in record.nodes:
         if node.state is OperationState.HELD and node.answers:

@@ -43,11 +43,13 @@ def _list_faults(context: click.Context, _option: click.Parameter, wanted: bool)
     show_default=True,
     help="How much faster than real time.",
 )
-@click.option("--on", type=click.IntRange(0), metavar="N", help="How many run from the start.  [default: a third]")
+@click.option(
+    "--on", type=click.IntRange(0), metavar="N", help="How many machines are on at the start.  [default: a third]"
+)
 @click.option(
     "--redfish", type=click.IntRange(0), metavar="N", default=0, show_default=True, help="How many have Redfish BMCs."
 )
-@click.option("--fault", "faults", multiple=True, metavar="NODE=FAULT", help="A fault to find; may be repeated.")
+@click.option("--fault", "faults", multiple=True, metavar="NODE=FAULT", help="Give a node a fault. Can be repeated.")
 @click.option(
     "--list-faults",
     is_flag=True,
@@ -61,7 +63,7 @@ def _list_faults(context: click.Context, _option: click.Parameter, wanted: bool)
     type=click.Choice(["kea", "dhcpd", "dnsmasq"]),
     default="kea",
     show_default=True,
-    help="DHCP server whose log format is written.",
+    help="Write the DHCP log in this server's format.",
 )
 @click.option(
     "--tftp",
@@ -70,11 +72,13 @@ def _list_faults(context: click.Context, _option: click.Parameter, wanted: bool)
     show_default=True,
     help="The same for TFTP.",
 )
-@click.option("--boot-url", metavar="URL", help="The iPXE script of a boot service to boot from; else the rack's own.")
+@click.option(
+    "--boot-url", metavar="URL", help="Boot from this iPXE script of a boot service, instead of the rack's own."
+)
 @click.option(
     "--strangers", type=click.IntRange(0, 100), metavar="N", default=0, help="Machines that are not in the inventory."
 )
-@click.option("--drill", is_flag=True, help="Fire drill: something breaks, find out where and what.")
+@click.option("--drill", is_flag=True, help="Run a fire drill: something breaks, and you find the node and the cause.")
 @click.option(
     "--tell", "lines", multiple=True, metavar="TEXT", help="Send a command to the rack that runs in DIR, and exit."
 )

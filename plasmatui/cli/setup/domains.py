@@ -45,7 +45,7 @@ def ask_domains(uri: str, domains: Sequence[Domain], answers: Answers, questions
     note(table(("NAME", "DOMAIN", "MAC", "NETWORK"), rows))
     only = next(iter(by_name)) if len(by_name) == 1 else None
     chosen = questions.ask(
-        "Names of those that plasmatui may switch and install", "--names", answers.names, parse, only
+        "Names of the VMs that plasmatui may power and install", "--names", answers.names, parse, only
     )
     for name, domain in chosen.items():
         for warning in _warnings(uri, domain):

@@ -109,7 +109,9 @@ def _listed_places(path: str, answers: Answers) -> tuple[Place, ...]:
 def _search(places: Sequence[Place], text: str, answers: Answers) -> tuple[Found, ...]:
     ports = PORTS | {"ipmi": answers.ipmi_port or PORTS["ipmi"], "redfish": answers.redfish_port or PORTS["redfish"]}
     if not (found := run_async(find_bmcs(places, ports))):
-        where = f"UDP port {ports['ipmi']} (IPMI) or TCP {ports['redfish']} (Redfish); write another as HOST:PORT"
+        where = (
+            f"UDP port {ports['ipmi']} (IPMI) or TCP {ports['redfish']} (Redfish). Write any other port as HOST:PORT"
+        )
         if all(place.port for place in places):
             where = "that port, and an https:// address must have TLS"
         raise ValueError(f"no BMC answers at {text}: this host must reach {where}")

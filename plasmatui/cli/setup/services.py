@@ -145,7 +145,11 @@ def run_as_root(script: str) -> None:
     except OSError as error:
         raise Failure(FAILED, f"{argv[0]}: {error.strerror}", "have root run the lines above, then try again") from None
     if code:
-        raise Failure(FAILED, f"the lines for root failed with exit code {code}", "try again; what is done stays")
+        raise Failure(
+            FAILED,
+            f"the lines for root failed with exit code {code}",
+            "run the command again. The steps that succeeded are kept",
+        )
 
 
 def stop_idle_engine(settings: Settings) -> None:
@@ -154,7 +158,11 @@ def stop_idle_engine(settings: Settings) -> None:
     if isinstance(status, wire.EngineStatus):
         if status.running:
             numbers = ", ".join(map(str, status.running))
-            raise Failure(REFUSED, f"the engine must stop, and operations run: {numbers}", "try again after their end")
+            raise Failure(
+                REFUSED,
+                f"the engine must be stopped, but these operations are still running: {numbers}",
+                "try again after their end",
+            )
     elif isinstance(status.__cause__, NOBODY):
         return
     run_async(stop_engine(settings, force=False))

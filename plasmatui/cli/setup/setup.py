@@ -15,39 +15,51 @@ from plasmatui.cli.settings import Settings
 from plasmatui.cli.setup.questions import Answers, Questions
 
 _PORT = click.IntRange(1, 65535)
-_yes = click.option("-y", "--yes", is_flag=True, help="Ask nothing: take the usual answers, and run what needs root.")
+_yes = click.option(
+    "-y", "--yes", is_flag=True, help="Ask no questions. Use the default answers, and run the steps that need root."
+)
 
 
 @click.group(invoke_without_command=True, subcommand_metavar="[COMMAND] [ARGS]...")
 @click.option(
     "--machines",
     metavar="WHERE",
-    help="BMCs (10.0.10.51-54, HOST:PORT, URL), a list's file, a flake, libvirt's URI (qemu:///system), or none.",
+    help="Your machines: BMC addresses (10.0.10.51-54, HOST:PORT, URL), a file that lists them, a flake, libvirt's "
+    "URI (qemu:///system), or none.",
 )
 @click.option("--user", metavar="NAME", help="User on the BMCs.")
-@click.option("--password", metavar="SOURCE", help="Where its password is: env:NAME or file:PATH; or none.")
+@click.option("--password", metavar="SOURCE", help="Where the BMC user's password is: env:NAME or file:PATH; or none.")
 @click.option(
     "--names",
     metavar="NAMES",
-    help="Names of the machines in the order of their BMCs (node[01-04]), or which of libvirt's to take.",
+    help="Names of the machines in the order of their BMCs (node[01-04]). With libvirt, the VMs to use.",
 )
-@click.option("--firmware", type=click.Choice(("uefi", "bios")), help="How the machines boot, which IPMI cannot tell.")
+@click.option(
+    "--firmware", type=click.Choice(("uefi", "bios")), help="The firmware mode of the machines. IPMI cannot detect it."
+)
 @click.option("--interface", metavar="CARD", help="This host's card in the network that the machines boot from.")
 @click.option("--proxy/--no-proxy", default=None, help="Whether another server gives out addresses; default: probe.")
-@click.option("--dhcp/--no-dhcp", default=None, help="Whether this host may answer DHCP; if not, machines boot a CD.")
+@click.option(
+    "--dhcp/--no-dhcp", default=None, help="Whether this host may answer DHCP. If not, machines boot from a virtual CD."
+)
 @click.option("--addresses", metavar="FIRST", help="Without DHCP: the first machine's address, as in 10.0.77.51/24.")
 @click.option("--gateway", metavar="ADDRESS", help="Without DHCP: the machines' router, or none.")
 @click.option("--dns", metavar="ADDRESSES", help="Without DHCP: their name servers, or none.")
-@click.option("--installer", metavar="SOURCE", envvar=SOURCE_VARIABLE, help="As `images fetch --from`, or none.")
-@click.option("--public", is_flag=True, help="Allow public BMC addresses: the network is yours.")
-@click.option("--ipmi-port", type=_PORT, metavar="PORT", help="Where IPMI answers, if not at 623.")
-@click.option("--redfish-port", type=_PORT, metavar="PORT", help="The same for Redfish and 443.")
+@click.option(
+    "--installer",
+    metavar="SOURCE",
+    envvar=SOURCE_VARIABLE,
+    help="URL or directory to fetch the installer from, or none.",
+)
+@click.option("--public", is_flag=True, help="Allow public BMC addresses. Use this only for a network that you own.")
+@click.option("--ipmi-port", type=_PORT, metavar="PORT", help="The IPMI port of the BMCs. Default: 623.")
+@click.option("--redfish-port", type=_PORT, metavar="PORT", help="The Redfish port of the BMCs. Default: 443.")
 @click.option(
     "--trust-installers/--no-trust-installers",
     default=None,
-    help="Whether to trust an installer's host key at first sight; default: ask a person if a machine has no console.",
+    help="Whether to trust an installer's host key without checking it. Default: ask if a machine has no console.",
 )
-@click.option("--nix/--no-nix", default=None, help="Whether to install nix and nixos-anywhere; default: ask a person.")
+@click.option("--nix/--no-nix", default=None, help="Whether to install nix and nixos-anywhere. Default: ask.")
 @click.option("--no-services", is_flag=True, help="Install no systemd units: you run `plasmatui serve` yourself.")
 @click.option("--no-screen", is_flag=True, help="Do not open the screen at the end.")
 @_yes
@@ -79,8 +91,8 @@ def setup(context: click.Context, /, no_screen: bool, yes: bool, **given: Any) -
 
 @setup.command()
 @click.argument("node_set", metavar="[SET]", default=ALL, shell_complete=complete_set)
-@click.option("--use", metavar="FLAKE", help="Take this flake of yours, and generate none.")
-@click.option("--disk", "disks", metavar="DISK", multiple=True, help="Disk for the system; twice for a mirror.")
+@click.option("--use", metavar="FLAKE", help="Use this flake instead of generating one.")
+@click.option("--disk", "disks", metavar="DISK", multiple=True, help="The disk for the system. Give two for a mirror.")
 @_yes
 @click.pass_obj
 def flake(settings: Settings, node_set: str, use: str | None, disks: tuple[str, ...], yes: bool) -> int:

@@ -49,7 +49,7 @@ SYSTEMS_LIMIT = 300.0
 DECLARED_LIMIT = 600.0
 """Time limit in seconds per node for evaluating what the flake declares."""
 
-NO_SYSTEM = "No system could be asked: no node of the set is on and known to be installed."
+NO_SYSTEM = "No system could be checked, because no node of the set is both on and installed."
 LOST = "it is off, and no order switched it off"
 _OUT = 4
 """States of machines that are out of service on purpose. They are no problem of the cluster."""
@@ -58,13 +58,17 @@ _OUT = 4
 @click.command()
 @click.argument("node_set", metavar="[SET]", default=ALL, shell_complete=complete_set)
 @click.option("--json", "as_json", is_flag=True, help="Machine-readable output.")
-@click.option("--watch", is_flag=True, help="Show it again at every change, until ctrl-c.")
+@click.option("--watch", is_flag=True, help="Show the health again at every change, until you press ctrl-c.")
 @click.option(
     "--systems",
     is_flag=True,
     help="Also ask each node over SSH which system it runs, which it boots next, and how its first boot went.",
 )
-@click.option("--declared", is_flag=True, help="As --systems, and compare with the flake. Takes minutes for each node.")
+@click.option(
+    "--declared",
+    is_flag=True,
+    help="Like --systems, and also compare each system with the flake. Takes minutes for each node.",
+)
 @click.option(
     "--replication",
     is_flag=True,
@@ -165,7 +169,7 @@ async def _health(settings: Settings, node_set: str, wanted: _Wanted) -> int:
             asked = [seen.systems[name] for name in names if name in seen.systems]
             result(f"\n{coloured(report.systems_lines(PLAIN, asked)) or NO_SYSTEM}")
         if wanted.replication and not seen.replications:
-            result("\nNo profile runs a raft group: there is nothing to write into.")
+            result("\nNo profile runs a raft group, so replication cannot be tested.")
         if wanted.watch:
             await _watch(seen, names, shown)
         return _code(seen, names)
@@ -283,7 +287,9 @@ def _node_json(seen: _Seen, name: str) -> dict[str, Any]:
         id_ = odd.finding if odd is not None and odd.finding else "service-unhealthy"
         if state.health is Health.UNKNOWN and (odd is None or not odd.finding):
             id_ = "unknown"
-        where = f"{odd.service}: {odd.message}" if odd is not None else "none of its services can be asked from here"
+        where = (
+            f"{odd.service}: {odd.message}" if odd is not None else "none of its services can be checked from this host"
+        )
         if state_word(state) == "down":
             id_, where = POWER_LOST, LOST
         elif state.power.value is Power.OFF:

@@ -43,8 +43,8 @@ def cancel(settings: Settings, number: int, node_set: str, as_json: bool) -> int
     if left := [node.node for node in chosen if not node.state.ended]:
         result(f"{what}: being cancelled")
         note(
-            f"{fold(left)}: a step that waits ends at once, and a step that changes the node ends when that is safe. "
-            f"Watch it with `plasmatui ops follow {number}`."
+            f"{fold(left)}: a step that only waits is stopped at once. A step that changes the node is stopped as "
+            f"soon as that is safe. Watch it with `plasmatui ops follow {number}`."
         )
     else:
         result(f"{what}: {', '.join(sorted({node.state for node in chosen})) if nodes else record.state}")

@@ -69,7 +69,7 @@ def _clients(clients: tuple[wire.ClientInfo, ...]) -> str:
 @click.command()
 @click.argument("node_set", metavar="[SET]", required=False, shell_complete=complete_set)
 @click.option("--since", metavar="T", help="Only what was done since T: a duration (90s, 10m, 2h), 14:30 or a date.")
-@click.option("--until", metavar="T", help="Only what was done until T, as --since.")
+@click.option("--until", metavar="T", help="Only what was done until T. Write T as for --since.")
 @click.option("--user", metavar="U", default="", help="Only what this user ordered.")
 @click.option(
     "--limit", type=click.IntRange(1, 10_000), metavar="N", default=200, show_default=True, help="Print the newest N."

@@ -49,7 +49,10 @@ def status(settings: Settings, node_set: str, as_json: bool) -> int:
     if as_json:
         print_json({"certificates": [_json(each, words[each.place], now) for each in seen]})
     elif not seen:
-        note("No certificates, neither in the secrets directory nor from services. plasmatui certs issue creates them")
+        note(
+            "No certificates were found in the secrets directory or at the services. To create them, run `plasmatui "
+            "certs issue`"
+        )
     else:
         rows = [_row(each, words[each.place], now) for each in seen]
         result(table(("WHERE", "SUBJECT", "ISSUER", "DAYS", "MODE", "STATE", "NAMES"), rows))
@@ -59,8 +62,8 @@ def status(settings: Settings, node_set: str, as_json: bool) -> int:
 
 @certs.command()
 @click.argument("node_set", metavar="[SET]", default=ALL, shell_complete=complete_set)
-@click.option("--renew", is_flag=True, help="Issue again where there is a certificate; the old one is kept.")
-@click.option("--passphrase", metavar="REF", help="Of the CA's key: env:NAME or file:PATH.")
+@click.option("--renew", is_flag=True, help="Also replace existing certificates. The old ones are kept.")
+@click.option("--passphrase", metavar="REF", help="The passphrase of the CA's key: env:NAME or file:PATH.")
 @click.option("--plan", "only_plan", is_flag=True, help="Print the plan, do nothing.")
 @click.option("--yes", is_flag=True, help="Do not ask.")
 @click.option("--json", "as_json", is_flag=True, help="Machine-readable output.")
@@ -96,7 +99,9 @@ def issue(
     elif written:
         result("\n".join(clean(f"wrote {path}") for path in written))
     if written and plan.ca is None:
-        note(clean(f"next: name the CA in the inventory: cluster: {{ca: {plan.items[0].path}}}; keep its key safe"))
+        note(
+            clean(f"Next, add the CA to the inventory: `cluster: {{ca: {plan.items[0].path}}}`. Keep the CA's key safe")
+        )
     return DONE
 
 

@@ -18,8 +18,8 @@ if TYPE_CHECKING:
 
 
 @click.command()
-@click.option("--online", is_flag=True, help="Ask machines, servers and services; changes none of them.")
-@click.option("--only", metavar="NAME", multiple=True, help="Only this check of --online; may be given several times.")
+@click.option("--online", is_flag=True, help="Also check machines, servers and services. Nothing is changed.")
+@click.option("--only", metavar="NAME", multiple=True, help="With --online: run only this check. Can be repeated.")
 @click.option("--dhcp-probe", metavar="IFACE", help="With --online: ask which DHCP servers answer there; needs root.")
 @click.option("--json", "as_json", is_flag=True, help="Machine-readable output.")
 @click.pass_obj
@@ -33,7 +33,7 @@ def check(settings: Settings, online: bool, only: tuple[str, ...], dhcp_probe: s
 
         return check_online(settings, only, dhcp_probe, as_json)
     if only or dhcp_probe is not None:
-        raise click.UsageError("--only and --dhcp-probe belong to --online")
+        raise click.UsageError("--only and --dhcp-probe need --online")
     from plasmatui.inventory.report import check as check_file
     from plasmatui.pxe.render.lint import RENDERABLE
     from plasmatui.watch.console.own_findings import read_own_findings

@@ -40,10 +40,19 @@ RATE = 50
     "--user", metavar="NAME",
     help="Log on once to each BMC, with the password in PLASMATUI_BMC_PASSWORD, and read models and MAC addresses.",
 )  # fmt: skip
-@click.option("--public", is_flag=True, help="Allow public addresses: the network is yours.")
-@click.option("--ipmi-port", type=click.IntRange(1, 65535), metavar="PORT", help="Where IPMI answers, if not at 623.")
-@click.option("--redfish-port", type=click.IntRange(1, 65535), metavar="PORT", help="The same for Redfish and 443.")
-@click.option("--into", type=click.Path(path_type=Path), metavar="FILE", help="Show the change of this inventory.")
+@click.option("--public", is_flag=True, help="Allow public addresses. Use this only for a network that you own.")
+@click.option(
+    "--ipmi-port", type=click.IntRange(1, 65535), metavar="PORT", help="The IPMI port of the BMCs. Default: 623."
+)
+@click.option(
+    "--redfish-port", type=click.IntRange(1, 65535), metavar="PORT", help="The Redfish port of the BMCs. Default: 443."
+)
+@click.option(
+    "--into",
+    type=click.Path(path_type=Path),
+    metavar="FILE",
+    help="Add the machines to this inventory. Only shows the change, unless you give --write.",
+)
 @click.option("--write", "write_it", is_flag=True, help="With --into: change the inventory.")
 @click.pass_obj
 def discover(
@@ -63,7 +72,7 @@ def discover(
 
     if write_it:
         if into is None:
-            raise click.UsageError("--write belongs to --into")
+            raise click.UsageError("--write needs --into")
         require_writable(settings)
     try:
         hosts = read_places(networks)
@@ -125,9 +134,12 @@ def show_bmcs(found: Sequence[Found]) -> None:
     note(table(("BMC", "ANSWERS", "MAKER", "MODEL", "SERIAL", "NAME"), (_row(each) for each in found)))
     if pinned := sum(bool(each.pin) for each in found):
         whose = "1 BMC" if pinned == 1 else f"{pinned} BMCs"
-        note(f"No CA of this host vouches for {whose}, so the certificate that each shows now is pinned.")
+        note(
+            f"This host does not trust the certificate of {whose}. The certificate that each BMC presents now is "
+            "pinned."
+        )
     if plain := dict.fromkeys(each.label for each in found if each.redfish and each.tls is False):
-        note(f"without TLS, so that the password is sent unencrypted: {', '.join(plain)}")
+        note(f"these BMCs have no TLS, so the password is sent unencrypted: {', '.join(plain)}")
 
 
 def _row(found: Found) -> tuple[str, ...]:

@@ -34,7 +34,7 @@ def enrol(settings: Settings, node: str, mac: str, address: str, profile: str, b
 
     if diff := run_async(ask()).diff:
         verbatim(diff.rstrip("\n"))
-        note("the inventory is changed" if write_it else "the inventory is as it was; --write changes it")
+        note("the inventory is changed" if write_it else "the inventory was not changed. To change it, add --write")
     else:
         note("the inventory says so already")
     return DONE

@@ -20,15 +20,29 @@ if TYPE_CHECKING:
 
 @click.command("import")
 @click.argument("files", metavar="FILE...", nargs=-1, required=True, type=click.Path())
-@click.option("--into", type=click.Path(path_type=Path), metavar="FILE", help="Show the change of this inventory.")
+@click.option(
+    "--into",
+    type=click.Path(path_type=Path),
+    metavar="FILE",
+    help="Add the machines to this inventory. Only shows the change, unless you give --write.",
+)
 @click.option("--write", "write_it", is_flag=True, help="With --into: change the inventory.")
 @click.option(
-    "--column", "columns", metavar="KEY=TITLE", multiple=True, help="Which column holds what: bmc='Console IP'."
+    "--column",
+    "columns",
+    metavar="KEY=TITLE",
+    multiple=True,
+    help="Name the column that holds a field, as in bmc='Console IP'.",
 )
-@click.option("--format", "form", metavar="FORM", default="", help="Read the files as this form, instead of guessing.")
+@click.option(
+    "--format", "form", metavar="FORM", default="", help="Read the files in this format, instead of detecting it."
+)
 @click.option("--sheet", "sheets", metavar="NAME", multiple=True, help="Read only this sheet of a workbook.")
 @click.option(
-    "--secrets", type=click.Path(path_type=Path), metavar="DIR", help="Write the BMCs' passwords to files there."
+    "--secrets",
+    type=click.Path(path_type=Path),
+    metavar="DIR",
+    help="Write the BMCs' passwords to files in this directory.",
 )
 @click.pass_obj
 def import_(
@@ -53,11 +67,13 @@ def import_(
 
     if write_it:
         if into is None:
-            raise click.UsageError("--write belongs to --into")
+            raise click.UsageError("--write needs --into")
         require_writable(settings)
     if form and not forms_named(form):
         known = "; ".join(dict.fromkeys(each.title for each in FORMS))
-        raise click.UsageError(f"--format: found {form!r}, expected one of these, or a word of one: {known}")
+        raise click.UsageError(
+            f"--format: found {form!r}, expected one of these names, or a word from one of them: {known}"
+        )
     notes = Notes(chosen=dict(_choice(column, ROLES) for column in columns), form=form, sheets=sheets)
     try:
         found = machines_of_files(files, notes, lambda text: note(clean(text)))
@@ -92,7 +108,7 @@ def put_into(path: Path, machines: list[Machine], notes: Notes, *, write_it: boo
         _say(notes, references.told)
         _require(machines)
         if not edit.nodes:
-            note(f"{clean(str(path))} has all of it already")
+            note(f"{clean(str(path))} already contains all of these machines")
             return
         verbatim(edit.diff().rstrip("\n"))
         if write_it:

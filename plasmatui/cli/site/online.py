@@ -102,15 +102,18 @@ async def _probe(settings: Settings, interface: str) -> CheckAnswer:
         others = [offer for offer in offers if ours is not None and offer.server != ours]
         strange = others[1:] if proxy else others  # a proxy needs one server beside it
         if not offers:
-            state, fix = CheckState.FAILED, "systemctl status the DHCP server; check VLAN and relay"
+            state, fix = (
+                CheckState.FAILED,
+                "check that the DHCP server is running. Also check the VLAN and the DHCP relay",
+            )
         elif strange:
             state = CheckState.FAILED
             other, key = strange[0].server, "pxe.proxy: true" if inventory.pxe.builtin else "pxe.dhcp: dnsmasq-proxy"
-            fix = f"switch off the DHCP server at {other}; its MAC address: ip neigh show {other}"
+            fix = f"switch off the DHCP server at {other}. `ip neigh show {other}` shows its MAC address"
             if not proxy:
                 fix = f"if {other} is the network's router, leave it on, and use the proxy: set {key}. Otherwise {fix}"
         elif proxy and not others:
-            state, fix = CheckState.WARNING, "a proxy gives out no addresses: check the network's own DHCP server"
+            state, fix = CheckState.WARNING, "a DHCP proxy gives out no addresses. Check the network's own DHCP server"
         elif len(offers) > 1 and not proxy:
             state, fix = CheckState.WARNING, "only one DHCP server should answer where machines boot"
     return CheckAnswer(DHCP_SERVERS.id, DHCP_SERVERS.group, DHCP_SERVERS.what, state, clean(reason), clean(fix))

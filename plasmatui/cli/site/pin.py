@@ -49,10 +49,13 @@ def pin(settings: Settings, node_set: str, write_it: bool, replace: bool) -> int
     result(table(("NODE", "STATE", "EXPIRES", "SUBJECT", "FINGERPRINT"), rows))
     addresses = Counter(pin for pin, _ in {(one.fingerprint, inventory.bmcs[n].address) for n, one in shown.items()})
     if shared := [node for node, one in shown.items() if addresses[one.fingerprint] > 1 and not one.trusted]:
-        note(f"{fold(shared)} share certificates: whoever has such a BMC has their key. Give each its own.")
+        note(
+            f"{fold(shared)} share a certificate, so anyone who owns such a BMC may have its key. Give each BMC its "
+            "own certificate."
+        )
     changed = [node for node in nodes if states[node] == CHANGED and not replace]
     if changed:
-        note(f"{fold(changed)}: another certificate is pinned, and stays; --replace replaces it")
+        note(f"{fold(changed)}: a different certificate is pinned, and that pin is kept. To replace it, add --replace")
     pins = {node: shown[node].fingerprint for node in nodes if states[node] in (NEW, CHANGED) and node not in changed}
     if pins:
         _edit(inventory, pins, write_it)

@@ -22,17 +22,21 @@ if TYPE_CHECKING:
 
 
 @click.command()
-@click.option("--engine", metavar="NAME", help="DHCP server instead of the inventory's pxe.dhcp.")
+@click.option("--engine", metavar="NAME", help="Render for this DHCP server instead of the inventory's pxe.dhcp.")
 @click.option("--only", metavar="NAME", multiple=True, help="Only this output; may be given several times.")
 @click.option(
     "--images",
     type=click.Path(path_type=Path),
     metavar="DIR",
-    help="Published images, to take `init=` from DIR/PROFILE/netboot.ipxe.",
+    help="The directory of published images. `init=` is read from DIR/PROFILE/netboot.ipxe.",
 )
-@click.option("--pending", metavar="SET", help="Nodes whose installation is pending: they boot it without a menu.")
+@click.option(
+    "--pending", metavar="SET", help="Nodes that are to be installed. They boot the installer without a menu."
+)
 @click.option("-o", "--output", type=click.Path(path_type=Path), metavar="DIR", help="Where to write the files.")
-@click.option("--check", "with_check", is_flag=True, help="Ask the servers' own checkers, where they are installed.")
+@click.option(
+    "--check", "with_check", is_flag=True, help="Check the files with each server's own program, if it is installed."
+)
 @click.option("--diff", type=click.Path(path_type=Path), metavar="DIR", help="Show how deployed files differ.")
 @click.option("--json", "as_json", is_flag=True, help="Machine-readable output.")
 @click.pass_obj
@@ -166,7 +170,9 @@ def _diff(files: tuple[File, ...], deployed: Path) -> tuple[str, ...]:
         return drift(files, deployed)
     except OSError as error:
         raise Failure(
-            FAILED, f"{error.filename} cannot be read: {error.strerror}", "run it as a user who may"
+            FAILED,
+            f"{error.filename} cannot be read: {error.strerror}",
+            "run the command as a user who has the permission",
         ) from None
 
 

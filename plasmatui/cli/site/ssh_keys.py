@@ -46,7 +46,7 @@ def status(settings: Settings, node_set: str, as_json: bool) -> int:
         print_json({"key": asdict(key) if key is not None else None, "nodes": told})
     else:
         if key is None:
-            note("ssh.key is not given: the keys of the engine's SSH agent and user are used")
+            note("ssh.key is not set, so the engine uses its SSH agent and its user's default keys")
         else:
             mode = "" if key.mode is None else f", mode {key.mode:04o}"
             what = f"{key.kind} {key.fingerprint} {key.comment}".strip()

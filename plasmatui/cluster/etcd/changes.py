@@ -107,4 +107,4 @@ async def _change(clients: ClusterClients, group: RaftGroup, path: str, body: Bo
             last = service_error(clients, error, member.node, group.name)
     if staying:
         raise last
-    raise ServiceError(SILENT, "the cluster", group.name, "no healthy member that could change the membership")
+    raise ServiceError(SILENT, "the cluster", group.name, "there is no healthy member that could change the membership")

@@ -196,7 +196,7 @@ class EtcdClient:
             try:
                 yield b64decode(message.get("blob", ""), validate=True)
             except (TypeError, Base64Error):
-                raise EtcdError("a snapshot that is no base64", endpoint) from None
+                raise EtcdError("a snapshot that is not valid base64", endpoint) from None
 
     # --- one exchange ------------------------------------------------------------------------------------------
 
@@ -364,7 +364,7 @@ def _told(data: bytes, status: int, member: str) -> Body:
         if not isinstance(found, dict):
             raise ValueError
     except ValueError:
-        told = line.decode(errors="replace") if status >= 400 else "an answer that is no JSON"
+        told = line.decode(errors="replace") if status >= 400 else "an answer that is not valid JSON"
         raise EtcdError(told or f"HTTP {status}", member, status) from None
     if status != 200 or "error" in found:
         error = found["error"] if isinstance(found.get("error"), dict) else found

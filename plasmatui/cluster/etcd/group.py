@@ -30,8 +30,10 @@ MAJORITY_LIMIT: Final = 4.0
 
 _ALARM: Final = re.compile(r"alarm:(\w+)")
 ALARMS: Final = {
-    "NOSPACE": "its database is full (alarm NOSPACE): it takes no writes until it is compacted, defragmented and the "
-    "alarm is disarmed",
+    "NOSPACE": (
+        "its database is full (alarm NOSPACE). It accepts no writes until you compact and defragment it, and disarm "
+        "the alarm"
+    ),
     "CORRUPT": "the data of a member are corrupt (alarm CORRUPT)",
 }
 
@@ -180,7 +182,7 @@ async def _no_majority(etcd: EtcdClient) -> str:
         if isinstance(error, EtcdError) and error.status not in (0, 503, 504):
             return ""  # no permission for this key: etcd reports that only after it has asked the majority
         why = error.message if isinstance(error, EtcdError) else f"no answer within {MAJORITY_LIMIT:g} s"
-        return f"a read that needs its majority fails: {why}"
+        return f"a quorum read fails: {why}"
     return ""
 
 
@@ -209,7 +211,7 @@ def together(
     group = agreed(name, views, unknown)
     index = max((each.index for each in found), default=0)
     silent = unknown.keys() - {member.node for member in group.members}
-    unplaced = "no node answers as this member" if silent else NOT_IN_INVENTORY
+    unplaced = "no node of the inventory identifies itself as this member" if silent else NOT_IN_INVENTORY
     members = tuple(_judged(member, own.get(member.key), late, index, strangers, unplaced) for member in group.members)
     alarms = dict.fromkeys(alarm for each in found for alarm in each.alarms)
     return replace(group, members=members, alarms=tuple(ALARMS.get(alarm, f"alarm {alarm}") for alarm in alarms))
@@ -252,7 +254,7 @@ def _judged(
 ) -> Member:
     """Return a member with the state that it reports. `unplaced`: status of one on no known node."""
     if own is None:  # the others do not report whether it runs
-        unasked = "no node answers as this member" if member.node else unplaced
+        unasked = "no node of the inventory identifies itself as this member" if member.node else unplaced
         status = member.status if member.status == NEVER_STARTED else unasked
         return replace(member, role="" if member.voter else "learner", status=status)
     status = member.status

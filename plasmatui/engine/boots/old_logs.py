@@ -51,7 +51,10 @@ async def read_old(
         if test.since is not None and test.since >= begin:
             continue
         if not feed.entry.file or feed.entry.ssh:
-            notes.append(f"{feed.name} is kept from {units.moment(begin)} on; before: {_command(feed, test.since)}")
+            notes.append(
+                f"The engine has the lines of {feed.name} since {units.moment(begin)}. For older lines, run: "
+                f"{_command(feed, test.since)}"
+            )
             continue
         until = begin if test.until is None else min(begin, test.until)
         read, note = await asyncio.to_thread(_search, Path(feed.entry.file), feed.stamp(), test, until, limit)
@@ -63,7 +66,7 @@ async def read_old(
                 found.append(LogLine(0, wall, feed.name, feed.entry.kind, node, text, severity_of(text)))
     found.sort(key=lambda line: line.wall)
     if len(found) >= limit == MOST:
-        notes.append(f"only the last {MOST} older lines are shown; ask for less with --grep or a later --since")
+        notes.append(f"only the last {MOST} older lines are shown. Narrow the search with --grep or a later --since")
     return tuple(found[-limit:]), tuple(notes)
 
 
@@ -92,7 +95,10 @@ def _search(path: Path, stamp: Callable[[bytes], float | None], test: LineFilter
             with open_lines(file) as lines:
                 for number, line in enumerate(lines):
                     if number % _CHECKED == 0 and time.monotonic() > deadline:
-                        late = f"{file}: read up to {units.moment(wall)}, which took {SECONDS:.0f} s; ask for less"
+                        late = (
+                            f"{file}: the search stopped at {units.moment(wall)}, after {SECONDS:.0f} s. Search a "
+                            "shorter period"
+                        )
                         return list(found), "; ".join((*notes, late))
                     raw = line.encode()
                     if (include and not include.matches(raw)) or (exclude and exclude.matches(raw)):

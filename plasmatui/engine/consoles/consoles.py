@@ -256,7 +256,7 @@ class ConsoleHub:
         if holder is not None and not steal:
             raise ProblemError(
                 "pen-held",
-                f"{holder.user} ({holder.terminal}) is typing on {node}. --steal takes over",
+                f"{holder.user} ({holder.terminal}) is typing on {node}. To take over, add --steal",
             )
         if holder is not None:
             self._audit_written(node, line)

@@ -181,11 +181,11 @@ def _ending(found: Iterable[ServiceHealth], now: float) -> dict[str, Finding]:
     for each in found:
         if each.ends and each.ends <= now:
             ended.append(
-                f"{each.service}: its certificate has ended, so only connections that were already open still work"
+                f"{each.service}: its certificate has expired, so only connections that were already open still work"
             )
         elif each.ends and each.ends < now + SOON:
             days.setdefault(int((each.ends - now) // 86400), []).append(each.service)
-    lines = [f"{', '.join(names)}: it ends in {count} days" for count, names in sorted(days.items())]
+    lines = [f"{', '.join(names)}: the certificate expires in {count} days" for count, names in sorted(days.items())]
     findings = {"certificate-expired": ended, "certificate-ends-soon": lines}
     return {id_: _finding(id_, now, evidence) for id_, evidence in findings.items() if evidence}
 
@@ -299,7 +299,7 @@ def quorum_findings(
         if not id_ or all(node in known for node in (unwell if group.readable else voters.get(group.name, ()))):
             continue
         missing = ", ".join(f"{each.id} {each.condition}" for each in group.members if each.voter and not each.healthy)
-        counts = f"{group.name}: {group.healthy} of {group.voters} voters healthy, {group.needed} are needed"
+        counts = f"{group.name}: {group.healthy} of {group.voters} voters are healthy, and quorum needs {group.needed}"
         line = "; ".join(filter(None, (counts, missing if group.readable else group.message)))
         nodes = {each.node for each in group.members if each.voter and each.node} or set(voters.get(group.name, ()))
         for node in nodes:

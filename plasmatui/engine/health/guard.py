@@ -114,7 +114,10 @@ class QuorumGuard:
     def _awaited(self, targets: frozenset[str]) -> tuple[str, ...]:
         """Return a note on each other voter that no operation works on any more, but that may still go down."""
         return tuple(
-            f"{node} counts as out until its last order has taken effect, at most {self._effects.left(node):.0f} s"
+            (
+                f"{node} may still go down because of its last order, so it counts as down for up to "
+                f"{self._effects.left(node):.0f} s"
+            )
             for node in sorted(self._effects.nodes - targets)
             if not self._away.get(node)
         )
@@ -137,9 +140,9 @@ class QuorumGuard:
         reasons = (text for found in allowed.values() for text in found.reasons)
         if not stay_out and len(verdicts) > 1:
             reasons = (text for found in allowed.values() for text in found.reasons_of_any)
-        notes = merged((*reasons, *(text for found in verdicts.values() for text in found.warnings)))
+        notes = merged((*reasons, *(text for found in verdicts.values() for text in found.cautions)))
         if any(found.group for found in verdicts.values()):
-            notes += tuple(f"{text}: other voters wait for that" for text in self._awaited(targets))
+            notes += tuple(f"{text}. The other voters wait until then" for text in self._awaited(targets))
         hint = self._hint(groups, targets) if refused else ""
         lines = _sentences(refused[min(refused)], hint, OVERRIDE) if refused and not allowed else ()
         verdict = GuardVerdict(
@@ -193,10 +196,10 @@ class QuorumGuard:
 
         found = self._rest(await self._groups(), nodes)
         if found.allowed:
-            return Judgement(notes=merged((*found.reasons, *found.warnings)))
+            return Judgement(notes=merged((*found.reasons, *found.cautions)))
         lines = _sentences(found.reason, OVERRIDE)
         verdict = GuardVerdict(dict.fromkeys(sorted(nodes), GuardRefusal(GuardName.QUORUM, lines[0])), lines=lines)
-        return Judgement(" ".join(lines), merged(found.warnings), verdict)
+        return Judgement(" ".join(lines), found.warnings, verdict)
 
     async def enter(
         self,
@@ -337,7 +340,7 @@ class QuorumGuard:
     ) -> tuple[tuple[RaftGroup, ...], list[Verdict]]:
         """Read the current groups and judge the loss of each of `targets`. `later`: once the effects of operations
         that have ended were seen."""
-        from plasmatui.cluster.quorum import Verdict, verdict
+        from plasmatui.cluster.quorum import Verdict, merged, verdict
 
         seen = self._memory.under(SEEN)
         voters = self._voters()
@@ -357,9 +360,9 @@ class QuorumGuard:
         for index, each in enumerate(targets):
             if self._hosts and found[index].allowed and not restores:
                 split = await split_without(groups, each, away, self._inventory(), self._hosts)
-                found[index] = replace(found[index], allowed=False, reason=split, risk=split) if split else found[index]
-        told = [replace(each, reason=_explained(each.reason, unknown)) if not each.allowed else each for each in found]
-        return groups, told
+                if split is not None:
+                    found[index] = replace(found[index], allowed=False, reasons=(split,), risk=merged((split,))[0])
+        return groups, [each if each.allowed else replace(each, advice=_maybe_a_cluster(unknown)) for each in found]
 
     def _rest(self, groups: tuple[RaftGroup, ...], leavers: frozenset[str]) -> Verdict:
         from plasmatui.cluster.quorum import rest
@@ -413,10 +416,10 @@ def _overrides(services: Iterable[str]) -> tuple[str, str]:
     return f"To override only this guard, add {options}", "To override every guard, add --override-quorum CLUSTER"
 
 
-def _explained(reason: str, unknown: tuple[str, ...]) -> str:
+def _maybe_a_cluster(unknown: tuple[str, ...]) -> str:
     """Explain why the rack does not count as one without a cluster, and how to prove that it is one."""
     if not unknown:
-        return reason
+        return ""
     some = ", ".join(unknown[:3]) + (" ..." if len(unknown) > 3 else "")
-    told = f"{reason}. No cluster was seen from here yet, but there may be one: {some}"
+    told = f"This engine has not seen a cluster yet, but one may exist: {some}"
     return f"{told}. For a first provisioning, the voters must be off or in their installer"

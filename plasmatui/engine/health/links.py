@@ -12,6 +12,7 @@ from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.command import CommandError
 
 if TYPE_CHECKING:
+    from plasmatui.cluster.quorum import Remark
     from plasmatui.cluster.raft import RaftGroup
     from plasmatui.remote.hosts import Hosts
 
@@ -25,9 +26,10 @@ async def split_without(
     away: frozenset[str],
     inventory: Inventory,
     hosts: Callable[[], Hosts],
-) -> str:
-    """Return why a group that one of `targets` leads would get no new leader, "" if nothing speaks against it."""
+) -> Remark | None:
+    """Return why a group that one of `targets` leads would get no new leader, None if nothing speaks against it."""
     from plasmatui.checks.reach import Port, probe
+    from plasmatui.cluster.quorum import Remark
 
     async def cut_off(node: str, ports: list[Port]) -> list[Port]:
         with contextlib.suppress(CommandError, TimeoutError):
@@ -47,5 +49,5 @@ async def split_without(
             pairs = ", ".join(
                 f"{each.node} does not reach {cut[0]}" for each, cut in zip(ports, cuts, strict=True) if cut
             )
-            return f"{group.name}: without {group.leader_node} no leader could be elected: {pairs}"
-    return ""
+            return Remark(group.name, f"without {group.leader_node} no leader could be elected: {pairs}")
+    return None

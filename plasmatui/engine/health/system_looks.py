@@ -281,10 +281,10 @@ def drift_of(state: SystemFacts) -> str:
     """Describe how booted, active and next system differ, "" if they are the same."""
     if state.next not in (state.base, ""):
         if state.booted in (state.running, state.base):
-            return "the next boot takes another system than the one that runs"
-        return "it runs a system on trial: the next boot takes another one"
+            return "the next boot starts a different system from the one that runs now"
+        return "it runs a system on trial, so the next boot starts a different one"
     if state.reboot_needed:
-        return "it was switched since its boot, and its kernel or initrd waits for a reboot"
+        return "its system was switched after the boot, and the new kernel or initrd needs a reboot"
     return ""
 
 

@@ -324,7 +324,8 @@ class OperationRequests:
         if typed and typed != self._cluster():
             raise ProblemError(
                 "refused",
-                f"the quorum guard is overridden by the cluster's name only: {typed!r} is not {self._cluster()!r}",
+                f"to override the quorum guard, give the cluster's name, which is {self._cluster()!r} and not "
+                f"{typed!r}",
             )
         return bool(typed)
 

@@ -53,7 +53,7 @@ class Withheld:
     async def cancel(self, number: int, by: str, origin: Origin) -> OperationRecord:
         """End an operation and release its nodes, without touching them."""
         held = self._records.pop(number)
-        text = f"cancelled by {by}; what plasmatui {held.program} had begun was left as it was"
+        text = f"cancelled by {by}. The changes that plasmatui {held.program} had made were not undone"
         record = await self._journal.cancel(number, text)
         self._store.operation(record)
         self._store.notice(_notice(number), "")

@@ -132,8 +132,8 @@ def _arguments(arguments: Sequence[str]) -> argparse.Namespace:
         "--idle",
         type=_seconds,
         metavar="S",
-        help="leave after S seconds with nobody attached, also while consoles are recorded; 0 is never "
-        "(default 1800, and never while consoles are recorded)",
+        help="Exit after S seconds without clients, even while consoles are recorded. With 0, never exit. Default: "
+        "exit after 1800 seconds, unless consoles are recorded.",
     )
     return parser.parse_intermixed_args(arguments)
 

@@ -60,7 +60,7 @@ class EngineMetrics:
         self._begun = Counter("plasmatui_boots_begun_total", "Boots that began.", ["profile"], registry=registry)
         self._outcomes = Counter(
             "plasmatui_boots_total",
-            "Boots that came to an outcome: installer-up, healthy, stopped. A boot may come to several.",
+            "Boots by outcome: installer-up, healthy or stopped. One boot may have several outcomes.",
             ["profile", "outcome"],
             registry=registry,
         )
@@ -73,7 +73,7 @@ class EngineMetrics:
         )
         self._raised = Counter("plasmatui_findings_raised_total", "Findings raised.", ["finding"], registry=registry)
         self._bmc_errors = Counter(
-            "plasmatui_bmc_errors_total", "Times that a BMC ceased to be usable, by why.", ["kind"], registry=registry
+            "plasmatui_bmc_errors_total", "Times that a BMC became unusable, by cause.", ["kind"], registry=registry
         )
         self._operations = Counter(
             "plasmatui_operations_total", "Operations that ended.", ["kind", "state"], registry=registry
@@ -83,7 +83,7 @@ class EngineMetrics:
         )
         self._failures = Counter(
             "plasmatui_operation_failures_total",
-            "Nodes that failed in operations that ended, by why.",
+            "Nodes that failed in finished operations, by cause.",
             ["kind", "error"],
             registry=registry,
         )
@@ -221,11 +221,11 @@ class _Standing(Collector):
             ("clients", "Screens and commands that are attached.", len(self._store.clients)),
             (
                 "loop_lag_p99_seconds",
-                "Lag of its loop over the last minute, 99th percentile.",
+                "Lag of the engine's event loop over the last minute, 99th percentile.",
                 status.lag_p99_ms / 1000,
             ),
             ("cpu_ratio", "Share of one core over the last minute.", status.cpu_percent / 100),
-            ("journal_ok", "Whether everything is kept in the journal.", float(not status.journal)),
+            ("journal_ok", "Whether the journal is being written.", float(not status.journal)),
             ("notices", "Standing warnings about inventory and engine.", len(self._store.notices)),
         ):
             yield GaugeMetricFamily(f"plasmatui_engine_{name}", text, value=value)
@@ -237,7 +237,7 @@ class _Standing(Collector):
         health = Count(str(state.health) for state in states)
         yield _family("plasmatui_nodes_health", "Nodes by health of their services.", "health", health, Health)
         bmcs = Count(str(state.bmc.status) for state in states)
-        yield _family("plasmatui_bmcs", "BMCs by how we stand with them.", "status", bmcs, BmcStatus)
+        yield _family("plasmatui_bmcs", "BMCs by the state of their connection.", "status", bmcs, BmcStatus)
         consoles = Count(str(state.console.status) for state in states)
         yield _family("plasmatui_consoles", "Serial consoles by state.", "status", consoles, ConsoleStatus)
         findings = Count(_known(finding.id) for state in states for finding in state.findings)
@@ -290,7 +290,7 @@ class _Standing(Collector):
     def _logs(self) -> Iterator[Metric]:
         """Report the worst source of each kind and format. Source names are no labels, because they contain paths."""
         labels = ("kind", "format")
-        lag = GaugeMetricFamily("plasmatui_log_lag_seconds", "How far a log is read behind.", labels=labels)
+        lag = GaugeMetricFamily("plasmatui_log_lag_seconds", "How far the reading of a log lags behind.", labels=labels)
         stuck = GaugeMetricFamily("plasmatui_log_sources_failed", "Log sources that cannot be read.", labels=labels)
         dropped = GaugeMetricFamily("plasmatui_log_dropped_lines", "Lines that did not fit.", labels=labels)
         sources = self._store.sources.values()

@@ -54,7 +54,10 @@ class MetricsPort:
         try:
             self._server = await asyncio.to_thread(self._listen, host, int(port), asyncio.get_running_loop())
         except OSError as error:
-            text = f"no metrics: {place} (policy.metrics) cannot be listened at: {error.strerror or error}"
+            text = (
+                f"metrics are not served, because the engine cannot listen on {place} (policy.metrics): "
+                f"{error.strerror or error}"
+            )
             log.warning("%s", text)
             self._store.notice(NOTICE, text)
             return

@@ -96,7 +96,7 @@ class PreviousEngine:
             self._until = time.monotonic() + SESSIONS_LAST
         for node, payload in self._memory.read(LIFECYCLE, _LIFECYCLES, None).items():
             if payload is None:
-                self._store.note("another version knew where it stands, in a word that this one does not know", node)
+                self._store.note("another version of plasmatui stored a state that this version does not know", node)
             elif node in self._store.states:
                 self._store.tell(node, "journal", payload)
 

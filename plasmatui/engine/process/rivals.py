@@ -16,9 +16,9 @@ SHARE = 0.8
 """Share of consoles held by another client from which on it must be an engine: a person does not open so many."""
 
 OTHER = (
-    "somebody else uses nearly every serial console: another engine may work on this rack, on another host or with a "
-    "copy of the inventory. Two engines do not see each other's operations and locks, and may take two voters at once. "
-    "End one of them (plasmatui engine stop) and share the other, or set policy.shared"
+    "another client holds nearly every serial console. A second engine may be using this rack, from another host or "
+    "with a copy of the inventory. Two engines do not see each other's operations and locks, and may take two voters "
+    "down at once. End one of them (plasmatui engine stop) and share the other, or set policy.shared"
 )
 
 _WANTED = (ConsoleStatus.OPEN, ConsoleStatus.HELD, ConsoleStatus.CONNECTING, ConsoleStatus.WAITING)

@@ -98,8 +98,8 @@ class Gatekeeper:
                 found = await asyncio.get_running_loop().run_in_executor(self._threads, _look_up, peer, access)
         except TimeoutError:
             raise RefusedError(
-                f"the databases of users and groups did not answer within {LOOKUP_LIMIT:g} s, so that it is not known "
-                f"who user {peer.uid} is; try again"
+                f"the databases of users and groups did not answer within {LOOKUP_LIMIT:g} s, so user {peer.uid} "
+                "could not be identified. Try again"
             ) from None
         if found.role is None:
             if peer.uid not in self._refused:

@@ -176,7 +176,7 @@ class RequestHandler:
         """Implements `session.Handler`."""
         self._check_role(session, body)
         if session.read_only and isinstance(body, _ACTING):
-            raise ProblemError("read-only", "this client was started with --read-only: it changes nothing")
+            raise ProblemError("read-only", "this client was started with --read-only, so it cannot change anything")
         return await self._handlers[type(body)](session, number, body)
 
     def _check_role(self, session: Session, body: wire.RequestBody) -> None:
@@ -288,7 +288,7 @@ class RequestHandler:
         running = self._runner.running
         if running and not force:
             numbers = ", ".join(map(str, running))
-            return f"operation {numbers} is running: wait for its end, or stop with --force"
+            return f"operation {numbers} is running. Wait for its end, or add --force to stop the engine anyway"
         self._store.audit(user, "", "stop the engine", "begun", origin=origin)
         self._control.stop(f"{user} stopped it")
         return ""

@@ -266,7 +266,7 @@ def _version(protocol: int, version: str) -> wire.Goodbye:
     return wire.Goodbye(
         "version",
         f"the engine is plasmatui {__version__} (protocol {wire.PROTOCOL}), this program is {clean_line(version, 32)} "
-        f"(protocol {protocol}): it cannot use this engine, nor stop it. End the engine, best while no operation runs, "
-        f"with `kill {os.getpid()}`, or with `engine stop` of the plasmatui that started it; the next command then "
-        "starts a new one",
+        f"(protocol {protocol}). This program can neither use nor stop that engine. When no operation runs, end it "
+        f"with `kill {os.getpid()}`, or with `engine stop` of the plasmatui that started it. The next command then "
+        "starts a new engine",
     )

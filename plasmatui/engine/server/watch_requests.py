@@ -119,7 +119,7 @@ class WatchRequests:
             raise ProblemError("unknown-node", f"the inventory has no node {', '.join(unknown[:5])}")
         directory = Path(body.directory)
         if not directory.is_absolute():
-            raise ProblemError("refused", f"{body.directory}: name the directory from the root on")
+            raise ProblemError("refused", f"{body.directory}: give an absolute path")
         nodes = tuple(dict.fromkeys(names))
         content = await self._evidence.collect(nodes, since)
         try:
@@ -131,14 +131,16 @@ class WatchRequests:
         except OSError as error:
             raise ProblemError("refused", f"no bundle in {directory}: {error.strerror or error}") from None
         if sum(map(len, packed)) > wire.MAX_FRAME * 0.9:
-            raise ProblemError("refused", "the bundle is too large to be sent: name fewer nodes, or --since")
+            raise ProblemError(
+                "refused", "the bundle is too large to be sent. Name fewer nodes, or give a later --since"
+            )
         text = f"incident bundle of {', '.join(nodes)} in {directory}"
         self._store.audit(session.id.user, "", text, "done", origin=session.id.origin)
         return wire.BundleReply(str(directory), files, nodes, tuple(map(redactor.text, content.left_out)), packed)
 
     async def _enrol(self, session: Session, _: int, body: wire.EnrolNode) -> wire.ReplyBody:
         if session.read_only and body.apply:
-            raise ProblemError("read-only", "this client was started with --read-only: it changes nothing")
+            raise ProblemError("read-only", "this client was started with --read-only, so it cannot change anything")
         values: dict[str, Any] = {"mac": body.mac}
         for key in ("profile", "bmc", "provisioning_ip"):
             if getattr(body, key):

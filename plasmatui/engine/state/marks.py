@@ -168,7 +168,7 @@ class MarkRequests:
         if body.clear:
             after: tuple[NodeNote, ...] = ()
         elif not text or len(text) > LONGEST:
-            raise ProblemError("refused", f"a note has from 1 to {LONGEST} characters, this one {len(text)}")
+            raise ProblemError("refused", f"a note must have 1 to {LONGEST} characters, and this one has {len(text)}")
         elif len(before) >= MOST_NOTES:
             raise ProblemError(
                 "refused", f"{node} has {MOST_NOTES} notes already. Remove them with `plasmatui note {node} --clear`."
@@ -189,7 +189,7 @@ class MarkRequests:
         if not reason or len(reason) > LONGEST:
             raise ProblemError("refused", f"say why, in 1 to {LONGEST} characters: --reason TEXT")
         if body.until and body.until <= time.time():
-            raise ProblemError("refused", "the time at which the lock would end is over already")
+            raise ProblemError("refused", "the end of the lock must be in the future")
         await self.refresh()
         self.refuse(session, nodes)
         origin = session.id.origin
@@ -202,7 +202,9 @@ class MarkRequests:
         notes = [_going_on(*operation, fold(names)) for operation, names in self.operations(nodes).items()]
         if unshared := [node for node in nodes if self._is_unshared(node)]:
             why = self.coordinator.problem or "the shared store did not answer"
-            notes.append(f"{fold(unshared)}: only this host knows the lock, until it can tell the others: {why}")
+            notes.append(
+                f"{fold(unshared)}: the lock applies only on this host until the shared store can be reached: {why}"
+            )
         return wire.Done(tuple(notes))
 
     async def _unlock(self, session: Session, _: int, body: wire.UnlockNodes) -> wire.ReplyBody:
@@ -291,8 +293,8 @@ class MarkRequests:
 def _going_on(number: int, order: str, finishes: bool, nodes: str) -> str:
     if finishes:
         return (
-            f"operation {number} ({order}) has begun with {nodes} and goes on. To end it, run `plasmatui ops cancel "
-            f"{number}`"
+            f"operation {number} ({order}) has already started on {nodes}, and continues. To end it, run `plasmatui "
+            f"ops cancel {number}`"
         )
     return f"operation {number} ({order}) has not touched {nodes} yet, and will not while the lock stands"
 

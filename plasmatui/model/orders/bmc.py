@@ -15,7 +15,7 @@ class RestartBmcOrder(BaseOrder, frozen=True, tag="restart-bmc"):
 
 
 @order(
-    "Set BIOS settings", "those of the profile; they apply at the next boot",
+    "Set BIOS settings", "from the profile; they apply at the next boot",
     level=2, role=Role.ADMIN, steps=("read-bios", "set-bios", "verify-bios"),
 )  # fmt: skip
 class SetBiosOrder(BaseOrder, frozen=True, tag="set-bios"):
@@ -46,5 +46,10 @@ class SetBmcPasswordOrder(BaseOrder, frozen=True, tag="set-bmc-password"):
 
     directory: Annotated[
         str,
-        Option("--dir", "Where the files go; default: bmc in the inventory's secrets directory.", "DIR", form="path"),
+        Option(
+            "--dir",
+            "The directory for the password files. Default: bmc/ in the inventory's secrets directory.",
+            "DIR",
+            form="path",
+        ),
     ] = ""

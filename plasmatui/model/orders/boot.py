@@ -24,7 +24,7 @@ Image = Annotated[
 ]  # fmt: skip
 
 INSTALL = Act(
-    "install", "Install", "wipes disks; proposes the way that fits the state of the node",
+    "install", "Install", "wipes disks; chooses the method from the node's state",
     "I", "install",
 )  # fmt: skip
 

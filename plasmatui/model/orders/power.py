@@ -31,7 +31,7 @@ class BootDeviceOrder(BaseOrder, frozen=True, tag="bootdev"):
 
     def wrong(self) -> str:
         if self.boot.image and self.boot.device not in (Device.CD, Device.HTTP):
-            return "--image belongs to cd and http"
+            return "--image can be used only with cd or http"
         return "--eject belongs to none" if self.boot.image == "" and self.boot.device is not Device.NONE else ""
 
     def brief(self) -> str:

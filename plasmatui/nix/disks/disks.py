@@ -228,7 +228,7 @@ def _problem(reason: str, disk: str, message: str, finding: str = "disk-order-di
 
 def _missing(name: str, disks: Sequence[Disk]) -> str:
     there = ", ".join(f"{disk.links[0] if disk.links else disk.path} ({disk.title})" for disk in disks[:8])
-    return f"{name} is not on the node; there is: {there or 'no disk at all'}"
+    return f"{name} is not on the node, which has: {there or 'no disk at all'}"
 
 
 def _objections(name: str, disk: Disk) -> Iterator[DiskProblem]:

@@ -35,7 +35,7 @@ def objection(name: str, layout: Part, disk: Disk) -> str:
         return _partitioned(name, content.partitions, disk)
     wanted = _signature(content)
     if not wanted:
-        return f"the layout divides it in a way that cannot be compared with what is there ({disk.contents})"
+        return f"its layout cannot be compared with the disk's present contents ({disk.contents})"
     if disk.table or disk.parts or disk.signature != wanted:
         return f"it holds {disk.contents}, where the layout has {wanted} on the whole disk"
     return ""

@@ -85,7 +85,10 @@ async def _room(work: NodeWork, order: BackupOrder, needed: int) -> None:
     except OSError as error:
         raise NodeFailedError("no-space", f"{order.directory} on this host: {error.strerror}") from None
     if free < needed + MARGIN:
-        text = f"{work.node}: {units.size(needed)} do not fit on this host: {order.directory} has {units.size(free)}"
+        text = (
+            f"{work.node}: the backup needs {units.size(needed)}, but {order.directory} on this host has only "
+            f"{units.size(free)} free"
+        )
         raise NodeFailedError("no-space", f"{text} free; nothing was stopped")
 
 

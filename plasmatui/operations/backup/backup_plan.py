@@ -76,7 +76,7 @@ def steps(order: BackupOrder, node: str, site: Site) -> tuple[Step, ...]:
         ),
         Step(
             "write-manifest",
-            "Write the manifest: the node's part of the backup is complete",
+            "Write the manifest, which marks the node's backup as complete",
             f"write {place}/manifest.json",
             FILES_LIMIT,
             precondition="every archive is complete",
@@ -92,10 +92,11 @@ def _service_steps(order: BackupOrder, service: Service, site: Site, ssh: str, p
     name, unit = service.name, service.unit_name
     stream = Step(
         f"stream-{name}",
-        f"Copy the data of {name}" + (" while it runs: as after a power failure" if order.live else ""),
+        f"Copy the data of {name}"
+        + (" while it runs (the copy is like a disk after a power failure)" if order.live else ""),
         f"{ssh}tar --create {service.data} > {place}/{name}.tar",
         STREAM_LIMIT,
-        proof=f"{place}/{name}.json names its size and SHA-256",
+        proof=f"{place}/{name}.json records the archive's size and SHA-256",
         effect=Effect.HARMLESS,
         phase=Phase.BACKUP,
     )
@@ -108,7 +109,7 @@ def _service_steps(order: BackupOrder, service: Service, site: Site, ssh: str, p
             f"Stop {name}, so that its data does not change",
             f"{ssh}systemctl stop {unit}",
             STOP_LIMIT,
-            precondition="it runs; its raft group keeps a majority without this node",
+            precondition="the service runs, and its raft group keeps a majority without this node",
             effect=Effect.STOPS_SERVICE,
             service=name,
             phase=Phase.BACKUP,
@@ -155,7 +156,9 @@ async def look(order: BackupOrder, plans: tuple[NodePlan, ...], site: Site) -> t
     snapshots = tuple(each for each, why in refusals.items() if not why)
     order = msgspec.structs.replace(order, name=name, leaders=tuple(sorted(leads)), snapshots=snapshots)
     leads = {node: group for node, group in leads.items() if group not in snapshots}
-    notes = tuple(f"{each} gives no snapshot, so its files are copied: {why}" for each, why in refusals.items() if why)
+    notes = tuple(
+        f"{each} cannot make a snapshot, so its files are copied: {why}" for each, why in refusals.items() if why
+    )
     plans = tuple(msgspec.structs.replace(plan, notes=(*plan.notes, *notes)) for plan in plans)
     return order, tuple(await asyncio.gather(*(_look(order, plan, site, leads) for plan in plans)))
 
@@ -169,7 +172,7 @@ def _problem(order: BackupOrder, site: Site) -> str:
         if name not in known:
             return f"--service {name}: the inventory has no such service. It has these: {', '.join(known)}"
         if not known[name].data:
-            return f"--service {name}: its data directory is not known: give it as services.{name}.data"
+            return f"--service {name}: its data directory is not known. Set services.{name}.data in the inventory"
     return ""
 
 
@@ -192,9 +195,15 @@ async def _look(order: BackupOrder, plan: NodePlan, site: Site, leads: dict[str,
         return NodePlan(node, skipped=error.message, cause=error.id)
 
     notes = [f"{node}: {each.service} {units.size(each.bytes)} in {each.path}" for each in found.data]
-    notes += [f"{node}: {each.service} does not run, and is not started" for each in found.data if not each.active]
+    notes += [
+        f"{node}: {each.service} is not running, and the backup does not start it"
+        for each in found.data
+        if not each.active
+    ]
     if node in leads and not order.live:
-        notes.append(f"{node} leads {leads[node]}, and comes last; another leader is elected meanwhile")
+        notes.append(
+            f"{node} leads {leads[node]}, so it goes last. Another leader is elected while its service is stopped"
+        )
     if order.live:
         notes.append(f"{node}: with --live, the backup is like a disk after a power failure, and its manifest says so")
     if order.secrets:

@@ -151,5 +151,8 @@ async def load(work: NodeWork, name: str, file: Path) -> None:
                     made = await clients.call("PUT", work.node, name, "/v1/acl/bootstrap")
                     token = text(mapping(made.body), "SecretID")
         work.progress(why)
-    remedy = f"Its servers need bootstrap_expect. Load it with a management token: consul snapshot restore {file}"
-    raise NodeFailedError("restore-failed", f"{work.node}: {name} takes no snapshot: {why}", remedy=remedy)
+    remedy = (
+        "The Consul servers need bootstrap_expect. To load the snapshot by hand, use a management token: consul "
+        f"snapshot restore {file}"
+    )
+    raise NodeFailedError("restore-failed", f"{work.node}: {name} does not accept the snapshot: {why}", remedy=remedy)

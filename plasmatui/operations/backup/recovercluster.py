@@ -126,7 +126,11 @@ async def _back(
     for item in items:
         if item not in touched:
             await remove_beside(work, item)
-    result = f"; and it could not be put back: {'; '.join(problems)}" if problems else "; nothing was replaced on it"
+    result = (
+        f". The old data could not be put back either: {'; '.join(problems)}"
+        if problems
+        else "; nothing was replaced on it"
+    )
     if isinstance(error, NodeLeftError):
         return NodeLeftError(f"{error}{result}")
     return NodeFailedError(error.id, f"{error.message}{result}", error.evidence)
@@ -152,9 +156,12 @@ async def _read_witness(work: NodeWork, item: Item | None) -> None:
     clients = work.site.cluster()
     if not await marker.see(clients, work.node, wanted, READ_LIMIT * 0.5):
         found = await marker.read(clients, work.node)
-        text = f"{work.node}: key {marker.KEY} has SHA-256 {found[:12] or 'none'}, and {wanted[:12]} was backed up"
+        text = (
+            f"{work.node}: the restored key {marker.KEY} has the SHA-256 {found[:12] or 'none'}, but it had "
+            f"{wanted[:12]} at the backup"
+        )
         raise NodeFailedError("restore-failed", text)
-    work.log(f"key {marker.KEY} has the SHA-256 that {work.node} was backed up with: {wanted}")
+    work.log(f"key {marker.KEY} has the same SHA-256 as in the backup of {work.node}: {wanted}")
 
 
 async def _nothing() -> None:

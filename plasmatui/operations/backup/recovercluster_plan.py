@@ -73,7 +73,7 @@ def _steps(order: RecoverClusterOrder, node: str, parts: tuple[Part, ...], site:
         ),
         Step(
             "read-back",
-            "Read the key that the backup left, and compare its SHA-256 with the manifest's",
+            "Verify the restore: read the backup's marker key, and compare its SHA-256 with the manifest",
             "GET /v1/kv/plasmatui-backup",
             READ_LIMIT,
             phase=Phase.CHECK,
@@ -159,7 +159,7 @@ def why_alive(groups: tuple[RaftGroup, ...]) -> str:
     for group in groups:
         healthy = [member.node for member in group.voters if member.healthy and member.answers]
         if group.leader:
-            others = "plasmatui restore, reprovision or replace repairs single nodes"
+            others = "To repair a single node, use `plasmatui restore`, `reprovision` or `replace`"
             return f"{group.name} is running, led by {group.leader}: {others}"
         if group.voters and len(healthy) * 2 > len(group.voters):
             return (

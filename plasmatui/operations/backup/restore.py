@@ -94,7 +94,7 @@ async def told_old(work: NodeWork, items: tuple[Item, ...]) -> str:
         old = [item.old for item in items if await _exists(system(work), item.old)]
     except CommandError:
         return ""
-    return f"when all is well, remove the old data: ssh {work.node} rm -r {' '.join(old)}" if old else ""
+    return f"when you no longer need the old data, remove it with: ssh {work.node} rm -r {' '.join(old)}" if old else ""
 
 
 async def prepare(work: NodeWork, backup: str, services: tuple[str, ...], *, group: bool = False) -> tuple[Item, ...]:
@@ -171,7 +171,8 @@ async def _check(work: NodeWork, parts: tuple[tuple[Path, Part], ...], contents:
         word = ran.out.decode(errors="replace").split()[-1:]
         if word and word[0].isdigit() and int(word[0]) < needed + MARGIN:
             text = (
-                f"{work.node}: {units.size(needed)} do not fit in {parent}, which has {units.size(int(word[0]))} free"
+                f"{work.node}: the data needs {units.size(needed)}, but {parent} has only {units.size(int(word[0]))} "
+                "free"
             )
             raise NodeFailedError("no-space", f"{text}; nothing was touched")
         targets.append(Target(part.service, path, await is_active(host, service.unit_name)))
@@ -194,7 +195,7 @@ async def _one(work: NodeWork, backup: str, item: Item) -> None:
     """Restore one service. On a failure, put its old data back."""
     name, service = item.part.service, service_of(item.part, work.site)
     if work.history.was_begun(f"put-back-{name}"):
-        text = f"{work.node}: {name} did not come up with the restored data before the engine was restarted"
+        text = f"{work.node}: the engine was restarted before {name} had come up with the restored data"
         await put_back(work, item, NodeFailedError("restore-failed", text))
     await bring(work, backup, item)
     try:
@@ -320,7 +321,10 @@ async def _compare(work: NodeWork, item: Item) -> None:
     wanted = {_shown(member) for member in item.contents.members}
     wrong = sorted({entry for entry in found ^ wanted if not entry.startswith("l ")})
     if wrong:
-        text = f"{work.node}: owner, mode or name differ from what was backed up: {clean_line(wrong[0], 200)}"
+        text = (
+            f"{work.node}: a restored file has another owner, mode or name than in the backup: "
+            f"{clean_line(wrong[0], 200)}"
+        )
         raise NodeFailedError("restore-failed", f"{text}; its data was not changed", tuple(wrong))
 
 
@@ -360,7 +364,7 @@ async def put_back(work: NodeWork, item: Item, error: NodeFailedError) -> None:
     try:
         await move_back(work, item, well=True)
     except NodeFailedError as second:
-        text = f"{error.message}; and it could not be put back: {second.message}; the old data are in {item.old}"
+        text = f"{error.message}. The old data could not be put back: {second.message}. It is in {item.old}"
         raise NodeFailedError(error.id, text, (*error.evidence, *second.evidence)) from None
     raise NodeFailedError(error.id, f"{error.message}; the old data is in place again", error.evidence)
 

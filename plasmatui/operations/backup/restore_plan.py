@@ -45,7 +45,7 @@ def manifest_of(backup: str, node: str, site: Site) -> NodeManifest:
     """
     found = read_backup(Path(backup))
     if found.head.cluster != site.inventory().cluster:
-        raise BackupError(f"{backup}: it is of the cluster {found.head.cluster}")
+        raise BackupError(f"{backup}: this backup belongs to the cluster {found.head.cluster}")
     if node not in found.nodes:
         why = "its part is not whole" if node in found.missing else "it is not in it"
         raise BackupError(f"{backup}: {node}: {why}")
@@ -87,7 +87,7 @@ def first_steps(backup: str, node: str) -> tuple[Step, ...]:
     return (
         Step(
             "verify-backup",
-            "Read the node's part of the backup: checksums, archives, and where their files would go",
+            "Verify the node's part of the backup: its checksums, archives and file paths",
             f"sha256sum, tar --list {backup}/{node}/*.tar.*",
             VERIFY_LIMIT,
             phase=Phase.PREPARE,
@@ -159,7 +159,7 @@ def place_step(part: Part, ssh: str) -> Step:
         "Move the old data aside, and the restored data into place",
         f"{ssh}mv {part.path} {part.path}.before-restore-TIME; mv {part.path}.restoring-OPERATION {part.path}",
         START_LIMIT,
-        proof="the restored data is in place, the old data beside it",
+        proof="the restored data is in place, and the old data is beside it",
         effect=Effect.HARMLESS,
         phase=Phase.RESTORE,
     )
@@ -271,8 +271,12 @@ def notes_of(node: str, manifest: NodeManifest, parts: tuple[Part, ...]) -> tupl
     """Return notes for the user about the restored data."""
     notes = [f"{node}: backed up {manifest.end}, generation {manifest.generation or 'not known'}"]
     for part in parts:
-        how = "read while it was stopped" if part.quiesced else "read while it ran: as after a power failure"
-        how = "a snapshot that it wrote while it ran" if part.codec == SNAPSHOT else how
+        how = (
+            "read while it was stopped"
+            if part.quiesced
+            else "copied while the service ran, so it is like a disk after a power failure"
+        )
+        how = "a snapshot that the running service wrote" if part.codec == SNAPSHOT else how
         notes.append(f"{node}: {part.service}, {units.size(part.bytes)}, {how}")
         if part.raft is not None and part.raft.voters:
             notes.append(

@@ -75,10 +75,12 @@ async def owner_of(host: Host, path: str) -> Owner:
     ran = await host.run(("stat", "-c", "%u %g %a %F", "--", path), limit=LIMIT)
     words = ran.out.decode(errors="replace").split(None, 3)
     if ran.status != 0 or len(words) != 4:
-        raise NodeFailedError("secrets", f"{host.node} has no {path}: it was not installed with certificates")
+        raise NodeFailedError("secrets", f"{host.node} has no {path}, because it was installed without certificates")
     if not words[3].startswith("regular"):
         raise NodeFailedError(
-            "secrets", f"{host.node}: {path} is a {words[3].strip()}: rotate it where it is made (sops, agenix)"
+            "secrets",
+            f"{host.node}: {path} is a {words[3].strip()}. Rotate the certificate with the tool that creates it, "
+            "such as sops or agenix",
         )
     return Owner(words[0], words[1], int(words[2], 8))
 
@@ -119,7 +121,7 @@ async def arrived(host: Host, files: NodeFiles, pair: Pair, key: Owner) -> tuple
     """Return what is wrong with the uploaded files on the node. Raises CommandError, NodeFailedError."""
     found = await digests(host, files.new(files.key), files.new(files.certificate))
     wrong = [
-        f"{path} is not what was sent"
+        f"{path} differs from the file that was sent"
         for path, data in ((files.new(files.key), pair.key), (files.new(files.certificate), pair.certificate))
         if found.get(path) != _digest(data)
     ]

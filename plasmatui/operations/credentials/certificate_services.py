@@ -91,7 +91,10 @@ async def take(work: NodeWork, service: str, shows: Shows, *, put_back: bool = F
         return ""
     vms = await _vms(work) if service == VMS else ""
     if vms:
-        return f"{service} shows the old certificate until it is restarted, and {vms}: drain and undrain {work.node}"
+        return (
+            f"{service} uses the old certificate until it is restarted. It was not restarted, because {vms}. To "
+            f"restart it, run `plasmatui drain {work.node}` and then `plasmatui undrain {work.node}`"
+        )
     await _restart(work, service)
     await _wait_well(work, service, shows.wanted)
     return ""
@@ -116,7 +119,7 @@ async def see_all(work: NodeWork, shows: Shows) -> list[str]:
             text = f"{service} shows the old certificate"
             raise NodeFailedError("service-unhealthy", f"{work.node}: {text}", (text,))
         if found != shows.wanted:
-            left.append(f"{service} shows the old certificate until it is restarted")
+            left.append(f"{service} uses the old certificate until it is restarted")
     return left
 
 
@@ -146,8 +149,8 @@ async def _reload(work: NodeWork, service: str, wanted: str) -> bool:
         if await shown_by(work.site, work.node, service) == wanted:
             work.log(f"{service} was reloaded")
             return True
-        work.progress(f"{service} was reloaded, and shows the old certificate")
-    work.log(f"{service}: a reload was not enough; it is restarted")
+        work.progress(f"{service} was reloaded, but still presents the old certificate")
+    work.log(f"{service}: a reload was not enough, so it is restarted")
     return False
 
 
@@ -192,7 +195,10 @@ async def _wait_well(work: NodeWork, service: str, wanted: str) -> None:
             raise await _failed(work, service)
         other = (other or now()) if found not in ("", wanted) else 0.0
         if other and now() - other > OTHER_LIMIT:
-            text = f"{service} was restarted and shows another certificate: see which file its configuration names"
+            text = (
+                f"{service} was restarted, but does not present the new certificate. Check which certificate file its "
+                "configuration names"
+            )
             raise NodeFailedError("service-unhealthy", f"{work.node}: {text}", (text,))
     raise NodeFailedError("service-unhealthy", f"{work.node}: {text}", (text,))
 

@@ -49,7 +49,7 @@ class Found:
         """Return why a new certificate would change nothing here, or ""."""
         if not self.running or self.running - self.own:
             return ""
-        return f"{', '.join(sorted(self.own))} show certificates that were not issued for this node's files"
+        return f"{', '.join(sorted(self.own))} use certificates that do not come from this node's files"
 
 
 async def find(node: str, site: Site, files: NodeFiles, *, strict: bool = True) -> Found:
@@ -140,7 +140,7 @@ def _notes(
     node: str, services: tuple[str, ...], running: frozenset[str], own: frozenset[str], silent: tuple[str, ...]
 ) -> tuple[str, ...]:
     stopped = [service for service in services if service not in running]
-    notes = [f"{node}: {', '.join(stopped)}: stopped, and left so"] if stopped else []
+    notes = [f"{node}: {', '.join(stopped)}: not running, and not started by this order"] if stopped else []
     if own:
         notes.append(
             f"{node}: {', '.join(sorted(own))}: its certificate does not come from this node's files, so it is left "

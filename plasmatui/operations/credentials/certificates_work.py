@@ -57,7 +57,7 @@ async def _leaders(site: Site) -> dict[str, str]:
 async def _look(plan: NodePlan, site: Site, pinned: list[str], leads: str) -> NodePlan:
     used = [service for service in rotating(plan.node, site) if service in pinned]
     if used:
-        text = f"services.{used[0]}.verify_tls pins its certificate: give the CA there first"
+        text = f"services.{used[0]}.verify_tls pins the present certificate. Replace that pin by the CA's file first"
         return NodePlan(plan.node, skipped=f"{plan.node}: {text}")
     try:
         found = await find(plan.node, site, NodeFiles(plan.node, ""))
@@ -82,7 +82,7 @@ async def rotate(work: NodeWork, order: CertsRotateOrder) -> None:
     if work.history.was_begun("put-back") and not work.history.was_done(
         "see-certificates"
     ):  # otherwise it was not needed
-        text = f"{work.node}: a service did not take the new certificate before the engine was restarted"
+        text = f"{work.node}: the engine was restarted before every service had loaded the new certificate"
         await _put_back(work, files, found, NodeFailedError("service-unhealthy", text))
     inventory = work.site.inventory()
     await work.act("issue", lambda: _issue(work, order), seen=lambda: _is_staged(work))
@@ -129,13 +129,13 @@ async def _deploy(work: NodeWork, files: NodeFiles, found: Found, pair: Pair) ->
             "their next start"
         )
         raise NodeLeftError(f"{error}; {text}") from None
-    work.skip("put-back", "every service took the new certificate")
+    work.skip("put-back", "every service has loaded the new certificate")
 
 
 def _own(shows: Shows) -> tuple[str, ...]:
     """Return a note about services that were left unchanged because they use their own certificate."""
     names = ", ".join(sorted(shows.own))
-    return (f"left as it is, with a certificate of its own: {names}",) if names else ()
+    return (f"these services have their own certificates, and were not changed: {names}",) if names else ()
 
 
 async def _one(work: NodeWork, service: str, shows: Shows) -> bool:
@@ -161,7 +161,7 @@ async def _put_back(work: NodeWork, files: NodeFiles, found: Found, error: NodeF
     try:
         await work.act("put-back", lambda: _restore(work, files, found))
     except NodeFailedError as second:
-        text = f"{error.message}; and it could not all be put back: {second.message}"
+        text = f"{error.message}. The old certificate could not be put back completely: {second.message}"
         raise NodeFailedError(error.id, text, (*error.evidence, *second.evidence)) from None
     raise NodeFailedError(error.id, f"{error.message}; the old certificate was put back", error.evidence)
 

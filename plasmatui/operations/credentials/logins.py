@@ -34,14 +34,14 @@ def shut_out(node: str, inventory: Inventory, configuration: Configuration | Non
     let_in = configuration.lets_in(user) if configuration is not None else None
     if let_in is not None and not has_key(let_in, public):
         return (
-            f"{node}'s configuration does not accept ssh.key for {user}: add {key} to "
-            f"{_keys_file(inventory)}, then plasmatui images build, and plasmatui images deploy"
+            f"{node}'s configuration does not accept ssh.key for {user}. Add {key} to {_keys_file(inventory)}. Then "
+            "run `plasmatui images build` and `plasmatui images deploy`"
         )
     let_in = _of_image(inventory, node) if boots else None
     if let_in is not None and not has_key(let_in, public):
         return (
-            f"the netboot image of {node} does not accept ssh.key: add {key} to {_keys_file(inventory)} unless it is "
-            "there, then plasmatui images build, and plasmatui images deploy"
+            f"the netboot image of {node} does not accept ssh.key. Make sure that {key} is in "
+            f"{_keys_file(inventory)}. Then run `plasmatui images build` and `plasmatui images deploy`"
         )
     return ""
 
@@ -57,8 +57,8 @@ def after_rotation(node: str, inventory: Inventory) -> str:
     known = beside is not None and beside.is_file() and has_key(beside.read_text("utf-8", "replace"), public)
     if known and has_key(_of_image(inventory, node) or "", public):
         return ""
-    add = "" if known else f"add {inventory.ssh.key}.pub to {_keys_file(inventory)}, "
-    return f"no node can be installed until you do this: {add}plasmatui images build, plasmatui images deploy"
+    add = "" if known else f"add {inventory.ssh.key}.pub to {_keys_file(inventory)}, and "
+    return f"no node can be installed until you {add}run `plasmatui images build` and `plasmatui images deploy`"
 
 
 def _public(inventory: Inventory) -> str:

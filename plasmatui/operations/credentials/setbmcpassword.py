@@ -73,12 +73,12 @@ def steps(order: SetBmcPasswordOrder, node: str, site: Site) -> tuple[Step, ...]
         ),
         Step(
             "verify-password",
-            "Log in with it, for up to three minutes; if that fails, put the old one back",
+            "Try the new password for up to three minutes, and put the old one back if it fails",
             login,
             passwords.LONGEST + 3 * ASK_LIMIT,
             phase=Phase.CHECK,
         ),
-        amend_step("Name the file in the inventory"),
+        amend_step("Write the path of the password file into the inventory"),
     )
 
 
@@ -128,7 +128,7 @@ async def set_bmc_password(work: NodeWork, order: SetBmcPasswordOrder) -> None:
         work.done_before("find-password")
     elif file := await work.look("find-password", lambda: _earlier_password(work, order)):
         for step in (canary.WAIT.id, "make-password", "set-password", "verify-password"):
-            work.skip(step, "the BMC has the password of the change that failed")
+            work.skip(step, "the BMC accepts the new password from the earlier, failed change")
         await _adopt(work, file)
         return
     async with canary.turn(work, begun=begun):
@@ -155,7 +155,7 @@ async def _earlier_password(work: NodeWork, order: SetBmcPasswordOrder) -> str:
     # A new BMC may accept the login and then refuse everything but the change.
     if refusal is None or isinstance(refusal, PasswordChangeError) or refusal.id == "rejected":
         return ""
-    kept = f". The password in {file} does not work either: keep it" if file else ""
+    kept = f". The password in {file} does not work either. Keep that file" if file else ""
     raise NodeFailedError(refusal.id, f"{refusal.message}{kept}")
 
 
@@ -183,7 +183,7 @@ async def _change(work: NodeWork, file: str) -> None:
             answer = Answer.ACCEPTED
         except BmcError as error:
             answer, refusal = Answer.UNKNOWN if error.lost else Answer.REFUSED, error.message
-            work.log(f"{error.message}; logins will show whether it was changed")
+            work.log(f"{error.message}. The next logins will show whether the password was changed")
 
     async def changed() -> bool:
         return await _which(work, session, new, Answer.UNKNOWN) is Which.NEW
@@ -262,8 +262,9 @@ async def _which(work: NodeWork, session: Controller, new: Secret, answer: Answe
         return Which.OLD
     raise NodeFailedError(
         found.id,
-        f"{found.message}. The old password does not work either. The new one is in {new.file}: keep it",
-        remedy=f"plasmatui ops retry {work.number} tries it again, and names it in the inventory if it works.",
+        f"{found.message}. The old password does not work either. The new one is in {new.file}. Keep that file",
+        remedy=f"Run `plasmatui ops retry {work.number}` to try the new password again. If it works, the inventory is "
+        "changed.",
     )
 
 

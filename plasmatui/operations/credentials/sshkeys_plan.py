@@ -70,7 +70,7 @@ def steps(order: SshKeysRotateOrder, node: str, site: Site) -> tuple[Step, ...]:
             f"ssh -i {new} {node} remove {old}.pub from ~/.ssh/authorized_keys",
             LIMIT,
             precondition="the inventory names the new key",
-            proof="another connection with the new key; otherwise the old one is put back",
+            proof="a new connection with the new key works. If it does not, the old key is put back",
             effect=Effect.HARMLESS,
             repeatable=True,
         ),

@@ -63,7 +63,7 @@ def _problem(order: SshKeysRotateOrder) -> str:
         )
     old = Path(os.path.expanduser(order.old))
     if old.with_name(f"{old.name}-cert.pub").exists():
-        return f"{old} logs in by a certificate of an SSH CA: sign a new key there"
+        return f"{old} logs in by a certificate of an SSH CA. Have that CA sign a new key instead"
     try:
         public_line(order.old)
         if Path(os.path.expanduser(order.new)).exists():
@@ -98,7 +98,9 @@ def _notes(order: SshKeysRotateOrder, site: Site, chosen: frozenset[str], silent
     outside = [node for node in site.inventory().nodes if node not in chosen]
     notes = [f"put {order.new}.pub into the flake and the netboot images, or each installation brings the old key back"]
     if silent:
-        notes.append(f"{fold(silent)}: no answer, left out; before ssh.key is switched, you are asked whether to go on")
+        notes.append(
+            f"{fold(silent)}: left out, because SSH does not answer. You will be asked before ssh.key is switched"
+        )
     if outside:
         notes.append(
             f"{fold(outside)}: not in the set. These nodes must accept the new key too, or nothing is switched"
@@ -122,7 +124,7 @@ def _other_hosts(site: Site) -> tuple[str, ...]:
 async def rotate(work: NodeWork, order: SshKeysRotateOrder) -> None:
     """See `sshkeys.rotate`."""
     if not order.old or not order.new:
-        raise NodeFailedError("refused", f"{work.node}: the order names no keys; plan it first")
+        raise NodeFailedError("refused", f"{work.node}: the order names no keys. Make a plan for it first")
     await work.act("make-key", lambda: _make(work, order))
     old, new = await asyncio.to_thread(_publics, order)
     if not work.record.before:
@@ -134,7 +136,7 @@ async def rotate(work: NodeWork, order: SshKeysRotateOrder) -> None:
     await work.act("remove-old", lambda: _remove(work, order, old))
     notes = [await asyncio.to_thread(after_rotation, work.node, work.site.inventory())]
     if await work.look("verify-removed", lambda: tried(work.site, work.node, order.old)):
-        notes.insert(0, "the old key is still let in, by the node's configuration: take it out of the flake")
+        notes.insert(0, "the node's configuration still accepts the old key. Remove that key from the flake")
     work.update(after=read_key(order.new).fingerprint, message="; ".join(filter(None, notes)))
 
 
@@ -201,7 +203,7 @@ async def _wait(work: NodeWork, order: SshKeysRotateOrder) -> None:
             break
         work.progress(f"{first} switches the inventory")
     if stopped and not _switched(work, order):
-        text = f"both keys are accepted here; ssh.key is not switched, and the old key stays: {stopped}"
+        text = f"the node accepts both keys. The old key stays in use as ssh.key: {stopped}"
         raise NodeFailedError("peers", f"{work.node}: {text}")
 
 
@@ -244,16 +246,17 @@ async def _see_outside(work: NodeWork, order: SshKeysRotateOrder) -> None:
     silent = [name for name, answer in found.items() if isinstance(answer, str)]
     if refused:
         text = (
-            f"{', '.join(refused[:5])} {'do' if len(refused) > 1 else 'does'} not let the new key in, and would be lost"
+            f"{', '.join(refused[:5])} {'do' if len(refused) > 1 else 'does'} not accept the new key, and could no "
+            "longer be reached"
         )
-        hint = f"take {'them' if len(refused) > 1 else 'it'} into the set, or add {shlex.quote(order.new)}.pub there"
-        raise NodeFailedError("peers", f"{work.node}: {text}; {hint}; nothing was switched")
+        hint = f"Add {'them' if len(refused) > 1 else 'it'} to the set, or authorize {shlex.quote(order.new)}.pub there"
+        raise NodeFailedError("peers", f"{work.node}: {text}. The key was not switched. {hint}")
     if silent:
         work.log("\n".join(f"{name}: {found[name]}" for name in silent))
         names = fold(silent)
         answer = await work.ask(
-            f"{names}: no answer, so that nobody knows whether the new key is let in there. Once ssh.key is switched, "
-            f"{order.old} may be the only way in. Answer {SWITCH} to switch, {STOP} to leave both keys everywhere",
+            f"{names}: SSH does not answer, so the new key could not be tested. Once ssh.key is switched, {order.old} "
+            f"may be the only way in. Answer {SWITCH} to switch, {STOP} to leave both keys everywhere",
             (SWITCH, STOP),
         )
         if answer == STOP:

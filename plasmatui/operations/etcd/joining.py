@@ -39,7 +39,7 @@ def join_steps(node: str, site: Site) -> tuple[Step, ...]:
         found.append(
             Step(
                 f"join-{name}",
-                f"Add it to {name} as a learner, and start its {service.unit_name} as one",
+                f"Add it to {name} as a learner, and start its {service.unit_name}",
                 f"POST /v3/cluster/member/add; ssh {node} systemctl restart {service.unit_name}",
                 JOIN_LIMIT,
                 proof=f"{name} lists it as started",
@@ -109,7 +109,7 @@ async def _join(work: NodeWork, service: Service) -> None:
                     raise _refused(work, name, error) from None
                 work.progress(error.message)
         elif poll.last or not group.readable:
-            work.log(f"{name} has no leader: {work.node} forms it with the others")
+            work.log(f"{name} has no leader yet, so {work.node} forms the group with the other voters")
             return
     await _start(work, service, settings)
 

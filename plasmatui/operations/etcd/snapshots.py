@@ -42,7 +42,7 @@ def backup_steps(service: Service, place: str, limit: float) -> tuple[Step, ...]
             f"Take a snapshot of {name}, while it keeps running",
             f"POST /v3/maintenance/snapshot > {place}/{name}.snapshot",
             limit,
-            proof="the SHA-256 behind the snapshot is right",
+            proof="the snapshot matches the SHA-256 at its end",
             effect=Effect.HARMLESS,
             phase=Phase.BACKUP,
         ),
@@ -121,7 +121,7 @@ def restore_argv(file: str, into: str, raft: RaftSeen, node: str, nodes: Sequenc
     """
     peers = {voter: peer for voter, peer in zip(raft.voters, raft.peers, strict=False) if voter in nodes}
     if node not in peers:
-        raise ValueError(f"{node} was no voter of it")
+        raise ValueError(f"{node} was not a voter of that group")
     name, _, url = peers[node].partition("=")
     return (
         "snapshot", "restore", file, f"--name={name}",
@@ -148,7 +148,9 @@ async def unpack(work: NodeWork, file: str, into: str, old: str, raft: RaftSeen)
     if b"--bump-revision" in usage.out + usage.err:
         argv += BUMP
     else:
-        work.log("this etcd cannot bump its revision: restart the clients that cache, such as Kubernetes' components")
+        work.log(
+            "this etcd cannot bump its revision. Restart the clients that keep a cache, such as Kubernetes' components"
+        )
     ran = await host.run((*tool, *argv), limit=RESTORE_LIMIT)
     if ran.status != 0:
         lines = last_lines(ran.err or ran.out)
@@ -172,7 +174,7 @@ async def see(work: NodeWork, service: str, revision: int) -> None:
     async for _ in Polls(PACE, LOOK_LIMIT):
         try:
             found = (await read_status(clients, await clients.etcd(service), work.node, service)).revision
-            text = f"{service} has revision {found}, and {revision} was backed up"
+            text = f"{service} has revision {found}, but the backup has revision {revision}"
             if found >= revision:
                 work.log(text)
                 return

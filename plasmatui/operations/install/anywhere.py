@@ -76,7 +76,7 @@ def call_steps(node: str) -> tuple[Step, ...]:
             call.format("disko"),
             DISKO_LIMIT,
             precondition="the disks are those that were confirmed",
-            proof="the result file of that phase says so",
+            proof="nixos-anywhere reports that this phase has finished",
             effect=Effect.DESTROYS,
             phase=StepPhase.WIPE,
         ),
@@ -93,7 +93,7 @@ def call_steps(node: str) -> tuple[Step, ...]:
             call.format("install") + " --extra-files TREE",
             INSTALL_LIMIT,
             precondition="the new root is mounted at /mnt",
-            proof="the result file of that phase says so",
+            proof="nixos-anywhere reports that this phase has finished",
             effect=Effect.HARMLESS,
             phase=StepPhase.INSTALL,
         ),
@@ -256,7 +256,9 @@ class Calls:
 
     async def _judge(self, run: JobRun, ending: Ending, phase: Phase) -> None:
         if ending.uncertain:
-            raise NodeFailedError("uncertain", f"{self.work.node}: nixos-anywhere was ended by something on this host")
+            raise NodeFailedError(
+                "uncertain", f"{self.work.node}: nixos-anywhere was killed by another process on this host"
+            )
         found = await asyncio.to_thread(_why, ending.code, run.tail(), phase)
         if found is not None:
             stage, failure = found

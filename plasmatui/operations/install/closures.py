@@ -47,7 +47,7 @@ def closure_steps(node: str, site: Site, *, substitute: bool = False) -> tuple[S
         ),
         Step(
             "copy",
-            "Copy the system to the node's store, which disturbs nothing",
+            "Copy the system to the node's store, without changing what runs",
             f"nix copy {'--substitute-on-destination ' * substitute}--to ssh://root@{node} TOPLEVEL",
             COPY_LIMIT,
             proof="nix copy ends with 0",
@@ -124,7 +124,7 @@ async def _copy(work: NodeWork, run: JobRun, log: BuildLog, toplevel: str, subst
         ending = await run.start(argv, env)
     log.finish()
     if ending.uncertain:
-        raise NodeFailedError("uncertain", f"{work.node}: nix copy was ended by something on this host")
+        raise NodeFailedError("uncertain", f"{work.node}: nix copy was killed by another process on this host")
     if ending.code != 0:
         raise await explained(work.node, ending.code, log.printed, Stage.CLOSURE_COPY)
 

@@ -100,7 +100,7 @@ async def installer_disks(node: str, site: Site) -> tuple[tuple[Disk, ...], tupl
     found = match(wanted, await read_disks(node, host))
     _refuse(node, found.problems)
     better = tuple(
-        f"write {lasting} for {name} in the inventory, because the present name may mean another disk after a reboot"
+        f"replace {name} by {lasting} in the inventory, because {name} may mean another disk after a reboot"
         for name, disk in zip(wanted, found.disks, strict=True)
         if not name.startswith(LASTING) and (lasting := nix_disks.lasting_name(disk))
     )
@@ -191,8 +191,8 @@ def _was_seen(disk: Disk, confirmed: tuple[Disk, ...]) -> bool:
 async def _ask(work: NodeWork, disks: list[Disk]) -> None:
     listed = "; ".join(f"{disk.name} is {disk.model} ({disk.serial}) {units.size(disk.size)}" for disk in disks)
     answer = await work.ask(
-        f"{work.node}: the inventory names disks by names that may change: {listed}. "
-        f"Answer {WIPE} to wipe them, {STOP} to leave the node as it is",
+        f"{work.node}: the inventory uses disk names that may change at a reboot: {listed}. Answer {WIPE} to wipe "
+        f"them, {STOP} to leave the node as it is",
         (WIPE, STOP),
     )
     if answer == STOP:

@@ -89,7 +89,7 @@ async def with_erased_disks(plan: NodePlan, site: Site) -> NodePlan:
         return plan
     if site.inventory().installer_of(node):
         text = "its profile boots an installer with answers, and only the NixOS installer can erase disks"
-        return NodePlan(node, skipped=f"{node}: {text}: give it a profile without `install` first", error="refused")
+        return NodePlan(node, skipped=f"{node}: {text}. Give it a profile without `install` first", error="refused")
     names = _names(node, site)
     if not names:
         return NodePlan(
@@ -97,7 +97,7 @@ async def with_erased_disks(plan: NodePlan, site: Site) -> NodePlan:
             skipped=f"{node}: the inventory names no disk for it. Add `disks: [...]` to the node.",
             error="refused",
         )
-    slow = "the erase can take far longer than estimated: up to a day and more for a disk that must be overwritten"
+    slow = "the erase can take much longer than estimated. Overwriting a disk can take more than a day"
     plan = msgspec.structs.replace(plan, notes=(*plan.notes, slow))
     try:
         async with asyncio.timeout(RUNNING_LIMIT):
@@ -153,13 +153,13 @@ async def _tasks(work: NodeWork, confirmed: tuple[Disk, ...]) -> tuple[Task, ...
     if problems or not choice.named:
         raise NodeFailedError(FINDING, _refusal(node, problems or ["the inventory names none"]))
     if choice.unsure:
-        await _ask(work, "the inventory names these disks by names that may change", choice.unsure)
+        await _ask(work, "the inventory has names for these disks that may change at a reboot", choice.unsure)
     disks, left = choice.named, list(choice.outside)
     if choice.others:
         if await _ask(work, "it also has disks that the inventory does not name", choice.others, keep=True) == ERASE:
             disks += choice.others
         else:
-            left += [(disk, "was kept by a person's answer") for disk in choice.others]
+            left += [(disk, "was kept, because the operator chose so") for disk in choice.others]
     for disk, why in left:
         _record(work, describe(disk), f"not erased: it {why}")
     return tuple([await task_of(host, disk) for disk in disks])
@@ -223,7 +223,9 @@ async def _follow(work: NodeWork, cancelled: asyncio.Event, expected: int = 1) -
             jobs = await jobs_of(installer(work))
         except CommandError as error:
             if cancelled.is_set():
-                raise NodeLeftError("cancelled while its installer did not answer: the erase may go on") from None
+                raise NodeLeftError(
+                    "cancelled, but its installer does not answer, so the erase may still be running"
+                ) from None
             if error.id == "ssh-hostkey-changed":
                 raise _unknown(work, "another system answers at its address now") from None
             if await is_off((work.node,), work.site):
@@ -243,7 +245,8 @@ async def _follow(work: NodeWork, cancelled: asyncio.Event, expected: int = 1) -
         if stopping and running and answered - stopping > LIMIT:
             titles = "; ".join(job.title for job in running)
             raise NodeLeftError(
-                f"cancelled, but a drive's own command cannot be ended, so leave the power on: {titles}"
+                "cancelled, but a drive's own command cannot be stopped. Leave the power on while these disks are "
+                f"erased: {titles}"
             )
         if not running:
             break
@@ -274,8 +277,10 @@ def _record(work: NodeWork, disk: str, result: str) -> None:
 
 def _unknown(work: NodeWork, why: str) -> NodeFailedError:
     """Nobody is asked whether the step was done: that answer would retire a machine whose disks nobody has checked."""
-    again = f"plasmatui decommission {work.node} --erase begins again"
-    return NodeFailedError(FINDING, f"{work.node}: it is not known whether its disks are erased, since {why}: {again}")
+    again = f"To erase them again, run `plasmatui decommission {work.node} --erase`"
+    return NodeFailedError(
+        FINDING, f"{work.node}: it is not known whether its disks are erased, because {why}. {again}"
+    )
 
 
 async def runs_idle_installer(work: NodeWork) -> bool:

@@ -53,8 +53,9 @@ async def fitted(work: NodeWork, source: Source) -> dict[str, bytes]:
         if poll.last:
             raise NodeFailedError(
                 "quorum-lost",
-                f"{work.node}: its {CONFIG} says bootstrap, and there is a cluster without a leader. A second "
-                "bootstrap would split the cluster. Bring its voters back first; `plasmatui health` shows them.",
+                f"{work.node}: its {CONFIG} would start a new cluster (bootstrap), but a cluster exists and has no "
+                "leader. A second bootstrap would split the cluster. Bring its voters back first; `plasmatui health` "
+                "shows them.",
             )
         work.progress("the cluster elects a leader")
     joining = joined_config(config, work.site.inventory(), leader)
@@ -130,4 +131,7 @@ async def join_note(node: str, site: Site) -> str:
     if not leader:
         return ""
     url = leader_url(site.inventory(), leader)
-    return f"{node} joins by {url}: {CONFIG} is installed with bootstrap: false, whatever it contains"
+    return (
+        f"{node} joins the cluster at {url}. Its copy of {CONFIG} gets `bootstrap: false`, even if the original says "
+        "true"
+    )

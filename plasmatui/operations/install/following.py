@@ -104,8 +104,8 @@ class Follower:
         watching = asyncio.create_task(self._end_hold(over), name=f"dialog of {work.node}")
         try:
             answer = await work.ask(
-                f'{work.node}: its console stands still at "{title}". Answer it there (plasmatui console {work.node}), '
-                f"and the operation goes on by itself. Answer {WAIT} to wait without a hold, {STOP} to give up",
+                f'{work.node}: its installer waits for input at "{title}". Answer it there (plasmatui console '
+                f"{work.node}), and the operation goes on by itself. Answer {WAIT} to keep waiting, {STOP} to give up",
                 (WAIT, STOP),
             )
         finally:

@@ -115,8 +115,8 @@ async def take_in(work: NodeWork, seen: Seen) -> bool:
     """Write the hardware into the node's configuration. Return whether that changed it."""
     if seen.file is None:
         work.log(
-            "its hardware is not written, because the flake either does not import nodes/NODE/hardware.nix or has an "
-            "edited one"
+            "its hardware configuration is not written, because nodes/NODE/hardware.nix was edited or is not "
+            "imported by the flake"
         )
         return False
     try:
@@ -126,7 +126,7 @@ async def take_in(work: NodeWork, seen: Seen) -> bool:
             if changed:
                 await _tell_git(seen.file)
     except (OSError, ValueError, CommandError) as error:
-        work.log(f"its hardware is not written into the flake: {error}")
+        work.log(f"its hardware configuration is not written into the flake: {error}")
         return False
     work.log(f"{seen.file}: {'written' if changed else 'stays as it is'}")
     return changed

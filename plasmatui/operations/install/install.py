@@ -84,7 +84,7 @@ def install_steps(node: str, site: Site) -> tuple[Step, ...]:
         ),
         Step(
             "check-disks",
-            "Read the disks and compare them with inventory, flake and what was confirmed",
+            "Read the disks, and compare them with the inventory, the flake and the confirmed plan",
             f"ssh {node} (installer) lsblk --json ...",
             LOOK_LIMIT,
         ),

@@ -88,7 +88,7 @@ def join_steps(node: str, site: Site) -> tuple[Step, ...]:
         text = f"Wait until it is a healthy voter of {' and '.join(groups)}"
         found.append(Step("see-joined", text, members_call(site.inventory(), groups), JOIN_LIMIT))
     elif joins:
-        text = "Wait until it is a healthy member without a vote, if it has a join unit"
+        text = "If it has a join unit, wait until it is a healthy member that does not vote"
         found.append(Step("see-listed", text, members_call(site.inventory(), joins), JOIN_LIMIT))
     return tuple(found)
 

@@ -72,7 +72,9 @@ async def _with_needs(plan: NodePlan, nix: Nix, end: float, doubts: Doubts, *, b
     except NodeFailedError as error:
         return NodePlan(plan.node, skipped=error.message, error=error.id)
     if configuration is not None and configuration.disk_keys():
-        text = "the first boot asks for the disk's passphrase on the console, unless the configuration opens it"
+        text = (
+            "the first boot asks for the disk's passphrase on the console, unless the system unlocks the disk by itself"
+        )
         if initrd.HOST_KEY_PATH in configuration.places.initrd_host_keys:
             text = f"its disk is encrypted; the engine unlocks it over SSH, on port {initrd.PORT} of its initrd"
         plan = msgspec.structs.replace(plan, notes=(*plan.notes, text))
@@ -85,7 +87,7 @@ def _spared(plan: NodePlan, layout: Layout) -> NodePlan:
     if not kept:
         return plan
     named = ", ".join(f"{device} ({name})" for device, name in kept.items())
-    text = f"leaves alone: {named}. Their contents are compared with the layout before anything is wiped"
+    text = f"these disks are kept: {named}. Their contents are compared with the layout before anything is wiped"
     disks = tuple(disk for disk in plan.disks if disk.name not in kept and disk.path not in kept)
     return msgspec.structs.replace(plan, disks=disks, notes=(*plan.notes, text))
 

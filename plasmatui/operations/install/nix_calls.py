@@ -211,7 +211,7 @@ class Nix:
             nonlocal lines
             lines += 1
             if lines <= MAX_LIVE_LINES:
-                last = "... too much to show while it runs; its end follows"
+                last = "... there is too much output to show now. Its last lines are shown when it ends"
                 self.listener.log(line if lines < MAX_LIVE_LINES else last)
 
         log = BuildLog(on_line)

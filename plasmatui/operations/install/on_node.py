@@ -26,8 +26,8 @@ async def left_to_the_node(work: NodeWork) -> Built | None:
     at = await finder.find(flake.location(inventory, work.node))
     if at is None or not _suits_nixos_anywhere(at):
         work.log(
-            "The system is built on this host. nixos-anywhere builds on a node only from a flake's "
-            "nixosConfigurations, and passes on only `--option` of `policy.nix_options`."
+            "The system is built on this host. To build on the node, the system must be in the flake's "
+            "nixosConfigurations, and `policy.nix_options` may contain only `--option`."
         )
         return None
     work.log(f"The installer will build {toplevel}.")

@@ -44,7 +44,7 @@ def steps(order: ReplaceOrder, node: str, site: Site) -> tuple[Step, ...]:
     rest = provision.machine_steps(ProvisionOrder(order.uefi), node, site)
     out = Step(
         "see-out",
-        "Check that the raft groups report it as lost; otherwise a person must confirm it",
+        "Check that the raft groups report the node as lost, or else ask you to confirm that",
         members_call(site.inventory()),
         CHECK_LIMIT,
     )
@@ -149,8 +149,8 @@ async def _see_bmc(work: NodeWork) -> None:
         if not reply:
             return
         answer = await work.ask(
-            f"{reply}. Put the machine in place, with power, network and its BMC's address. Answer {AGAIN} when it "
-            f"answers, {STOP} to leave {work.node} out of the cluster",
+            f"{reply}. Connect the new machine to power and network, and give its BMC the address. Answer {AGAIN} "
+            f"when it answers, {STOP} to leave {work.node} out of the cluster",
             (AGAIN, STOP),
         )
         if answer == STOP:

@@ -71,6 +71,6 @@ async def _check(work: NodeWork, toplevel: str) -> None:
     if found != toplevel:
         raise NodeFailedError(
             "generation-drift",
-            f"{work.node} runs another system than was installed",
+            f"{work.node} runs a different system from the one that was installed",
             (f"{found} instead of {toplevel}",),
         )

@@ -52,13 +52,13 @@ REPORT_WAIT: Final = 300.0
 
 _HOST_KEY: Final = re.compile(r"(?:ssh-ed25519|ssh-rsa|ecdsa-sha2-nistp\d{3}) [A-Za-z0-9+/]+=*")
 _DOING: Final = {
-    Phase.RELEASED: "the node has not taken its boot script yet",
+    Phase.RELEASED: "the node has not fetched its boot script yet",
     Phase.BOOTED: "the installer starts",
     Phase.FETCHED: "the installer has its answers",
 }
 _GOES_ON: Final = (
-    "its answers are withdrawn, but an installer that already has them continues. Look at its console, or run "
-    "`plasmatui power off {}`"
+    "its answer files are no longer served, but an installer that has fetched them continues. Look at its console, "
+    "or run `plasmatui power off {}`"
 )
 
 
@@ -99,7 +99,7 @@ def machine_steps(installer: Installer, uefi: bool | None, node: str, site: Site
         ),
         Step(
             "wait-system",
-            "Wait until the new system answers on SSH with the host key of the report",
+            "Wait until the new system answers on SSH with the host key that the installer reported",
             f"ssh {node} cat /proc/sys/kernel/random/boot_id",
             BACK_LIMIT,
             phase=StepPhase.REBOOT,
@@ -113,7 +113,9 @@ async def with_answers(plan: NodePlan, site: Site) -> NodePlan:
         answers = await _fill(site.inventory(), plan.node, "TOKEN", trial=True)
     except NodeFailedError as error:
         return NodePlan(plan.node, skipped=error.message, error=error.id)
-    note = "its installer wipes the disks that its answers name as soon as it runs. No disk is checked before that"
+    note = (
+        "its installer wipes the disks in its answer file as soon as it starts. plasmatui cannot check the disks first"
+    )
     if answers.unnamed_disks:
         note = f"its answers do not name {', '.join(answers.unnamed_disks)}: the installer may wipe ANY disk"
     return msgspec.structs.replace(plan, notes=(*plan.notes, note))
@@ -179,9 +181,9 @@ async def _fill(inventory: Inventory, node: str, token: str, *, trial: bool = Fa
         if not inventory.nodes[node].macs:
             raise AnswersError("it has no `mac`, so the boot service cannot recognise it")
         if missing := missing_files(installer, Path(os.path.expanduser(inventory.pxe.assets))):
-            raise AnswersError(f"{missing[0]} is missing: copy the installer's kernel and initrd below pxe.assets")
+            raise AnswersError(f"{missing[0]} is missing. Copy the installer's kernel and initrd below pxe.assets")
         if offers_of(inventory) is None:
-            raise AnswersError("only the boot service serves answers: run `plasmatui serve` on this host, as this user")
+            raise AnswersError("answer files need the boot service. Run `plasmatui serve` on this host, as this user")
         return answers
 
     try:
@@ -223,7 +225,7 @@ async def _put(work: NodeWork, change: Callable[[Offer], Offer]) -> None:
 
     try:
         if (offers := offers_of(work.site.inventory())) is None:
-            raise StateFileError("the state of the boot service is gone: start `plasmatui serve` again")
+            raise StateFileError("the boot service's state directory is gone. Start `plasmatui serve` again")
         with work.uncancelled():
             await asyncio.to_thread(offers.change, work.node, changed)
     except StateFileError as error:
@@ -246,7 +248,7 @@ async def _release(work: NodeWork, filled: Filled) -> None:
 
 def _stranger(offer: Offer) -> str:
     return (
-        f"{offer.refused} asked in its name, and was refused, because that is not the node's address"
+        f"A request for its answer file from {offer.refused} was refused, because that is not the node's address"
         if offer.refused
         else ""
     )
@@ -265,10 +267,12 @@ async def _wait_request(work: NodeWork) -> None:
         if boot is not None and offer.asked > (order.end or order.begin):
             return
         if boot is not None and boot.outcome in ("healthy", "installer-up"):
-            why = (
-                _stranger(offer) or "see the boot order in its firmware, and that DHCP sends iPXE to `plasmatui serve`"
+            why = _stranger(offer) or (
+                "Check the boot order in its firmware. Also check that the DHCP server points iPXE to `plasmatui serve`"
             )
-            raise NodeFailedError("wrong-boot", f"{work.node} came up without its installer; nothing was wiped: {why}")
+            raise NodeFailedError(
+                "wrong-boot", f"{work.node} came up without its installer, so nothing was wiped. {why}"
+            )
         await follower.follow(boot, _stranger(offer))
 
 
@@ -289,9 +293,9 @@ async def _wait_report(work: NodeWork) -> None:
         if boot is None or boot.outcome != "healthy":
             quiet_since = time.monotonic()
         elif time.monotonic() - quiet_since > REPORT_WAIT:
-            why = _stranger(offer) or "see that the command which posts to {{ report }} works"
+            why = _stranger(offer) or "Check that the command in the answer file which posts to {{ report }} works"
             got = "sent no report" if phase is Phase.FETCHED else "never fetched its answers"
-            raise NodeFailedError("installer-failed", f"{node} runs from its disk, but its installer {got}: {why}")
+            raise NodeFailedError("installer-failed", f"{node} runs from its disk, but its installer {got}. {why}")
         doing = "; ".join(filter(None, (_DOING[phase], _stranger(offer))))
         await follower.follow(boot, doing, installing=phase is Phase.FETCHED, over=lambda: _offer(work).ended)
     if offer.phase is Phase.FAILED:
@@ -320,7 +324,8 @@ async def _wait_system(work: NodeWork) -> None:
         raise NodeFailedError(
             "ssh-refused",
             f"{work.node} is installed, but its report had no SSH host key. Add the key to known_hosts, then run "
-            f"`plasmatui ops retry {work.number}`. Let the answers post /etc/ssh/ssh_host_*.pub to {{{{ report }}}}",
+            f"`plasmatui ops retry {work.number}`. For the next installation, make the answer file post "
+            f"/etc/ssh/ssh_host_*.pub to {{{{ report }}}}",
         )
     waiting = system(work).wait_up(BACK_LIMIT, on_try=lambda each: work.log_attempt(each.reason))
     answers = asyncio.create_task(waiting, name=f"ssh to {work.node}")

@@ -235,7 +235,7 @@ def _summary(sample: Sample, stayed: int) -> str:
     count = sum(map(sample.answers, sample.services))
     votes = [group.name for group in sample.groups if (member := group.member(sample.node)) and member.voter]
     parts = (
-        f"{count} services healthy" if count else "none of its services could be asked",
+        f"{count} services healthy" if count else "none of its services could be checked",
         f"voter of {' and '.join(votes)}" if votes else "",
         "no further unit has failed",
         f"for {stayed} s" if stayed else "",

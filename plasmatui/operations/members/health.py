@@ -34,7 +34,7 @@ async def wait_healthy(work: NodeWork) -> str:
         seen = (await checks.cycle((work.node,)))[work.node]
         asked = [each for each in seen if each.askable]
         if not asked:
-            return "no service of the node can be asked"
+            return "no service of the node can be checked"
         if node_health(seen) is Health.OK:
             return f"{len(asked)} services healthy"
         bad = [each for each in asked if each.status is not Health.OK]

@@ -33,7 +33,7 @@ def steps(order: OwnOrder, node: str, site: Site) -> tuple[Step, ...]:
 
 def installed_steps(node: str, site: Site) -> tuple[Step, ...]:
     """Return the step of the hook `installed`, or nothing if the inventory does not define it."""
-    own, text = site.inventory().hooks.get("installed"), "Run the site's own command for a node that was installed"
+    own, text = site.inventory().hooks.get("installed"), "Run your hook for a newly installed node"
     return () if own is None else (_step("hook-installed", text, own, node, site, disruptive=False),)
 
 
@@ -110,7 +110,7 @@ class OwnJob:
             id_,
             lambda data: _show(work, self._lines.feed(data)),
             stall=0.0,
-            leaves="what it had done is not undone",
+            leaves="the changes that the command has made remain",
         )
 
     async def run(self) -> None:

@@ -22,7 +22,9 @@ if TYPE_CHECKING:
 DISK_LOCKED: Final = "disk-locked"
 GO_ON, NO_PROMPT = "continue", "failed"
 
-_UNSEEN: Final = "does not answer, and may wait for the passphrase of its disk: no console shows its initrd"
+_UNSEEN: Final = (
+    "does not answer, and may be waiting for the passphrase of its disk (its console shows nothing from the initrd)"
+)
 
 PROMPT_GRACE: Final = 30.0
 """Seconds that a prompt may stand before the node is held. Clevis answers it by itself, once the network is up."""
@@ -198,7 +200,7 @@ class _Wait:
         if self._answers:
             return
         if answer == STOP:
-            raise NodeFailedError(DISK_LOCKED, f"{node} {seen}, and was left so.{failures}")
+            raise NodeFailedError(DISK_LOCKED, f"{node} {seen}. It was left as it is.{failures}")
         if answer == NO_PROMPT and doubt:
             raise doubt
 

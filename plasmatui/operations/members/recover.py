@@ -83,7 +83,7 @@ def steps(order: RecoverOrder, node: str, site: Site) -> tuple[Step, ...]:
         BACK_LIMIT + SETTLE + DIAGNOSE_LIMIT,
         precondition="it waits for the passphrase",
     )
-    by_bmc = ", or else by the power button. Cut the power only if it is dead" if cycle else ""
+    by_bmc = ", or else by the power button. Cut the power only if the node is dead" if cycle else ""
     own = (
         Step("diagnose", "Check what is wrong with it", looks, DIAGNOSE_LIMIT, phase=Phase.PREPARE),
         *(power_on if on else ()),
@@ -108,7 +108,12 @@ def steps(order: RecoverOrder, node: str, site: Site) -> tuple[Step, ...]:
             phase=Phase.REBOOT,
         ),
         *out_steps(_METHOD, node, site),
-        Step("read-boot", "Read which boot it is in", f"{ssh}cat /proc/sys/kernel/random/boot_id", DIAGNOSE_LIMIT),
+        Step(
+            "read-boot",
+            "Read its boot id, to recognise the reboot",
+            f"{ssh}cat /proc/sys/kernel/random/boot_id",
+            DIAGNOSE_LIMIT,
+        ),
         Step(
             "reboot",
             f"Reboot it through its operating system{by_bmc}",
@@ -175,7 +180,7 @@ def _left_out(node: str, site: Site) -> tuple[str, ...]:
 def _words(repair: Repair, node: str, now: Condition) -> str:
     return {
         Repair.POWER_ON: "switching it on",
-        Repair.UNLOCK: f"the passphrase of its disk, by the inventory's means or on plasmatui console {node}",
+        Repair.UNLOCK: f"unlocking its disk, with the stored key or on `plasmatui console {node}`",
         Repair.RESTART: "starting its units",
         Repair.REBOOT: "a boot",
         Repair.ROLLBACK: "a rollback to its previous generation",
@@ -213,9 +218,12 @@ async def recover(work: NodeWork, order: RecoverOrder) -> None:
     if after is None:
         work.update(after=f"well after: {done}" if done else "well", message="; ".join(_left_out(work.node, work.site)))
         return
-    text = f"{work.node} is still unhealthy after {done or 'a look'}; suggested: {_words(after, work.node, now)}"
+    text = (
+        f"{work.node} is still unhealthy after {done or 'the check'}. Suggested next step: "
+        f"{_words(after, work.node, now)}"
+    )
     if after in _REPAIRS and work.is_planned(f"see-{after}"):  # its step came before the one that led to it
-        text += f", which plasmatui recover {work.node} does next"
+        text += f". To do that, run `plasmatui recover {work.node}` again"
     raise NodeFailedError("not-recovered", text, now.lines())
 
 

@@ -133,8 +133,8 @@ async def wait_for_life(work: NodeWork, patience: float, silence: float) -> Sign
         left = begin + (silence if signs.life is Life.SILENT else patience) - loop.time()
         if signs.life in (Life.ANSWERS, Life.DEAD) or left <= 0:
             break
-        why = "it may be in its self-test" if signs.life is Life.SILENT else "it lives"
-        work.progress(f"{signs.text}; {why}, and gets {left:.0f} s more")
+        why = "it may be in its self-test" if signs.life is Life.SILENT else "it is still running"
+        work.progress(f"{signs.text}; waiting up to {left:.0f} s more, because {why}")
         # sshd shuts a host out that keeps failing to log in (PerSourcePenalties).
         poll.interval = min(left, 3 * INTERVAL if signs.life is Life.LOCKED else INTERVAL)
     return signs
@@ -171,5 +171,5 @@ async def restart_by_bmc(work: NodeWork, signs: Signs) -> None:
                 f"{work.node}`."
             )
             raise NodeFailedError("ssh-lost", text, (signs.text,))
-    work.log(f"{work.node} is booted by its BMC: {signs.text}")
+    work.log(f"{work.node} is restarted through its BMC: {signs.text}")
     await restart(work, power)

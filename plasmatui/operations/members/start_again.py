@@ -45,7 +45,7 @@ async def out_or_running(work: NodeWork) -> AsyncIterator[None]:
     """
     try:
         if work.history.was_begun(STEP):
-            text = f"{work.node}: it could not be taken out of service before the engine was restarted"
+            text = f"{work.node}: the engine was restarted before the node was out of service"
             raise NodeFailedError("uncertain", text)
         yield
     except NodeFailedError as error:

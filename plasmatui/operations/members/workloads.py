@@ -147,7 +147,7 @@ class _Loop:
         while (facts := await self._status(workload)) is not None:
             if facts.ready and not (before and facts.boot == before):
                 return
-            waiting = f"{workload.name} has not seen it ready again: {facts.status}"
+            waiting = f"{workload.name} does not report the node as ready yet: {facts.status}"
             self._work.progress(waiting)
             if self._now() >= end:
                 raise NodeFailedError("service-unhealthy", f"{self._work.node}: {waiting}; it stays cordoned")

@@ -140,7 +140,7 @@ def power_steps(boot: BootDevice, node: str, site: Site) -> tuple[Step, ...]:
             CYCLE_LIMIT,
             delayed=True,
             precondition="the BMC reports the boot device as set, or cannot report it",
-            proof="a boot that began after it",
+            proof="a new boot has begun",
             effect=Effect.STOPS_MACHINE,
         ),
         Step("wait-on", "Wait until the BMC says on", describe(node, "power"), ON_LIMIT),
@@ -253,7 +253,7 @@ async def to_installer(work: NodeWork, boot_device: BootDevice) -> None:
         await virtual_cd.eject(work)  # a silent console has not shown the kernel
         if await work.look("wait-ssh", partial(_ssh, work, learner)):
             break
-        text = "its console showed the host key while no engine ran, so the node is booted again"
+        text = "its host key was printed while no engine ran and cannot be trusted, so the node is booted again"
         work.amend(StepResult.SKIPPED, text)
         work.log(text)
     await netboot.end_offer(work)
@@ -294,7 +294,9 @@ async def watch(work: NodeWork, goal: str, learner: Learner | None = None) -> No
             elif (left := standstill.left(boot)) <= 0:
                 raise firewall.explain(why_stopped(work, boot))
             elif boot.stages:
-                work.progress(f"stopped at {boot.stages[-1].stage.words}, fails in {left:.0f} s unless it goes on")
+                work.progress(
+                    f"stopped at {boot.stages[-1].stage.words}; the boot fails in {left:.0f} s if it makes no progress"
+                )
             await work.site.boots.news(work.node, 1.0)
     finally:
         firewall.clear()

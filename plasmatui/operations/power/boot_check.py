@@ -61,7 +61,10 @@ async def bootable(
         return tuple(plan if plan.skipped else _cannot_boot(plan, fault) for plan in plans), ()
     pending = pending_in(await _boot_script(inventory)) if boots else None
     if chosen and pending is not None:
-        why = "its boot script is a file, which cannot choose an image. Set pxe.boot_service, and render again"
+        why = (
+            "its boot script is a static file, so no image can be chosen. Set pxe.boot_service, and run `plasmatui "
+            "render` again"
+        )
         return tuple(plan if plan.skipped else _refused(plan, why) for plan in plans), ()
     notes = (_out_of_reach(inventory),) if pending is None else ()
     return tuple(_from_own_servers(plan, inventory, pending) for plan in plans), tuple(filter(None, notes))
@@ -135,7 +138,7 @@ def _without_address(nodes: list[str], inventory: Inventory, status: Status) -> 
     without = keeping[most:] + (borrowing if len(keeping) >= most else [])
     counts = f"The order needs {len(nodes)} of the DHCP pool's addresses, and the pool has {left.free} left."
     if left.lent:
-        counts += f" Machines that are not in the inventory have {left.lent} more, until their leases end."
+        counts += f" Another {left.lent} of its addresses are leased to machines that are not in the inventory."
     why = f"the DHCP pool has no address left for it. {pool.ENLARGE}"
     return dict.fromkeys(without, why), (f"{counts} {pool.ENLARGE}",) if len(nodes) > left.free else ()
 
@@ -173,8 +176,9 @@ def _out_of_reach(inventory: Inventory) -> str:
     if not named or offers_of(inventory) is not None:
         return ""
     return (
-        "the boot service cannot be told who gets the installer: it runs on another host, as another user or with "
-        "another state directory. Run `plasmatui serve pending SET` there before, and `serve installed SET` afterwards"
+        "the engine cannot control the boot service, which runs on another host, as another user or with another "
+        "state directory. On that host, run `plasmatui serve pending SET` before this order, and `plasmatui serve "
+        "installed SET` after it"
     )
 
 

@@ -47,7 +47,7 @@ async def planned(
             return _refused(plan, f"its profile is for {profile.arch}, and {image.name} for {image.architecture}")
         if fault := login_fault(image.netboot, image.profile, inventory.nodes[plan.node], inventory):
             return _refused(plan, fault)
-        return msgspec.structs.replace(plan, notes=(*plan.notes, f"it boots the image {image.name}, this once"))
+        return msgspec.structs.replace(plan, notes=(*plan.notes, f"it boots the image {image.name} for this boot only"))
 
     return msgspec.structs.replace(order, netboot=image.name), tuple(map(checked, plans))
 
@@ -66,8 +66,8 @@ async def check_running(work: NodeWork, name: str, init: str) -> None:
     if f"init={init}".encode() not in done.out.split():
         raise NodeFailedError(
             "other-image",
-            f"{work.node} runs another image than {name}. Restart plasmatui serve, see that DHCP sends iPXE to it, and "
-            "boot the node again",
+            f"{work.node} did not boot the image {name}. Restart `plasmatui serve`, and check that the DHCP server "
+            "points iPXE to it. Then boot the node again",
         )
 
 

@@ -54,7 +54,7 @@ class FirewallWatch:
             self._work.log(f"{cause} {remedy}")
         if silent >= (OWN_CARD_LIMIT if self._offer.mac in self._own_macs() else UNKNOWN_CARD_LIMIT):
             raise self._failure(self._offer)
-        self._work.progress("no request follows our DHCP offer: see this host's firewall")
+        self._work.progress("no request came after this host's DHCP offer. Check its firewall")
         return True
 
     def explain(self, error: NodeFailedError) -> NodeFailedError:
@@ -89,8 +89,10 @@ class FirewallWatch:
         ports = f"TCP {pxe.http_port}" if offer.to_ipxe else f"UDP 69 and 4011, and TCP {pxe.http_port}"
         return (
             f"Our DHCP server offered {card} a boot, and no request has reached this host since.",
-            f"A firewall on this host probably drops it: let in {ports} on {pxe.interface}. "
-            "For ufw and firewalld, run plasmatui setup again.",
+            (
+                f"A firewall on this host probably drops the requests. Open {ports} on {pxe.interface}. For ufw and "
+                "firewalld, run plasmatui setup again."
+            ),
         )
 
     def _failure(self, offer: BootOffer) -> NodeFailedError:

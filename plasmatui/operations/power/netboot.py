@@ -53,7 +53,7 @@ def withdraw(inventory: Inventory, node: str, mark: str) -> str:
         for path in _state_files(inventory):
             Offers(path).change(node, lambda offer: None if offer is None or offer.owner == mark else offer)
     except StateFileError as error:
-        return f"the boot service keeps offering the installer until the offer expires: {error}"
+        return f"the boot service could not be notified, so it offers the installer until that offer expires: {error}"
     return ""
 
 

@@ -22,4 +22,4 @@ async def learn_serial_port(work: NodeWork) -> None:
         work.update(message=text)
         return
     work.audit("learn the serial port: its console has shown it", before=str(known), after=port)
-    work.log(f"written into the inventory, since its console has shown it: serial_port: {port}")
+    work.log(f"its console has shown the serial port, so the inventory now has serial_port: {port}")

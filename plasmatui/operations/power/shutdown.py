@@ -38,7 +38,7 @@ def off_steps(node: str, site: Site, *, soft: bool) -> tuple[Step, ...]:
         ),
         Step(
             "see-off",
-            "Check that it is off; if its BMC cannot report it, a person must confirm it",
+            "Check that the node is off, or ask you to confirm that if its BMC cannot tell",
             _described(node, site, "power"),
             LOOK_LIMIT,
         ),

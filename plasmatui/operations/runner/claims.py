@@ -72,7 +72,9 @@ def claim(number: int, row: NodeRecord, pause: Pause, *, lends: bool, power: boo
     stands = pause is Pause.HELD or row.state is OperationState.HELD
     queues = pause in (Pause.PACE, Pause.GUARD) or (step is not None and step.effect is Effect.QUEUES)
     if (stands or (queues and lends)) and not is_touched(row):
-        return Claim(Access.FREE, number, f"operation {number} has not begun to change {node}, and goes on afterwards")
+        return Claim(
+            Access.FREE, number, f"operation {number} has not changed {node} yet, and continues after this order"
+        )
     if not power:
         return waiting(node, number)
     cancel = f"plasmatui ops cancel {number} {node}"
@@ -97,7 +99,9 @@ def claim(number: int, row: NodeRecord, pause: Pause, *, lends: bool, power: boo
 
 
 def waiting(node: str, number: int) -> Claim:
-    return Claim(Access.WAITS, number, f"{node} waits for the end of operation {number}, which holds it")
+    return Claim(
+        Access.WAITS, number, f"{node} is in use by operation {number}, so this order waits until that has ended"
+    )
 
 
 def is_touched(row: NodeRecord) -> bool:

@@ -50,7 +50,10 @@ async def locked(order: Order, nodes: tuple[str, ...], site: Site) -> tuple[Orde
             found = await _renewed(found, site) if order.renew_lock else found
     except (CommandError, OutputError, TimeoutError, ValueError) as error:
         why = str(error) or f"timed out after {TIMEOUT:g} s"
-        note = f"The flake is not locked, so an edit during the operation reaches the nodes that are built later: {why}"
+        note = (
+            "The flake is not locked, so nodes that are built later would get any edit that you make during the "
+            f"operation: {why}"
+        )
         return with_flake(order, None), f"{generated} {note}".strip()
     site.memory.put(_key(found, site), b"1")
     return with_flake(order, found), generated

@@ -194,8 +194,9 @@ def _if_off(plan: NodePlan, off: tuple[str, ...], kind: Kind) -> NodePlan:
     """Say that a node is off, instead of what SSH makes of that. Other reasons stay."""
     if plan.node not in off or (plan.error or plan.cause) not in _UNREACHED:
         return plan
-    way = f"plasmatui boot {plan.node} starts its installer" if kind.vacant else f"plasmatui power on {plan.node}"
-    return NodePlan(plan.node, skipped=f"{plan.node}: it is off: {way}", error=plan.error)
+    goal, command = ("start its installer", "boot") if kind.vacant else ("switch it on", "power on")
+    text = f"{plan.node}: it is off. To {goal}, run `plasmatui {command} {plan.node}`"
+    return NodePlan(plan.node, skipped=text, error=plan.error)
 
 
 def _objected(plan: NodePlan, objection: Problem | None) -> NodePlan:

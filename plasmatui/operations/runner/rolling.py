@@ -146,7 +146,7 @@ def _window_open(order: Rolling, site: Site) -> str:
 def turn_step(order: Rolling, site: Site, ready: str) -> Step:
     """Return the step that waits for the node's turn. `ready`: what must be done on all nodes first."""
     only = _window_open(order, site)
-    text = f"Wait for its turn: {ready}, the nodes before it healthy"
+    text = f"Wait for its turn: {ready}, and the nodes before it are healthy"
     return Step("wait-turn", text, "-", TURN_LIMIT, precondition=only, effect=Effect.QUEUES)
 
 

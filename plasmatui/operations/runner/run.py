@@ -321,7 +321,7 @@ class Run:
                 self._keep(self._queued(node, claim))
             return False
         if claim.access is Access.CUTS_IN:
-            why = f"{name}: operation {claim.holder} has begun to wait for the machine since the order was given"
+            why = f"{name}: operation {claim.holder} began to wait for this machine after the order was given"
             self._void(node, why)
         elif claim.access is Access.REFUSED:
             self._end(msgspec.structs.replace(node, state=OperationState.FAILED, error="refused", message=claim.text))

@@ -149,7 +149,7 @@ class Runner:
     async def differences(self, order: Order, bases: Mapping[str, Basis], *, retry: bool = False) -> tuple[str, ...]:
         """Return why a confirmed plan no longer holds: one line for each difference, with its nodes."""
         if is_foreign(order, self._site):
-            return ("the inventory names another flake than the one that was locked",)
+            return ("the inventory's `flake` has changed since the plan was made",)
         bases = {node: basis for node, basis in bases.items() if basis.entry}  # the others were not described
         contract = Contract(order, self._site, len(bases), retry=retry)
         claims = self._claims(order, bases)
@@ -293,7 +293,9 @@ class Runner:
         """Cancel what still waits for another operation, because the command that gave the order has ended."""
         run = self._runs.get(number)
         if run is not None and not self._closed and (nodes := taken_back(run.record)):
-            text = f"take back operation {number} for {fold(nodes)}, since its command has ended"
+            text = (
+                f"cancel operation {number} on {fold(nodes)}, because it still waited when its command was interrupted"
+            )
             self._site.ledger.audit(by, "", text, "done", origin=origin, operation=number)
             run.cancel_nodes(frozenset(nodes), "its command ended")
 
@@ -332,8 +334,8 @@ class Runner:
         for number, run in self._runs.items():
             if seconds > STALE and not run.header.held:
                 run.hold(
-                    f"this host stood still for {seconds / 60:.0f} min. To let it go on, run `plasmatui ops release "
-                    f"{number}`"
+                    f"this host was suspended or paused for {seconds / 60:.0f} min. To let it go on, run `plasmatui "
+                    f"ops release {number}`"
                 )
 
     async def close(self, limit: float = CLOSE_LIMIT) -> None:
@@ -545,7 +547,7 @@ def _interrupted_node(node: NodeRecord, wall: float) -> NodeRecord:
     if node.state.ended:
         return node
     if not node.steps:
-        text = f"the engine ended before {node.node} was begun"
+        text = f"the engine ended before work on {node.node} had begun"
         return msgspec.structs.replace(node, state=OperationState.CANCELLED, error="cancelled", message=text)
     text = f'the engine ended during "{node.steps[-1].text}". Check whether {node.node} is on or off.'
     steps = tuple(_interrupted_step(step, wall) for step in node.steps)

@@ -277,7 +277,7 @@ class NodeWork:
             with sent.listening(None):
                 refused = await self.site.coordinator.confirm(self.node, self.number, destroys=step.destroys)
             if refused and not self._context.override:
-                raise NodeFailedError("refused", f"{self.node}: {step.text} is not begun: {refused}")
+                raise NodeFailedError("refused", f"{self.node}: {step.text} was not started: {refused}")
             with fenced(self.node, self.site.coordinator.token(self.node)):
                 return await do()
 
@@ -508,7 +508,7 @@ class NodeWork:
         if seen is not None:
             found = await self._perform(started, seen, acts=self._stop is not None)
         if found:
-            self._end(started, StepResult.DONE, "started before the interruption, and found to be done")
+            self._end(started, StepResult.DONE, "this step was started before the interruption, and has succeeded")
             self._audit(step, "done")
             return True
         if found is False:
@@ -527,7 +527,7 @@ class NodeWork:
         if answer == STOP:
             raise NodeLeftError(f'left at "{step.text}", since the answer was stop')
         if answer == DONE:
-            self.amend(StepResult.DONE, "taken as done by a person")
+            self.amend(StepResult.DONE, "the operator answered that this step is done")
         return answer == DONE
 
     async def _pass_guard(self, step: Step, *, restores: bool) -> None:
@@ -564,7 +564,8 @@ class NodeWork:
         still = self.site.stood_still(started.begin)
         if still:
             message = (
-                f"this host stood still for {still:.0f} s meanwhile, so the fault may not be {self.node}'s: {message}"
+                f"this host was suspended or paused for {still:.0f} s meanwhile, so the fault may not be "
+                f"{self.node}'s: {message}"
             )
         # The BMC may have carried out an order that it did not answer.
         lost = acts and id_ in ("timeout", "bmc-unreachable", "bmc-reset", "ssh-lost", "uncertain")

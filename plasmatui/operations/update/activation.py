@@ -148,7 +148,9 @@ async def ended(
             if silence and poll.elapsed - heard > silence:
                 text = f"{work.node}: it stopped answering after the activation had started: {error.message}"
                 raise NodeFailedError("ssh-lost", text, (error.message,)) from error
-            work.progress(f"{error.message}; the activation goes on there")  # it may restart sshd or the network
+            work.progress(
+                f"{error.message}; the activation continues on the node"
+            )  # it may restart sshd or the network
             continue
         except OutputError as error:
             raise NodeFailedError("activation-failed", f"{work.node}: {error}") from error

@@ -54,7 +54,10 @@ async def boot_once(work: NodeWork, change: Change, state: BootState) -> None:
     if not (why := state.no_way_back(old)):
         added = loader.must_be_added(state.loader, state.history, old.default, new.system, is_new=not new.number)
         if old.default in added:
-            work.log("the old system is added again as a generation, so that a configurationLimit keeps its entry")
+            work.log(
+                "the old system is added again as a generation, so that configurationLimit does not remove its boot "
+                "entry"
+            )
         targets = (*map(Target, added), Target(old.default, old.number))
         written = await _write_loader(work, old.default, (*marks, *map(profile_argv, targets)))
         if not (why := await _choose(work, change, written)):
@@ -63,7 +66,9 @@ async def boot_once(work: NodeWork, change: Change, state: BootState) -> None:
         raise NodeFailedError(NO_WAY_BACK, f"{work.node} was not rebooted: {refusal(why)}")
     written = await _write_loader(work, new.system, (*marks, profile_argv(new), *undoing_choices(work)))
     await verify_default(work, written, new, change.runs)
-    work.update(message=f"{work.node}: {NO_ONE_TIME_BOOT}: the new system is the default before its first boot")
+    work.update(
+        message=f"{work.node}: {NO_ONE_TIME_BOOT}, so the new system becomes the default before it has ever booted"
+    )
     work.log(f"{NO_ONE_TIME_BOOT}: {why}")
 
 

@@ -65,7 +65,7 @@ def pin_step(node: str) -> Step:
     command = f"ssh {node} {' '.join(history.pin_argv('TOPLEVEL', 'new'))}"
     return Step(
         "pin",
-        "Keep the new system from garbage collection until the end",
+        "Protect the new system from garbage collection until the operation ends",
         command,
         LIMIT,
         effect=Effect.HARMLESS,
@@ -114,7 +114,7 @@ def change_steps(method: Method, node: str, site: Site) -> tuple[Step, ...]:
         *out_steps(method, node, site),
         Step(
             "pin-old",
-            "Keep the running system from garbage collection, and mark it as good if it is healthy",
+            "Protect the running system from garbage collection, and mark it as good if it is healthy",
             f"{ssh}{' '.join(history.pin_argv('OLD', 'old'))}",
             3 * LIMIT,
             effect=Effect.HARMLESS,
@@ -286,7 +286,9 @@ async def _gate(work: NodeWork, change: Change, *, last: bool) -> str:
         if regressions(sample, change.before) or not (left := ailments(sample)):
             raise
         if method.purpose is Purpose.ATTEMPT:
-            raise NodeFailedError(NO_HELP, f"{work.node}: the previous system did not help", error.evidence) from None
+            raise NodeFailedError(
+                NO_HELP, f"{work.node}: the rollback to the previous system did not help", error.evidence
+            ) from None
         return "; ".join(each.text for each in left[:3])
     return ""
 
@@ -400,7 +402,7 @@ async def _verify(work: NodeWork, change: Change, *, live: bool) -> None:
         raise NodeFailedError(
             "generation-drift",
             f"{work.node} does not run, or would not boot, the new system",
-            (f"{facts.running} runs, {facts.profile} boots next, but both should be {change.new.system}",),
+            (f"it runs {facts.running} and would boot {facts.profile}, but both should be {change.new.system}",),
         )
     if not live and (why := not_live(work)):
         work.update(message=f"{why}. The node runs its old system until you run `plasmatui reboot {work.node}`")

@@ -82,7 +82,7 @@ def back_steps(method: Method, node: str, site: Site) -> tuple[Step, ...]:
         *_bmc_steps(node, site, boot_id),
         Step(
             "go-back",
-            "Activate the old system, restore profile and boot loader, and mark the new one as rejected",
+            "Activate the old system, make it the boot default, and mark the new system as rejected",
             f"{ssh}nix-env -p {PROFILE} --switch-generation OLD; {ssh}OLD/bin/switch-to-configuration test",
             2.0 * trials.TRIAL_LIMIT,
             precondition=ONLY,
@@ -174,7 +174,7 @@ async def go_back(work: NodeWork, change: Change, why: NodeFailedError | None) -
 
 async def _why(why: NodeFailedError | None) -> Reason:
     if why is None:
-        return Reason("uncertain", "the engine was restarted while it went back")
+        return Reason("uncertain", "the engine was restarted during the rollback")
     return Reason(why.id, why.message)
 
 

@@ -32,7 +32,7 @@ STEP = "write-lock"
 
 def lock_steps(order: UpdateOrder) -> tuple[Step, ...]:
     """Return the step of `keep_lock`, if the order renews the lock."""
-    text = "Keep the renewed lock, unless an earlier node has done so"
+    text = "Save the renewed flake.lock (done once, by the first node that is updated)"
     step = Step(STEP, text, f"write {lockfile.NAME}", 60.0, effect=Effect.HARMLESS, repeatable=True)
     return (step,) if order.renew_lock else ()
 
@@ -87,7 +87,7 @@ async def keep_lock(work: NodeWork) -> None:
         except OSError as error:
             problem = str(error)
         if problem:
-            text = f"the renewed lock was not kept, so add --renew-lock to the next update, too: {problem}"
+            text = f"the renewed flake.lock could not be saved, so the next update needs --renew-lock again: {problem}"
             work.update(message="; ".join(filter(None, (work.record.message, text))))
 
     with work.uncancelled():

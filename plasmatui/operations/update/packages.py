@@ -123,7 +123,11 @@ class _Preview:
         node, site = plan.node, self._site
         try:
             if builds_itself(node, site.inventory()):
-                self._note(node, "not compared: the system is built on the node, and its changes are in the log")
+                self._note(
+                    node,
+                    "packages are not compared, because the system is built on the node. The operation's log will "
+                    "list the changes",
+                )
                 return plan
             built, options = await Nix(node, site, self._progress, flake_of(self._order)).build(SYSTEM, OPTIONS)
         except (CommandError, NodeFailedError, TimeoutError) as error:

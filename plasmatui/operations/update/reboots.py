@@ -69,7 +69,7 @@ def reboot_steps(method: Method, node: str) -> tuple[Step, ...]:
         ),
         Step(
             "boot-once",
-            "Let the new system boot once, with the old one as default",
+            "Select the new system for the next boot only; the old one stays the default",
             f"{ssh}OLD/bin/switch-to-configuration boot; {ssh}bootctl set-oneshot ENTRY (GRUB: next_entry)",
             2.0 * trials.TRIAL_LIMIT,
             precondition=only,
@@ -81,7 +81,7 @@ def reboot_steps(method: Method, node: str) -> tuple[Step, ...]:
         ),
         Step(
             "read-boot",
-            "Read which boot it is in",
+            "Read its boot id, to recognise the reboot",
             f"{ssh}cat /proc/sys/kernel/random/boot_id",
             LIMIT,
             precondition=only,
@@ -223,6 +223,6 @@ async def _check(work: NodeWork, change: Change) -> None:
         if (await read_loader(work, change.old.default)).environment.get(grub.NEXT_ENTRY):
             text = f"{work.node}: GRUB has not tried the new system. The machine may be booting from a copy of /boot"
             raise NodeFailedError("bootloader-failed", text, evidence)
-        raise NodeFailedError("generation-drift", f"{work.node} booted another system than the new one", evidence)
+        raise NodeFailedError("generation-drift", f"{work.node} did not boot the new system", evidence)
     if facts.running != change.runs:
         await require_success(work, await activate(work, change.runs, "test"), change.before.failed)

@@ -53,7 +53,7 @@ def steps(order: RebootOrder, node: str, site: Site) -> tuple[Step, ...]:
         turn_step(order, site, "every node answers"),
         before_step(),
         *out_steps(order, node, site),
-        Step("read-boot", "Read which boot it is in", boot_id, LIMIT, phase=Phase.REBOOT),
+        Step("read-boot", "Read its boot id, to recognise the reboot", boot_id, LIMIT, phase=Phase.REBOOT),
         Step("reboot", "Reboot", f"{ssh}systemctl reboot", LIMIT, proof="another boot id", effect=Effect.STOPS_MACHINE),
         Step("wait-system", "Watch the boot until it answers on SSH", boot_id, BACK_LIMIT),
         Step("check-system", "Check that it booted the expected system", f"{ssh}realpath /run/booted-system", LIMIT),
@@ -131,7 +131,7 @@ async def _check(work: NodeWork) -> None:
     if facts.kind is SystemKind.NIXOS and facts.next and facts.next not in (facts.booted, facts.base):
         raise NodeFailedError(
             "generation-drift",
-            f"{work.node} booted another system than the one that its profile names",
+            f"{work.node} did not boot the system that its system profile points to",
             (f"{facts.booted} instead of {facts.next}",),
         )
 

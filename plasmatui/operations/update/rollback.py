@@ -158,7 +158,7 @@ async def _choose(node: str, site: Site, number: int, stored: RollbackTarget | N
     there = ", ".join(listed[:10]) or "none"
     wanted = f"generation {number}" if number else f"generation before {facts.generation}"
     if not number and any(each < facts.generation for each in own):
-        wanted += " that is another system and was not rejected (--to N takes any)"
+        wanted += " that has a different system and was not rejected (--to N chooses any generation)"
     raise NodeFailedError("generation-missing", f"{node} has no {wanted}; it has {there}")
 
 

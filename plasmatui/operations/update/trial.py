@@ -106,7 +106,7 @@ async def try_new(work: NodeWork, change: Change) -> None:
         except NodeFailedError:
             if not work.site.stood_still(begin) or not await _went_back(work, change):
                 raise
-            work.log("the node rolled back while this host stood still, so the new system is tried again")
+            work.log("the node rolled back while this host was suspended or paused, so the new system is tried again")
 
 
 async def _try_once(work: NodeWork, change: Change, begin: float) -> None:

@@ -40,12 +40,17 @@ def steps(order: UpdateOrder, node: str, site: Site) -> tuple[Step, ...]:
     """Return all steps for one node."""
     build, copy = closure_steps(node, site, substitute=order.substitute)
     return (
-        Step("read-system", "Read what it runs and boots", f"ssh {node} realpath /run/current-system/init", LIMIT),
+        Step(
+            "read-system",
+            "Read which system it runs, and which it boots next",
+            f"ssh {node} realpath /run/current-system/init",
+            LIMIT,
+        ),
         build,
         pin_step(node),
         *(() if builds_itself(node, site.inventory()) else (copy,)),
         changes_step(node),
-        *(() if order.next_boot else (turn_step(order, site, "everything built"),)),
+        *(() if order.next_boot else (turn_step(order, site, "every system is built"),)),
         *change_steps(_method(order), node, site),
         *lock_steps(order),
     )

@@ -153,7 +153,13 @@ class _Found:
             text = "the script passes no SSH key: `plasmatui setup` and `serve` repair it, or run `images fetch` again"
             remarks.append(Check("key", None, text))
         if (initrd := files.get(INITRD)) is not None and initrd.size >= LARGEST_INITRD:
-            remarks.append(Check("size", False, "the initrd has 4 GiB or more, of which machines silently get less"))
+            remarks.append(
+                Check(
+                    "size",
+                    False,
+                    "the initrd has 4 GiB or more, and machines would receive only a part of it, without an error",
+                )
+            )
         elif initrd is not None and initrd.size >= LARGE_INITRD:
             remarks.append(Check("size", None, "the initrd has 2 GiB or more, which some loaders cannot hold"))
         return remarks

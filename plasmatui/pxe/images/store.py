@@ -246,7 +246,9 @@ class Store:
         except FileNotFoundError:
             return []
         except OSError as error:
-            raise StoreError(f"{directory} cannot be read: {error.strerror}", "run it as a user who may") from error
+            raise StoreError(
+                f"{directory} cannot be read: {error.strerror}", "run the command as a user who has the permission"
+            ) from error
 
 
 def damage(version: Version) -> str:

@@ -165,7 +165,11 @@ def _reservations(inventory: Inventory, site: Site, places: Places, problems: Pr
         if not machine.macs:
             without.setdefault(at if machine.address else place_of(places, "nodes"), []).append(machine.name)
     for at, names in without.items():
-        problems.warning(at, f"{fold(names)}: no MAC address, so no reservation, and no profile at boot")
+        problems.warning(
+            at,
+            f"{fold(names)}: no MAC address is given, so there is no DHCP reservation, and no profile is chosen at "
+            "boot",
+        )
 
 
 def _free_addresses(inventory: Inventory, site: Site, places: Places, problems: Problems) -> None:

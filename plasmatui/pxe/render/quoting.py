@@ -48,7 +48,7 @@ def _escaped(language: str, refused: str = "", escaped: str = '"\\') -> Callable
     def quote(text: str) -> str:
         for character in refused:
             if character in text:
-                raise RefusedError(text, language, f"{character} has a meaning there that cannot be taken away")
+                raise RefusedError(text, language, f"{character} has a special meaning there, and cannot be escaped")
         body = "".join(f"\\{c}" if c in escaped else c for c in _printable(text, language))
         return f'"{body}"'
 

@@ -49,7 +49,7 @@ def parse_key(key: str) -> tuple[str, str]:
 def section_lines(context: Context) -> list[list[TextLine]]:
     """Return the sections from top to bottom. Each has a heading and lines, at least one of them selectable."""
     if context.store.past is not None:
-        text = "services, their logs, images, drift and unknown machines are not kept of the past"
+        text = "services, their logs, images, drift and unknown machines are not stored for the past"
         return [[text_line((" PXE services", "bold")), _nothing("past", text)]]
     return [_services(context), _images(context), _drift(context), _unknown(context)]
 
@@ -136,9 +136,9 @@ def _images(context: Context) -> list[TextLine]:
     for version in told.versions:
         lines += _version(context, version, told.versions)
     if not told.versions:
-        lines.append(_nothing("images", "no version is published: plasmatui images build, then deploy"))
+        lines.append(_nothing("images", "no version is published. Run plasmatui images build, then deploy"))
     for profile in told.unmanaged:
-        text = f"   {context.glyphs['none']} nixos/{profile} is a directory of your own, no version: left alone"
+        text = f"   {context.glyphs['none']} nixos/{profile} was not published by plasmatui, and is left alone"
         lines.append(text_line((text, "role-muted")))
     for check in told.script:
         glyph, role = _OK[check.ok]

@@ -94,7 +94,7 @@ class ChecksView(View):
 
     def action_run(self) -> None:
         if self._asking is not None and not self._asking.is_finished:
-            self.tell("the checklist is being gone through; esc cancels it")
+            self.tell("the checks are running; esc cancels it")
             return
         self.context.store.begin_checks()
         self._asking = self.spawn(self._ask(), "checklist")

@@ -128,7 +128,8 @@ def step_actions(scope: str) -> tuple[Action, ...]:
             confirm=2,
             dialog="RetryDialog",
             word="ops retry NUMBER",
-            help="Retries what failed last, else runs the command that the finding names, else recovers the node.",
+            help="Retries the last failed operation. If there is none, it runs the finding's remedy, or recovers the "
+            "node.",
         ),
         action(
             f"{scope}.cancel",
@@ -178,6 +179,6 @@ def shell_action(scope: str, keys: str = "s") -> Action:
         role=Role.OPERATOR,
         footer="shell",
         word="ssh NODE",
-        help="ssh in this terminal, with user, key, jump host and host keys of the inventory. Its end brings you "
-        "back. `y` copies the command.",
+        help="Runs ssh in this terminal, with the inventory's user, key, jump host and host keys. Log out to return. "
+        "`y` copies the command.",
     )

@@ -399,7 +399,7 @@ class CommandLine:
             view = self._main.view
             used = view.filter if isinstance(view, FilteringView) else nodes.filter
             if not used:
-                raise CommandError("no filter is in use: / begins one")
+                raise CommandError("no filter is in use. Press / to type one")
             saved[name] = used.text
         elif name not in saved:
             raise CommandError(f"no filter {name!r}; saved: {', '.join(saved) or 'none'}")
@@ -457,7 +457,7 @@ class CommandLine:
         except ValueError as error:
             raise CommandError(f"at: {error}") from None
         if at > store.clock():
-            raise CommandError("at: that lies ahead; name a moment that is over")
+            raise CommandError("at: that time is in the future. Name a time in the past")
         self._main.travel.to(at)
 
     def _explain(self, words: list[str]) -> None:

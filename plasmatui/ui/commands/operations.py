@@ -96,7 +96,7 @@ class OperationActions:
         """Ask whether to hold an operation."""
         from plasmatui.ui.dialogs.running import hold_dialog
 
-        if self._runs(record, "only one that runs can be held"):
+        if self._runs(record, "only a running operation can be held"):
             self._confirm(hold_dialog(self._main.context, record), wire.HoldOperation(record.number))
 
     def release(self, record: OperationRecord) -> None:
@@ -138,7 +138,7 @@ class OperationActions:
     def retry_soon(self, record: OperationRecord) -> None:
         """Do the same as soon as the operation gives up a boot that has stopped."""
         self._again = record.number
-        self._main.tell(f"operation {record.number} gives up within seconds; then confirm the retry")
+        self._main.tell(f"operation {record.number} will fail within seconds. Then you can confirm the retry")
 
     def undo(self, record: OperationRecord) -> None:
         """Open the order that undoes an operation, for the nodes where it succeeded."""

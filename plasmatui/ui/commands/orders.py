@@ -72,7 +72,7 @@ class Orders:
         for name in targets:
             state = store.state(name)
             if name in work and not is_queued(work[name][1]):
-                reason = f"operation {work[name][0].number} ({order_text(work[name][0])}) is at work there"
+                reason = f"operation {work[name][0].number} ({order_text(work[name][0])}) is working on that node"
             elif (condition := condition_of(state, None)) in _NO_SYSTEM:
                 reason = _NO_SYSTEM[condition]
             elif state.power.value is Power.OFF:

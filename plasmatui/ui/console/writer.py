@@ -114,7 +114,7 @@ class Writer:
         if here is None or not self._may(here):
             return
         if len(nodes) < 2:
-            self._view.tell("one console is in sight: t shows more, i types on this one", "warning")
+            self._view.tell("only one console is shown. Press t to show more, or i to type on this one", "warning")
             return
 
         def answered(yes: bool | None) -> None:
@@ -123,7 +123,7 @@ class Writer:
 
         states = [self._view.context.store.state(node) for node in nodes]
         lines = [f"{state.name:<16} power {state.power.value}  {console_text(state)}" for state in states]
-        lines += ["", f"Every key goes to all {len(nodes)} machines. It ends for all when it ends for one."]
+        lines += ["", f"Every key goes to all {len(nodes)} machines. If one console closes, typing stops on all."]
         self._view.app.push_screen(ConfirmDialog(f"Type on {len(nodes)} consoles", lines, level=2), answered)
 
     def _may(self, node: str) -> bool:

@@ -34,7 +34,7 @@ ROOMY = 24
 AROUND = 5
 """Lines of a dialog besides its text and paragraphs: frame, phrase, choices."""
 
-GONE = "the engine is not connected: nothing was done; the same key tries again"
+GONE = "nothing was done, because the engine is not connected. Press the key again to retry"
 
 Answer = TypeVar("Answer")
 

@@ -345,10 +345,14 @@ class OrderDialog(Confirm[Outcome]):
             self.question(lines, plan.confirm, blocked=f"The {guard} refuses{way}: {report.refusal(plan)}")
         elif plan.refused and not self._override and workloads:
             self.question(lines, 3, phrase=" ".join(workloads))
-            self.verdict.say([("this overrides only the guard that you name: its work may stop", "bold role-error")])
+            self.verdict.say(
+                [("this overrides only the guard that you name. That service's work may stop", "bold role-error")]
+            )
         elif plan.refused and not self._override:
             self.question(lines, 3, phrase=cluster)
-            self.verdict.say([("the cluster's name overrides the guard: the cluster may stop", "bold role-error")])
+            self.verdict.say(
+                [("typing the cluster's name overrides the guard. The cluster may stop", "bold role-error")]
+            )
         else:
             verb = "retry" if plan.order is None else order_words(plan.order)
             self.question(

@@ -178,7 +178,7 @@ def cancel_dialog(context: Context, record: OperationRecord, only: tuple[str, ..
             doing.setdefault(step.text if step is not None else "between two steps", []).append(node.node)
     others = [node.node for node in open_ if node not in meant]
     stops = [[(f"{fold(names)}  ", "bold"), (text, "")] for text, names in doing.items()]
-    safely = "A wait ends at once, a change in progress when that is safe. Nothing is undone."
+    safely = "A step that only waits is stopped at once, and a change as soon as that is safe. Nothing is undone."
     lines = _about(
         context,
         record,

@@ -213,8 +213,10 @@ class HealthView(FilteringView):
             return ["no profile of the inventory runs a service: `services` under `profiles`"]
         key = self.context.keymap.first("global.refresh")
         return [
-            "The engine does not look at services by itself: the inventory names no CA (`cluster.ca`), and no service "
-            "has answered yet.",
+            (
+                "The engine does not poll services, because the inventory names no CA (`cluster.ca`), and no service "
+                "has answered yet."
+            ),
             f"{key} asks them now.",
         ]
 
@@ -359,7 +361,7 @@ class HealthView(FilteringView):
 
         names = [group.name for group in self.context.store.groups]
         if not names:
-            self.tell("no raft group is known: nothing could be written", "warning")
+            self.tell("no raft group is known, so nothing could be written", "warning")
             return
         self.app.push_screen(ConfirmDialog("Check replication", replication_acts(self.context)), accepted)
 

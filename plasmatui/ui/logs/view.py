@@ -379,7 +379,7 @@ class LogsView(View):
             self.context.targets() if self.context.marks else (here.node,) if here is not None and here.node else ()
         )
         if not chosen and not self.wanted.nodes:
-            self.tell("this line is of no node; move to one that is, or mark nodes", "warning")
+            self.tell("this line belongs to no node. Move to a node's line, or mark nodes", "warning")
             return
         self.only(() if self.wanted.nodes else chosen)
 

@@ -53,7 +53,7 @@ class FilteringView(View):
         if saved:
             items.append(MenuItem("forget", "forget one ..."))
         if not items:
-            self.tell("no filter has a name yet: / filters, then f saves it", "warning")
+            self.tell("no filter is saved yet. Press / to filter, then f to save it", "warning")
             return
 
         def chosen(what: str | None) -> None:

@@ -50,7 +50,7 @@ class Shells:
             self._app.grab = None
             if dropped or in_text:
                 told = f" Dropped what came right after it: {characters(dropped)}." if dropped else ""
-                self._main.tell(f"No shell was opened: s was part of a word.{told}", "warning")
+                self._main.tell(f"No shell was opened, because the s was typed as part of a word.{told}", "warning")
             else:
                 self.open(node)
 

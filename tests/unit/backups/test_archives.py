@@ -204,8 +204,8 @@ def test_a_node_without_manifest_makes_a_backup_partial(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("change", "said"),
     [
-        (lambda text: text.replace('"prod"', '"other"'), "it is of node01 of other"),
-        (lambda text: text.replace('"chainfire.tar.gz"', '"../../x.tar.gz"'), "no archive of it is named"),
+        (lambda text: text.replace('"prod"', '"other"'), "belongs to the node node01 of the cluster other"),
+        (lambda text: text.replace('"chainfire.tar.gz"', '"../../x.tar.gz"'), "names no archive"),
         (lambda text: text.replace('"/var/lib/chainfire"', '"/"'), "is not a directory of a node"),
         (lambda text: text.replace('"version": 1', '"version": 2'), "version 2"),
         (lambda text: text[:40], "manifest.json"),
@@ -270,7 +270,7 @@ def test_a_group_needs_the_archives_of_a_majority(
 ) -> None:
     found = why_not(backup(tmp_path / "b", nodes), "prod", taking, THREE)
     assert (said in found) if said else found == ""
-    assert why_not(backup(tmp_path / "c", nodes), "lab", taking, THREE) == "it is of the cluster prod"
+    assert why_not(backup(tmp_path / "c", nodes), "lab", taking, THREE) == "it belongs to the cluster prod"
 
 
 def test_a_snapshot_is_known_by_the_sum_behind_it(tmp_path: Path) -> None:
@@ -278,7 +278,7 @@ def test_a_snapshot_is_known_by_the_sum_behind_it(tmp_path: Path) -> None:
     whole = data + hashlib.sha256(data).digest()
     for written, problem in (
         (whole, ""),
-        (whole[:-1] + b"x", "the SHA-256 behind the snapshot"),
+        (whole[:-1] + b"x", "does not match the SHA-256 at its end"),
         (b"short", "SHA-256"),
     ):
         (tmp_path / "kv.snapshot").write_bytes(written)

@@ -55,7 +55,7 @@ async def test_what_is_found_is_an_inventory(
         assert await asyncio.to_thread(run, [*words, str(last.port), "--user", rack.options.username]) == 0
     found = tmp_path / "inventory.yaml"
     out, err = capsys.readouterr()
-    assert "vouches for 1 BMC, so" in err
+    assert "trust the certificate of 1 BMC." in err
     found.write_text(out)
     inventory = load(found)
     assert [entry.address for entry in inventory.bmcs.values()] == [first.address, last.address]

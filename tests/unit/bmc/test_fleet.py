@@ -226,7 +226,7 @@ async def test_one_that_comes_and_goes_is_tried_less_and_less_often(steady: floa
         await until(lambda: made.fleet.state("node01").status is BmcStatus.UP)
         failures = []
         for _ in range(3):
-            made.controllers["node01"].error = BmcError("bmc-reset", "node01: it lost the session")
+            made.controllers["node01"].error = BmcError("bmc-reset", "node01: the session was lost")
             await until(lambda: made.fleet.state("node01").status is BmcStatus.WAITING)
             made.controllers["node01"].error = None
             failures.append(made.fleet.state("node01").failures)

@@ -75,7 +75,7 @@ async def test_what_a_bmc_lacks_is_made_of_off_and_on(action: PowerAction, name:
         bmc, machine = rack.controller(), rack.machines["node01"]
         assert await bmc.order_power(action) == f"the BMC offers no {name}: it was switched off and on"
         await until(lambda: machine.counters.powered_off == 1 and machine.powered)
-        with pytest.raises(BmcError, match="offers no soft shutdown; plasmatui power off node01 forces it off"):
+        with pytest.raises(BmcError, match=r"offers no soft shutdown\. .* `plasmatui power off node01`"):
             await bmc.order_power(PowerAction.SOFT)
 
 
@@ -139,7 +139,7 @@ async def test_a_lost_session_is_named_and_opened_again() -> None:
         bmc = rack.controller()
         assert await bmc.power() is Power.ON
         rack.nodes["node01"].ipmi.cold_reset(pause=False)
-        with pytest.raises(BmcError, match="lost the session") as caught:
+        with pytest.raises(BmcError, match="the session was lost") as caught:
             await bmc.power()
         assert caught.value.id == "bmc-reset"
         assert await bmc.power() is Power.ON

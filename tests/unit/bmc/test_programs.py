@@ -79,10 +79,10 @@ async def test_orders(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     assert await made.power() is Power.ON
     assert "switched off and on" in await made.order_power(PowerAction.RESET)
     assert await made.power() is Power.ON
-    with pytest.raises(BmcError, match="plasmatui power off n1 forces it off"):
+    with pytest.raises(BmcError, match="run `plasmatui power off n1`"):
         await made.order_power(PowerAction.SOFT)
     cycles = power(tmp_path, cycle=("true",))
-    assert await cycles.order_power(PowerAction.RESET) == "no command for reset: its power was cycled"
+    assert await cycles.order_power(PowerAction.RESET) == "`power` has no command for reset, so the power was cycled"
     (tmp_path / "on").unlink()
     (tmp_path / "on").mkdir()  # it cannot be switched off now
     with pytest.raises(BmcError, match="sh failed: code 1, rm: ") as caught:

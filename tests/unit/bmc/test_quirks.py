@@ -95,7 +95,7 @@ async def test_a_bmc_that_is_silent_at_user_level() -> None:
 
         ipmi._message = message  # type: ignore[method-assign]
         bmc = rack.controller()
-        with pytest.raises(BmcError, match="lost the session, which is open again"):
+        with pytest.raises(BmcError, match="was lost, and has been opened again"):
             await bmc.command(0, 1, limit=0.1)
         assert await bmc.power() is Power.ON
 
@@ -124,7 +124,7 @@ async def test_a_full_bmc_says_what_to_do() -> None:
     async with LabRack(RackOptions(nodes=1, on=1, slots=2)) as rack:
         for _ in range(2):
             await rack.controller().connect()
-        with pytest.raises(BmcError, match="no free session: close those of other tools") as caught:
+        with pytest.raises(BmcError, match=r"no free session\. Close the sessions of other tools") as caught:
             await rack.controller().connect()
         assert caught.value.id == "bmc-session-limit"
 
@@ -149,7 +149,7 @@ async def test_a_bmc_key(monkeypatch: pytest.MonkeyPatch) -> None:
         assert await rack.controller(kg=Secret(literal=KG.decode())).power() is Power.ON
         assert await rack.controller(kg=Secret(literal="0x" + KG.hex())).power() is Power.ON
         for wrong in (Secret(), Secret(literal="another")):
-            with pytest.raises(BmcError, match="wants another BMC key") as caught:
+            with pytest.raises(BmcError, match="expects a different BMC key") as caught:
                 await rack.controller(kg=wrong).connect()
             assert caught.value.id == "bmc-auth"
         with pytest.raises(BmcError, match="kg is longer") as caught:

@@ -191,7 +191,7 @@ def test_a_silent_bmc_ends_the_link_once_and_in_time() -> None:
     rig.time.run(RETRY_AFTER * TRIES - 0.1)
     assert not rig.ends
     rig.time.run(60)
-    assert rig.ends == ["what was written is not acknowledged after 7 tries"]
+    assert rig.ends == ["the BMC did not acknowledge the input after 7 tries"]
     rig.link.write(b"more")
     rig.link.send_break()
     rig.link.received(b"\x01\x00\x00\x00late")

@@ -284,9 +284,9 @@ def test_a_ca_that_has_ended_is_told_in_the_plan(inventory: Inventory, secrets: 
     assert isinstance(key, ec.EllipticCurvePrivateKey)
     (secrets / "_ca/ca-cert.pem").write_bytes(certificate("lab CA", key, days=-1).public_bytes(PEM))
     assert not make_plan(inventory, ("node01",), renew=False).changes
-    with pytest.raises(IssueError, match="the CA has ended"):
+    with pytest.raises(IssueError, match="the CA has expired"):
         make_plan(inventory, ("node01",), renew=True)
-    assert "the CA has ended" in rotate.why_not(inventory, Secret())
+    assert "the CA has expired" in rotate.why_not(inventory, Secret())
 
 
 @pytest.mark.parametrize(

@@ -146,7 +146,7 @@ def test_a_ca_that_is_there_is_not_made_again(inventory: Inventory, tmp_path: Pa
     issued(inventory)
     place = Path(inventory.secrets) / "_ca"
     (place / "ca-key.pem").rename(place / "elsewhere")
-    with pytest.raises(IssueError, match="is not there: put the key"):
+    with pytest.raises(IssueError, match=r"is missing\. Put the key"):
         make_plan(inventory, NODES, renew=True)
     (place / "ca-key.pem").write_bytes((Path(inventory.secrets) / "node01/node01-key.pem").read_bytes())
     (place / "ca-key.pem").chmod(0o600)
@@ -259,7 +259,7 @@ def test_a_next_pair_lies_apart_until_it_is_adopted(inventory: Inventory) -> Non
     assert [path.read_bytes() for path in kept] == [before]
     rotate.discard(inventory, "node01")
     assert rotate.staged(inventory, "node01") is None
-    with pytest.raises(IssueError, match="no whole key"):
+    with pytest.raises(IssueError, match="both a key and a certificate"):
         rotate.adopt(inventory, "node01")
 
 
@@ -268,7 +268,9 @@ def test_a_pair_that_does_not_fit_is_none(inventory: Inventory) -> None:
     pair = rotate.stage(inventory, "node01", Secret())
     other = rotate.stage(inventory, "node02", Secret())
     assert rotate.faults(inventory, "node01", pair) == ()
-    assert rotate.faults(inventory, "node01", replace(pair, key=other.key)) == ("the key is not the certificate's",)
+    assert rotate.faults(inventory, "node01", replace(pair, key=other.key)) == (
+        "the key does not match the certificate",
+    )
     assert "does not name node02.example.com" in rotate.faults(inventory, "node02", pair)[0]
     assert "was not issued by" in rotate.faults(inventory, "node01", replace(pair, ca=other.certificate))[0]
     assert rotate.faults(inventory, "node01", replace(pair, certificate=b"nothing")) != ()
@@ -277,12 +279,12 @@ def test_a_pair_that_does_not_fit_is_none(inventory: Inventory) -> None:
 
 
 def test_a_ca_that_clients_do_not_trust_issues_nothing_to_rotate(inventory: Inventory, tmp_path: Path) -> None:
-    assert "plasmatui certs issue makes one" in rotate.why_not(inventory, Secret())
+    assert "run `plasmatui certs issue`" in rotate.why_not(inventory, Secret())
     inventory = trusted(inventory)
     assert "cluster.ca is missing" in rotate.why_not(replace(inventory, ca=""), Secret())
     stranger = tmp_path / "other.pem"
     stranger.write_bytes((Path(inventory.secrets) / "node01/node01-cert.pem").read_bytes())
-    assert "not among those of" in rotate.why_not(replace(inventory, ca=str(stranger)), Secret())
+    assert "clients would not trust it" in rotate.why_not(replace(inventory, ca=str(stranger)), Secret())
     both = tmp_path / "both.pem"
     both.write_bytes(stranger.read_bytes() + Path(inventory.ca).read_bytes())
     assert rotate.why_not(replace(inventory, ca=str(both)), Secret()) == ""

@@ -238,9 +238,9 @@ async def test_the_token_goes_with_what_asks_for_it_only(issuer: Issuer) -> None
 @pytest.mark.parametrize(
     ("reply", "words"),
     [
-        (Reply(200, raw=b"<html>"), "no JSON"),
-        (Reply(200, raw=b"[" * 60_000), "no JSON"),
-        (Reply(200, raw=b'"\xff\xfe"'), "no JSON"),
+        (Reply(200, raw=b"<html>"), "not valid JSON"),
+        (Reply(200, raw=b"[" * 60_000), "not valid JSON"),
+        (Reply(200, raw=b'"\xff\xfe"'), "not valid JSON"),
         (Reply(200, raw=b" " * 70_000), "longer than 64 KiB"),
         (Reply(200, raw=gzip.compress(b"{}"), headers={"Content-Encoding": "gzip"}), "compressed"),
         (Reply(302, {}, headers={"Location": "https://elsewhere.example/"}), "HTTP 302"),

@@ -56,7 +56,7 @@ async def test_server_that_is_cut_off_counts_as_lost_before_the_autopilot_misses
         it.answer("consul", HEALTH, Reply(500, raw=b"rpc error making call: i/o timeout"), "node03")
         refused = verdict((await read_group(it.clients, "consul"),), frozenset(("node02",)), frozenset())
         assert not refused.allowed
-        assert "node03 not healthy: it does not reach the leader" in refused.reason
+        assert "node03 not healthy, because it cannot reach the leader" in refused.reason
 
 
 async def test_without_a_leader_nothing_is_healthy(issuer: Issuer) -> None:

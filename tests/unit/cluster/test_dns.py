@@ -65,7 +65,7 @@ async def test_silence_and_odd_names() -> None:
     with pytest.raises(TimeoutError):
         await dns.ask("127.0.0.1", port, NAME, limit=0.1, resend=0.03)
     for name in ("a..b", "a" * 64):
-        with pytest.raises(ValueError, match="is no DNS name"):
+        with pytest.raises(ValueError, match="is not a DNS name"):
             await dns.ask("127.0.0.1", port, name)
 
 

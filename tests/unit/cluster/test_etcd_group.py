@@ -147,7 +147,7 @@ def test_a_voter_outside_the_inventory_is_named_unless_a_silent_node_may_run_it(
     other: dict[str, object] = {"ID": "9", "name": "old", "peerURLs": ["https://10.9.9.9:2380"]}
     assert "old at https://10.9.9.9:2380: this voter counts as lost" in refusal(told_by(3, other), "n1")
     renamed: dict[str, object] = {"ID": "3", "name": "old", "peerURLs": ["https://10.9.9.9:2380"]}
-    assert "(old no node answers as this member)" in refusal(told_by(2, renamed), "n1")
+    assert "(old no node of the inventory identifies itself as this member)" in refusal(told_by(2, renamed), "n1")
 
 
 def test_a_member_that_was_never_removed_counts_as_lost_though_its_node_has_a_new_one() -> None:

@@ -241,7 +241,7 @@ async def test_a_refused_change_says_why(issuer: Issuer) -> None:
         it.answer("chainfire", "DELETE /admin/member/node03", Reply(503, {"error": "no quorum"}))
         with pytest.raises(ServiceError, match=r"HTTP 503: no quorum"):
             await remove_member(it.clients, group(), "node03")
-        with pytest.raises(ServiceError, match="no member answers"):
+        with pytest.raises(ServiceError, match="none of the members"):
             await remove_member(it.clients, RaftGroup("chainfire"), "node03")
         for bad in (Altered("node01"), "a/../b", ""):
             with pytest.raises(ValueError):

@@ -7,7 +7,7 @@ from dataclasses import replace
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from plasmatui.cluster.quorum import merged, rest, verdict
+from plasmatui.cluster.quorum import Remark, merged, rest, verdict
 from plasmatui.cluster.raft import NOT_IN_INVENTORY, Member, RaftGroup
 
 NODES = ("node01", "node02", "node03")
@@ -273,8 +273,11 @@ def test_what_is_left_after_a_departure_may_lose_one_more(
 
 
 def test_what_holds_for_several_groups_is_said_once() -> None:
-    texts = ("chainfire: 3 of 3 healthy", "flaredb: 3 of 3 healthy", "flaredb: n1 leads", "flaredb: n1 leads")
-    assert merged(texts) == ("chainfire and flaredb: 3 of 3 healthy", "flaredb: n1 leads")
+    healthy, leads = (
+        [Remark(name, "3 of 3 healthy") for name in ("chainfire", "flaredb")],
+        Remark("flaredb", "n1 leads"),
+    )
+    assert merged([*healthy, leads, leads]) == ("chainfire and flaredb: 3 of 3 healthy", "flaredb: n1 leads")
 
 
 def test_a_voter_that_the_inventory_does_not_have_is_named_with_what_to_do() -> None:

@@ -123,7 +123,7 @@ async def test_what_was_started_must_be_healthy_and_back_in_its_group(issuer: Is
 @pytest.mark.parametrize(
     ("group", "ok", "words"),
     [
-        (RaftGroup("chainfire"), None, "no member answers"),
+        (RaftGroup("chainfire"), None, "no member reports"),
         (RaftGroup("chainfire", (Member("a", "node01", status="ok"),), "a", asked=("x",)), False, "not among its 1"),
         (RaftGroup("chainfire", (Member("b", "node02", status="ok"),), "", asked=("x",)), False, "no leader"),
         (

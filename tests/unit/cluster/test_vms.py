@@ -102,7 +102,7 @@ def test_room_that_others_take_or_are_on_their_way_to_take_is_not_there() -> Non
 def test_an_id_that_was_altered_is_not_moved() -> None:
     vm = Vm(Altered("vm-1"), "node01")
     assert choose_targets([vm], [Capacity("node02")], [vm], set()).homeless == (
-        (vm, "its id cannot stand in a request"),
+        (vm, "its id has characters that are not allowed in a URL"),
     )
 
 

@@ -127,7 +127,7 @@ async def test_a_step_waits_for_a_lease_that_ran_out_with_its_answer(
         assert token > a.coordinator.token("node01")
 
     way.before["'target': 'LEASE'"] = stand_still
-    assert "was given to others" in await a.coordinator.confirm("node01", 1, destroys=False)
+    assert "another engine took over" in await a.coordinator.confirm("node01", 1, destroys=False)
 
 
 async def test_the_audit_is_shared_for_months(engines: Start, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -128,7 +128,9 @@ async def test_a_claim_outlives_its_engine_and_the_next_one_gives_it_back(server
         assert not b.coordinator.engines
         assert "node01 is away" in await b.take_away("node02", 4)
         assert "whose engine does not answer" in await b.take("node01", 4)
-        with pytest.raises(CoordinationError, match="if host-a is gone: plasmatui unlock node01 --break-lock"):
+        with pytest.raises(
+            CoordinationError, match="If host-a is gone for good, run `plasmatui unlock node01 --break-lock"
+        ):
             await b.take_away("node01", 4)
         async with engines(servers, "a", "dead"), asyncio.timeout(60):  # it knows of no such operation any more
             while await b.take_away("node02", 4):  # noqa: ASYNC110
@@ -151,7 +153,7 @@ async def test_without_the_store_no_voter_is_taken_and_nothing_is_deleted() -> N
                 await a.take_away("node02", 2)
             assert await a.take("node07", 3) == ""
             assert await a.coordinator.confirm("node07", 3, destroys=False) == ""
-            assert "nothing is deleted without it" in await a.coordinator.confirm("node07", 3, destroys=True)
+            assert "No data is deleted until" in await a.coordinator.confirm("node07", 3, destroys=True)
             assert await a.coordinator.number(7) == 0
             servers.start("n1")
             servers.wait_healthy()
@@ -180,7 +182,7 @@ async def test_an_engine_that_slept_is_refused_by_the_node(servers: EtcdServers)
         assert a.coordinator.token("node01") < fence[0]
         assert await b.take_away("node02", 4) == ""
         assert b.coordinator.token("node02") >= fence[0]
-        assert "was given to others" in await a.coordinator.confirm("node01", 3, destroys=False)
+        assert "another engine took over" in await a.coordinator.confirm("node01", 3, destroys=False)
         await a.coordinator.close()
 
 

@@ -47,7 +47,7 @@ def test_into_shows_the_change_and_writes_when_told(capsys: pytest.CaptureFixtur
     assert '    mac: "02:00:00:00:00:01"\n' in text
     capsys.readouterr()
     assert run(["import", "rack.csv", "--into", "inventory.yaml", "--write"]) == 0
-    assert "has all of it already" in capsys.readouterr().err
+    assert "already contains all of these machines" in capsys.readouterr().err
 
 
 def test_into_overwrites_nothing(capsys: pytest.CaptureFixture[str]) -> None:

@@ -104,7 +104,10 @@ def messages(found: CheckReport) -> list[str]:
         (
             "voters",
             "nodes:\n  a[1-4]: {profile: control-plane}\n",
-            ["4:3 warning found 4 voters (a[1-4]), expected an odd number: like 3 they survive the loss of 1"],
+            [
+                "4:3 warning found 4 voters (a[1-4]), expected an odd number. "
+                "They survive the loss of 1, the same as 3 voters"
+            ],
         ),
         ("names", "nodes:\n  worker: {}\n", ["4:3 warning worker: the node has the name of the group @worker"]),
         (
@@ -340,8 +343,8 @@ def test_nothing_is_missing(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> 
     ("line", "instead", "says"),
     [
         ("./flake", "./other", "holds no flake.nix"),
-        ("tools: ", "#", "nix, which installs, is not in PATH"),
-        ("tools\n", "key\n", "nixos-anywhere, which installs, is neither in"),
+        ("tools: ", "#", "installations need nix, which is not in PATH"),
+        ("tools\n", "key\n", "need nixos-anywhere, which is neither in"),
         ("secrets: ", "#", "secrets is not given"),
         ("./secrets", "./key", "a: "),
         ("disks: [/dev/disk/by-id/x]", "", "a: disks are not given"),

@@ -146,7 +146,7 @@ def test_nothing_is_left_when_a_file_vanishes(site: Inventory, tmp_path: Path) -
 
 def test_a_host_key_that_is_none(site: Inventory, tmp_path: Path) -> None:
     put(tmp_path / "secrets/node01/ssh_host_ed25519_key", "hunter2", 0o600)
-    assert "is no SSH private key" in problems(site)[0]
+    assert "is not an SSH private key" in problems(site)[0]
 
 
 def test_keys_of_disks_go_to_the_installer_alone(site: Inventory) -> None:

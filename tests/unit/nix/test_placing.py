@@ -125,7 +125,7 @@ def test_key_on_tmpfs_is_refused(site, options):
 def test_missing_and_wrong_keys_are_refused(site, tmp_path, keys, files, content):
     (tmp_path / "encrypted").write_bytes(content)
     places = read_places({keys: [KEY], files: {"token": str(tmp_path / "encrypted")}})
-    with pytest.raises(SecretsError, match=r"no such key is at hand.*\n.*check_keys"):
+    with pytest.raises(SecretsError, match=r"that key is not available here.*\n.*check_keys"):
         inspect("n1", site(), places=places)
     put(tmp_path, "ssh_host_ed25519_key", OTHER)
     with pytest.raises(SecretsError, match="could not decrypt encrypted") as raised:
@@ -159,7 +159,7 @@ async def test_command_writes_files_at_any_path(site, tmp_path, private_director
         ("echo locked >&2; exit 3", "ended with code 3: locked"),
         ("ln -s /etc/shadow s", "no plain file"),
         ("mkdir -m700 etc", "close /etc to services"),
-        ("mkdir -p etc/ssh; echo x > etc/ssh/ssh_host_ed25519_key", "no SSH private key"),
+        ("mkdir -p etc/ssh; echo x > etc/ssh/ssh_host_ed25519_key", "not an SSH private key"),
     ],
 )
 async def test_unusable_files_are_refused(site, script, why):

@@ -45,6 +45,6 @@ async def test_of_very_long_output_the_beginning_and_the_end_are_logged(
     listener = Listener(tmp_path / "go")
     await run(listener, "for i in $(seq 200); do echo line $i >&2; done")
     assert listener.lines[:9] == [f"line {i}" for i in range(1, 10)]
-    assert "its end follows" in listener.lines[9]
+    assert "last lines are shown when it ends" in listener.lines[9]
     assert listener.lines[-1] == "line 200"
     assert len(listener.lines) < 100

@@ -29,4 +29,4 @@ async def test_a_name_that_may_change_has_a_better_one(
     inventory = SimpleNamespace(nodes={"n1": Node("n1", disks=(named,))})
     found, notes = await disks.installer_disks("n1", SimpleNamespace(inventory=lambda: inventory))  # type: ignore[arg-type]
     assert [disk.name for disk in found] == [named]
-    assert [f"write {better} for {named}" in note for note in notes] == [True] * bool(better)
+    assert [f"replace {named} by {better}" in note for note in notes] == [True] * bool(better)

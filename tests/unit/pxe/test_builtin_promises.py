@@ -249,7 +249,7 @@ async def test_a_large_pool_gives_out_only_what_was_looked_at(network):
         pytest.param("'n[1-3]': {}", 0, 0, [], "", id="enough"),
         pytest.param("'n[1-5]': {}", 0, 0, ["n4", "n5"], "needs 5 of the DHCP pool's addresses", id="too few"),
         pytest.param("'n[1-3]': {}", 1, 0, ["n3"], "has 2 left", id="a device has one"),
-        pytest.param("'n[1-3]': {}", 0, 2, [], "have 2 more", id="unknown machines may be these nodes"),
+        pytest.param("'n[1-3]': {}", 0, 2, [], "Another 2 of its", id="unknown machines may be these nodes"),
         pytest.param("'n[1-5]': {provisioning_ip: 10.0.100.51+}", 0, 0, [], "needs 5", id="they only borrow"),
     ],
 )

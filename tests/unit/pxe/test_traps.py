@@ -129,7 +129,7 @@ WARNINGS = {
     "machine with an address and no MAC": (
         'mac: "52-54-00-12-34-57", ',
         "",
-        "no MAC address, so no reservation",
+        "no MAC address is given, so there is no DHCP reservation",
     ),
     "no file for the usual firmware": ("loaders: {", "loaders: {efi-x64: none, ", "no file for efi-x64"),
     "relayed network without a gateway": ("gateway: 10.0.101.1, ", "", "row2 has no gateway"),

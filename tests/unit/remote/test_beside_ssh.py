@@ -229,7 +229,7 @@ async def test_a_revoked_jump_host_is_refused(lab):
 async def test_a_login_that_only_ssh_manages_is_said_to_be_so(lab):
     await lab.start(TOKEN, "ControlPath HERE/master")
     await lab.master("n1")
-    assert "`ssh n1` gets in and plasmatui does not" in await lab.refusal()
+    assert "`ssh n1` can log in, but plasmatui cannot" in await lab.refusal()
 
 
 async def test_a_setting_that_would_trust_an_unknown_key_is_named_and_adds_none(lab):

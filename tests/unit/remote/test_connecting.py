@@ -123,7 +123,7 @@ async def test_accept_new_is_for_installers_whose_inventory_allows_it_and_for_on
     await inprocess.server.start()
     error = await refused(hosts, trust=AcceptNew("op1"))
     assert error.id == "ssh-hostkey-changed"
-    assert "not the one that it had before in this boot" in error.message
+    assert "has changed since the last login" in error.message
     await works(hosts, AcceptNew("op2"))
     assert (await refused(hosts)).why is Why.UNKNOWN_KEY  # the installed system is another thing
 

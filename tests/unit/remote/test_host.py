@@ -179,7 +179,7 @@ async def test_a_connection_that_breaks_is_said_and_made_again(rig: Rig) -> None
     host = rig.hosts.system("node01")
     task, pid = await started(host, WAITS)
     rig.server.drop()
-    with pytest.raises(CommandError, match="while a program ran there, which may still run") as caught:
+    with pytest.raises(CommandError, match=r"while a program ran there\. The program may still be running") as caught:
         await task
     assert (caught.value.id, caught.value.lasting) == ("ssh-lost", False)
     assert (await host.run(["echo", "again"], limit=10)).out == b"again\n"

@@ -74,7 +74,7 @@ async def test_whom_it_trusts(tmp_path: Path) -> None:
 @pytest.mark.filterwarnings("ignore:Diffie-Hellman over finite fields")  # old BMCs have nothing else
 async def test_old_algorithms_only_where_the_inventory_allows_them() -> None:
     async with serving(kex_algs=["diffie-hellman-group1-sha1"], encryption_algs=["aes128-cbc"]) as login:
-        with pytest.raises(CommandError, match="legacy: true speaks it"):
+        with pytest.raises(CommandError, match="with `legacy: true`"):
             await open_shell(login, Ssh(), "secret", lambda _: None, lambda _: None)
         old = replace(login, legacy=True)
         await (await open_shell(old, Ssh(), "secret", lambda _: None, lambda _: None)).close()

@@ -66,7 +66,7 @@ async def test_the_old_boot_does_not_count(tries: Tries) -> None:
     host = Scripted("old", "old", LOST, "new")
     assert await wait_up(host, 60, "old", tries[1]) == "new"
     assert host.dropped == 2
-    assert "still in the boot from before" in tries[0][0].reason
+    assert "has not rebooted yet" in tries[0][0].reason
 
 
 async def test_not_up_within_the_limit_says_the_last_reason(tries: Tries) -> None:

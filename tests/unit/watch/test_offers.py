@@ -61,7 +61,9 @@ def test_an_unknown_card_raises_the_finding_until_a_request_arrives(monkeypatch)
     assert boot.wait(200)
     (raised,) = boot.told
     assert f"the unknown card {MAC}" in raised.finding.cause
-    assert "firewall on this host probably drops it: let in UDP 69 and 4011, and TCP 8081" in raised.finding.remedy
+    assert (
+        "firewall on this host probably drops the requests. Open UDP 69 and 4011, and TCP 8081" in raised.finding.remedy
+    )
     assert boot.watch.explain(NodeFailedError("no-dhcp-answer", "")).id == firewall.FINDING
     assert boot.watch.explain(NodeFailedError("secure-boot-refused", "")).id == "secure-boot-refused"
     boot.log(LOADER)

@@ -54,7 +54,7 @@ async def test_members_are_found_by_a_longer_name_or_by_their_address(answers, w
 async def test_a_node_that_may_be_listed_under_another_name_is_not_empty(answers, workloads_of):
     kubernetes(answers, ["worker-a", "n2", "n3"])
     (cluster,) = workloads_of("kubernetes").clusters()
-    with pytest.raises(WorkloadError, match="lists no n1, but worker-a"):
+    with pytest.raises(WorkloadError, match=r"does not list n1\. It lists worker-a"):
         await cluster.cordon("n1")
 
 

@@ -47,5 +47,5 @@ async def test_the_unit_of_a_vm_that_no_list_has_is_waited_for_and_then_refused(
     unit = b"plasmavmc-vm@vm-7.service loaded active running\n"
     assert (await status_of([], {"vms_running": 0}, unit)).work == ("the unit plasmavmc-vm@vm-7.service",)
     monkeypatch.setattr(plasmavmc, "LAG", 0.0)
-    with pytest.raises(WorkloadError, match="no list has a VM on it"):
+    with pytest.raises(WorkloadError, match="no VM is listed on the node"):
         await status_of([], {"vms_running": 0}, unit)

@@ -171,7 +171,7 @@ async def test_a_node_that_may_be_listed_under_another_name_is_neither_safe_nor_
         hosts["other"] = hosts.pop("n1")
     cluster = cluster_of(service)
     for call in (lambda: cluster.blockers(N1, NOBODY, abrupt=True), lambda: cluster.cordon("n1")):
-        with pytest.raises(WorkloadError, match="lists no n1, but other"):
+        with pytest.raises(WorkloadError, match=r"does not list n1\. It lists other"):
             await call()
 
 
@@ -262,7 +262,7 @@ async def test_a_daemon_without_a_host_refuses(answers, cluster_of, kind, daemon
     answers["status"]["fsmap"], answers["node ls"]["mds"] = {"by_rank": [{"name": "fs"}]}, {"n3": ["fs"]}
     del answers["node ls"][kind]["n3"]
     (blocker,) = await cluster_of("ceph").blockers(N1, NOBODY, abrupt=True)
-    assert f"names no host for {daemon}," in blocker.text
+    assert f"on which host {daemon} runs" in blocker.text
 
 
 @pytest.mark.parametrize(
@@ -317,7 +317,7 @@ async def test_a_cluster_that_cannot_be_asked_refuses_plan_and_step(answers, wor
 async def test_nodes_that_go_together_are_judged_together(answers, workloads_of):
     kubernetes(answers)
     guard = guard_of(workloads_of("kubernetes"))
-    assert "no node would be left" in (await guard.look(ALL, Leaving.DRAINED, together=True)).all.text
+    assert "no node could run pods" in (await guard.look(ALL, Leaving.DRAINED, together=True)).all.text
     assert (await guard.look(ALL, Leaving.DRAINED, together=False)).nodes == {}
 
 
@@ -325,4 +325,4 @@ async def test_a_node_that_is_off_counts_as_out_before_its_cluster_knows(answers
     kubernetes(answers, ["n1", "n2"])
     off = NodeState("n2", power=PowerState(Power.OFF))
     guard = guard_of(workloads_of("kubernetes"), [off])
-    assert "no node would be left" in (await guard.enter("n1", NOBODY, Leaving.DRAINED, override=False)).text
+    assert "no node could run pods" in (await guard.enter("n1", NOBODY, Leaving.DRAINED, override=False)).text

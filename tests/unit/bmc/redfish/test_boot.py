@@ -147,7 +147,7 @@ async def test_a_mode_that_is_read_only_is_left_out_when_it_is_so_already(
 
 async def test_a_mode_that_is_read_only_and_another_is_refused_in_words(stub: Stub, make: Make) -> None:
     Picky(stub, lambda change: MODE in change, named=MODE)
-    with pytest.raises(BmcError, match="mode is UEFI and cannot be changed by the BMC: choose BIOS in the") as caught:
+    with pytest.raises(BmcError, match=r"mode is UEFI and cannot be changed by the BMC\. Choose BIOS in the") as caught:
         await make().set_boot_device(BootDevice(Device.PXE, uefi=False))
     assert caught.value.id == "rejected"
     assert stub.system["Boot"][TARGET] == "None"

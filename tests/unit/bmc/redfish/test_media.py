@@ -83,7 +83,7 @@ async def test_a_bmc_without_a_drive_is_not_told_to_boot_from_it(stub: Stub, mak
 async def test_http_boot_takes_a_url_where_the_bmc_has_a_place_for_it(stub: Stub, make: Make) -> None:
     drives(stub, targets=("Pxe", "UefiHttp"))
     boot = BootDevice(Device.HTTP, image="http://10.0.10.1/boot.efi")
-    with pytest.raises(BmcError, match="takes no URL"):
+    with pytest.raises(BmcError, match="does not accept a boot URL"):
         await make().set_boot_device(boot)
     stub.system["Boot"]["HttpBootUri"] = None
     await make().set_boot_device(boot)

@@ -92,7 +92,7 @@ async def test_what_is_not_offered_is_not_sent(stub: Stub, make: Make) -> None:
     with pytest.raises(BmcError, match="does not offer reset type GracefulShutdown, only On, ForceOff") as caught:
         await make().order_power(PowerAction.SOFT)
     assert caught.value.id == "unsupported"
-    assert "forces it off" in caught.value.message
+    assert "To force the machine off" in caught.value.message
     assert types(stub) == []
 
 
@@ -312,7 +312,7 @@ async def test_a_system_that_moved_is_looked_for_again(stub: Stub, make: Make) -
 
 async def test_the_bmc_is_restarted_and_not_the_machine(stub: Stub, make: Make) -> None:
     manager = "/redfish/v1/Managers/1"
-    with pytest.raises(BmcError, match="offers no restart of itself"):
+    with pytest.raises(BmcError, match="BMC cannot be restarted"):
         await make().restart()
     reset = f"{manager}/Actions/Manager.Reset"
     offered = {"target": reset, "ResetType@Redfish.AllowableValues": ["GracefulRestart"]}

@@ -482,7 +482,7 @@ async def test_no_console_without_an_ipmi_driver(stub: Stub, make: Make) -> None
 )
 async def test_an_answer_that_is_no_json(stub: Stub, make: Make, raw: bytes) -> None:
     stub.on("GET", SYSTEM, Reply(raw=raw))
-    with pytest.raises(BmcError, match="no JSON that can be read") as caught:
+    with pytest.raises(BmcError, match="not valid JSON") as caught:
         await make().power()
     assert caught.value.id == "rejected"
 

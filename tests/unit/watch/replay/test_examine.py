@@ -159,7 +159,7 @@ def test_what_only_speaks_of_nixos_is_no_installation(text: str, tmp_path: Path)
 @pytest.mark.parametrize("text", ["Buy milk\n", "#!/bin/sh\nnixos-rebuild || echo failed\n"])
 def test_what_is_not_known_is_said(text: str, tmp_path: Path) -> None:
     (tmp_path / "notes").write_text(text)
-    with pytest.raises(BundleError, match="no line is known"):
+    with pytest.raises(BundleError, match="no line is recognised"):
         read(tmp_path / "notes")
     assert said == ["not understood: notes"]
 
