@@ -26,6 +26,7 @@ from plasmatui.model.node import NodeState
 from plasmatui.model.operation import OperationRecord, Order, Plan, RollbackOrder, UpdateOrder
 from plasmatui.model.starting import start_request, taken_back
 from plasmatui.model.words import Role
+from plasmatui.report.plan import refusal
 
 if TYPE_CHECKING:
     from plasmatui.client import EngineClient
@@ -136,7 +137,7 @@ def check_guard(plan: Plan, options: OrderOptions) -> None:
         why = "\n".join(plan.verdict.lines) or plan.refused
         raise Failure(REFUSED, f"refused: {why}", "to see what it would do, run the same command with --plan")
     if options.override_quorum:
-        why = f", which says: {plan.refused}" if plan.refused else ""
+        why = f". Without the override, it refuses: {refusal(plan)}" if plan.refused else ""
         note(f"plasmatui: the quorum guard is overridden{why}")
     elif options.override:
         note(f"plasmatui: the guard of {clean(' and '.join(options.override))} is overridden")

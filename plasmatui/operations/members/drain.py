@@ -253,7 +253,7 @@ async def _stop(work: NodeWork, step: ServiceStep) -> None:
         NodeFailedError: "quorum-lost": the group lost its majority, and the service can still be started again;
             "service-unhealthy": the service does not stop.
     """
-    from plasmatui.cluster.services import shown_stopped
+    from plasmatui.cluster.services import Shown, shown_stopped
 
     if work.site.inventory().services[step.service].kind == "etcd":
         await move_leader(work, step.service)

@@ -147,7 +147,8 @@ async def test_the_guard_is_overridden_by_the_name_of_the_cluster_alone(rack, cl
 
         await world.rack.set_fault("node01", "power-stuck")
         outcome = await cli(f"power off node01 --yes --detach --override-quorum {world.cluster}")
-        assert (outcome.code, "the quorum guard is overridden, which says: chainfire" in outcome.err) == (0, True)
+        assert (outcome.code, "overridden. Without the override, it refuses: chainfire" in outcome.err) == (0, True)
+        assert "To force it" not in outcome.err
         assert (await cli("ops show 1 --json")).json["operation"]["override"] is True
         await cli("ops cancel 1")
         await until(lambda: world.operations[1].state.ended)

@@ -1,0 +1,28 @@
+"""An admin takes a raft group's majority on purpose, and gets it back."""
+
+from __future__ import annotations
+
+import time
+
+from plasmatui.model.operation import DrainOrder, UndrainOrder
+from plasmatui.model.words import Lifecycle, OperationState
+from tests.support.operator import Operator, told
+from tests.support.quicksite import quick_site
+
+
+def test_a_second_voter_is_drained_with_the_override_and_both_come_back():
+    with quick_site(nodes=4, on=4) as rack:
+        rack.engine()
+        rack.consoles_open(4)
+        time.sleep(10.0)  # a node joins its groups a while after its boot
+        operator = Operator(rack)
+        assert operator.run(DrainOrder(), "node01").state is OperationState.DONE
+
+        record = operator.run(DrainOrder(), "node02", override="sim")
+        assert record.state is OperationState.DONE, told(record)
+        assert operator.states()["node02"].lifecycle is Lifecycle.DRAINED
+        assert all(group.losses for group in rack.rack.rack.cluster.groups.values()), "the majority was really lost"
+
+        record = operator.run(UndrainOrder(), "node01", "node02")
+        assert record.state is OperationState.DONE, told(record)
+        assert not operator.plan(DrainOrder(), "node03").refused
