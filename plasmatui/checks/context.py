@@ -85,8 +85,8 @@ class Context:
 
     @property
     def running(self) -> tuple[str, ...]:
-        """Return the nodes whose system should answer: those that are on, and installed ones that are not known to
-        be off."""
+        """Return the nodes whose system should answer: those that are on and do not wait in an installer, and
+        installed ones that are not known to be off."""
         return tuple(node.name for node in self.nodes if self._runs(node))
 
     def installed(self, node: str) -> bool:
@@ -98,4 +98,5 @@ class Context:
         state = self.states.get(node.name)
         if state is None or state.power.value is Power.OFF:
             return False
-        return state.power.value is Power.ON or self.installed(node.name)
+        in_installer = state.stage is not None and state.stage.outcome == "installer-up"
+        return (state.power.value is Power.ON and not in_installer) or self.installed(node.name)
