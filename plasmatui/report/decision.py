@@ -333,4 +333,5 @@ def turns(plan: Plan, taking: list[NodePlan]) -> str:
     unlimited = len(taking) <= pace.parallel and not (pace.stagger or pace.per_rack or pace.bandwidth)
     text = "all at once" if unlimited and not plan.order.turns(pace.parallel) else pace_text(pace, plan.order)
     text = text[0].lower() + text[1:]
-    return f"voters one at a time, others {text}" if plan.verdict.voters_take_turns else text
+    own_turns = plan.order.turns(pace.parallel)  # these already say how the voters go
+    return f"voters one at a time, others {text}" if plan.verdict.voters_take_turns and not own_turns else text

@@ -201,9 +201,7 @@ async def _look(order: BackupOrder, plan: NodePlan, site: Site, leads: dict[str,
         if not each.active
     ]
     if node in leads and not order.live:
-        notes.append(
-            f"{node} leads {leads[node]}, so it goes last. Another leader is elected while its service is stopped"
-        )
+        notes.append(f"{node}: it leads {leads[node]}, so it goes last. Another leader is elected while it is copied")
     if order.live:
         notes.append(f"{node}: with --live, the backup is like a disk after a power failure, and its manifest says so")
     if order.secrets:

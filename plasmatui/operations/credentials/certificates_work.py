@@ -67,7 +67,7 @@ async def _look(plan: NodePlan, site: Site, pinned: list[str], leads: str) -> No
         return NodePlan(plan.node, skipped=f"{plan.node}: {found.why_useless}")
     notes = [f"{plan.node}: its certificate {found.words}", *found.notes]
     if leads:
-        notes.append(f"{plan.node} leads {leads}, and comes last")
+        notes.append(f"{plan.node}: it leads {leads}, so it goes last")
     return NodePlan(plan.node, plan.steps, "", (*plan.notes, *notes))
 
 

@@ -150,7 +150,8 @@ def rollback(store: Store, profile: str, now: Callable[[], float] = time.time) -
         name = store.previous(profile_name(profile))
         if not name:
             raise StoreError(
-                f"{profile}: no version was active before this one", "plasmatui images list, then activate VERSION"
+                f"{profile}: no version was active before this one",
+                "choose a version with `plasmatui images activate VERSION`",
             )
         return _switch(store, store.find(name), "rollback", now()), name
 
