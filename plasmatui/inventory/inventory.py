@@ -444,8 +444,9 @@ class Inventory:
 
     @property
     def uses_tls(self) -> bool:
-        """Whether a profile runs a service with TLS."""
-        used = {name for profile in self.profiles.values() for name in profile.services}
+        """Whether a node runs a service with TLS. The built-in profiles count only if a node has one."""
+        taken = {node.profile for node in self.nodes.values()}
+        used = {name for profile in self.profiles.values() if profile.name in taken for name in profile.services}
         return any(service.tls for name, service in self.services.items() if name in used)
 
     @property

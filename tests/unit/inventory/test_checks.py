@@ -326,7 +326,7 @@ def ready(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> str:
     monkeypatch.delenv("SSH_AUTH_SOCK", raising=False)
     return (
         f"flake: ./flake\ntools: {tmp_path}/tools\nsecrets: ./secrets\nssh: {{key: {tmp_path}/key}}\n"
-        "profiles: {p: {}}\nnodes: {a: {disks: [/dev/disk/by-id/x]}}\n"
+        "profiles: {p: {}}\nnodes: {a: {profile: p, disks: [/dev/disk/by-id/x]}}\n"
     )
 
 
@@ -369,3 +369,8 @@ def test_without_a_flake_nothing_is_asked_about_operations(tmp_path: Path) -> No
     found = report(tmp_path, "nodes: {a: {}}\n")
     assert "operations" not in {item.id for item in found.results}
     assert found.warnings == ()
+
+
+def test_no_ca_is_asked_for_built_in_profiles_that_no_node_has(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    text = ready(tmp_path, monkeypatch).replace("profiles: {p: {}}\n", "").replace("profile: p, ", "")
+    assert about_operations(report(tmp_path, text)) == (True, [])
