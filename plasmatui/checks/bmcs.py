@@ -130,7 +130,11 @@ async def boot_device(context: Context) -> Found:
         if isinstance(answer, Found):
             return answer
         if answer.boot is None:
-            return Found(WARNING, "the BMC does not report its boot device", "set it in the firmware: disk first")
+            return Found(
+                WARNING,
+                "the BMC does not report its boot device",
+                "check in the firmware's setup that the disk comes first in the boot order",
+            )
         entry = context.inventory.bmcs[node]
         if entry.driver != "redfish" and not entry.firmware and not answer.boot.uefi:
             return Found(WARNING, _NO_MODE, "add firmware: uefi, or firmware: bios, to bmc_defaults or its bmc")

@@ -174,7 +174,11 @@ async def names(context: Context) -> Found:
 async def authority(context: Context) -> Found:
     if not context.inventory.ca:
         if context.inventory.uses_tls:
-            return Found(WARNING, "cluster.ca is not given: the system's CAs are trusted", "give cluster.ca")
+            return Found(
+                WARNING,
+                "cluster.ca is not given, so the system's CAs are trusted",
+                "set cluster.ca to the file of the CA that signed the services' certificates",
+            )
         return skipped("the inventory names no CA (cluster.ca)")
     path = Path(context.inventory.ca)
     fix = f"plasmatui certs issue; or put the cluster's CA at {path}"

@@ -88,7 +88,7 @@ async def disks(context: Context) -> Found:
             return Found(
                 WARNING,
                 "no disk is named, so it cannot be installed",
-                "find its disks with `plasmatui inventory`, and add them as `disks:` to the node",
+                "add `disks:` to the node. `plasmatui setup flake` does that for a node that runs the installer",
             )
         odd = [name for name in names if not re.match(r"/dev/disk/by-(id|path|vdev)/", name)]
         if odd:

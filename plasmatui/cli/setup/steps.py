@@ -125,7 +125,7 @@ def _create_inventory(files: Files, answers: Answers, questions: Questions) -> N
 def _extend_inventory(files: Files, answers: Answers, questions: Questions) -> None:
     inventory = refuse_wrong_inventory(files.inventory)
     pxe = inventory.pxe
-    note(clean(f"{files.inventory} exists already. Its {len(inventory.nodes)} machines stay as they are."))
+    note(clean(f"{files.inventory} exists already, so its machines stay as they are."))
     note(clean(f"To add more: plasmatui discover ADDRESSES --into {files.inventory} --write"))
     if files.has_setting("pxe") and not pxe.builtin:
         hint = "keep them (docs/pxe.md), or remove `pxe` from the inventory and run plasmatui setup again"

@@ -66,7 +66,7 @@ MAX_LOG_BYTES: Final = 32 << 20
 _RESTART: Final = Fault(
     "boot-servers-restart",
     "pxe.dhcp, interface, http_port, https or assets has changed since plasmatui serve started.",
-    "sudo systemctl restart plasmatui-serve",
+    "Restart it: sudo systemctl restart plasmatui-serve",
 )
 
 
