@@ -63,9 +63,9 @@ async def secret_of(secret: Secret, what: str) -> str:
     try:
         return await reveal(secret)
     except (SecretError, TimeoutError) as error:
-        why = str(error) or f"it did not come within {LIMIT:.0f} s"
+        why = str(error) or f"the secret did not arrive within {LIMIT:.0f} s"
         # The user's shell may have the variable, while the engine was started without it.
-        cure = " in the engine; export it, then: plasmatui engine stop" if secret.env else ""
+        cure = " in the engine. Export it, and run `plasmatui engine stop`" if secret.env else ""
         raise BmcError("bmc-login", f"{what}: {why}{cure}") from error
 
 

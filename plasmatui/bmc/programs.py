@@ -194,4 +194,4 @@ def _with_device(command: tuple[str, ...], boot: BootDevice) -> tuple[str, ...]:
 
 def _shown(code: int, said: str) -> str:
     lines = [line for line in said.splitlines() if line.strip()]
-    return f"code {code}{f', {clean_line(lines[-1], 200)}' if lines else ', without a word'}"
+    return f"code {code}{f', {clean_line(lines[-1], 200)}' if lines else ', without any output'}"

@@ -128,7 +128,7 @@ def text() -> str:
     parts = ["Usage: plasmatui [OPTIONS] [COMMAND] [ARGS]...", f"  {ABOUT}", _section("Examples", EXAMPLES)]
     width = max(map(len, command_names()))
     parts += [_section(title, commands, width) for title, commands in groups().items()]
-    parts.append(_section("Options (the first three also after the command)", OPTIONS))
+    parts.append(_section("Options (-i, --sim and --read-only may also follow the command)", OPTIONS))
     parts.append("A SET is node04, node[01-03,07], @worker, @rack:r1 or @all; several may follow.")
     return "\n\n".join(parts)
 

@@ -37,16 +37,25 @@ EXIT_CODES = (
 )
 ENVIRONMENT = (
     ("PLASMATUI_INVENTORY", "the inventory when there is no -i"),
-    ("PLASMATUI_SHARED", "directory of the sockets of engines that several users share; /run/plasmatui"),
-    ("PLASMATUI_SSH_CONFIG", "the settings of ssh when the inventory has no ssh.config; none reads none"),
-    ("XDG_CONFIG_HOME", "plasmatui/inventory.yaml, keymap.yaml, themes/ and zone in it are the user's; ~/.config"),
-    ("XDG_STATE_HOME", "journals, recordings and crash files are kept in plasmatui/ in it; ~/.local/state"),
+    ("PLASMATUI_SHARED", "the directory for the sockets of shared engines. Default: /run/plasmatui"),
+    (
+        "PLASMATUI_SSH_CONFIG",
+        "ssh's configuration file, if the inventory has no ssh.config. With `none`, no file is read",
+    ),
+    (
+        "XDG_CONFIG_HOME",
+        "its directory plasmatui/ has your inventory.yaml, keymap.yaml, themes/ and zone. Default: ~/.config",
+    ),
+    ("XDG_STATE_HOME", "its directory plasmatui/ has journals, recordings and crash files. Default: ~/.local/state"),
     ("NO_COLOR", "no colours, when it is set"),
 )
 FILES = (
     (
         "./inventory.yaml",
-        "looked for first, when neither -i nor the variable names one; the sources' example comes last",
+        (
+            "the first place to look for an inventory if neither -i nor the variable names one. The example in the "
+            "sources comes last"
+        ),
     ),
     ("~/.config/plasmatui/inventory.yaml", "then here"),
     ("/etc/plasmatui/inventory.yaml", "and here"),

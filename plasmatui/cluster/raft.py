@@ -218,7 +218,7 @@ def _union(views: Sequence[View]) -> tuple[Member, ...]:
     return tuple(
         replace(member, status="listed by some members only")
         if member.id not in everywhere
-        else replace(member, status="a voter for some members only")
+        else replace(member, status="listed as a voter by only some members")
         if len(votes[member.id]) > 1
         else member
         for member in merged.values()

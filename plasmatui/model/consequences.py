@@ -52,7 +52,7 @@ _LOSSES = {
     LossKind.MEMBERSHIP: "its membership of {groups}, until it has joined again",
     LossKind.RETIREMENT: "its membership of {groups}, for good",
     LossKind.SYSTEM: "the installed system and its data",
-    LossKind.POSSIBLE_SYSTEM: "its system and data, if it was installed before: {groups} lists it",
+    LossKind.POSSIBLE_SYSTEM: "its system and data (it seems to be installed, because {groups} lists it)",
 }
 """The words stand here and not in `report`, because the engine sends them too (`Summary.lost`)."""
 

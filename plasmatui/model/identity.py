@@ -377,8 +377,8 @@ def _on_but_silent(own: Evidence, rack: Rack) -> Iterator[Contradiction]:
     for other in rack.all("alive", ""):
         if unique.isdisjoint(other.marks["ssh"]):  # otherwise `_crossed` can tell
             text = (
-                f"its BMC ({own.routes.get('bmc', '')}) says on and nothing answers at its address, while the BMC of "
-                f"{other.node.name} says off and {other.alive} there"
+                f"its BMC ({own.routes.get('bmc', '')}) says on, but nothing answers at its address. The BMC of "
+                f"{other.node.name} says off, but {other.alive} at that node's address"
             )
             yield Contradiction(f"on:{other.node.name}", f"{text}: {_swapped('`bmc` lines', own, other)}")
             return

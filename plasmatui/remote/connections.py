@@ -68,7 +68,7 @@ class HostCommands:
             channel, _ = await connection.create_session(lambda: stream, shlex.join(argv), encoding=None)
         except (asyncssh.Error, OSError) as error:
             raise CommandError(
-                "ssh-lost", f"ssh to {self.name}: {clean_line(str(error), 200)}; it is opened again"
+                "ssh-lost", f"ssh to {self.name}: {clean_line(str(error), 200)}; the connection is opened again"
             ) from error
         stream.channel = channel
         return stream
@@ -115,7 +115,7 @@ class _Stream(asyncssh.SSHClientSession[bytes]):
         if not self._chunks:
             if self._lost is not None:
                 why = clean_line(str(self._lost), 200) or "the connection was lost"
-                raise CommandError("ssh-lost", f"ssh to {self._host}: {why}; it is opened again")
+                raise CommandError("ssh-lost", f"ssh to {self._host}: {why}; the connection is opened again")
             return b""
         data = b"".join(self._chunks)
         self._chunks.clear()

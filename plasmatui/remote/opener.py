@@ -48,7 +48,9 @@ COMPARISONS: Final = 4
 COMPARISON_AGE: Final = 300.0
 """Seconds for which the result is kept."""
 
-_DIFFERENCES: Final = "it logs in only with key files and the agent, not by GSSAPI, PKCS#11 or a master connection"
+_DIFFERENCES: Final = (
+    "plasmatui logs in only with key files and the agent, not by GSSAPI, PKCS#11 or a master connection"
+)
 
 
 @dataclass(frozen=True)

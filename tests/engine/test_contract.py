@@ -93,7 +93,7 @@ async def test_start_after_a_changed_command_answers_with_the_new_plan(lab):
     plan = await lab.plan("n1", order=OwnOrder("note"))
     lab.edit("[echo, one]", "[echo, two]")
     changed = await lab.client.ask(start_request(plan))
-    assert changed.differences == ("n1: the commands for it have changed",)
+    assert changed.differences == ("n1: the commands of its steps have changed",)
     assert changed.plan.nodes[0].steps[0].command == "echo two"
 
 

@@ -260,7 +260,7 @@ def test_provision_of_a_member_that_is_off_is_refused(rack, node, seen):
 def test_voter_that_was_never_seen_may_be_installed_and_the_plan_says_that_it_is_listed(rack):
     rack.do(switch_off(rack.rack.rack.machines["node03"]))
     (plan,) = started(rack).plan(ProvisionOrder(), "node03").nodes
-    assert "if it was installed before" in plan.summary.lost[0]
+    assert "it seems to be installed" in plan.summary.lost[0]
 
 
 def test_all_voters_of_a_lost_cluster_may_be_installed_again(rack):

@@ -246,7 +246,7 @@ def test_nothing_but_a_confirmed_and_unchanged_plan_starts_the_installer() -> No
         time.sleep(10)
         assert '"GET /ipxe?' in lab.log.read_text()
         for order in (BootOrder(), InstallOrder(), ProvisionOrder(image="http://192.0.2.1/a.iso")):
-            assert "has an installer with answers" in lab.operator.plan(order, NODE).nodes[0].skipped
+            assert "installs from an answer file" in lab.operator.plan(order, NODE).nodes[0].skipped
         plan = lab.operator.plan(ProvisionOrder(), NODE)
         lab.template.write_text(preseed(disk=""))
         changed = lab.operator.ask(start_request(plan))

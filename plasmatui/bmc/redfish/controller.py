@@ -442,7 +442,7 @@ class RedfishController:
                         raise BmcError("timeout", message) from None
                 finally:
                     self._deadline = None
-        raise BmcError("bmc-unreachable", f"{self.where}: {what}: its session was closed here meanwhile")
+        raise BmcError("bmc-unreachable", f"{self.where}: {what}: plasmatui has closed the session meanwhile")
 
     async def _system(self) -> parse.System:
         """Return the current system resource. Log in and find the system first, if needed.

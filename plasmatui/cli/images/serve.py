@@ -395,7 +395,7 @@ def _explain(store: Store, source: Source, files: Images | None, query: Query) -
     since = _left_to_disk(store, source, query.mac)
     if since is not None:
         why = f"is installed since {units.moment(since)}" if since else "is not pending, and no order boots it"
-        steps.append(f"{query.mac} {why}: it is left to its disk")
+        steps.append(f"{query.mac} {why}, so it boots from its disk")
     script = source.script(query, Terms(installed="" if since is None else units.moment(since)))
     return _Explanation(source.kind, choice.rule, tuple(steps), script, tuple(source.problems))
 
@@ -497,7 +497,9 @@ def _macs(store: Store, machine: str) -> tuple[str, ...]:
     if mac is not None:
         return (mac,)
     if store.data is not None:
-        raise Failure(USAGE, f"{machine!r} is not a MAC address", "a data path has no node names")
+        raise Failure(
+            USAGE, f"{machine!r} is not a MAC address", "a data directory has no node names, so give a MAC address"
+        )
     from plasmatui.cli.inventories import load_inventory
     from plasmatui.cli.sets import pick
 

@@ -129,14 +129,22 @@ def _extend_inventory(files: Files, answers: Answers, questions: Questions) -> N
     note(clean(f"To add more: plasmatui discover ADDRESSES --into {files.inventory} --write"))
     if files.has_setting("pxe") and not pxe.builtin:
         hint = "keep them (docs/pxe.md), or remove `pxe` from the inventory and run plasmatui setup again"
-        raise Failure(USAGE, "the inventory has boot servers of its own; nothing was changed", hint)
+        raise Failure(USAGE, "the inventory already describes your own boot servers, so nothing was changed", hint)
     if pxe.builtin and (answers.interface not in (None, pxe.interface) or answers.proxy not in (None, pxe.proxy)):
-        raise Failure(USAGE, "the inventory has another pxe.interface or pxe.proxy; nothing was changed", "edit it")
+        raise Failure(
+            USAGE,
+            "the inventory already has a different pxe.interface or pxe.proxy, so nothing was changed",
+            "edit the inventory",
+        )
     if pxe.builtin and answers.dhcp is pxe.http_only:
-        raise Failure(USAGE, "the inventory has another pxe.dhcp; nothing was changed", "edit it")
+        raise Failure(
+            USAGE, "the inventory already has a different pxe.dhcp, so nothing was changed", "edit the inventory"
+        )
     if answers.addresses and not pxe.http_only:
         raise Failure(
-            USAGE, "--addresses is for a new inventory; nothing was changed", "give each node a provisioning_ip"
+            USAGE,
+            "--addresses works only for a new inventory, so nothing was changed",
+            "give each node a provisioning_ip",
         )
     settings: dict[str, Value] = {}
     if not pxe.builtin:
@@ -152,7 +160,9 @@ def _extend_inventory(files: Files, answers: Answers, questions: Questions) -> N
         if ssh:
             settings["ssh"] = ssh
     elif answers.trust_installers not in (None, inventory.ssh.host_keys == _ACCEPT_NEW):
-        raise Failure(USAGE, "the inventory has another ssh.host_keys; nothing was changed", "edit it")
+        raise Failure(
+            USAGE, "the inventory already has a different ssh.host_keys, so nothing was changed", "edit the inventory"
+        )
     if settings:
         files.add_settings(settings)
         note("\n".join(clean(f"added {line}") for line in setting_lines(settings)))

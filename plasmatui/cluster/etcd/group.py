@@ -111,7 +111,7 @@ async def read_status(clients: ClusterClients, etcd: EtcdClient, node: str, name
         listed = {} if status.get("isLearner") else await etcd.call("cluster/member/list", endpoint=url)
     except EtcdError as error:
         if error.login and error.status in (0, 503, 504) and (why := await _unhealthy(etcd, url)):
-            text = f"its /health says: {why}; a login needs a majority"
+            text = f"its /health says: {why}. No details can be read, because a login needs a majority"
             raise ServiceError(REJECTED, node, name, text, down=True) from error
         raise service_error(clients, error, node, name) from error
     try:

@@ -34,7 +34,11 @@ async def look(clients: ClusterClients, node: str, service: Service) -> ServiceH
             why = await etcd.health(clients.etcd_url(node, service.name))
         except EtcdError as second:
             raise service_error(clients, second, node, service.name) from second
-        status, message = (Health.FAILED, why) if why else (Health.OK, f"ok; only root may read more: {error.cause}")
+        status, message = (
+            (Health.FAILED, why)
+            if why
+            else (Health.OK, f"ok, but only etcd's user root may read the details: {error.cause}")
+        )
         return ServiceHealth(node, service.name, status, message, time.monotonic() - begin, verified=verified)
     role = "learner" if told.learner else "leader" if told.leader == told.id else "follower"
     details = {"role": role, "version": told.version, "database": units.size(told.database)}

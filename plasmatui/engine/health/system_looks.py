@@ -110,7 +110,7 @@ class SystemLooks:
             try:
                 await self.look(self.installed(), spacing=SPACING)
             except Exception as error:  # noqa: BLE001 - the boundary of a supervised task
-                context = {"message": "a look at the nodes' systems", "exception": error}
+                context = {"message": "the periodic check of the nodes' systems", "exception": error}
                 asyncio.get_running_loop().call_exception_handler(context)
 
     def installed(self) -> tuple[str, ...]:

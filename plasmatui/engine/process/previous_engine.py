@@ -158,7 +158,7 @@ class PreviousEngine:
             self._left.discard(node)
         elif state.status is ConsoleStatus.HELD:
             self._left.discard(node)
-            self._spawn(self._take_back(node), f"take back the console of {node}")
+            self._spawn(self._take_back(node), f"reconnect the console of {node}, which the last engine had left open")
 
     async def _take_back(self, node: str) -> None:
         self._store.note("console connected again: the last engine crashed", node)

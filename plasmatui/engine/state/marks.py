@@ -187,7 +187,7 @@ class MarkRequests:
         nodes = known_nodes(body.nodes, self._store.nodes)
         reason = clean_line(body.reason).strip()
         if not reason or len(reason) > LONGEST:
-            raise ProblemError("refused", f"say why, in 1 to {LONGEST} characters: --reason TEXT")
+            raise ProblemError("refused", f"give a reason of 1 to {LONGEST} characters with --reason TEXT")
         if body.until and body.until <= time.time():
             raise ProblemError("refused", "the end of the lock must be in the future")
         await self.refresh()

@@ -176,7 +176,7 @@ def _kept(node: str, layout: Layout, there: tuple[nix_disks.Disk, ...]) -> dict[
     for device in layout.devices:
         found = () if device.destroy else find_disk(device.device, there)
         for disk in found:
-            problem = "the layout wipes it under another name" if disk.path in wiped else ""
+            problem = "the disk layout would wipe it under another name" if disk.path in wiped else ""
             if problem := problem or objection(device.name, layout.disk[device.name], disk):
                 text = f"{node}: {device.device} ({disk.title}) must not be changed, but {problem}. Nothing was wiped."
                 raise NodeFailedError("data-disk-differs", text)

@@ -88,7 +88,7 @@ async def with_erased_disks(plan: NodePlan, site: Site) -> NodePlan:
     if plan.skipped or node not in site.inventory().nodes:
         return plan
     if site.inventory().installer_of(node):
-        text = "its profile boots an installer with answers, and only the NixOS installer can erase disks"
+        text = "its profile boots another system's installer, and only the NixOS installer can erase disks"
         return NodePlan(node, skipped=f"{node}: {text}. Give it a profile without `install` first", error="refused")
     names = _names(node, site)
     if not names:

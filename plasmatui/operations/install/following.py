@@ -81,7 +81,10 @@ class Follower:
             self._alive = time.monotonic()
         elif time.monotonic() - self._alive >= (DEAD if self._dialogs else GRACE):
             if off or boot is None:
-                text = f"{work.node} is off. Its installer must report, and then reboot instead of switching off"
+                text = (
+                    f"{work.node} is off. Change its answer file so that the installer sends its report and then "
+                    "reboots, instead of switching off"
+                )
                 raise NodeFailedError("installer-failed", text)
             raise why_stopped(work, boot)
         await work.site.boots.news(work.node, 1.0)

@@ -82,7 +82,7 @@ def reprovision_steps(order: ReprovisionOrder, node: str, site: Site) -> tuple[S
 async def look(order: ProvisionOrder, plans: tuple[NodePlan, ...], site: Site) -> tuple[Order, tuple[NodePlan, ...]]:
     """Add the disks to each plan as the inventory names them: a machine that is off cannot be queried."""
     if order.image:
-        plans = without_installers(plans, site, "--image cannot pass answers to it")
+        plans = without_installers(plans, site, "--image cannot pass an answer file to it")
     return order, await installable(plans, site)
 
 

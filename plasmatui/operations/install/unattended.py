@@ -117,7 +117,7 @@ async def with_answers(plan: NodePlan, site: Site) -> NodePlan:
         "its installer wipes the disks in its answer file as soon as it starts. plasmatui cannot check the disks first"
     )
     if answers.unnamed_disks:
-        note = f"its answers do not name {', '.join(answers.unnamed_disks)}: the installer may wipe ANY disk"
+        note = f"its answer file does not name {', '.join(answers.unnamed_disks)}, so the installer may wipe ANY disk"
     return msgspec.structs.replace(plan, notes=(*plan.notes, note))
 
 

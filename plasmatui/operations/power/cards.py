@@ -167,8 +167,10 @@ def evidence_for(arrivals: list[Arrival], site: Site) -> dict[Arrival, Evidence]
         boards = by_uuid[uuid] if uuid and len(by_uuid[uuid]) == 1 else []  # a UUID of several boards proves nothing
         consoles = by_console[arrival.mac]
         facts = [
-            *(f"the BMC of {name} has its UUID" for name in boards),
-            *(f"the console of {name} has shown it" for name in consoles),
+            *(f"the BMC of {name} reports the UUID of this machine" for name in boards),
+            *(f"the console of {name} has shown this MAC" for name in consoles),
         ]
-        found[arrival] = Evidence(frozenset((*boards, *consoles)), ", ".join(facts) or "no BMC or console confirms it")
+        found[arrival] = Evidence(
+            frozenset((*boards, *consoles)), ", ".join(facts) or "no BMC or console confirms which node it is"
+        )
     return found

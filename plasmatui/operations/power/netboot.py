@@ -28,7 +28,7 @@ UNIT_STATES = Path("/var/lib/plasmatui-serve/plasmatui/serve")
 
 def without_installers(plans: Iterable[NodePlan], site: Site, why: str) -> tuple[NodePlan, ...]:
     """Leave out the nodes whose profile has an installer with answers. `why` the order does not suit them."""
-    text = "{0}: its profile has an installer with answers, and {1}. To install it, run `plasmatui provision {0}`"
+    text = "{0}: its profile installs from an answer file, and {1}. To install it, run `plasmatui provision {0}`"
     return tuple(
         NodePlan(plan.node, skipped=text.format(plan.node, why), error="refused")
         if not plan.skipped and site.inventory().installer_of(plan.node)

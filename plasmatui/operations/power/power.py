@@ -114,7 +114,7 @@ async def change_power(work: NodeWork, order: PowerOrder) -> None:
     unseen = ""
     if action is PowerAction.CYCLE:
         if instead:
-            work.skip("wait-off", "it was off before it was switched on")
+            work.skip("wait-off", "the BMC reported off, and then on again")
         else:
             unseen = await _see_off(work)
     await _wait(work, goal, action)

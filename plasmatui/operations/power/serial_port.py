@@ -21,5 +21,5 @@ async def learn_serial_port(work: NodeWork) -> None:
         work.log(f"{text} The inventory cannot be changed: {error}")
         work.update(message=text)
         return
-    work.audit("learn the serial port: its console has shown it", before=str(known), after=port)
+    work.audit("learn the serial port from the node's console", before=str(known), after=port)
     work.log(f"its console has shown the serial port, so the inventory now has serial_port: {port}")

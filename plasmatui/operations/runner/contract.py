@@ -37,7 +37,7 @@ FRESH: Final = 5.0
 
 _CHANGES: Final = {
     "entry": "its entry in the inventory has changed",
-    "commands": "the commands for it have changed",
+    "commands": "the commands of its steps have changed",
     "answers": "its installer or an answer file has changed",
     "data": "another operation has wiped or restored it",
     "bmc": "its BMC reports another machine",

@@ -92,7 +92,7 @@ def change_steps(method: Method, node: str, site: Site) -> tuple[Step, ...]:
             else "Make the new system permanent",
             f"{ssh}nix-env -p {PROFILE} --set TOPLEVEL; {ssh}TOPLEVEL/bin/switch-to-configuration {action}",
             3.0 * trials.TRIAL_LIMIT,
-            proof="the boot loader's default is read back",
+            proof="the boot loader reports the new system as its default",
             effect=Effect.HARMLESS,
             phase=Phase.SWITCH if method.next_boot else Phase.CHECK,
             repeatable=True,

@@ -73,7 +73,7 @@ def reboot_steps(method: Method, node: str) -> tuple[Step, ...]:
             f"{ssh}OLD/bin/switch-to-configuration boot; {ssh}bootctl set-oneshot ENTRY (GRUB: next_entry)",
             2.0 * trials.TRIAL_LIMIT,
             precondition=only,
-            proof="the old system is read back as the default",
+            proof="the boot loader still reports the old system as its default",
             effect=Effect.HARMLESS,
             phase=Phase.REBOOT,
             repeatable=True,

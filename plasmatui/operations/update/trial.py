@@ -71,7 +71,7 @@ def trial_steps(method: Method, node: str) -> tuple[Step, ...]:
             "Activate the new system on trial: a reboot would return to the old one",
             f"{ssh}systemd-run --unit={trial} TOPLEVEL/bin/switch-to-configuration test",
             trials.TRIAL_LIMIT + silence(method),
-            proof="the unit's result on the node",
+            proof="systemd on the node reports that the activation has succeeded",
             effect=Effect.INTERRUPTS,
         ),
         Step(

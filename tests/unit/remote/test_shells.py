@@ -64,7 +64,7 @@ async def test_whom_it_trusts(tmp_path: Path) -> None:
 
     async with serving() as login:
         assert f"its host key {login.host_key} is not known" in await refused(replace(login, host_key=True))
-        assert "is not the one at host_key" in await refused(replace(login, host_key="SHA256:" + "A" * 43))
+        assert "does not match host_key" in await refused(replace(login, host_key="SHA256:" + "A" * 43))
         assert "refuses the password of admin" in await refused(login, "wrong")
         await (
             await open_shell(replace(login, host_key=False), Ssh(), "secret", lambda _: None, lambda _: None)

@@ -163,7 +163,7 @@ def test_an_inventory_that_exists_gets_only_what_it_lacks_and_undo_gives_it_back
 def test_a_site_with_servers_of_its_own_gets_no_second_dhcp_server(host):
     write_own(host, text := f"{OWN}pxe: {{server: 192.0.2.2, interface: lan0}}\n")
     assert host.setup(*OPTIONS) == 2
-    assert "boot servers of its own" in host.output
+    assert "describes your own boot servers" in host.output
     assert (host.inventory.read_text(), host.ran()) == (text, [])
 
 

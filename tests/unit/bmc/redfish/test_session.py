@@ -260,7 +260,7 @@ async def test_close_does_not_wait_for_a_call_that_hangs(
     assert stub.tokens == set()
     assert stub.logins == 1
     for one in (call, waiting):
-        with pytest.raises(BmcError, match="closed here") as caught:
+        with pytest.raises(BmcError, match="has closed the session") as caught:
             await one
         assert caught.value.id == "bmc-unreachable"
 
