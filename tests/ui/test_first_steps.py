@@ -10,11 +10,11 @@ from plasmatui.model.words import PowerAction
 from plasmatui.ui.commands.keymap import default_keymap
 
 PAGES = Path(__file__).parents[2] / "docs"
-PAGE = (PAGES / "first-steps.md").read_text()
+PAGE = " ".join((PAGES / "first-steps.md").read_text().split())
 
 
 async def test_the_first_order(rack_cockpit) -> None:
-    keys = re.search(r"press `(.)` and (enter) to choose `on`, read, press `(.)`", " ".join(PAGE.split()))
+    keys = re.search(r"press `(.)`\. Press (enter) to choose `on`, read the plan, and confirm it with `(.)`", PAGE)
     assert keys is not None
     async with rack_cockpit(nodes=1, on=0) as ui:
         await ui.plan(keys[1], keys[2])
