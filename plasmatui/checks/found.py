@@ -8,6 +8,7 @@ from typing import Final
 
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.checks import CheckState
+from plasmatui.model.messages import group_messages
 from plasmatui.model.words import without_node
 from plasmatui.text import clean_line
 
@@ -54,13 +55,13 @@ def together(found: Mapping[str, Found], well: str, nothing: str) -> Found:
     }
     if not wrong:
         return Found(OK, well.format(len(looked)))
-    groups: dict[tuple[CheckState, str], list[str]] = {}
-    for name, each in wrong.items():
-        groups.setdefault((each.state, each.reason.replace(name, "the node")), []).append(name)
-    ordered = sorted(groups.items(), key=lambda item: _ORDER.index(item[0][0]))
-    parts = [f"{fold(names)}: {reason if len(names) > 1 else wrong[names[0]].reason}" for (_, reason), names in ordered]
+    groups = [
+        group
+        for state in _ORDER
+        for group in group_messages((name, each.reason) for name, each in wrong.items() if each.state is state)
+    ]
+    parts = [f"{fold(group.nodes)}: {group.text}" for group in groups]
     more = f"; and {len(parts) - _MOST} more" if len(parts) > _MOST else ""
-    state = ordered[0][0][0]
-    first = ordered[0][1][0]
+    first = groups[0].nodes[0]
     fix = wrong[first].fix or next((each.fix for each in wrong.values() if each.fix), "")
-    return Found(state, clean_line("; ".join(parts[:_MOST]) + more, _LONGEST), fix, tuple(wrong))
+    return Found(wrong[first].state, clean_line("; ".join(parts[:_MOST]) + more, _LONGEST), fix, tuple(wrong))

@@ -150,29 +150,10 @@ def collated(results: Mapping[str, str]) -> str:
 
 
 def grouped(results: Mapping[str, str]) -> list[tuple[list[str], str]]:
-    """Return the distinct results, each with its nodes.
+    """Return the distinct results, each with its nodes. Results may differ in the node's own name and address."""
+    from plasmatui.model.messages import group_messages
 
-    Results that differ only in the node's own name or address count as equal. These are then replaced by NODE and
-    ADDRESS.
-    """
-    import re
-
-    by_name: dict[str, list[str]] = {}
-    for node, text in results.items():
-        by_name.setdefault(text.replace(node, "NODE"), []).append(node)
-    groups: dict[str, list[str]] = {}
-    for text, nodes in by_name.items():
-        # An address that several nodes name is that of a server: it stays.
-        own = re.sub(r"\b\d{1,3}(?:\.\d{1,3}){3}\b", "ADDRESS", text) if len(nodes) == 1 else text
-        groups.setdefault(own, []).extend(nodes)
-    return [(nodes, clean(for_several(text) if nodes[1:] else results[nodes[0]])) for text, nodes in groups.items()]
-
-
-def for_several(text: str) -> str:
-    """Return a message whose node is written NODE, for several nodes. The placeholder stays only in commands."""
-    import re
-
-    return re.sub(r"(^|[:;,.] |since )NODE\b", r"\1the node", text)
+    return [(group.nodes, clean(group.text)) for group in group_messages(results.items(), addresses=True)]
 
 
 class LiveLine:

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from plasmatui import units
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.consequences import Change, Consequences, Loss, LossKind, Reboot, WayBack, Work
+from plasmatui.model.messages import group_messages
 from plasmatui.model.operation import NodePlan, Plan
 from plasmatui.model.phases import BEFORE_THE_TURN
 from plasmatui.model.progress import estimate, expected
@@ -236,8 +237,8 @@ def by_kind(texts: Texts, style: str, everybody: int | None) -> list[Row]:
     """As `_shared`, but of many texts that differ only in names and numbers, return the first. A rare one is never
     left out."""
     kinds: dict[str, Texts] = {}
-    for name, text in texts:
-        kinds.setdefault(_PARTICULAR.sub("", text.replace(name, "")), []).append((name, text))
+    for group in group_messages(texts):
+        kinds.setdefault(_PARTICULAR.sub("", group.pattern), []).extend(group.messages)
     rows: list[Row] = []
     for kind in kinds.values():
         nodes = _nodes_of(kind)

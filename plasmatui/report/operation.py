@@ -9,6 +9,7 @@ import msgspec
 
 from plasmatui import units
 from plasmatui.inventory.ranges import fold
+from plasmatui.model.messages import group_messages
 from plasmatui.model.operation import (
     NodeRecord,
     OperationRecord,
@@ -148,14 +149,8 @@ def reason(node: NodeRecord) -> str:
 
 def by_reason(nodes: Iterable[NodeRecord]) -> list[tuple[str, list[str]]]:
     """Return each reason for which nodes failed, with these nodes. A reason that several share names none of them."""
-    same: dict[str, list[NodeRecord]] = {}
-    for node in nodes:
-        own_name = rf"(?<![\w./-]){re.escape(node.node)}(?![\w/-])"
-        same.setdefault(re.sub(own_name, "the node", reason(node) or node.error), []).append(node)
-    return [
-        (text if rows[1:] else reason(rows[0]) or rows[0].error, [row.node for row in rows])
-        for text, rows in same.items()
-    ]
+    groups = group_messages((node.node, reason(node) or node.error) for node in nodes)
+    return [(group.text, group.nodes) for group in groups]
 
 
 def question(node: NodeRecord) -> str:

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.failed import FailedOperation
 from plasmatui.model.health import GroupState
+from plasmatui.model.messages import group_messages
 from plasmatui.model.node import Finding, NodeState
 from plasmatui.model.operation import NodeRecord, OperationRecord
 from plasmatui.model.step import Phase
@@ -89,17 +90,18 @@ def problems(
 
 def _of_nodes(states: Iterable[NodeState]) -> list[Problem]:
     """Equal findings on several nodes are one problem, with the evidence of all of them."""
-    same: dict[tuple[object, ...], list[tuple[str, Finding]]] = {}
+    kinds: dict[tuple[str, Severity], dict[str, Finding]] = {}
     for state in sorted((each for each in states if each.findings), key=lambda each: each.name):
         for finding in state.findings:
-            key = (finding.id, finding.severity, finding.cause.replace(state.name, ""))
-            same.setdefault(key, []).append((state.name, finding))
+            kinds.setdefault((finding.id, finding.severity), {})[state.name] = finding
     found = []
-    for pairs in same.values():
-        names, first = tuple(name for name, _ in pairs), pairs[0][1]
-        evidence = tuple(dict.fromkeys(line for _, each in pairs for line in each.evidence))
-        finding = replace(first, evidence=evidence, remedy=first.remedy.replace("NODE", fold(names)))
-        found.append(Problem(f"{names[0]} {first.id}", Source.NODE, fold(names), words_of(first.id), finding, names))
+    for findings in kinds.values():
+        for group in group_messages((name, each.cause) for name, each in findings.items()):
+            names = tuple(group.nodes)
+            first, where = findings[names[0]], fold(names)
+            evidence = tuple(dict.fromkeys(line for name in names for line in findings[name].evidence))
+            finding = replace(first, cause=group.text, evidence=evidence, remedy=first.remedy.replace("NODE", where))
+            found.append(Problem(f"{names[0]} {first.id}", Source.NODE, where, words_of(first.id), finding, names))
     return found
 
 

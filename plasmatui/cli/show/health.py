@@ -14,7 +14,7 @@ from plasmatui import units
 from plasmatui.cli.completion import complete_set
 from plasmatui.cli.engine_link import Watcher, engine, expect, run_async
 from plasmatui.cli.failure import DONE, FAILED, SOME_FAILED
-from plasmatui.cli.output import LiveLine, coloured, for_several, json_error, note, print_json, result, table
+from plasmatui.cli.output import LiveLine, coloured, json_error, note, print_json, result, table
 from plasmatui.cli.sets import ALL, fold, pick, plain_names
 from plasmatui.cli.settings import Settings
 from plasmatui.cli.show.systems import node_json, node_troubles, replication_json
@@ -32,6 +32,7 @@ from plasmatui.model.health import (
     service_of,
     state_word,
 )
+from plasmatui.model.messages import group_messages
 from plasmatui.model.node import NodeState
 from plasmatui.model.words import Health, Power
 from plasmatui.report import health as report
@@ -259,13 +260,7 @@ def _troubles(node: NodeServices, state: NodeState) -> list[tuple[str, str]]:
 
 def _folded(lines: Sequence[tuple[str, str]]) -> str:
     """Merge lines that differ only in the node's name."""
-    alike: dict[str, list[str]] = {}
-    for node, text in lines:
-        alike.setdefault(text.replace(node, "NODE"), []).append(node)
-    return "\n".join(
-        f"{fold(nodes)}: {for_several(text) if nodes[1:] else text.replace('NODE', nodes[0])}"
-        for text, nodes in alike.items()
-    )
+    return "\n".join(f"{fold(group.nodes)}: {group.text}" for group in group_messages(lines))
 
 
 # --- for programs ------------------------------------------------------------

@@ -1,0 +1,70 @@
+"""Group the messages of nodes that say the same. Commands, screen and checklist all do it here."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+from typing import Final
+
+_OWN_NAME: Final = "\0"
+"""Stands for a node's own name in a pattern. No clean text has this character."""
+
+_ADDRESS: Final = re.compile(r"\b\d{1,3}(?:\.\d{1,3}){3}\b")
+_LITERAL: Final = re.compile(r"`[^`]*`|\b(?:plasmatui|ssh(?! to\b))(?: [^\s,;:]+)*|[/@=_-]\0|\0(?:[/_-]|\.\w)")
+"""Commands, paths and host names. In them a name becomes NODE, and everywhere else "the node"."""
+
+
+@dataclass(frozen=True)
+class Group:
+    """Messages that differ at most in their node's own name or address.
+
+    Attributes:
+        messages: each node with its own message.
+        pattern: what they have in common.
+    """
+
+    messages: list[tuple[str, str]]
+    pattern: str
+
+    @property
+    def nodes(self) -> list[str]:
+        return [node for node, _ in self.messages]
+
+    @property
+    def text(self) -> str:
+        """One message for all of them. That of a single node is not changed."""
+        if len(self.messages) == 1:
+            return self.messages[0][1]
+        text = _LITERAL.sub(lambda found: found[0].replace(_OWN_NAME, "NODE"), self.pattern)
+        return text.replace(_OWN_NAME, "the node")
+
+
+def group_messages(messages: Iterable[tuple[str, str]], *, addresses: bool = False) -> list[Group]:
+    """Group pairs of node and message, in the order of their first appearance.
+
+    Args:
+        addresses: messages may also differ in IPv4 addresses, which then become ADDRESS.
+    """
+    groups = _merge([Group([each], each[1]) for each in messages], lambda node, pattern: pattern)
+    groups = _merge(groups, _without_name)
+    return _merge(groups, lambda node, pattern: _ADDRESS.sub("ADDRESS", pattern)) if addresses else groups
+
+
+def _merge(groups: list[Group], generalise: Callable[[str, str], str]) -> list[Group]:
+    """Only a message that no other node shares is generalised. A name or an address that several nodes mention is not
+    their own, but that of a server or of the node that failed first."""
+    merged: dict[str, list[tuple[str, str]]] = {}
+    for group in groups:
+        pattern = group.pattern if group.messages[1:] else generalise(group.messages[0][0], group.pattern)
+        merged.setdefault(pattern, []).extend(group.messages)
+    return [Group(messages, pattern) for pattern, messages in merged.items()]
+
+
+def _without_name(node: str, text: str) -> str:
+    """Replace whole words only: n1 is not a part of n10. A regular expression for each node would cost far more."""
+    pattern, *parts = text.split(node)
+    for part in parts:
+        is_word = not pattern[-1:].isalnum() and not part[:1].isalnum()
+        pattern += (_OWN_NAME if is_word else node) + part
+    return pattern
