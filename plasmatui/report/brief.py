@@ -9,7 +9,8 @@ from typing import Final
 
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.consequences import Consequences, LossKind, Reboot, WayBack, Work
-from plasmatui.model.operation import BootOrder, NodePlan, Plan, RollbackOrder
+from plasmatui.model.operation import BootDeviceOrder, BootOrder, NodePlan, Plan, RollbackOrder
+from plasmatui.model.orders.own import OwnOrder
 from plasmatui.model.progress import estimate_of_plan, rounded_time
 from plasmatui.model.system import flake_of
 from plasmatui.model.words import Power, without_node
@@ -98,10 +99,12 @@ def _what(plan: Plan, taking: list[NodePlan], names: str) -> str:
         return f"Boot {names} {'from the disk' if order.disk else 'into the installer'}"
     if isinstance(order, RollbackOrder):
         return f"Roll back {names}{_generations(order, taking)}{' at the next boot' * order.next_boot}"
+    if isinstance(order, BootDeviceOrder):
+        return f"Set the boot device to {order.boot.device} on {names}"
+    if isinstance(order, OwnOrder):
+        return f"Run {order.name} on {names}"
     words = order_words(order)
     tag = str(order.__struct_config__.tag)
-    if tag in ("bootdev", "own"):
-        return f"{words.replace('bootdev', 'Set the boot device to', 1).replace('run', 'Run', 1)} on {names}"
     return _SENTENCES[tag].format(names) if tag in _SENTENCES else f"{words[0].upper()}{words[1:]} {names}"
 
 

@@ -299,7 +299,7 @@ async def test_the_command_log_is_narrowed_to_the_operation_and_by_words(cockpit
     made = world()
     made.audit = (
         AuditLine(1, NOW - 500, "bob", "node01", "chassis control 1", "done"),
-        AuditLine(2, NOW - 100, "anna", "", "plasmatui install node[01-06] (operation 7)", "begun"),
+        AuditLine(2, NOW - 100, "anna", "", "plasmatui install node[01-06] (operation 7)", "begun", operation=7),
         AuditLine(3, NOW - 90, "anna", "node01", "nixos-anywhere --phases disko", "done"),
         AuditLine(4, NOW - 80, "bob", "node09", "chassis control 0", "failed: timeout"),
     )

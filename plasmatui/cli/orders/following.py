@@ -74,14 +74,14 @@ async def _decline(watcher: Watcher, record: OperationRecord) -> None:
 def _news(record: OperationRecord, printed: set[str]) -> list[str]:
     """Return new messages: held nodes and failed nodes. A node that is held again is reported again."""
     held = [f"HELD: {text}" for text in held_words(record)]
-    printed.intersection_update({*held, *(text for text in printed if not text.startswith("HELD: "))})
     failed = [
         f"{node.node}: failed: {node.error or clean(describe(node))}"
         for node in record.nodes
         if node.state is OperationState.FAILED and len(record.nodes) > 1
     ]
     news = [text for text in (*failed, *held) if text not in printed]
-    printed.update(news)
+    printed.clear()
+    printed.update(failed, held)
     return news
 
 

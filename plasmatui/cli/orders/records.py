@@ -224,20 +224,26 @@ def phase_lines(record: OperationRecord) -> list[TextLine]:
     return pipeline.pipeline_lines(PLAIN, record, rows, time.time(), PIPELINE_WIDTH, notes=False)
 
 
-def held_words(record: OperationRecord) -> list[str]:
-    """Return a line for each question or held step of an operation, with the commands that answer or continue."""
+def holds(record: OperationRecord) -> dict[str, str]:
+    """Return why an operation waits for a person, with the commands that let it go on. A node's question stands under
+    the node's name, and the hold of the whole operation under ""."""
     if record.state.ended:
-        return []
+        return {}
     release = f"plasmatui ops release {record.number}"
-    texts = []
+    texts = {}
     if record.held:
         way_on = "" if record.unknown or release in record.held else f". To let it go on, run `{release}`"
-        texts.append(f"operation {record.number}: {clean(record.held)}{way_on}")
+        texts[""] = f"operation {record.number}: {clean(record.held)}{way_on}"
     for node in record.nodes:
         if node.state is OperationState.HELD and node.answers:
             answers = [f"  {release} {node.node} {clean(answer)}" for answer in node.answers]
-            texts.append("\n".join((_about(node, node.question), *answers)))
+            texts[node.node] = "\n".join((_about(node, node.question), *answers))
     return texts
+
+
+def held_words(record: OperationRecord) -> list[str]:
+    """Return the texts of `holds`."""
+    return list(holds(record).values())
 
 
 def _about(node: NodeRecord, text: str) -> str:

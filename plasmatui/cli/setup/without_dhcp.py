@@ -28,7 +28,7 @@ def may_answer_dhcp(machines: Sequence[Machine], answers: Answers, questions: Qu
         return answers.dhcp is not False
     if not machines or any(machine.bmc is None or machine.bmc.driver == "ipmi" for machine in machines):
         return True
-    note("Machines boot from the network if this host may answer DHCP there, also beside a router.")
+    note("For a network boot, this host must answer DHCP. That also works beside a router.")
     note("If it may not, their BMCs insert a small CD, and you choose their addresses.")
     return questions.confirm("May this host answer DHCP in the machines' network?", default=True)
 

@@ -13,7 +13,7 @@ from plasmatui.cli.engine_link import Watcher, engine, expect, records, run_asyn
 from plasmatui.cli.failure import DONE
 from plasmatui.cli.orders.following import interrupted
 from plasmatui.cli.orders.order import follow_on, one_operation
-from plasmatui.cli.orders.records import held_words, operation_json, operation_lines, outcome_json, print_outcome
+from plasmatui.cli.orders.records import holds, operation_json, operation_lines, outcome_json, print_outcome
 from plasmatui.cli.output import clean, coloured, note, print_json, result, table, verbatim
 from plasmatui.cli.settings import Settings
 from plasmatui.cli.show.ops_acts import cancel, hold, release, resume, retry
@@ -79,8 +79,8 @@ async def _list(settings: Settings, limit: int, as_json: bool) -> int:
         return DONE
     verbatim(_listed(own, others, limit))
     for record in own:
-        for text in held_words(record):
-            note(f"HELD: operation {record.number}: {text.removeprefix(f'operation {record.number}: ')}")
+        for node, text in holds(record).items():
+            note(f"HELD: operation {record.number}: {text}" if node else f"HELD: {text}")
     return DONE
 
 

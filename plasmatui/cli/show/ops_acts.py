@@ -10,7 +10,7 @@ from plasmatui.cli.failure import DONE, REFUSED, USAGE, Failure
 from plasmatui.cli.orders.options import OrderOptions, retry_options
 from plasmatui.cli.orders.order import ask_plan, check_override, one_operation, start
 from plasmatui.cli.orders.plans import print_plan
-from plasmatui.cli.orders.records import held_words, operation_json, outcome_json
+from plasmatui.cli.orders.records import held_words, holds, operation_json, outcome_json
 from plasmatui.cli.output import clean, note, print_json, result
 from plasmatui.cli.sets import fold, pick
 from plasmatui.cli.settings import Settings
@@ -97,8 +97,8 @@ def release(settings: Settings, number: int, node: str, answer: str, as_json: bo
         print_json({"operation": operation_json(record)})
         return DONE
     result(f"operation {number}: {f'{node} goes on: {clean(answer)}' if node else 'released'}")
-    for text in held_words(record):
-        if not node or not text.startswith(f"{node}: "):  # the engine has the answer, its record comes after it
+    for held, text in holds(record).items():
+        if not node or held != node:  # the engine has the answer, its record comes after it
             note(f"still held: {text}")
     note(f"follow it with: plasmatui ops follow {number}")
     return DONE
@@ -124,8 +124,7 @@ async def _release(settings: Settings, number: int, node: str, answer: str) -> O
 
 def _asked(record: OperationRecord, node: str) -> str:
     """Return a node's question, with the commands that answer it."""
-    questions = [text for text in held_words(record) if text.startswith(f"{node}: ")]
-    return questions[0] if questions else f"{node} has no open question in operation {record.number}"
+    return holds(record).get(node) or f"{node} has no open question in operation {record.number}"
 
 
 @click.command()

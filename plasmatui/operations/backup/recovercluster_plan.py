@@ -132,7 +132,7 @@ def _look(order: RecoverClusterOrder, plan: NodePlan, backup: Backup, site: Site
     others = sorted({voter for part in parts if part.raft for voter in part.raft.voters} - set(backup.nodes))
     notes = [
         *plan.notes,
-        *(note for note in restore_plan.notes_of(node, manifest, parts) if "recover-cluster" not in note),
+        *restore_plan.notes_of(node, manifest, parts, alone=False),
     ]
     if others:
         notes.append(

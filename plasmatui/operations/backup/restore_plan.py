@@ -267,8 +267,8 @@ def _look(order: RestoreOrder, plan: NodePlan, site: Site) -> NodePlan:
     return NodePlan(node, steps(order, node, site), "", (*plan.notes, *notes_of(node, manifest, parts)))
 
 
-def notes_of(node: str, manifest: NodeManifest, parts: tuple[Part, ...]) -> tuple[str, ...]:
-    """Return notes for the user about the restored data."""
+def notes_of(node: str, manifest: NodeManifest, parts: tuple[Part, ...], *, alone: bool = True) -> tuple[str, ...]:
+    """Return notes for the user about the restored data. `alone`: the other members of its groups keep their data."""
     notes = [f"{node}: backed up {manifest.end}, generation {manifest.generation or 'not known'}"]
     for part in parts:
         how = (
@@ -278,7 +278,7 @@ def notes_of(node: str, manifest: NodeManifest, parts: tuple[Part, ...]) -> tupl
         )
         how = "a snapshot that the running service wrote" if part.codec == SNAPSHOT else how
         notes.append(f"{node}: {part.service}, {units.size(part.bytes)}, {how}")
-        if part.raft is not None and part.raft.voters:
+        if alone and part.raft is not None and part.raft.voters:
             notes.append(
                 f"{node}: {part.service}: a member of a running group copies missing data from the others. If the "
                 "others are gone too, use `plasmatui recover-cluster`"

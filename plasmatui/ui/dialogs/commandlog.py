@@ -66,15 +66,14 @@ def test_of(word: str, store: Store) -> Test:
 
 
 def _of_operation(number: int, store: Store) -> Test:
-    """Match lines that name the operation, and lines about its nodes while it ran."""
+    """Match the lines of the operation, and lines about its nodes while it ran."""
     record = store.operations.get(number)
     if record is None:
-        return lambda line: f"operation {number})" in f"{line.text})"
+        return lambda line: line.operation == number
     nodes = {node.node for node in record.nodes}
     begin, end = record.begin - SLACK, record.end + SLACK if record.end else float("inf")
 
     def passes(line: AuditLine) -> bool:
-        named = f"operation {number})" in f"{line.text})"
-        return named or (line.node in nodes and begin <= line.wall <= end)
+        return line.operation == number or (line.node in nodes and begin <= line.wall <= end)
 
     return passes

@@ -23,6 +23,7 @@ from plasmatui.ui.operations.jobs import held_chip
 
 WIDE = 100
 """Columns from which on optional words are shown."""
+CONNECTED: Part = (" connected ", "role-muted")
 
 
 def status_parts(context: Context, fresh: int, width: int) -> tuple[list[Part], list[Part]]:
@@ -50,13 +51,13 @@ def status_parts(context: Context, fresh: int, width: int) -> tuple[list[Part], 
     if context.frozen:
         right.append((f" FROZEN +{fresh} ", "reverse role-warning"))
     if store.link.online:
-        right.append((" connected ", "role-muted"))
+        right.append(CONNECTED)
     elif store.link.seen:  # else nothing is shown that could be outdated
         right.append((f" STALE {units.age(store.clock() - store.link.seen)} ", "reverse role-error"))
     right.append((f" {units.clock(context.clock(), seconds=False)} ", ""))
     room = width - sum(cell_len(text) for text, _ in (*left, *right))
     if room < 0:  # the margin must not be cut off
-        right = [part for part in right if part[0] != " connected "]
+        right = [part for part in right if part is not CONNECTED]
     powers = Counter(store.state(name).power.value for name in store.nodes)
     counts: list[Part] = [(" ", "")]
     for power in filter(powers.get, Power):
