@@ -239,7 +239,7 @@ class Helpers:
                 if session.failure is not None:
                     raise session.failure from error
                 if not session.left:
-                    raise self._bmc.error("rejected", f"sends its {what} without an end") from error
+                    raise self._bmc.error("rejected", f"never reports the end of its {what}") from error
                 if session.over:
                     raise self._too_slow(what) from error
                 reason = clean_line(str(error), LONGEST_FIELD) or type(error).__name__

@@ -96,9 +96,11 @@ def leftovers(inventory: Inventory, node: str) -> tuple[str, ...]:
     name = f"{node}.{inventory.domain}" if inventory.domain else node
     found = []
     if inventory.domain:
-        found.append(f"DNS, nsupdate: update delete {name}. A")
+        found.append(f"remove from DNS with nsupdate: update delete {name}. A")
     if entry.production_ip:
-        found.append(f"DNS, nsupdate: update delete {ip_address(entry.production_ip).reverse_pointer}. PTR")
+        found.append(
+            f"remove from DNS with nsupdate: update delete {ip_address(entry.production_ip).reverse_pointer}. PTR"
+        )
     profile = inventory.profiles.get(entry.profile)
     services = [inventory.services[each] for each in (profile.services if profile is not None else ())]
     targets = [f"{name}:{each.port}" for each in services if each.health_port is not None]

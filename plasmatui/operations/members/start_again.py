@@ -65,9 +65,9 @@ async def _back(work: NodeWork) -> str:
         with work.uncancelled():
             try:
                 await work.act(STEP, lambda: _start(work, stopped))
-                text = f"{' and '.join(stopped)} were started again"
+                text = f"{', '.join(stopped)} were started again"
             except NodeFailedError as error:
-                text = f"{' and '.join(stopped)} may still be stopped ({error.message})"
+                text = f"{', '.join(stopped)} may still be stopped ({error.message})"
     facts = work.site.state(work.node).facts.workloads
     open_ = [each.service for each in facts if each.kind in ("kubernetes", "slurm") and not each.cordoned]
     gets = f"may still get new work from {' and '.join(open_)}" if open_ else "gets no new work"

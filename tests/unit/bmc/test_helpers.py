@@ -129,7 +129,7 @@ async def test_a_repository_that_goes_in_a_circle_is_given_up(monkeypatch: pytes
         return Reply(0, struct.pack("<H", 3 - number) + sensor(number)[data[4] :])
 
     bmc.table[10, 0x23] = circle
-    with pytest.raises(BmcError, match="sends its sensors without an end"):
+    with pytest.raises(BmcError, match="never reports the end of its sensors"):
         await Helpers(bmc).sensors()
     assert asked < 100
 
