@@ -55,7 +55,7 @@ def firing(rack):
 
 def test_a_dead_cluster_fails_and_fires_the_alerts(etcd):
     with operator(etcd, policy={"metrics": "127.0.0.1:9108"}) as plasmatui:
-        assert "it ends in 2 days" in plasmatui.ok("nodes --json") + plasmatui.ok("health") + plasmatui.ok(
+        assert "expires in 2 days" in plasmatui.ok("nodes --json") + plasmatui.ok("health") + plasmatui.ok(
             "nodes --json"
         )
         assert firing(etcd.rack) == []

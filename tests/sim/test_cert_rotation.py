@@ -135,7 +135,7 @@ def test_voters_get_new_certificates_one_after_the_other(rack: Site, operator: O
             assert on_the_wire(rack, node, service) == new, f"{node} {service}"
         assert on_the_wire(rack, node, "plasmavmc") == before[node], "its VMs would die of a restart"
         part = node_of(record, node)
-        assert "plasmavmc shows the old certificate" in part.message
+        assert "plasmavmc uses the old certificate" in part.message
         assert step_of(part, "take-plasmavmc").result is StepResult.SKIPPED
         assert on_the_node(rack, node) == {f"{node}-key.pem": 0o600, f"{node}-cert.pem": 0o644}
         assert part.before.startswith("ends ")
@@ -226,7 +226,7 @@ def test_nothing_is_begun_without_a_ca_that_clients_trust(rack: Site, operator: 
     Path(place).rename(away)
     try:
         plan = operator.plan(CertsRotateOrder(), "node01")
-        assert "put the key of the CA Simulated rack CA there" in plan.nodes[0].skipped
+        assert "Put the key of the CA Simulated rack CA there" in plan.nodes[0].skipped
         ended = rack.cli("certs", "rotate", "node01", "--yes")
         assert ended.code == 2
     finally:

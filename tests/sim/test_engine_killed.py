@@ -90,4 +90,4 @@ def test_a_host_that_stood_still_is_not_taken_for_a_broken_node() -> None:
         ]
         events = operator.ask(wire.ListEvents())
         assert isinstance(events, wire.Events)
-        assert any("this host was suspended or paused for " in line.text for line in events.events)
+        assert any("this host stood still for " in line.text for line in events.events)

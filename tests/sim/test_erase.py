@@ -167,7 +167,7 @@ def test_a_machine_that_still_erases_after_a_cancel_is_not_switched(rack, monkey
     monkeypatch.setattr("plasmatui.sim.host.commands.erase._SECONDS", 1e5)  # as long as a drive's own command
     number = rack.erasing()
     rack.operator.ask(wire.CancelOperation(number))
-    assert "leave the power on" in rack.ended(number, OperationState.CANCELLED).message
+    assert "Leave the power on" in rack.ended(number, OperationState.CANCELLED).message
     assert (
         "is still erasing" in rack.ended(rack.operator.start(DecommissionOrder(), NODE), OperationState.FAILED).message
     )

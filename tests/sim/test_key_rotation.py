@@ -77,7 +77,7 @@ def test_a_node_that_cannot_be_reached_keeps_everything_as_it_is(rack: Site, ope
     for node in ("node01", "node02", "node04"):
         part = node_of(record, node)
         assert part.error == "peers", told(record)
-        assert "the old key stays" in part.message
+        assert "The old key stays" in part.message
         assert "node03 failed" in part.message
     order = record.order
     assert isinstance(order, SshKeysRotateOrder)
@@ -124,7 +124,7 @@ def test_nodes_outside_the_set_are_not_locked_out(rack: Site, operator: Operator
     rack.rack.fault("node04", "ssh-refused")
     number = operator.start(record.order, *NODES[:3])
     held = operator.wait(number, "the question", lambda record: record.nodes[0].state is OperationState.HELD)
-    assert "node04: no answer" in held.nodes[0].question
+    assert "node04: SSH does not answer" in held.nodes[0].question
     operator.ask(wire.ReleaseOperation(number, "node01", "stop"))
     assert operator.ended(number).state is not DONE
     assert key_in_use(rack) == old

@@ -153,7 +153,7 @@ async def _tasks(work: NodeWork, confirmed: tuple[Disk, ...]) -> tuple[Task, ...
     if problems or not choice.named:
         raise NodeFailedError(FINDING, _refusal(node, problems or ["the inventory names none"]))
     if choice.unsure:
-        await _ask(work, "the inventory has names for these disks that may change at a reboot", choice.unsure)
+        await _ask(work, "the inventory has disk names that may change at a reboot", choice.unsure)
     disks, left = choice.named, list(choice.outside)
     if choice.others:
         if await _ask(work, "it also has disks that the inventory does not name", choice.others, keep=True) == ERASE:

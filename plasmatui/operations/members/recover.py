@@ -180,7 +180,7 @@ def _left_out(node: str, site: Site) -> tuple[str, ...]:
 def _words(repair: Repair, node: str, now: Condition) -> str:
     return {
         Repair.POWER_ON: "switching it on",
-        Repair.UNLOCK: f"unlocking its disk, with the stored key or on `plasmatui console {node}`",
+        Repair.UNLOCK: f"entering its disk's passphrase, from the secrets or on `plasmatui console {node}`",
         Repair.RESTART: "starting its units",
         Repair.REBOOT: "a boot",
         Repair.ROLLBACK: "a rollback to its previous generation",
