@@ -169,12 +169,16 @@ def unit_argv(unit: str) -> tuple[str, ...]:
     )
 
 
-_RUNS: Final = """systemctl show "$1" --property=ActiveState,Job | grep -qE '^(ActiveState=activating|Job=[1-9])'"""
+_MAY_RUN: Final = (
+    'state=$(systemctl show "$1" --property=ActiveState,Job); '
+    """test -z "$state" || echo "$state" | grep -qE '^(ActiveState=activating|Job=[1-9])'"""
+)
+"""Fails only if systemd says that the unit has ended. It says nothing while an activation restarts it."""
 
 
 def wait_argv(unit: str, seconds: int) -> tuple[str, ...]:
     """Wait on the node until an activation has ended, for at most `seconds`."""
-    return ("timeout", str(seconds), "sh", "-c", f"while {_RUNS}; do sleep 1; done", "sh", _unit(unit))
+    return ("timeout", str(seconds), "sh", "-c", f"while {_MAY_RUN}; do sleep 1; done", "sh", _unit(unit))
 
 
 def unit_log_argv(unit: str) -> tuple[str, ...]:
@@ -185,7 +189,7 @@ def unit_log_argv(unit: str) -> tuple[str, ...]:
 
 def release_argv(unit: str) -> tuple[str, ...]:
     """Remove the unit of an activation, unless that still runs. It may fail."""
-    return ("sh", "-c", f'{_RUNS} || systemctl stop "$1"; systemctl reset-failed "$1"', "sh", _unit(unit))
+    return ("sh", "-c", f'{_MAY_RUN} || systemctl stop "$1"; systemctl reset-failed "$1"', "sh", _unit(unit))
 
 
 class UnitState(msgspec.Struct, frozen=True):

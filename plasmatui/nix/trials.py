@@ -56,8 +56,10 @@ def disarm_argvs(unit: str) -> tuple[tuple[str, ...], ...]:
 
 
 def not_going_back_argv(unit: str) -> tuple[str, ...]:
-    """Fail while the rollback activates the old system; it must not be stopped then."""
-    return ("sh", "-c", '! systemctl show "$1" --property=SubState --value | grep -qx start', "sh", unit)
+    """Fail while the rollback activates the old system; it must not be stopped then. If systemd does not answer, fail
+    without any output."""
+    script = 'state=$(systemctl show "$1" --property=SubState --value); echo "$state"; test "${state:-start}" != start'
+    return ("sh", "-c", script, "sh", unit)
 
 
 def _script(toplevel: str) -> str:

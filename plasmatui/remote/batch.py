@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from plasmatui.base import sent
 from plasmatui.model.command import CommandError, CommandFailedError, Completed
+from plasmatui.remote.answers import NoAnswerError, is_silent, until_answered
 from plasmatui.text import last_lines
 
 if TYPE_CHECKING:
@@ -28,6 +29,19 @@ class Required(Guard):
     __slots__ = ()
 
 
+class Question(tuple[str, ...]):
+    """A program that never fails in silence. If it does, that is no answer, and an error."""
+
+    __slots__ = ()
+
+
+async def ask_batch(
+    host: Host, programs: Sequence[Sequence[str]], *, limit: float, sudo: bool | None = None
+) -> list[Completed]:
+    """Same as `run_batch`, for programs that may run twice: all are repeated while there is no answer."""
+    return await until_answered(lambda: run_batch(host, programs, limit=limit, sudo=sudo))
+
+
 async def run_batch(
     host: Host, programs: Sequence[Sequence[str]], *, limit: float, sudo: bool | None = None
 ) -> list[Completed]:
@@ -35,6 +49,7 @@ async def run_batch(
 
     Raises:
         CommandFailedError: one that is `Required` has failed.
+        NoAnswerError: a `Question`, or one that is `Required`, has failed in silence.
         CommandError: as `Host.run`. Any number of them may have run.
     """
     end = f"end-{secrets.token_hex(4)}"  # no journal line or file that is printed can know it
@@ -56,6 +71,9 @@ async def run_batch(
     # Only the end of standard error is kept.
     errors = ([b""] * len(outputs) + ran.err.split(f"{end}\n".encode())[:-1])[-len(outputs) :]
     results = [Completed(int(status), out, err) for (status, out), err in zip(outputs, errors, strict=False)]
+    for argv, result in zip(programs, results, strict=False):
+        if isinstance(argv, Question | Required) and is_silent(result):
+            raise NoAnswerError(host.node, argv, result)
     last = programs[len(results) - 1] if results and results[-1].status != 0 else ()
     if isinstance(last, Required):
         failed = results[-1]

@@ -7,9 +7,13 @@ import re
 import shlex
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
+from plasmatui.remote.answers import SYSTEMD_AWAY, NoAnswerError, until_answered
 from plasmatui.text import clean_line
+
+if TYPE_CHECKING:
+    from plasmatui.remote.host import Host
 
 FAILED_ARGV: Final = ("systemctl", "list-units", "--state=failed", "--output=json", "--no-pager")
 
@@ -69,9 +73,28 @@ def units_argv(wanted: Iterable[str]) -> tuple[str, ...]:
     return ("sh", "-c", "; echo --; ".join(("systemctl is-system-running", shlex.join(FAILED_ARGV), shlex.join(show))))
 
 
+async def read_units(host: Host, wanted: Iterable[str], limit: float) -> Units:
+    """Return a node's units; none if it has no systemd. Raises `CommandError`."""
+    argv = units_argv(wanted)
+
+    async def question() -> Units:
+        ran = await host.run(argv, limit=limit)
+        # A missing part would read as "no unit has failed".
+        missing = not ran.err.strip() and not all(part.strip() for part in _parts(ran.out)[1:])
+        if missing or SYSTEMD_AWAY.search(ran.err):
+            raise NoAnswerError(host.node, ("systemctl",), ran)
+        return parse_units(ran.out)
+
+    return await until_answered(question)
+
+
+def _parts(output: bytes) -> list[bytes]:
+    return [*re.split(rb"^--$", output, maxsplit=2, flags=re.MULTILINE), b"", b""][:3]
+
+
 def parse_units(output: bytes) -> Units:
     """Parse the output of `units_argv`. What is missing counts as unknown."""
-    state, failed, shown = [*re.split(rb"^--$", output, maxsplit=2, flags=re.MULTILINE), b"", b""][:3]
+    state, failed, shown = _parts(output)
     loaded: dict[str, Unit] = {}
     for block in shown.decode(errors="replace").split("\n\n"):
         values = dict(line.partition("=")[::2] for line in block.splitlines())

@@ -31,9 +31,8 @@ def test_recover_leaves_a_healthy_voter_alone_for_an_unrelated_unit(container: N
     good = container.lab.next_system()
     assert container.update() == 0
     container.ssh(r"""
-        printf '[Service]\nType=oneshot\nExecStart=/bin/false\n[Install]\nWantedBy=multi-user.target\n' \
-            > /etc/systemd/system/smartd.service
-        systemctl --quiet enable --now smartd || true
+        printf '[Service]\nType=oneshot\nExecStart=/bin/false\n' > /run/systemd/system/smartd.service
+        systemctl --quiet start smartd || true
     """)
     assert container.unit_state("smartd") == "failed"
     boot = container.boot_id()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 
 from tests.lab.node.marks import REAL_NODE
@@ -24,10 +25,14 @@ def assert_undone(node: Node, broken: str, cause: str, *options: str, settle: in
 
 
 def test_good_system_is_activated_without_reboot(container: Node) -> None:
-    new, boot = container.lab.next_system(), container.boot_id()
-    assert container.update() == 0
-    container.assert_runs(new)
+    """Each activation restarts systemd. Several updates spread that over two of our questions, a second apart."""
+    boot, count = container.boot_id(), int(os.environ.get("PLASMATUI_LAB_UPDATES", "1"))
+    for number in range(count):
+        new = container.lab.next_system(activationSeconds=f"{2 * number / count:.2f}")
+        assert container.update("--soak", "1") == 0
+        container.assert_runs(new)
     assert container.boot_id() == boot
+    assert int(container.ssh("journalctl --output=cat | grep -c '^restarting systemd'")) >= count
 
 
 def test_unhealthy_service_is_undone(shared_container: Node) -> None:

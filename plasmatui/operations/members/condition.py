@@ -15,7 +15,7 @@ from plasmatui.operations.install.joining import groups_of, services_of
 from plasmatui.operations.members.membership import groups_now
 from plasmatui.operations.members.silence import Life, signs_of
 from plasmatui.operations.runner.site import Site
-from plasmatui.remote.units import parse_units, units_argv
+from plasmatui.remote.units import read_units
 from plasmatui.text import clean_line
 
 if TYPE_CHECKING:
@@ -151,7 +151,7 @@ async def _units(node: str, site: Site) -> tuple[str, tuple[str, ...], bool]:
     names = [known[service].unit_name for service in services_of(node, site) if service in known]
     own = [name for name in names if name != NO_UNIT]
     try:
-        units = parse_units((await site.hosts().system(node).run(units_argv(own), limit=LOOK_LIMIT)).out)
+        units = await read_units(site.hosts().system(node), own, LOOK_LIMIT)
     except CommandError as error:
         return clean_line(error.message), (), False
     states = {name: unit for name in own if (unit := units.get(name)) is not None}

@@ -21,7 +21,7 @@ from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
-from plasmatui.remote.units import Units, parse_units, units_argv
+from plasmatui.remote.units import Units, read_units
 from plasmatui.text import clean_line
 
 INTERVAL: Final = 0.5
@@ -88,15 +88,14 @@ async def sample_of(node: str, site: Site, units: Units | None = None) -> Sample
     known = [inventory.services[name] for name in (profile.services if profile else ()) if name in inventory.services]
     services = {each.name: "" if each.unit == NO_UNIT else each.unit_name for each in known}
 
-    async def read_units() -> Units:
-        argv = units_argv(filter(None, services.values()))
-        return units or parse_units((await site.hosts().system(node).run(argv, limit=QUERY_TIMEOUT)).out)
+    async def units_now() -> Units:
+        return units or await read_units(site.hosts().system(node), filter(None, services.values()), QUERY_TIMEOUT)
 
     facts = {each.service: each for each in (await site.workloads.facts_of((node,)))[node]}
     health, groups, read = await asyncio.gather(
         HealthChecks(site.cluster(), of_cluster=lambda _, name: health_of(node, name, facts.get(name))).node(node),
         read_groups(site.cluster()),
-        read_units(),
+        units_now(),
     )
     return Sample(node, services, {each.service: each for each in health}, groups, read)
 

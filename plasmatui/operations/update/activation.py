@@ -135,12 +135,12 @@ async def ended(
         known: the results of a first check.
 
     Raises:
-        NodeFailedError: "ssh-lost" after `silence` seconds; "activation-failed": its state cannot be read.
+        NodeFailedError: "ssh-lost" after `silence` seconds.
     """
     heard = 0.0
     async for poll in Polls(INTERVAL):
         try:
-            _, shown, journal, *results = known or await _run(work, _following(unit, after))
+            (_, shown, journal, *results), known = known or await _run(work, _following(unit, after)), ()
             state = parse_unit(shown.out.decode(errors="replace"))
         except CommandError as error:
             if error.lasting:
@@ -152,11 +152,13 @@ async def ended(
                 f"{error.message}; the activation continues on the node"
             )  # it may restart sshd or the network
             continue
-        except OutputError as error:
-            raise NodeFailedError("activation-failed", f"{work.node}: {error}") from error
+        except OutputError:
+            heard = poll.elapsed
+            work.progress("systemd does not answer; the activation may be restarting it")
+            continue
         if not state.running:
             break
-        heard, known = poll.elapsed, ()
+        heard = poll.elapsed
         work.progress("switch-to-configuration runs")
     if state.code is None:
         return None

@@ -19,7 +19,8 @@ from plasmatui.operations.runner.work import NodeWork
 from plasmatui.operations.update.activation import Activation, ended, require_success, start
 from plasmatui.operations.update.generations import LIMIT, nixos_facts
 from plasmatui.operations.update.method import Change, Method
-from plasmatui.remote.batch import Guard, Required, run_batch
+from plasmatui.remote.answers import is_silent
+from plasmatui.remote.batch import Guard, Question, Required, ask_batch
 from plasmatui.remote.facts import FACTS_ARGV
 
 SILENCE = 180.0
@@ -29,6 +30,10 @@ PACE = 1.0
 
 REARM = trials.ARM_DELAY / 3
 """Seconds after which the rollback timer is armed again before the trial begins."""
+
+
+class _Decision(Guard, Question):
+    __slots__ = ()
 
 
 def trial_unit(work: NodeWork) -> str:
@@ -211,9 +216,11 @@ async def _settled(work: NodeWork) -> SystemFacts:
     """Wait for a trial or rollback in progress, and return the system that runs then."""
     programs = (generations.unit_argv(trial_unit(work)), trials.not_going_back_argv(back_unit(work)), FACTS_ARGV)
     async for _ in Polls(PACE):
-        trial, back, facts = await run_batch(system(work), programs, limit=LIMIT)
+        trial, back, facts = await ask_batch(system(work), programs, limit=LIMIT)
         if _runs(trial):
             work.progress("the activation still runs")
+        elif is_silent(trial) or is_silent(back):
+            work.progress("systemd does not answer; an activation may be restarting it")
         elif back.status != 0:
             work.progress("it rolls back by itself")
         else:
@@ -233,8 +240,13 @@ async def _disarm(work: NodeWork, *then: Required) -> None:
     names it in After=, so the trial must go after its rollback, and before a new one."""
     back = back_unit(work)
     release = generations.release_argv(trial_unit(work))
-    programs = (Guard(trials.not_going_back_argv(back)), *trials.disarm_argvs(back), release, *then)
-    if (await run_batch(system(work), programs, limit=LIMIT))[0].status != 0:
+    programs = (
+        _Decision(trials.not_going_back_argv(back)),
+        *map(Question, trials.disarm_argvs(back)),
+        release,
+        *then,
+    )
+    if (await ask_batch(system(work), programs, limit=LIMIT))[0].status != 0:
         raise NodeFailedError("ssh-lost", f"{work.node}: it is already rolling back to the old system by itself")
 
 

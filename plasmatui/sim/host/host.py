@@ -71,6 +71,7 @@ class Host:
         self.used = False
         self.keyed: set[str] = set()
         self.switching = False
+        self.systemd_restarts = False
         self.broken = False
         self.cut: Callable[[], None] = _nothing_open
         self.network_changed: Callable[[], None] = _nothing_open

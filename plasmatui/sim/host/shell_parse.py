@@ -225,7 +225,8 @@ class _Parser:
         command = Simple()
         while (token := self._peek()) is not None:
             if isinstance(token, Word):
-                assigned = None if command.words else _assignment(token)
+                begins = all(word.literal in ("while", "do") for word in command.words)
+                assigned = _assignment(token) if begins else None
                 if assigned is None:
                     command.words.append(token)
                 else:

@@ -88,6 +88,8 @@ def write_files(lab: Lab, setup: Setup) -> None:
     run("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", "lab", "-f", "key")
     shutil.copytree(HERE / "flake", "flake")
     shutil.copy("key.pub", "flake/authorized_keys")
+    if program := os.environ.get("PLASMATUI_SWITCH_PROGRAM"):
+        shutil.copy(program, "flake/real-switch")
     if setup.luks:
         luks.write_keys_and_initrd(lab.inventory, Path(setup.luks))
     lab.next_system()

@@ -16,7 +16,7 @@ from plasmatui.sim.host.system import Generation, InstalledSystem
 from plasmatui.sim.host.units import UnitState
 
 ACTIONS = ("check", "switch", "boot", "test", "dry-activate")
-_LOADER_SECONDS, _ACTIVATION_SECONDS, _UNIT_SECONDS = 2.0, 3.0, 0.8
+_LOADER_SECONDS, _ACTIVATION_SECONDS, _REEXEC_SECONDS, _UNIT_SECONDS = 2.0, 1.5, 1.5, 0.8
 _FAILED_UNIT = "plasmavmc.service"
 
 
@@ -253,6 +253,7 @@ class _Switch:
             return 2
         unchanged, system.current = system.current == self._build, self._build
         if not unchanged:
+            await self._restart_systemd()
             start_flawed_unit(self._call.host)
         self._call.host.network_changed()
         self._say("reloading user units for root...", "restarting sysinit-reactivation.target")
@@ -269,6 +270,15 @@ class _Switch:
         if added:
             self._say(f"the following new units were started: {', '.join(added)}")
         return self._end()
+
+    async def _restart_systemd(self) -> None:
+        """NixOS does this whenever systemd or `system.conf` changes, and that file names many packages."""
+        self._say("restarting systemd...")
+        self._call.host.systemd_restarts = True
+        try:
+            await self._call.sleep(_REEXEC_SECONDS)
+        finally:
+            self._call.host.systemd_restarts = False
 
     def _end(self) -> int:
         if "start-job-fails" in self._call.host.faults and self._build != self._system.booted:

@@ -20,9 +20,12 @@ from plasmatui.sim.host.units import Unit, UnitState, full_name
 _SYSTEMCTL_VALUES = ("p", "n", "o", "t", "state", "lines", "signal")
 _START_TIMEOUT = 90.0  # DefaultTimeoutStartSec
 _ALIASES = {"property": "p", "type": "t", "quiet": "q", "output": "o", "all": "a"}
+_RESTARTS = "Failed to connect to system scope bus via local transport: Connection refused"
 
 
 async def _systemctl(call: Call) -> int:
+    if call.host.systemd_restarts:
+        return call.fail(_RESTARTS)
     options = Options(call.arguments, _SYSTEMCTL_VALUES, aliases=_ALIASES)
     verb, *names = options.rest or ["list-units"]
     if verb in ("reboot", "poweroff", "halt", "kexec", "is-system-running"):
@@ -246,6 +249,8 @@ _WITH_VALUE = (
 
 async def systemd_run(call: Call, run: Callable[[Call], Awaitable[int]]) -> int:
     """`systemd-run [--unit=NAME] [--wait] [--pipe] [--collect] [--no-block] [--on-active=TIME] COMMAND...`."""
+    if call.host.systemd_restarts:
+        return call.fail(_RESTARTS)
     options, argv = _options_and_command(call.arguments)
     name = full_name(options.get("u", f"run-u{int(call.host.uptime() * 100)}"))
     units = call.host.units

@@ -17,6 +17,7 @@
         sshPort = "22";
         appHealthy = "1"; # "": app.service runs, and answers 404
         etcdFlags = "";
+        activationSeconds = "0"; # decides which of our questions meets the restart of systemd
         specialisation = ""; # its name; its version is that of the system, with -NAME
         extraService = "ExecStart=/usr/bin/sleep infinity"; # lines of [Service] of a unit that is in no profile
       };
@@ -42,6 +43,9 @@
         name = "nixos-system-${host}-25.11.${more.version or settings.version}";
         params = "${commonParams} ${settings.kernelParams}";
         programs = ./bin;
+        realSwitch = if builtins.pathExists ./real-switch then ./real-switch else "";
+        realSwitchSetup = ./real-switch.sh;
+        systemConf = builtins.toFile "system.conf" "[Manager]\n# ${more.version or settings.version}\n";
         special = if settings.specialisation == "" || more != { } then ""
           else toplevel host { version = "${settings.version}-${settings.specialisation}"; };
         args = [ ./toplevel.sh ];

@@ -20,7 +20,9 @@ done
 # /var/log/activations is for the tests: it shows which systems the node has tried.
 cat >activate <<END
 #!/bin/sh
+export PATH=/usr/bin:/usr/sbin
 echo "setting up /etc..."
+sleep $activationSeconds
 ln -sfn $out/etc /etc/static
 cp $out/etc/ssh/keys /etc/ssh/authorized_keys.d/root
 ln -sfn $out /run/current-system
@@ -62,7 +64,7 @@ key=/etc/ssh/ssh_host_ed25519_key
 lines "Port $sshPort" "HostKey $key" 'PasswordAuthentication no' 'UsePAM yes' 'Subsystem sftp internal-sftp' \
     'KexAlgorithms curve25519-sha256' \
     'AuthorizedKeysFile %h/.ssh/authorized_keys /etc/ssh/authorized_keys.d/%u' >etc/ssh/sshd_config
-unit sshd 'Description=SSH Daemon' "X-Restart-Triggers=$sshPort" '[Service]' KillMode=process Restart=always \
+unit sshd 'Description=SSH Daemon' "X-Restart-Triggers=$sshPort $version" '[Service]' KillMode=process Restart=always \
     "ExecStartPre=/bin/sh -c 'mkdir -p /run/sshd; test -s $key || ssh-keygen -q -t ed25519 -N \"\" -f $key'" \
     'ExecStart=/usr/sbin/sshd -D'
 
@@ -78,6 +80,7 @@ ln -s "$kernel/bzImage" kernel
 ln -s "$initrd/initrd" initrd
 echo "${bootDevice:-/dev/vda1} /boot vfat umask=0077 0 0" >etc/fstab
 [ -z "$appHealthy" ] || echo ok >www/health
+[ -z "$realSwitch" ] || . "$realSwitchSetup"
 [ -z "$withoutServices" ] || exit 0
 unit app '[Service]' DynamicUser=yes StateDirectory=app Restart=on-failure \
     "ExecStart=/usr/bin/busybox httpd -f -p 8081 -h $out/www"
