@@ -76,5 +76,14 @@ def sync_directory(directory: Path) -> None:
             raise
 
 
+def stamp_of(path: Path) -> tuple[int, int, int] | None:
+    """Return a value that differs after a file was changed or replaced; None if it cannot be found."""
+    try:
+        info = path.stat()
+    except OSError:
+        return None
+    return info.st_mtime_ns, info.st_size, info.st_ino
+
+
 def _beside(path: Path) -> Path:
     return path.with_name(f".{path.name[:200]}.{os.urandom(4).hex()}.new")

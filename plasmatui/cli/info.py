@@ -17,7 +17,7 @@ from plasmatui.cli.output import print_json, result
 from plasmatui.cli.settings import Settings
 from plasmatui.client.errors import EngineUnreachableError
 from plasmatui.model import wire
-from plasmatui.paths import config_dir, crash_dir, engine_paths, runtime_root, state_root
+from plasmatui.paths import config_dir, crash_dir, engine_paths, runtime_root, site_known_hosts, state_root
 
 _PACKAGES = ("textual", "pyghmi", "httpx", "msgspec", "cryptography", "click")
 
@@ -61,6 +61,7 @@ def _engine_paths(settings: Settings) -> dict[str, str]:
         "operation logs": str(engine.operations),
         "jobs": str(engine.jobs),
         "known host keys": str(engine.known_hosts),
+        "the site's host keys": str(site_known_hosts(engine.inventory)),
     }
 
 

@@ -214,7 +214,8 @@ class Engine:
         )
         self._marks.operations = self._runner.having
         self._withheld = Withheld(self._store, journal, locks, guard, self._runner.wake)
-        self._lifecycles = Lifecycles(self._store, self._coordinator.held)
+        self._lifecycles = Lifecycles(self._store, self._coordinator.held, self._memory)
+        self._watch.boots.adopted_at = self._lifecycles.adopted_at
         self._failed = FailedOperations(self._store, self._memory)
         self._pending = PendingPlans(self._store)
         self._health = HealthWatch(
@@ -347,6 +348,7 @@ class Engine:
         self._guard.recall()
         self._inventory.say()
         self._logs.start()
+        self._lifecycles.adopt(await self._systems.take_over_keys())
         await self._watch.start()
         await self._backend.start()
         await self._consoles.start(self._inventory.current.with_console, self._backend.keeper)
@@ -452,6 +454,7 @@ class Engine:
         self._consoles.always = inventory.policy.consoles == "always"
         await self._backend.retarget(inventory)
         await self._systems.retarget(inventory)
+        self._lifecycles.adopt(await self._systems.take_over_keys())
         await self._consoles.replace(inventory.with_console)
         await self._watch.replace(inventory)
         self._workloads.retarget()

@@ -292,7 +292,7 @@ class EnginePaths:
 
     @property
     def known_hosts(self) -> Path:
-        """SSH host keys of the nodes that plasmatui installed."""
+        """The engine's copy of `site_known_hosts`, with the keys of running installers."""
         return self.state / "known_hosts"
 
     @property
@@ -348,6 +348,17 @@ def boot_states(source: Path | str) -> Path:
     """Return the file with the installed machines of an inventory, or of a boot service's data directory. It may not
     exist yet."""
     return state_root() / "serve" / f"{engine_paths(source).key}.json"
+
+
+def site_known_hosts(inventory: Path) -> Path:
+    """Return the file with the SSH host keys of the nodes that plasmatui installed. It is named after the inventory,
+    because a folder may hold several inventories, and a `known_hosts` of the user."""
+    return inventory.with_name(f"{inventory.stem}.known_hosts")
+
+
+def portable(path: Path, folder: Path | None) -> str:
+    """Return a path as the inventory in `folder` names it: relative if it lies there, so that the folder can move."""
+    return f"./{path.relative_to(folder)}" if folder is not None and path.is_relative_to(folder) else str(path)
 
 
 def crash_dir() -> Path:

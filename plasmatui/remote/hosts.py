@@ -12,7 +12,7 @@ from plasmatui.model.command import CommandError
 from plasmatui.remote.failures import ConnectError, Why
 from plasmatui.remote.host import Host
 from plasmatui.remote.hostkeys import Fingerprint, fingerprint_of
-from plasmatui.remote.knownhosts import HostKeyFile
+from plasmatui.remote.installed_keys import HostKeyFile
 from plasmatui.remote.opener import CONNECT_LIMIT, Opener
 from plasmatui.remote.target import Role, Target, host_target, kexec_target, target_of
 from plasmatui.remote.trust import AcceptNew, Pinned, Strict, Trust
@@ -33,13 +33,13 @@ class Hosts:
     def __init__(
         self,
         inventory: Inventory,
-        keys_file: Path,
+        keys_file: Path | HostKeyFile,
         *,
         known_hosts: Sequence[Path] | None = None,
         connect_limit: float = CONNECT_LIMIT,
         offers: Path | None = None,
     ) -> None:
-        self.keys = HostKeyFile(keys_file)
+        self.keys = keys_file if isinstance(keys_file, HostKeyFile) else HostKeyFile(keys_file)
         self._inventory = inventory
         self._opener = Opener(
             inventory.ssh, self.keys, known_hosts=known_hosts, connect_limit=connect_limit, offers=offers

@@ -12,8 +12,8 @@ from typing import Final
 
 import asyncssh
 
+from plasmatui.base.files import stamp_of
 from plasmatui.remote.failures import ConnectError, Why
-from plasmatui.remote.knownhosts import stamp_of
 from plasmatui.remote.sshconfig import TIMEOUT, KeyRules, expand_path
 from plasmatui.remote.target import Target
 from plasmatui.text import clean_line, decode, last_lines

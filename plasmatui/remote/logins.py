@@ -16,9 +16,9 @@ from typing import Final, TypeVar
 
 import asyncssh
 
+from plasmatui.base.files import stamp_of
 from plasmatui.paths import agents
 from plasmatui.remote.failures import ConnectError, Why
-from plasmatui.remote.knownhosts import stamp_of
 from plasmatui.remote.target import Target
 from plasmatui.text import clean_line
 

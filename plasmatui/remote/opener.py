@@ -25,9 +25,10 @@ from plasmatui.remote import keyrules, logins
 from plasmatui.remote.channel import CLOSE_LIMIT
 from plasmatui.remote.failures import AgentGoneError, ConnectError, Why, behind_proxy, explained
 from plasmatui.remote.hostkeys import Fingerprint
+from plasmatui.remote.installed_keys import HostKeyFile
 from plasmatui.remote.judge import Judge, is_about_host_key
 from plasmatui.remote.jumps import Jump, Jumps, SshCall
-from plasmatui.remote.knownhosts import HostKeyFile, KnownHosts, default_known_hosts
+from plasmatui.remote.knownhosts import KnownHosts, default_known_hosts
 from plasmatui.remote.resolver import Resolver
 from plasmatui.remote.sshconfig import SshConfig
 from plasmatui.remote.target import NoAddressError, Role, Target

@@ -17,7 +17,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from plasmatui.remote.knownhosts import stamp_of
+from plasmatui.base.files import stamp_of
 from plasmatui.text import clean_line
 
 VARIABLE: Final = "PLASMATUI_SSH_CONFIG"

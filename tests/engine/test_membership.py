@@ -89,6 +89,9 @@ class Keys:
     def __init__(self) -> None:
         self.removed: list[str] = []
 
+    def keys(self, name: str) -> tuple[str, ...]:
+        return ()
+
     async def remove(self, name: str) -> None:
         self.removed.append(name)
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import re
+import shutil
 import signal
 import time
 import uuid
@@ -29,7 +30,7 @@ from plasmatui.model.operation import (
 from plasmatui.model.orders.bmc import RestartBmcOrder, SetBmcPasswordOrder
 from plasmatui.model.orders.members import AcceptOrder
 from plasmatui.model.orders.own import OwnOrder
-from plasmatui.model.words import OperationState, PowerAction
+from plasmatui.model.words import Lifecycle, OperationState, PowerAction
 from plasmatui.sim.machine.machine import Machine
 from tests.support.mistakes import (
     carry_out,
@@ -47,6 +48,7 @@ from tests.support.operator import Operator, step_of, told
 from tests.support.quicksite import quick_site
 from tests.support.site import wait_for
 from tests.support.updates import VOTERS, quorum_kept
+from tests.unit.remote.rig import another_key
 
 pytestmark = pytest.mark.usefixtures("services_without_tls")
 
@@ -412,3 +414,26 @@ def test_maintenance_ends_with_undrain_although_the_node_is_off(rack):
     assert [node.steps[0].id == "power-on" for node in plan.nodes] == [True, False]
     record = carry_out(rack, plan)
     assert record.state is DONE, told(record)
+
+
+def test_an_installed_node_stays_in_use_and_reachable_after_a_move_and_a_rename(rack):
+    text = re.sub(r"(?m)^(    services:|    voter:) .*\n", "", rack.inventory.read_text())
+    text = re.sub(r"(?m)^    profile: .*", "    profile: plain", text)
+    rack.inventory.write_text(re.sub(r"(?ms)^profiles:\n.*?(?=^\S)", "profiles: {plain: {services: []}}\n", text))
+    operator = started(rack)
+    rack.consoles_open(7)
+    assert carry_out(rack, operator.plan(ProvisionOrder(), "node06")).state is DONE
+    rack.stop_engine()
+    shutil.rmtree(rack.state)  # the history stays behind
+    rack.state.mkdir(mode=0o700)
+    rack.inventory.write_text(rack.inventory.read_text().replace("  node06:", "  web:"))
+    operator = started(rack)
+    assert operator.states()["web"].lifecycle is Lifecycle.ACTIVE
+    assert "(its system runs" in operator.plan(ProvisionOrder(), "web").nodes[0].skipped
+    rack.do(switch_off(rack.rack.rack.machines["node06"]))
+    assert "it is in use" in operator.plan(ProvisionOrder(), "web").nodes[0].skipped
+
+    assert not operator.plan(ProvisionOrder(), "node07").nodes[0].skipped
+    keys = rack.inventory.with_suffix(".known_hosts")
+    keys.write_text(f"{keys.read_text()}node07 {another_key()}\n")  # a colleague has installed it
+    assert "it is in use" in operator.plan(ProvisionOrder(), "node07").nodes[0].skipped

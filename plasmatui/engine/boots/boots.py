@@ -95,6 +95,7 @@ class BootWatch:
         self._own_rules: Rulebook | None = None
         self.event_logs = EventLogs(self.rules, self._logged)
         self.on_power_off: Callable[[str], None] = lambda _: None
+        self.adopted_at: Callable[[str], float] = lambda _: 0.0
 
     def _know(self, nodes: Iterable[Node]) -> tuple[NodeIdentity, ...]:
         nodes = tuple(nodes)
@@ -405,7 +406,8 @@ class BootWatch:
 
     def _stage_of(self, boot: BootTimeline) -> StageState | None:
         """Return the stage that failed or runs, else the last finished one."""
-        if not boot.stages:
+        # Old logs may end with the installer from which a node got the system that the engine has found it with.
+        if not boot.stages or (boot.outcome == "installer-up" and (boot.begin or 0.0) < self.adopted_at(boot.node)):
             return None
         open_ = [span for span in boot.stages if span.state != "done"]
         failed = [span for span in open_ if span.state == "failed"]

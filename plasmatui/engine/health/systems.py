@@ -10,6 +10,7 @@ from plasmatui.model import wire
 from plasmatui.model.command import CommandError
 from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.paths import EnginePaths
+from plasmatui.remote.installed_keys import HostKeyFile
 from plasmatui.text import clean_line
 
 if TYPE_CHECKING:  # asyncssh and httpx take a fifth of a second each
@@ -23,6 +24,7 @@ class Systems:
     def __init__(self, inventory: Inventory, paths: EnginePaths) -> None:
         self._inventory = inventory
         self._paths = paths
+        self._keys = HostKeyFile(paths.known_hosts, inventory)
         self._hosts: Hosts | None = None
         self._cluster: ClusterClients | None = None
 
@@ -32,7 +34,7 @@ class Systems:
         if self._hosts is None:
             from plasmatui.remote.hosts import Hosts
 
-            self._hosts = Hosts(self._inventory, self._paths.known_hosts, offers=self._paths.agents)
+            self._hosts = Hosts(self._inventory, self._keys, offers=self._paths.agents)
         return self._hosts
 
     @property
@@ -43,6 +45,14 @@ class Systems:
 
             self._cluster = ClusterClients(self._inventory)
         return self._cluster
+
+    async def take_over_keys(self) -> frozenset[str]:
+        """Bring the host keys in the site's folder and the engine's together. Return the systems that have one."""
+        try:
+            await self._keys.store()
+            return self._keys.names()
+        except CommandError:  # each login to a node reports it
+            return frozenset()
 
     async def query(self, node: str, what: str) -> wire.NodeAnswer:
         """Query an installed system; see `requests.SYSTEM_QUERIES`."""
@@ -56,7 +66,7 @@ class Systems:
 
     async def retarget(self, inventory: Inventory) -> None:
         """Switch to the nodes and addresses of `inventory`."""
-        self._inventory = inventory
+        self._inventory = self._keys.inventory = inventory
         if self._hosts is not None:
             self._hosts.retarget(inventory)
         if self._cluster is not None:

@@ -2,16 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import time
+from collections.abc import Callable, Collection
 
 from plasmatui.engine.state.store import Store
+from plasmatui.journal.memory import Memory
 from plasmatui.model.event import LifecycleChanged
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import NodeRecord, OperationRecord
 from plasmatui.model.words import Lifecycle, OperationState
+from plasmatui.operations.runner.usage import FOUND
 
 SOURCE = "engine"
 CORDONED = "cordoned"
+ADOPTED = "adopted:"
+"""Journal key prefix, before a node's name."""
 
 
 def after_work(state: NodeState) -> LifecycleChanged:
@@ -31,7 +36,8 @@ def after_work(state: NodeState) -> LifecycleChanged:
 class Lifecycles:
     """Watches the operations of a store. `held_elsewhere` is true for a node that another host's engine works on."""
 
-    def __init__(self, store: Store, held_elsewhere: Callable[[str], object]) -> None:
+    def __init__(self, store: Store, held_elsewhere: Callable[[str], object], memory: Memory) -> None:
+        self._memory = memory
         self._store = store
         self._held_elsewhere = held_elsewhere
         store.on_row.append(self._row_changed)
@@ -40,6 +46,17 @@ class Lifecycles:
         """Correct what an earlier engine has left. Call it when its unfinished operations have been resumed."""
         for node in self._store.nodes:
             self._settle(node)
+
+    def adopt(self, installed: Collection[str]) -> None:
+        """Put installed nodes into service if the journal does not know them, as after a move or a rename."""
+        for node, state in list(self._store.states.items()):
+            if node in installed and state.lifecycle in FOUND:
+                self._store.tell(node, SOURCE, LifecycleChanged(Lifecycle.ACTIVE))
+                self._memory.put(ADOPTED + node, str(time.time()).encode())
+
+    def adopted_at(self, node: str) -> float:
+        """Return the Unix seconds of a node's `adopt`, 0 if there was none."""
+        return float(self._memory.get(ADOPTED + node) or 0)
 
     def _row_changed(self, _: OperationRecord, row: NodeRecord) -> None:
         if row.state.ended:

@@ -8,6 +8,7 @@ from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
+from plasmatui.model.command import CommandError
 from plasmatui.model.consequences import Loss, LossKind, Work
 from plasmatui.model.facts import SystemKind
 from plasmatui.model.health import ANSWERED
@@ -38,7 +39,7 @@ INSTALLED: Final = frozenset(
     )
 )
 
-_FOUND: Final = frozenset((Lifecycle.DISCOVERED, Lifecycle.ENROLLED, Lifecycle.VERIFIED))
+FOUND: Final = frozenset((Lifecycle.DISCOVERED, Lifecycle.ENROLLED, Lifecycle.VERIFIED))
 """Nodes that plasmatui has neither installed nor wiped: they may be bare, or members that were installed otherwise."""
 
 NAMED: Final = 4
@@ -128,7 +129,7 @@ def in_use(node: str, use: Use, site: Site, *, takes_over: bool = False) -> str:
     ready = not off and any(each.ready for each in state.facts.workloads)
     if (use.services or ready) and not installing:
         return "; ".join(use.running) or "its cluster calls it ready"
-    if state.lifecycle not in (INSTALLED if takes_over else INSTALLED | _FOUND):
+    if state.lifecycle not in (INSTALLED if takes_over else INSTALLED | FOUND):
         return ""
     # The first voters of a new cluster list each other before all of them exist.
     if use.listed and (_is_installed(node, site) or not site.inventory().nodes[node].voter):
@@ -144,8 +145,13 @@ def in_use(node: str, use: Use, site: Site, *, takes_over: bool = False) -> str:
 def _is_installed(node: str, site: Site) -> bool:
     """Whether the node has a system of its own: plasmatui has put it into service, or has seen it there."""
     state = site.state(node)
-    if state.lifecycle not in _FOUND:
+    if state.lifecycle not in FOUND:
         return state.lifecycle in INSTALLED
+    try:
+        if site.hosts().keys.keys(node):  # a colleague's installation arrives with the site's folder
+            return True
+    except CommandError:  # the file that would tell cannot be read
+        return True
     system, ssh = state.facts.system, state.facts.identity("ssh")
     named = ssh is not None and ssh.hostname.partition(".")[0].lower() == node.lower()
     return bool(site.memory.get(ANSWERED + node)) or (named and system is not None and system.kind is SystemKind.NIXOS)

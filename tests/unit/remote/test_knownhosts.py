@@ -10,7 +10,8 @@ from pathlib import Path
 import pytest
 
 from plasmatui.model.command import CommandError
-from plasmatui.remote.knownhosts import HostKeyFile, KnownHosts
+from plasmatui.remote.installed_keys import HostKeyFile
+from plasmatui.remote.knownhosts import KnownHosts
 from tests.unit.remote.rig import another_key
 
 A, B, C = another_key(), another_key("ecdsa-sha2-nistp256"), another_key()

@@ -1,0 +1,94 @@
+"""Host keys in the site's folder: moved, shared, read-only, and of renamed nodes."""
+
+from __future__ import annotations
+
+import errno
+import shutil
+
+import pytest
+
+from plasmatui.inventory.loader import load
+from plasmatui.remote import installed_keys
+from plasmatui.remote.installed_keys import HostKeyFile
+from tests.unit.remote.rig import another_key
+
+A, B = another_key(), another_key()
+FIRST, SECOND = '{mac: "52:54:00:00:00:01"}', "{bmc: 192.0.2.52}"
+
+
+def keys_of(home, nodes=f"a: {FIRST}, b: {SECOND}"):
+    """The host keys as a newly started engine of this user sees them."""
+    (home / "site").mkdir(parents=True, exist_ok=True)
+    (home / "site/inventory.yaml").write_text(f"version: 1\ncluster: {{name: c}}\nnodes: {{{nodes}}}\n")
+    return HostKeyFile(home / "state/known_hosts", load(home / "site/inventory.yaml"))
+
+
+def copy_site(source, target):
+    shutil.copytree(source / "site", target / "site", dirs_exist_ok=True)
+
+
+async def test_keys_of_an_earlier_version_go_into_the_folder_without_those_of_installers(tmp_path):
+    (tmp_path / "alice/state").mkdir(parents=True)
+    (tmp_path / "alice/state/known_hosts").write_text(f"# Host keys\na {A}\na.installer {B}\n")
+    await keys_of(tmp_path / "alice").store()
+    copy_site(tmp_path / "alice", tmp_path / "bob")
+    bob = keys_of(tmp_path / "bob", f"renamed: {FIRST}")
+    assert (bob.names(), bob.keys("renamed")) == ({"renamed"}, (A,))
+
+
+async def test_a_colleague_s_installation_and_removal_arrive_with_the_folder(tmp_path):
+    alice, bob = keys_of(tmp_path / "alice"), keys_of(tmp_path / "bob")
+    await alice.replace("a", [A])
+    await alice.replace("b", [A])
+    copy_site(tmp_path / "alice", tmp_path / "bob")
+    await bob.replace("a", [B])
+    await bob.remove("b")
+    copy_site(tmp_path / "bob", tmp_path / "alice")
+    assert (alice.keys("a"), alice.keys("b")) == ((B,), ())
+    await alice.store()
+    assert HostKeyFile(alice.path).keys("a") == (B,)
+
+
+async def test_changes_hold_although_the_folder_is_read_only(tmp_path, monkeypatch):
+    def write(path, *arguments, real=installed_keys.write_atomic):
+        if path.parent.name == "site":
+            raise OSError(errno.EROFS, "Read-only file system")
+        real(path, *arguments)
+
+    keys = keys_of(tmp_path)
+    await keys.replace("a", [A])
+    await keys.replace("b", [A])
+    monkeypatch.setattr(installed_keys, "write_atomic", write)
+    await keys.replace("a", [B])
+    await keys.remove("b")
+    assert (keys_of(tmp_path).keys("a"), keys_of(tmp_path).keys("b")) == ((B,), ())
+
+
+async def test_a_lost_file_comes_back_and_the_user_s_known_hosts_is_not_touched(tmp_path):
+    keys = keys_of(tmp_path)
+    (tmp_path / "site/known_hosts").write_text("mine\n")
+    await keys.replace("a", [A])
+    (tmp_path / "site/inventory.known_hosts").unlink()
+    await keys.store()
+    assert A in (tmp_path / "site/inventory.known_hosts").read_text()
+    assert (tmp_path / "site/known_hosts").read_text() == "mine\n"
+
+
+@pytest.mark.parametrize(
+    ("nodes", "expected"),
+    [
+        (f"x: {FIRST}, y: {SECOND}", {"x": A, "y": B}),
+        (f"b: {FIRST}, a: {SECOND}", {"b": A, "a": B}),
+        (f"a: {{}}, b: {FIRST}, c: {SECOND}", {"b": A, "c": B}),
+        ('a: {mac: "52:54:00:00:00:09"}, c: {}', {"a": A, "b": B}),
+    ],
+    ids=["renamed", "swapped", "shifted", "a new card, and a node that has left"],
+)
+async def test_a_key_follows_its_machine(tmp_path, nodes, expected):
+    before = keys_of(tmp_path)
+    await before.replace("a", [A])
+    await before.replace("b", [B])
+    for _ in range(2):
+        after = keys_of(tmp_path, nodes)
+        assert {name: after.keys(name)[0] for name in after.names()} == expected
+        await after.store()
