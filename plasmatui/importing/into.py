@@ -3,6 +3,7 @@ overwritten."""
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import replace
 from ipaddress import IPv4Address
 from pathlib import Path
@@ -11,20 +12,30 @@ from typing import Final
 from plasmatui.importing import values, write
 from plasmatui.importing.machine import Machine, Notes
 from plasmatui.inventory.checks import HOMES
+from plasmatui.inventory.fields import Problems, Section
 from plasmatui.inventory.inventory import Inventory
-from plasmatui.inventory.loader import load
+from plasmatui.inventory.loader import load, read_text
+from plasmatui.inventory.sections.bmcs import BmcDefaults, GroupDefaults, read_bmc_settings
 from plasmatui.inventory.text.edit import Edit, Editor
-from plasmatui.inventory.text.plain import read_plain
-from plasmatui.inventory.text.splice import Value
+from plasmatui.inventory.text.splice import Value, flow
+from plasmatui.inventory.text.tree import parse
+from plasmatui.paths import portable
 
 _KEYS: Final = ("mac", "bmc", "provisioning_ip", "production_ip", "rack", "unit")
 
 
 def edit_into(
-    path: Path, machines: list[Machine], notes: Notes, directory: Path | None = None
+    path: Path,
+    machines: list[Machine],
+    notes: Notes,
+    directory: Path | None = None,
+    *,
+    login: write.Login | None = None,
+    more: Mapping[str, Mapping[str, Value]] | None = None,
 ) -> tuple[Edit, write.References]:
     """Return the change of the inventory at `path`, and the references to its passwords. They are stored as files
-    below `directory` if one is given.
+    below `directory` if one is given. `login`: the inventory's, with its real password. `more`: further fields of new
+    nodes, by name.
 
     Nothing is written.
 
@@ -33,9 +44,9 @@ def edit_into(
     """
     inventory = load(path)
     editor = Editor(path)
-    login = _login(path, machines)
-    references = write.References.of(machines, login, directory)
-    references.files.pop(directory / "bmc" if directory else path, None)  # the inventory already has this reference
+    login = login or _login(path, machines)
+    folder = path.absolute().parent
+    references = write.References.of(machines, login, directory, folder)
     known = {name.lower(): name for name in inventory.nodes}
     owners = _owners(inventory)
     added: dict[str, dict[str, Value]] = {}
@@ -49,7 +60,7 @@ def edit_into(
         machine = _fitted(_free(machine, own, owners, notes), inventory, notes)
         fields = write.fields(machine, login, references)
         if not own:
-            added[machine.name] = fields
+            added[machine.name] = {**fields, **(more or {}).get(machine.name, {})}
             continue
         there = _there(inventory, own)
         for key in _KEYS:
@@ -65,25 +76,29 @@ def edit_into(
                 lacking.setdefault(own, {})[key] = fields[key]
     if not inventory.flake and (flake := write.flake_of(machines)):
         notes.ask(str(path), f"it names no flake: add the line `flake: {flake}`")
-    if any(write.is_ipmi(machine) for machine in machines if machine.name in added):
+    if more is None and any(write.is_ipmi(machine) for machine in machines if machine.name in added):
         notes.took(f"{path}: IPMI nodes need `firmware: uefi` or `bios`; plasmatui check names those that have none")
     if lacking:
         editor.fill_nodes(lacking)
     editor.add_nodes(added, flow_style=True)
+    written = flow([*added.values(), *lacking.values()])  # a BMC that was left out, or is there, needs no file
+    for file in [file for file in references.files if flow({"file": portable(file, folder)}) not in written]:
+        del references.files[file]
     return editor.edit(), references
 
 
 def _login(path: Path, machines: list[Machine]) -> write.Login:
     """Return the inventory's `bmc_defaults`. Their password is taken to be that of most machines."""
-    top = read_plain(path.read_text("utf-8-sig"), texts=True)
-    defaults = top.get("bmc_defaults") if isinstance(top, dict) else None
-    given = defaults if isinstance(defaults, dict) else {}
-    driver = given.get("driver") or "ipmi"
-    return write.Login(
-        driver=str(driver[0] if isinstance(driver, list) else driver).lower(),
-        username=str(given.get("username") or ""),
-        password=write.Login.of(machines).password if given.get("password") else None,
-    )
+    defaults = bmc_defaults(path)
+    given = defaults.password.given
+    return write.Login(defaults.driver, defaults.username, write.Login.of(machines).password if given else None, given)
+
+
+def bmc_defaults(path: Path, tags: tuple[str, ...] = ()) -> BmcDefaults:
+    """Return what a valid inventory gives to a new node with these tags."""
+    top = Section(parse(read_text(path)).root, "", Problems(""))
+    section, folder = Section(top.at("bmc_defaults"), "", top.problems), path.absolute().parent
+    return GroupDefaults(section, folder).apply(read_bmc_settings(section, BmcDefaults(), folder), "", "", tags)
 
 
 def _there(inventory: Inventory, name: str) -> dict[str, set[str]]:

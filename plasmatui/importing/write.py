@@ -12,7 +12,7 @@ from pathlib import Path
 from plasmatui.importing import values
 from plasmatui.importing.machine import Bmc, Machine, Nixos
 from plasmatui.inventory.text.splice import Value, flow, scalar
-from plasmatui.paths import make_private
+from plasmatui.paths import make_private, portable
 
 PASSWORD = "PLASMATUI_BMC_PASSWORD"  # noqa: S105 - the name of a variable
 FIRMWARE = "uefi"
@@ -22,11 +22,12 @@ _PORTS = {"ipmi": 623, "redfish": 443}
 
 @dataclass(frozen=True)
 class Login:
-    """Settings that most BMCs share: `bmc_defaults`."""
+    """Settings that most BMCs share: `bmc_defaults`. `has_password`: they have one, also if it is not known here."""
 
     driver: str = "ipmi"
     username: str = ""
     password: str | None = None
+    has_password: bool = True
 
     @classmethod
     def of(cls, machines: Sequence[Machine]) -> Login:
@@ -56,9 +57,11 @@ class References:
     files: dict[Path, str]
 
     @classmethod
-    def of(cls, machines: Sequence[Machine], login: Login, directory: Path | None = None) -> References:
+    def of(
+        cls, machines: Sequence[Machine], login: Login, directory: Path | None = None, folder: Path | None = None
+    ) -> References:
         """Return references to variables, or to files below a directory. Each is named after the first machine with
-        the password."""
+        the password. `folder`: that of the inventory."""
         own: dict[str, Value] = {}
         files: dict[Path, str] = {}
         usual: Value = {"env": PASSWORD}
@@ -66,7 +69,7 @@ class References:
             usual = ""
         elif directory is not None and login.password is not None:
             files[directory / "bmc"] = login.password
-            usual = {"file": str(directory / "bmc")}
+            usual = {"file": portable(directory / "bmc", folder)}
         for machine in machines:
             literal = machine.bmc.password.literal if machine.bmc and machine.bmc.address else None
             if literal is None or literal == login.password or literal in own:
@@ -78,7 +81,7 @@ class References:
             else:
                 path = directory / f"bmc-{machine.name}"
                 files[path] = literal
-                own[literal] = {"file": str(path)}
+                own[literal] = {"file": portable(path, folder)}
         return cls(usual, own, files)
 
     def save(self) -> None:
@@ -197,6 +200,8 @@ def _bmc(bmc: Bmc, login: Login, references: References) -> Value:
         found["username"] = bmc.username
     if (literal := bmc.password.literal) is not None and literal in references.own:
         found["password"] = references.own[literal]
+    elif bmc.password.env and not login.has_password:
+        found["password"] = {"env": bmc.password.env}
     if bmc.system:
         found["system"] = bmc.system
     if driver == "redfish" and not bmc.tls:

@@ -6,7 +6,7 @@ import contextlib
 import os
 import re
 import shutil
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from pathlib import Path
 
 import msgspec
@@ -18,8 +18,9 @@ from plasmatui.inventory.checks import cross_check
 from plasmatui.inventory.loader import read, read_text
 from plasmatui.inventory.text.edit import Edit, EditError
 from plasmatui.inventory.text.plain import read_plain
-from plasmatui.inventory.text.splice import Value, flow
-from plasmatui.paths import config_dir, engine_paths, is_there, make_directory, make_private
+from plasmatui.inventory.text.splice import Value, flow, spliced
+from plasmatui.inventory.text.tree import Node, Scalar, parse
+from plasmatui.paths import config_dir, engine_paths, is_there, make_directory, make_private, portable, site_known_hosts
 from plasmatui.setup.firewall import Opening
 
 
@@ -50,7 +51,8 @@ class Files:
         # Never beside an inventory elsewhere: that may lie in a repository, or in a flake, which nix lets all read.
         own = config_dir().resolve()
         self._private = own if inventory == own / "inventory.yaml" else own / engine_paths(inventory).key
-        self.passwords = self._private / "passwords"
+        moved = os.path.isfile(inventory.parent / "passwords" / "bmc")  # the whole folder was brought here
+        self.passwords = (inventory.parent if moved else self._private) / "passwords"
         self.key = self._private / "id_ed25519"
         self.environment = self._private / "environment"
         self.flake = inventory.parent / "flake"
@@ -92,6 +94,19 @@ class Files:
         self.save()
         Edit(self.inventory, before, before + added.encode()).apply()
 
+    def change_settings(self, choose: Callable[[Node | None], Mapping[Scalar, str]]) -> dict[str, str]:
+        """Replace the single values that `choose` finds in the inventory. Return the new text for each old one."""
+        before = self.inventory.read_bytes()
+        text = before.decode("utf-8-sig")
+        if changes := choose(parse(text).root):
+            after = spliced(text, 0, len(text), [(old.start, old.end, flow(new)) for old, new in changes.items()])
+            check(self.inventory, after)
+            Edit(self.inventory, before, before.removesuffix(text.encode()) + after.encode()).apply()
+        return {old.text: new for old, new in changes.items()}
+
+    def portable(self, path: Path) -> str:
+        return portable(path, self.inventory.parent)
+
     def create_key(self) -> None:
         """Create the provisioning key unless it exists. Raises KeyFileError."""
         self.claim(self.key, self.key.with_suffix(".pub"))
@@ -103,6 +118,12 @@ class Files:
         quoted = {name: re.sub(r'(["\\`$])', r"\\\1", value) for name, value in variables.items()}
         write_atomic(self.environment, "".join(f'{name}="{value}"\n' for name, value in quoted.items()).encode())
 
+    def to_move_away(self) -> list[Path]:
+        """Return the created files. If the inventory has moved without them, it still needs them, and they stay."""
+        keys = [site_known_hosts(self.inventory)] if self.owns(self.inventory) else []
+        paths = (*map(Path, self.record.created), *keys) if is_there(self.inventory) else ()
+        return [path for path in paths if os.path.lexists(path)]
+
     def take_back(self) -> Path | None:
         """Take the added lines out of the inventory, and move the created files into a new directory, which is
         returned. They are not deleted: key and password may be the only way into the machines."""
@@ -111,7 +132,7 @@ class Files:
             after = b"".join(line for line in before.splitlines(keepends=True) if line.rstrip() not in added)
             check(self.inventory, after.decode("utf-8-sig"))
             Edit(self.inventory, before, after).apply()
-        created = [Path(path) for path in self.record.created if os.path.lexists(path)]
+        created = self.to_move_away()
         kept = self._private / f"undone-{units.stamp()}"
         for path in created:
             inside = path.is_relative_to(self._private)

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Final
 
 from plasmatui import __version__
+from plasmatui.paths import is_there
 from plasmatui.setup.firewall import Opening
 from plasmatui.setup.host import unit_is
 
@@ -133,7 +134,12 @@ class Services:
 
     def foreign(self) -> list[Path]:
         """Return the files with these names that belong to another inventory or user, or were written by hand."""
-        return [UNITS / name for name in self.texts if os.path.lexists(UNITS / name) and name not in self.installed()]
+        replaced = (*self.installed(), *self.orphaned())
+        return [UNITS / name for name in self.texts if os.path.lexists(UNITS / name) and name not in replaced]
+
+    def orphaned(self) -> list[str]:
+        """Return the units that a set-up has written for an inventory that is gone."""
+        return [name for name in self.texts if _inventory_is_gone(_text(name))]
 
     def are_current(self) -> bool:
         """Whether both units are as they would be written, start with the host, and run."""
@@ -188,6 +194,15 @@ def _quoted(word: str) -> str:
     if re.fullmatch(r"[\w./:=@+-]+", word):
         return word
     return '"' + word.replace("\\", "\\\\").replace('"', '\\"').replace("%", "%%") + '"'
+
+
+def _inventory_is_gone(unit: str) -> bool:
+    if (owner := re.search(r"(?m)^X-Inventory=(.+)$", unit)) is None:
+        return False
+    try:
+        return not is_there(Path(re.sub(r'\\(.)|%(%)|"', r"\1\2", owner[1])))  # the reverse of `_quoted`
+    except PermissionError:
+        return False
 
 
 def _text(name: str) -> str:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import shlex
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
 from plasmatui.cli.output import LiveLine, clean, note, table
 from plasmatui.cli.setup.questions import Answers, Questions
@@ -12,6 +12,7 @@ from plasmatui.cli.setup.rack import Rack, read_names
 from plasmatui.importing.machine import Machine
 from plasmatui.importing.values import host
 from plasmatui.inventory.text.splice import Value, flow
+from plasmatui.model.node import Node
 from plasmatui.setup import virtual
 from plasmatui.setup.virtual import Domain
 
@@ -31,17 +32,27 @@ def list_domains(uri: str) -> list[Domain]:
     return domains
 
 
-def ask_domains(uri: str, domains: Sequence[Domain], answers: Answers, questions: Questions) -> Rack:
-    """Nothing is chosen for the user, unless there is only one domain: others may be in use for something else."""
+def ask_domains(
+    uri: str, domains: Sequence[Domain], answers: Answers, questions: Questions, nodes: Mapping[str, Node] | None = None
+) -> Rack:
+    """Nothing is chosen for the user, unless there is only one domain: others may be in use for something else.
+    `nodes`: those of an existing site."""
+    taken = {name.lower() for name in nodes or ()}
+    macs = {mac for node in (nodes or {}).values() for mac in node.macs}
     by_name = dict(sorted(zip(_node_names(domains), domains, strict=True), key=lambda pair: pair[0]))
+    new = {name: domain for name, domain in by_name.items() if macs.isdisjoint(domain.macs)}
+    if not new:
+        return Rack([])
 
     def parse(text: str) -> dict[str, Domain]:
         names = read_names(text)
         if unknown := [name for name in names if name not in by_name]:
             raise ValueError(f"libvirt has no {unknown[0]}; expected some of {', '.join(by_name)}")
-        return {name: by_name[name] for name in names}
+        if twice := [name for name in names if name in new and name.lower() in taken]:
+            raise ValueError(f"the inventory has another machine with the name {twice[0]}")
+        return {name: new[name] for name in names if name in new}
 
-    rows = ((name, each.name, ", ".join(each.macs), each.bridge) for name, each in by_name.items())
+    rows = ((name, each.name, ", ".join(each.macs), each.bridge) for name, each in new.items())
     note(table(("NAME", "DOMAIN", "MAC", "NETWORK"), rows))
     only = next(iter(by_name)) if len(by_name) == 1 else None
     chosen = questions.ask(
@@ -55,7 +66,7 @@ def ask_domains(uri: str, domains: Sequence[Domain], answers: Answers, questions
     return Rack(
         [Machine(name, uri, domain.macs) for name, domain in chosen.items()],
         own={name: _fields(domain) for name, domain in chosen.items()},
-        lines=tuple(_defaults(uri)),
+        libvirt=uri,
         without_console=tuple(name for name, domain in chosen.items() if not domain.has_console),
         card=card,
         has_dhcp=has_dhcp,
@@ -77,7 +88,8 @@ def _fields(domain: Domain) -> dict[str, Value]:
     return fields if domain.has_console else fields | {"console": "none"}
 
 
-def _defaults(uri: str) -> Iterator[str]:
+def default_lines(uri: str) -> Iterator[str]:
+    """Yield the lines of a new inventory that give `virsh` to the virtual machines."""
     yield from ("bmc_defaults:", "  tags:", f"    {virtual.TAG}:")
     for section, settings in virtual.defaults_of(uri).items():
         yield f"      {section}:"

@@ -5,7 +5,7 @@ from __future__ import annotations
 import itertools
 import os
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -16,37 +16,47 @@ from plasmatui.cli.failure import FAILED, USAGE, Failure
 from plasmatui.cli.output import LiveLine, clean, note
 from plasmatui.cli.setup.domains import ask_domains, list_domains
 from plasmatui.cli.setup.questions import NONE, Answers, Questions
-from plasmatui.cli.setup.rack import Rack, read_names
-from plasmatui.cli.site.discover import find_bmcs, host_name, machine_of, show_bmcs
+from plasmatui.cli.setup.rack import Rack, free_names, read_names
+from plasmatui.cli.site.discover import find_bmcs, host_name, machine_of, show_bmcs, unknown_bmcs
 from plasmatui.importing.files import read_source
 from plasmatui.importing.forms import machines_of_files
 from plasmatui.importing.join import domain_of, join
 from plasmatui.importing.machine import Machine, Notes, UnreadableError
 from plasmatui.importing.tools.nixfiles import flake_at
-from plasmatui.importing.write import PASSWORD
+from plasmatui.importing.write import PASSWORD, Login, References
 from plasmatui.inventory import values
+from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.ranges import fold
 from plasmatui.inventory.secrets import Secret, SecretError, reference
 from plasmatui.offline.discovery import PORTS, Found, log_on
 from plasmatui.offline.places import MOST, NetworkError, Place, first_public, read_places
+from plasmatui.setup.files import Files
 from plasmatui.setup.virtual import is_libvirt_uri
 
 _ADDRESS: Final = re.compile(r"[\w+]+://[^\s,;]+|[\w\[:][\w.:/\[\]-]*[\w\]]")
 """A line that is meant to be one address. Lists for `import` have several words in some line, or a key's colon."""
 
+_NO_LOGIN: Final = Login()
 
-def ask_machines(answers: Answers, questions: Questions) -> Rack:
+
+def ask_machines(
+    answers: Answers, questions: Questions, site: Inventory | None = None, login: Login = _NO_LOGIN
+) -> Rack:
+    """`site`: the inventory that they are added to, and `login` that of its BMCs."""
+
     def locate(text: str) -> Callable[[], Rack]:
         """Look for the machines. What is asked about them afterwards must not repeat this question."""
         if text == NONE:
-            return lambda: _without_bmcs(answers, questions)
+            return lambda: _without_bmcs(answers, questions, site)
         if is_libvirt_uri(text):
-            return partial(ask_domains, text, list_domains(text), answers, questions)
+            return partial(ask_domains, text, list_domains(text), answers, questions, site.nodes if site else None)
         if not (os.path.lexists(path := os.path.expanduser(text)) or flake_at(path)):
             places = _places(text.replace(",", " ").split(), answers, "; and there is no such file")
         elif not (places := _listed_places(path, answers)):
-            return partial(_with_logins, _import(path), answers, questions)
-        return partial(_with_bmcs, _search(places, text, answers), answers, questions)
+            return partial(_with_logins, _import(path), answers, questions, login)
+        if site and _all_known(places, site, answers):  # a script that is run again asks no BMC
+            return partial(Rack, [])
+        return partial(_with_bmcs, _search(places, text, answers), answers, questions, site, login)
 
     if questions.interactive and answers.machines is None:
         note("Name your machines by the addresses of their BMCs: 10.0.10.51-54, 10.0.10.0/24, HOST:PORT or a URL.")
@@ -54,20 +64,61 @@ def ask_machines(answers: Answers, questions: Questions) -> Rack:
     return questions.ask("BMC addresses", "--machines", answers.machines, locate)()
 
 
-def _without_bmcs(answers: Answers, questions: Questions) -> Rack:
-    names = questions.ask("Names", "--names", answers.names, read_names, "node01")
+def ask_firmware(rack: Rack, answers: Answers, questions: Questions, usual: str = "") -> str:
+    def parse(text: str) -> str:
+        if text.lower() not in ("uefi", "bios"):
+            raise ValueError("expected uefi or bios")
+        return text.lower()
+
+    if all(machine.bmc is None or machine.bmc.driver == "redfish" for machine in rack.machines):
+        return answers.firmware or ""
+    question = "Firmware of the machines, uefi or bios"
+    return questions.ask(question, "--firmware", answers.firmware, parse, usual or "uefi")
+
+
+def save_passwords(references: References, files: Files) -> None:
+    files.claim(*references.files)
+    try:
+        references.save()
+    except FileExistsError as error:
+        raise Failure(USAGE, f"{error.filename} holds another password already", "move it away") from None
+
+
+def _without_bmcs(answers: Answers, questions: Questions, site: Inventory | None) -> Rack:
+    if site and answers.names is None and not questions.interactive:  # a script that is run again adds no machine
+        note("Machines without a BMC are added by their names, with --names.")
+        return Rack([])
+    names = questions.ask("Names", "--names", answers.names, read_names, free_names(1, site.nodes if site else ()))
     return Rack([Machine(name, "") for name in names], without_console=tuple(names))
 
 
-def _with_logins(rack: Rack, answers: Answers, questions: Questions) -> Rack:
+def _with_logins(rack: Rack, answers: Answers, questions: Questions, login: Login) -> Rack:
     without_console = tuple(machine.name for machine in rack.machines if not machine.bmc)
-    return replace(rack, machines=_with_login(rack.machines, answers, questions), without_console=without_console)
+    machines = _with_login(rack.machines, answers, questions, login)
+    return replace(rack, machines=machines, without_console=without_console)
 
 
-def _with_bmcs(located: Sequence[Found], answers: Answers, questions: Questions) -> Rack:
-    found, user, password = _log_in(located, answers, questions)
+def _with_bmcs(
+    located: Sequence[Found], answers: Answers, questions: Questions, site: Inventory | None, login: Login
+) -> Rack:
+    def unknown(found: Sequence[Found]) -> list[Found]:
+        return [each for each in found if not site or unknown_bmcs([machine_of(each, "")], site.bmcs)]
+
+    def parse(text: str) -> list[str]:
+        names = [name for name in read_names(text) if name.lower() not in taken]
+        if len(names) != len(found):
+            raise ValueError(f"found {len(names)} new names, expected {len(found)}: one for each machine")
+        return names
+
+    if not (located := unknown(located)):
+        return Rack([])
+    found, user, password = _log_in(located, answers, questions, login)
+    if not (found := unknown(found)):  # only a login shows the systems of a BMC that has several
+        return Rack([])
     show_bmcs(found)
-    names = questions.ask("Names", "--names", answers.names, partial(read_names, count=len(found)), _usual_names(found))
+    nodes = site.nodes if site else {}
+    taken = {name.lower() for name in nodes}
+    names = questions.ask("Names", "--names", answers.names, parse, _usual_names(found, nodes))
     named = dict(zip(names, found, strict=True))
     return Rack(
         [_logged_in(replace(machine_of(each, user), name=name), user, password) for name, each in named.items()],
@@ -106,6 +157,13 @@ def _listed_places(path: str, answers: Answers) -> tuple[Place, ...]:
     return _places(list(lines.values()), answers)
 
 
+def _all_known(places: Sequence[Place], site: Inventory, answers: Answers) -> bool:
+    """A BMC with several systems does not count, since it may have got another one."""
+    known = {(bmc.address, bmc.port or PORTS.get(bmc.driver)) for bmc in site.bmcs.values() if not bmc.system}
+    usual = (answers.ipmi_port or PORTS["ipmi"], answers.redfish_port or PORTS["redfish"])
+    return all(any((each.host, each.port or port) in known for port in usual) for each in places)
+
+
 def _search(places: Sequence[Place], text: str, answers: Answers) -> tuple[Found, ...]:
     ports = PORTS | {"ipmi": answers.ipmi_port or PORTS["ipmi"], "redfish": answers.redfish_port or PORTS["redfish"]}
     if not (found := run_async(find_bmcs(places, ports))):
@@ -137,10 +195,12 @@ def _import(place: str) -> Rack:
     return Rack(machines, domain_of(found), imported=True)
 
 
-def _log_in(found: Sequence[Found], answers: Answers, questions: Questions) -> tuple[Sequence[Found], str, Secret]:
+def _log_in(
+    found: Sequence[Found], answers: Answers, questions: Questions, login: Login
+) -> tuple[Sequence[Found], str, Secret]:
     """Try the login once on each BMC. Wrong passwords lock accounts, so only a person can ask for another try."""
     while True:
-        user, password = _user(answers, questions), _password(answers, questions)
+        user, password = _user(answers, questions, login), _password(answers, questions, login)
         line = LiveLine()
         try:
             line.show("logging in")
@@ -158,16 +218,16 @@ def _log_in(found: Sequence[Found], answers: Answers, questions: Questions) -> t
         answers = replace(answers, user=None, password="")
 
 
-def _user(answers: Answers, questions: Questions) -> str:
+def _user(answers: Answers, questions: Questions, login: Login) -> str:
     def parse(text: str) -> str:
         if not text or not text.isprintable():
             raise ValueError("expected a user name")
         return text
 
-    return questions.ask("BMC user", "--user", answers.user, parse, "admin")
+    return questions.ask("BMC user", "--user", answers.user, parse, login.username or "admin")
 
 
-def _password(answers: Answers, questions: Questions) -> Secret:
+def _password(answers: Answers, questions: Questions, login: Login) -> Secret:
     if answers.password == NONE:
         return Secret(literal="")
     try:
@@ -175,16 +235,18 @@ def _password(answers: Answers, questions: Questions) -> Secret:
         source = source or reference(answers.password or "")
         if source.given:
             return Secret(literal=source.reveal())
+        if answers.password is None and login.password is not None and answers.user in (None, login.username):
+            return Secret(literal=login.password)
         return Secret(literal=questions.secret("BMC password", "--password", may_be_empty=True))
     except (ValueError, SecretError) as error:
         raise Failure(USAGE, f"--password: {error}") from None
 
 
-def _with_login(machines: Sequence[Machine], answers: Answers, questions: Questions) -> list[Machine]:
+def _with_login(machines: Sequence[Machine], answers: Answers, questions: Questions, login: Login) -> list[Machine]:
     """Ask for what a list does not say."""
     bmcs = [machine.bmc for machine in machines if machine.bmc and machine.bmc.address]
-    user = "" if all(bmc.username for bmc in bmcs) else _user(answers, questions)
-    password = Secret() if all(bmc.password.given for bmc in bmcs) else _password(answers, questions)
+    user = "" if all(bmc.username for bmc in bmcs) else _user(answers, questions, login)
+    password = Secret() if all(bmc.password.given for bmc in bmcs) else _password(answers, questions, login)
     return [_logged_in(machine, user, password) for machine in machines]
 
 
@@ -195,10 +257,10 @@ def _logged_in(machine: Machine, user: str, password: Secret) -> Machine:
     return replace(machine, bmc=replace(bmc, username=bmc.username or user, password=own))
 
 
-def _usual_names(found: Sequence[Found]) -> str:
+def _usual_names(found: Sequence[Found], taken: Collection[str]) -> str:
     """Return the host names that the BMCs report, if each has its own."""
     hosts = [host_name(each) for each in found]
-    if len(set(hosts)) == len(hosts) and all(values.NAME.fullmatch(host) and host != "localhost" for host in hosts):
+    new = set(hosts) - {"localhost", *map(str.lower, taken)}
+    if len(new) == len(hosts) and all(values.NAME.fullmatch(host) for host in hosts):
         return ",".join(hosts)
-    width = max(2, len(str(len(found))))
-    return fold(f"node{number:0{width}}" for number in range(1, len(found) + 1))
+    return free_names(len(found), taken)

@@ -13,6 +13,7 @@ from plasmatui.inventory.loader import load
 from plasmatui.paths import make_private
 from plasmatui.setup.files import Files
 from plasmatui.setup.missing import find_missing
+from plasmatui.setup.moving import in_home
 from plasmatui.setup.nix import NixPlan, advice, plan_nix, profile, tools_directory, with_nix_group
 
 
@@ -32,7 +33,7 @@ def finish_nix(plan: NixPlan | None, files: Files, answers: Answers) -> bool:
     """Run the plan's downloads after root's part. Return False if programs were wanted and are still missing."""
     complete = plan is None or all(map(_download, plan.downloads))
     if os.path.isdir(tools_directory()) and not files.has_setting("tools"):
-        files.add_settings({"tools": tools_directory()})
+        files.add_settings({"tools": in_home(tools_directory())})
         note(clean(f"added tools: {tools_directory()}"))
     if not complete:
         note("Machines can boot, but NixOS cannot be installed yet. To try again: plasmatui setup --nix")

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import itertools
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from plasmatui.importing.machine import Machine
 from plasmatui.inventory import values
-from plasmatui.inventory.ranges import expand
+from plasmatui.inventory.ranges import expand, fold
 from plasmatui.inventory.text.splice import Value
 
 
@@ -18,7 +19,7 @@ class Rack:
 
     Attributes:
         imported: they come from a list or a flake.
-        own: further fields of the inventory, by node. lines: further lines of the inventory.
+        own: further fields of the inventory, by node. libvirt: the URI of their hypervisor, or "".
         without_console: nodes whose console cannot be read. card: this host's card in their network, if it is known.
         has_dhcp: whether another server gives out addresses on that card; None if it is not known.
     """
@@ -27,10 +28,19 @@ class Rack:
     domain: str = ""
     imported: bool = False
     own: Mapping[str, Mapping[str, Value]] = field(default_factory=dict)
-    lines: tuple[str, ...] = ()
+    libvirt: str = ""
     without_console: tuple[str, ...] = ()
     card: str = ""
     has_dhcp: bool | None = None
+
+
+def free_names(count: int, taken: Collection[str] = ()) -> str:
+    """Return names for new machines that go on counting after the last node of the site, or else from node01."""
+    last = re.fullmatch(r"(.*?)([0-9]+)", next(reversed([*taken]), ""))
+    stem, digits = last.groups() if last else ("node", "0" * max(2, len(str(count))))
+    used = {name.lower() for name in taken}
+    names = (f"{stem}{number:0{len(digits)}}" for number in itertools.count(int(digits) + 1))
+    return fold(itertools.islice((name for name in names if name.lower() not in used), count))
 
 
 def read_names(text: str, count: int = 0) -> list[str]:

@@ -50,9 +50,14 @@ def start_services(
     elif wanted and services.SYSTEMD.is_dir():
         units = services.Services(files.inventory, files.environment, capabilities=capabilities, opening=opening)
         if foreign := units.foreign():
-            hint = "run plasmatui setup undo for that inventory, or use --no-services and a unit of your own"
+            hint = (
+                "use --no-services and a unit of your own. Or remove these units, and run plasmatui setup again: "
+                f"sudo systemctl disable --now {' '.join(path.name for path in foreign)}; "
+                f"sudo rm {' '.join(map(str, foreign))}"
+            )
             raise Failure(REFUSED, f"{foreign[0]} belongs to another inventory or user; it is not replaced", hint)
-        _refuse_taken_port(pxe, files)
+        if services.SERVE not in units.orphaned():  # otherwise that unit has the port, until it is replaced
+            _refuse_taken_port(pxe, files)
         if packages or not units.are_current():  # the engine gets the group of nix's users by a restart
             try:
                 _install(units, opening, packages, settings, files, questions)

@@ -7,7 +7,7 @@ from typing import Any
 import click
 
 from plasmatui.cli.completion import complete_set
-from plasmatui.cli.engine_link import require_writable
+from plasmatui.cli.engine_link import refresh_running_engine, require_writable, run_async
 from plasmatui.cli.failure import DONE, SOME_FAILED
 from plasmatui.cli.images.images import SOURCE_VARIABLE
 from plasmatui.cli.sets import ALL
@@ -69,7 +69,8 @@ def setup(context: click.Context, /, no_screen: bool, yes: bool, **given: Any) -
 
     Asks for BMC addresses, their login and a network card. Writes the inventory, the password and an SSH key, fetches
     an installer, and starts engine and boot servers under systemd. Its one sudo also opens ufw or firewalld, and
-    installs nix if you wish. It changes no machine. Run again, it keeps what exists and does what is missing.
+    installs nix if you wish. It changes no machine. Run again, or on a copy of the site's folder, it
+    does what is missing. With --machines, it adds machines to the inventory.
     """
     settings: Settings = context.obj
     require_writable(settings)
@@ -103,7 +104,9 @@ def flake(settings: Settings, node_set: str, use: str | None, disks: tuple[str, 
     """
     from plasmatui.cli.setup.flake import set_up_flake
 
-    return set_up_flake(settings, node_set, use, disks, Questions(yes=yes))
+    code = set_up_flake(settings, node_set, use, disks, Questions(yes=yes))
+    run_async(refresh_running_engine(settings))
+    return code
 
 
 @setup.command()

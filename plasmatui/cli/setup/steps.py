@@ -12,12 +12,15 @@ from typing import Final
 
 from plasmatui.base.cards import Card, cards
 from plasmatui.certs.sshkeys import KeyFileError, default_keys
+from plasmatui.cli.engine_link import refresh_running_engine, run_async
 from plasmatui.cli.failure import FAILED, USAGE, Failure
 from plasmatui.cli.images.fetch import fetch_images
 from plasmatui.cli.inventories import refuse_wrong_inventory
 from plasmatui.cli.output import clean, note, table
 from plasmatui.cli.settings import NoInventoryError, Settings
-from plasmatui.cli.setup.machines import ask_machines
+from plasmatui.cli.setup.adding import add_machines
+from plasmatui.cli.setup.domains import default_lines
+from plasmatui.cli.setup.machines import ask_firmware, ask_machines, save_passwords
 from plasmatui.cli.setup.nix import finish_nix, offer_nix
 from plasmatui.cli.setup.questions import NONE, Answers, Questions
 from plasmatui.cli.setup.rack import Rack
@@ -35,6 +38,7 @@ from plasmatui.pxe.images.store import Store
 from plasmatui.setup.files import Files, check, setting_lines
 from plasmatui.setup.host import free_port
 from plasmatui.setup.missing import find_missing, usable_images
+from plasmatui.setup.moving import moved_paths, settings_in, take_over_host_keys
 from plasmatui.setup.services import ServiceError
 
 _ACCEPT_NEW: Final = "accept-new"
@@ -45,12 +49,16 @@ def set_up(settings: Settings, answers: Answers, questions: Questions) -> tuple[
     files = Files(inventory_place(settings))
     settings = replace(settings, inventory=files.inventory)
     with reported():
+        complete = True
         if is_there(files.inventory):
-            _extend_inventory(files, answers, questions)
+            _follow_move(files, answers, questions)
+            complete = _extend_inventory(files, answers, questions)
         else:
             _create_inventory(files, answers, questions)
         inventory = refuse_wrong_inventory(files.inventory)
-        complete = _fetch_installer(inventory, answers)
+        take_over_host_keys(inventory)
+        run_async(refresh_running_engine(settings))
+        complete &= _fetch_installer(inventory, answers)
         if not answers.no_services:
             _keep_variables(inventory, files, questions)
         nix = offer_nix(inventory, answers, questions)
@@ -60,6 +68,8 @@ def set_up(settings: Settings, answers: Answers, questions: Questions) -> tuple[
         except DeclinedError:
             return settings, False
         complete &= finish_nix(nix, files, answers)
+        if nix is not None:  # the inventory may have got `tools`
+            run_async(refresh_running_engine(settings))
         complete &= report_isos(inventory)
     return settings, complete
 
@@ -90,7 +100,7 @@ def reported() -> Iterator[None]:
 def _create_inventory(files: Files, answers: Answers, questions: Questions) -> None:
     """Nothing is written before the last question is answered."""
     rack = ask_machines(answers, questions)
-    firmware = _ask_firmware(rack, answers, questions)
+    firmware = ask_firmware(rack, answers, questions)
     bmcs = [machine.bmc.address for machine in rack.machines if machine.bmc]
     dhcp = may_answer_dhcp(rack.machines, answers, questions)
     card, pxe = _ask_network(bmcs, answers, questions, rack.card, dhcp=dhcp)
@@ -99,22 +109,19 @@ def _create_inventory(files: Files, answers: Answers, questions: Questions) -> N
         machines, settings["networks"] = ask_addresses(rack.machines, card, answers, questions)
         rack = replace(rack, machines=machines)
     own_key = not (rack.imported and default_keys())  # running systems know only the user's keys
-    ssh: dict[str, Value] = {"key": str(files.key)} if own_key else {}
+    ssh: dict[str, Value] = {"key": files.portable(files.key)} if own_key else {}
     if ssh := ssh | _ask_trust(rack.without_console, answers, questions):
         settings["ssh"] = ssh
-    references = write.References.of(rack.machines, write.Login.of(rack.machines), files.passwords)
+    login = write.Login.of(rack.machines)
+    references = write.References.of(rack.machines, login, files.passwords, files.inventory.parent)
     settings["pxe"] = _with_known_proxy(settings["pxe"], rack)
-    more = (*rack.lines, *setting_lines(settings))
+    more = (*(default_lines(rack.libvirt) if rack.libvirt else ()), *setting_lines(settings))
     text = write.inventory(
         rack.machines, rack.domain, "plasmatui setup", references, firmware=firmware, more=more, own=rack.own
     )
     check(files.inventory, text)
     files.record.servers = True
-    files.claim(*references.files)
-    try:
-        references.save()
-    except FileExistsError as error:
-        raise Failure(USAGE, f"{error.filename} holds another password already", "move it away") from None
+    save_passwords(references, files)
     if own_key:
         files.create_key()
     files.create_inventory(text)
@@ -122,13 +129,33 @@ def _create_inventory(files: Files, answers: Answers, questions: Questions) -> N
         note(clean(f"wrote {path}"))
 
 
-def _extend_inventory(files: Files, answers: Answers, questions: Questions) -> None:
+def _follow_move(files: Files, answers: Answers, questions: Questions) -> None:
+    """Correct the paths and the card that a copied inventory names, if this host does not have them."""
+    pxe = refuse_wrong_inventory(files.inventory).pxe
+    changes = files.change_settings(lambda root: moved_paths(root, files.inventory.parent))
+    if pxe.builtin and pxe.interface not in {card.name for card in cards()}:
+        note(clean(f"The inventory names the card {pxe.interface}, which has no address on this host."))
+        if answers.interface not in (None, pxe.interface) or (
+            questions.interactive and questions.confirm("Choose another card?", default=True)
+        ):
+            name = _ask_card((), answers, questions).name
+            changes |= files.change_settings(
+                lambda root: {value: name for keys, value in settings_in(root) if keys == ("pxe", "interface")}
+            )
+        elif answers.interface is None:
+            note("To choose another one: plasmatui setup --interface CARD")
+    for old, new in changes.items():
+        note(clean(f"changed {old} to {new} in {files.inventory}"))
+
+
+def _extend_inventory(files: Files, answers: Answers, questions: Questions) -> bool:
     inventory = refuse_wrong_inventory(files.inventory)
     pxe = inventory.pxe
-    note(clean(f"{files.inventory} exists already, so its machines stay as they are."))
-    note(clean(f"To add more: plasmatui discover ADDRESSES --into {files.inventory} --write"))
     if files.has_setting("pxe") and not pxe.builtin:
-        hint = "keep them (docs/pxe.md), or remove `pxe` from the inventory and run plasmatui setup again"
+        hint = (
+            "keep them (docs/pxe.md) and add machines with plasmatui discover, or remove `pxe` from the inventory and "
+            "run plasmatui setup again"
+        )
         raise Failure(USAGE, "the inventory already describes your own boot servers, so nothing was changed", hint)
     if pxe.builtin and (answers.interface not in (None, pxe.interface) or answers.proxy not in (None, pxe.proxy)):
         raise Failure(
@@ -155,7 +182,7 @@ def _extend_inventory(files: Files, answers: Answers, questions: Questions) -> N
         # Only the first set-up asks, since nothing records a no.
         ssh = _ask_trust(() if pxe.builtin else _without_console(inventory), answers, questions)
         if not default_keys():
-            ssh["key"] = str(files.key)
+            ssh["key"] = files.portable(files.key)
             files.create_key()
         if ssh:
             settings["ssh"] = ssh
@@ -166,6 +193,7 @@ def _extend_inventory(files: Files, answers: Answers, questions: Questions) -> N
     if settings:
         files.add_settings(settings)
         note("\n".join(clean(f"added {line}") for line in setting_lines(settings)))
+    return add_machines(refuse_wrong_inventory(files.inventory), files, answers, questions)
 
 
 def _with_known_proxy(pxe: Value, rack: Rack) -> Value:
@@ -194,22 +222,23 @@ def _ask_trust(without_console: Sequence[str], answers: Answers, questions: Ques
     return {"host_keys": _ACCEPT_NEW} if trust else {}
 
 
-def _ask_firmware(rack: Rack, answers: Answers, questions: Questions) -> str:
-    def parse(text: str) -> str:
-        if text.lower() not in ("uefi", "bios"):
-            raise ValueError("expected uefi or bios")
-        return text.lower()
-
-    if all(machine.bmc is None or machine.bmc.driver == "redfish" for machine in rack.machines):
-        return answers.firmware or ""
-    return questions.ask("Firmware of the machines, uefi or bios", "--firmware", answers.firmware, parse, "uefi")
-
-
 def _ask_network(
     bmcs: Sequence[str], answers: Answers, questions: Questions, sure: str = "", *, dhcp: bool
 ) -> tuple[Card, Value]:
-    """Return the machines' card and the inventory's `pxe`. `sure`: the card that they are known to be plugged into.
-    Otherwise one of several cards is suggested to a person, and none is chosen for a script."""
+    """Return the machines' card and the inventory's `pxe`."""
+    card = _ask_card(bmcs, answers, questions, sure)
+    pxe: dict[str, Value] = {"dhcp": BUILTIN if dhcp else NO_DHCP, "interface": card.name}
+    if (port := free_port(Pxe.http_port, card.name)) != Pxe.http_port:
+        note(f"Another program uses TCP port {Pxe.http_port}, so the boot servers take {port}.")
+        pxe["http_port"] = port
+    if answers.proxy is not None:
+        pxe["proxy"] = answers.proxy
+    return card, pxe
+
+
+def _ask_card(bmcs: Sequence[str], answers: Answers, questions: Questions, sure: str = "") -> Card:
+    """`sure`: the card that the machines are known to be plugged into. Otherwise one of several cards is suggested to
+    a person, and none is chosen for a script."""
     known = {card.name: card for card in cards()}
     if not known:
         raise Failure(FAILED, "no network card of this host has an IPv4 address", "give the machines' card one")
@@ -228,14 +257,7 @@ def _ask_network(
     elif sure and answers.interface is None:
         note(clean(f"The machines are plugged into {sure}, which has no address here. Is their network started?"))
         usual = None
-    name = questions.ask("Card that the machines boot from", "--interface", answers.interface, parse, usual)
-    pxe: dict[str, Value] = {"dhcp": BUILTIN if dhcp else NO_DHCP, "interface": name}
-    if (port := free_port(Pxe.http_port, name)) != Pxe.http_port:
-        note(f"Another program uses TCP port {Pxe.http_port}, so the boot servers take {port}.")
-        pxe["http_port"] = port
-    if answers.proxy is not None:
-        pxe["proxy"] = answers.proxy
-    return known[name], pxe
+    return known[questions.ask("Card that the machines boot from", "--interface", answers.interface, parse, usual)]
 
 
 def _has_bmcs(card: Card, bmcs: Sequence[str]) -> bool:

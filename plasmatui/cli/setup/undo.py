@@ -38,9 +38,9 @@ def undo_setup(settings: Settings, questions: Questions) -> int:
         if script:
             note("As root:\n")
             show_script(script)
-        for path in record.created:
+        for path in files.to_move_away():
             note(clean(f"move away {path}"))
-        for line in () if files.owns(files.inventory) else record.added:
+        for line in () if files.owns(files.inventory) or not is_there(files.inventory) else record.added:
             note(clean(f"remove from {files.inventory}: {line}"))
         if servers is not None:
             note(clean(f"delete {servers}, with the images, leases and logs of the boot servers"))

@@ -37,8 +37,34 @@ def ask_addresses(
     machines: Sequence[Machine], card: Card, answers: Answers, questions: Questions
 ) -> tuple[list[Machine], Value]:
     """Return the machines with an address each, and the inventory's `networks`."""
+    machines, network = _numbered(machines, {str(card.address.ip)}, card.address.network, answers, questions)
+    settings: dict[str, Value] = {"cidr": str(network)}
+    if gateway := _ask_gateway(network, list(map(_address_of, machines)), card, answers, questions):
+        settings["gateway"] = gateway
+    if servers := questions.ask("Their name servers, or none", "--dns", answers.dns, _name_servers, NONE):
+        settings["dns"] = servers
+    return machines, {"provisioning": settings}
+
+
+def ask_more_addresses(
+    machines: Sequence[Machine], site: Inventory, answers: Answers, questions: Questions
+) -> Sequence[Machine]:
+    """Return new machines of an existing site with an address each."""
+    if all(map(_address_of, machines)) or (network := site.networks.get("provisioning")) is None:
+        return machines
+    taken = {str(site.pxe.server), str(network.gateway), *(node.provisioning_ip for node in site.nodes.values())}
+    machines, chosen = _numbered(machines, taken, network.cidr, answers, questions)
+    if chosen != network.cidr:
+        raise Failure(USAGE, f"the site's network is {network.cidr}, not {chosen}, so nothing was changed")
+    return machines
+
+
+def _numbered(
+    machines: Sequence[Machine], taken: set[str], usual: IPv4Network, answers: Answers, questions: Questions
+) -> tuple[list[Machine], IPv4Network]:
     lacking = [machine.name for machine in machines if not _address_of(machine)]
-    taken = {_address_of(machine) for machine in machines} | {str(card.address.ip)}
+    taken = taken | {_address_of(machine) for machine in machines}
+    example = f"{usual[min(51, usual.num_addresses - 1)]}/{usual.prefixlen}"
 
     def parse(text: str) -> tuple[IPv4Network, list[str]]:
         try:
@@ -46,7 +72,7 @@ def ask_addresses(
         except ValueError:
             first = None
         if first is None or "/" not in text:
-            raise ValueError(f"expected an address with the length of its network, such as {_example(card)}")
+            raise ValueError(f"expected an address with the length of its network, such as {example}")
         numbers = range(int(first.ip), int(first.ip) + len(lacking))
         if lacking and (first.ip == first.network[0] or numbers[-1] >= int(first.network[-1])):
             raise ValueError(f"{len(lacking)} addresses from {first.ip} on do not fit into {first.network}")
@@ -55,26 +81,16 @@ def ask_addresses(
             raise ValueError(f"{min(used)} is the address of this host or of another machine")
         return first.network, addresses
 
-    question = f"Address of {lacking[0]}, as in {_example(card)}; the others count up" if lacking else "Their network"
-    default = None if lacking else str(card.address.network)
+    question = f"Address of {lacking[0]}, as in {example}; the others count up" if lacking else "Their network"
+    default = None if lacking else str(usual)
     network, addresses = questions.ask(question, "--addresses", answers.addresses, parse, default)
-    settings: dict[str, Value] = {"cidr": str(network)}
-    if gateway := _ask_gateway(network, addresses, card, answers, questions):
-        settings["gateway"] = gateway
-    if servers := questions.ask("Their name servers, or none", "--dns", answers.dns, _name_servers, NONE):
-        settings["dns"] = servers
     chosen = dict(zip(lacking, addresses, strict=True))
     machines = [replace(each, provisioning_ip=chosen[each.name]) if each.name in chosen else each for each in machines]
-    return machines, {"provisioning": settings}
+    return machines, network
 
 
 def _address_of(machine: Machine) -> str:
     return machine.provisioning_ip or machine.ip
-
-
-def _example(card: Card) -> str:
-    network = card.address.network
-    return f"{network[min(51, network.num_addresses - 1)]}/{network.prefixlen}"
 
 
 def _ask_gateway(

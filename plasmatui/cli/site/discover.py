@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter, defaultdict
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -20,6 +20,7 @@ from plasmatui.cli.site.imports import put_into
 if TYPE_CHECKING:
     from plasmatui.importing.machine import Bmc, Machine
     from plasmatui.inventory.inventory import BmcEntry
+    from plasmatui.inventory.secrets import Secret
     from plasmatui.offline.discovery import Found
     from plasmatui.offline.places import Place
 
@@ -88,7 +89,7 @@ def discover(
     if user is not None:
         found = run_async(log_on(found, user, Secret(env=PASSWORD), note))
     show_bmcs(found)
-    machines = [machine_of(each, user or "") for each in found]
+    machines = [machine_of(each, user or "", Secret(env=PASSWORD) if user else None) for each in found]
     if into is None:
         verbatim(inventory(_named_apart(machines), "", f"a search in {' '.join(networks)}").rstrip("\n"))
     else:
@@ -161,7 +162,7 @@ def host_name(found: Found) -> str:
     return (host(found.host) if found.is_virtual else found.host.partition(".")[0]).lower()
 
 
-def machine_of(found: Found, user: str) -> Machine:
+def machine_of(found: Found, user: str, password: Secret | None = None) -> Machine:
     """Return the node of a BMC. If its name is unknown, derive a unique one from its address."""
     from plasmatui.importing.machine import Bmc, Machine
     from plasmatui.model.quirks import NO_BOOT_OVERRIDE
@@ -181,7 +182,7 @@ def machine_of(found: Found, user: str) -> Machine:
         old_tls=found.tls == "legacy",
         quirks=(NO_BOOT_OVERRIDE.name,) if found.maker == PIKVM else (),
     )
-    return Machine(name, found.label, found.macs, bmc=bmc)
+    return Machine(name, found.label, found.macs, bmc=replace(bmc, password=password or bmc.password))
 
 
 def _unknown(machines: list[Machine], into: Path) -> list[Machine]:
@@ -190,9 +191,13 @@ def _unknown(machines: list[Machine], into: Path) -> list[Machine]:
     from plasmatui.inventory.loader import load
 
     try:
-        known = load(into).bmcs
+        return unknown_bmcs(machines, load(into).bmcs)
     except InventoryError:
         return machines  # reported where it is inserted
+
+
+def unknown_bmcs(machines: list[Machine], known: Mapping[str, BmcEntry]) -> list[Machine]:
+    """Return the machines whose BMC no node has, and name the others."""
     at_address = defaultdict(list)
     for node, entry in known.items():
         at_address[entry.address].append(node)

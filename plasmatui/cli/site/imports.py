@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from plasmatui.cli.engine_link import require_writable
+from plasmatui.cli.engine_link import refresh_running_engine, require_writable, run_async
 from plasmatui.cli.failure import DONE, SOME_FAILED, USAGE, Failure
 from plasmatui.cli.inventories import WrongInventoryError
 from plasmatui.cli.output import clean, note, verbatim
@@ -114,6 +114,7 @@ def put_into(path: Path, machines: list[Machine], notes: Notes, *, write_it: boo
         if write_it:
             _save(references)
             edit.apply()
+            run_async(refresh_running_engine(Settings(inventory=path)))
         note(f"{clean(str(path))} is {'changed' if write_it else 'as it was; --write changes it'}")
     except InventoryError as error:
         raise WrongInventoryError(error.diagnostics) from None

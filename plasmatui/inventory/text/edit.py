@@ -23,6 +23,7 @@ from plasmatui.inventory.sections.nodes import NODE_KEYS
 from plasmatui.inventory.text.replacing import written_beside
 from plasmatui.inventory.text.splice import EditError, Entry, Value, flow, line_end, scalar, spliced
 from plasmatui.inventory.text.tree import Mapping, Node, Scalar, Sequence, parse, shown
+from plasmatui.paths import portable
 
 __all__ = ["Edit", "EditError", "Editor", "Value"]
 
@@ -157,6 +158,8 @@ class Editor:
             or not ssh.start <= old.start < old.end <= ssh.end
         ):
             raise EditError("ssh.key does not stand in the inventory's own `ssh`; edit it by hand")
+        if not old.text.startswith(("/", "~")):  # the site's folder must still be able to move
+            path = portable(Path(path), self.path.absolute().parent)
         self._commit(self._text[: old.start] + flow(path) + self._text[old.end :], set())
 
     def set_field(self, name: str, key: str, value: Value | None) -> None:

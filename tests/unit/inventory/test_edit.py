@@ -355,6 +355,13 @@ def test_the_ssh_key_is_changed_and_nothing_else(tmp_path: Path) -> None:
     assert load(path).ssh.key.endswith("new key")
 
 
+def test_a_relative_key_is_replaced_by_a_relative_one(tmp_path: Path) -> None:
+    (path := tmp_path / "inventory.yaml").write_text("version: 1\ncluster: {name: c}\nssh: {key: ./old}\nnodes: {}\n")
+    editor = Editor(path)
+    editor.set_ssh_key(str(tmp_path / "new"))
+    assert b'key: "./new"' in editor.edit().after
+
+
 @pytest.mark.parametrize("ssh", ["", "ssh: {user: root}\n", "ssh: *other\n"])
 def test_an_ssh_key_that_does_not_stand_there_is_not_changed(tmp_path: Path, ssh: str) -> None:
     path = tmp_path / "inventory.yaml"
