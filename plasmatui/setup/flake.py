@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import shlex
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -13,15 +14,14 @@ from plasmatui.certs.sshkeys import login_keys
 from plasmatui.nix.disks.disks import LINKS_ARGV, LSBLK_ARGV, SMALLEST, lasting_name, parse_disks
 from plasmatui.nix.tools import OutputError
 from plasmatui.paths import is_there
-from plasmatui.pxe.render.earlier import Notice
-from plasmatui.pxe.render.files import MANIFEST, write
-from plasmatui.pxe.render.output import Request, render
+from plasmatui.pxe.render.files import MANIFEST
+from plasmatui.pxe.render.generated import generate_again, tell_git
+from plasmatui.pxe.render.output import Request
 from plasmatui.pxe.render.rendering import prepare
 from plasmatui.setup.files import Files
 from plasmatui.text import clean_line
 
 SSH_TIMEOUT: Final = 60.0
-_OUTPUT: Final = ("flake",)
 
 
 class DisksError(Exception):
@@ -56,19 +56,19 @@ async def read_candidates(ssh: Sequence[str]) -> list[Candidate]:
     ]
 
 
-def generate(files: Files) -> list[Notice]:
-    """Write the flake, or bring it up to date with the inventory. Files that a user added to it stay. Return what it
-    keeps of an earlier version's behaviour.
+def generate(files: Files) -> list[str]:
+    """Write the flake, or bring it up to date with the inventory. Return sentences for the user.
 
     Raises:
         InventoryError, RefusedError, WriteError, KeyFileError, OSError
     """
     prepared = prepare(files.inventory)
     keys = login_keys(prepared.inventory)
-    request = Request(prepared.inventory, prepared.site).replacing(files.flake)
-    rendered = render(request, _OUTPUT)
+    kept = Request(prepared.inventory, prepared.site).replacing(files.flake).notices(("flake",))
     files.claim(files.flake, files.flake.parent / MANIFEST)
-    write(rendered, files.flake.parent, _OUTPUT)
+    generated = generate_again(prepared.inventory)
     if not is_there(authorized := files.flake / "authorized_keys"):
         write_atomic(authorized, "".join(f"{key}\n" for key in keys).encode(), 0o644)
-    return request.notices(_OUTPUT)
+        with contextlib.suppress(OSError):  # the notes say so already
+            tell_git(files.flake, [authorized.name])
+    return [*generated.notes, *map(str, kept)]

@@ -15,9 +15,11 @@ from plasmatui.inventory.loader import TFTP_SERVERS, load
 from plasmatui.nix.configuration import configuration_argv, parse_configuration
 from plasmatui.nix.flake import Location
 from plasmatui.nix.hardware import Card, Hardware, module
+from plasmatui.pxe.render.generated import generate_again
 from plasmatui.pxe.render.output import DHCP, Request, render
 from plasmatui.pxe.render.site import make_site
 from tests.support.pxe_clients import INVENTORY
+from tests.support.released_flakes import released_site, replace_in
 
 pytestmark = [pytest.mark.lab, pytest.mark.needs("nix-instantiate")]
 NIXPKGS = Path(__file__).parents[1] / "support/nix/nixpkgs.nix"
@@ -215,9 +217,9 @@ def test_what_an_installation_asks_of_a_configuration(tmp_path: Path) -> None:
     assert found.loader == "grub"
     # A machine that boots by BIOS is asked about only where no disk gets GRUB.
     for disks, loader in (('"nodev"', "grub-efi"), ('"/dev/sda"', "grub")):
-        local = flake / "nodes/raid1/local.nix"
+        local = flake / "nodes/single/local.nix"
         local.write_text(f'{{ boot.loader.grub.mirroredBoots = [ {{ path = "/boot"; devices = [ {disks} ]; }} ]; }}')
-        told = evaluate(flake, ASKED.format(nixpkgs=NIXPKGS, apply=apply, node="raid1"))
+        told = evaluate(flake, ASKED.format(nixpkgs=NIXPKGS, apply=apply, node="single"))
         assert parse_configuration(str(told).encode()).loader == loader
 
 
@@ -300,12 +302,38 @@ def test_system_and_installer_accept_the_login_of_the_inventory(tmp_path: Path) 
     assert node["nix"]["settings"]["trusted-users"] == node["security"]["sudo"]["extraRules"][0]["users"] == ["deploy"]
 
 
-def test_zfs_mirror_boots_from_each_disk_unless_it_was_installed_otherwise(tmp_path: Path) -> None:
-    def boot_disks() -> int:
-        disks = evaluate(put(tmp_path, inventory("flake: ./flake\n")))["zfs"]["disko"]["devices"]["disk"]
-        return sum("ESP" in disk["content"]["partitions"] for disk in disks.values())
+@pytest.mark.parametrize("layout", DISKS)
+def test_each_disk_of_a_mirror_has_a_plain_efi_partition_and_its_own_grub(tmp_path: Path, layout: str) -> None:
+    node = evaluate(put(tmp_path, inventory()))[layout]
+    devices, paths = node["disko"]["devices"], ["/boot", "/boot-1", "/boot-2"][: DISKS[layout]]
+    partitions = [disk["content"]["partitions"] for disk in devices["disk"].values()]
+    assert [each["ESP"]["content"]["mountpoint"] for each in partitions] == paths
+    assert all("nofail" in each["ESP"]["content"]["mountOptions"] and len(each) == 3 for each in partitions)
+    assert list(devices["mdadm"]) == (["root"] if layout == "raid1" else [])
+    assert node["boot"]["loader"]["grub"]["mirroredBoots"] == [
+        {"path": path, "devices": [f"/dev/disk/by-id/{layout}-{number}"]} for number, path in enumerate(paths)
+    ]
 
-    assert (boot_disks(), boot_disks()) == (3, 3)
-    layout = tmp_path / "flake/nodes/zfs/disko.nix"
-    layout.write_text(layout.read_text().replace("mirrorBoot = true; ", ""))
-    assert (boot_disks(), boot_disks()) == (1, 1)
+
+def test_modules_get_the_inputs_and_stay_out_of_the_images(tmp_path: Path) -> None:
+    flake = put(tmp_path, inventory())
+    (flake / "modules").mkdir()
+    (flake / "modules/default.nix").write_text("{ inputs, ... }: { mine = builtins.attrNames inputs; }")
+    systems = evaluate(flake)
+    assert systems["single"]["mine"] == ["disko", "nixpkgs", "self"]
+    assert [name for name, system in systems.items() if "mine" in system] == sorted(DISK_LAYOUTS)
+    assert systems["single"]["nix"]["gc"]["automatic"] is True
+    assert "panic=30" in systems["single"]["boot"]["kernelParams"]
+
+
+@pytest.mark.parametrize("edit", ["", "{ mine = true; }"])
+@pytest.mark.parametrize("version", ["0.4.0", "0.5.0"])
+def test_nodes_of_a_converted_flake_evaluate_as_before(tmp_path: Path, version: str, edit: str) -> None:
+    path = released_site(tmp_path, version)
+    flake = path.with_name("flake")
+    replace_in(flake / "flake.nix", "disko.nixosModules.disko ", f"disko.nixosModules.disko {edit}")
+    nodes = f"builtins.mapAttrs (name: _: ({EVALUATED.format(nixpkgs=NIXPKGS)}).${{name}}) (builtins.readDir ./nodes)"
+    before = evaluate(flake, nodes)
+    assert "flake.nix" in generate_again(load(path)).changed
+    assert evaluate(flake, nodes) == before
+    assert {"mine" in node for node in before.values()} == {bool(edit)}

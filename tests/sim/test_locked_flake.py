@@ -7,18 +7,21 @@ import json
 import re
 import signal
 import subprocess
+from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
 
 from plasmatui.client import EngineClient
+from plasmatui.inventory.loader import load
 from plasmatui.model import wire
-from plasmatui.model.operation import ProvisionOrder, UpdateOrder
+from plasmatui.model.operation import ProvisionOrder, ReprovisionOrder, UpdateOrder
 from plasmatui.model.system import LockedFlake
 from plasmatui.model.words import OperationState
 from plasmatui.nix.flake import parse_locked
 from plasmatui.operations.install import install
 from plasmatui.operations.runner import locking
+from plasmatui.pxe.render.generated import generate_again
 from plasmatui.sim import toyflake
 from tests.support.mistakes import carry_out, confirm
 from tests.support.operator import Operator, told
@@ -96,6 +99,19 @@ def test_renewed_lock_is_written_only_when_a_node_runs_the_new_system(rack, monk
     assert record.state is DONE, told(record)
     assert system_of(rack, "node03").current.version == "25.11.20260101.abcdef0"
     assert json.loads(lock.read_text())["nodes"] == nodes
+
+
+def test_installed_node_gets_another_layout_only_when_its_disks_are_wiped(rack):
+    flake, operator = rack.rack.rack.provisioning.flake, Operator(rack)
+    (flake / "flake.nix").unlink()
+    generate_again(load(rack.inventory), {"node03": (old := "import ./installed.nix\n")})
+    layout = flake / "nodes/node03/disko.nix"
+    plan = operator.plan(ReprovisionOrder(), "node03")
+    confirmed = Path(plan.order.flake.path, "nodes/node03/disko.nix").read_text()
+    assert ("single.nix" in confirmed, layout.read_text()) == (True, old)
+    record = carry_out(rack, plan)
+    assert record.state is DONE, told(record)
+    assert layout.read_text() == confirmed
 
 
 def test_key_of_a_lock_is_the_one_that_earlier_versions_stored():

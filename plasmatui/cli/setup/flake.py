@@ -20,7 +20,9 @@ from plasmatui.importing.tools.nixfiles import flake_at
 from plasmatui.inventory.inventory import InventoryError
 from plasmatui.inventory.text.edit import Editor, Value
 from plasmatui.model import wire
+from plasmatui.pxe.render.deployed import was_rendered
 from plasmatui.pxe.render.files import WriteError
+from plasmatui.pxe.render.generated import is_generated, place_of
 from plasmatui.pxe.render.quoting import RefusedError
 from plasmatui.setup.files import Files
 from plasmatui.setup.flake import Candidate, DisksError, generate, read_candidates
@@ -33,7 +35,9 @@ def set_up_flake(settings: Settings, node_set: str, use: str | None, disks: Sequ
     if inventory.flake and use is not None and _flake(use) != inventory.flake:
         raise Failure(USAGE, clean(f"the inventory has the flake {inventory.flake} already"), "edit `flake` there")
     flake = inventory.flake or questions.ask("Your own flake, or enter to generate one", "--use", use, _flake, "")
-    generated = not flake or (inventory.flake_directory == files.flake and files.owns(files.flake))
+    # A clone of a flake of 0.5.0 or earlier shows only by its files that it was generated.
+    is_clone = inventory.flake_directory == place_of(inventory) and was_rendered(files.flake)
+    generated = not flake or is_generated(inventory) or is_clone
     lacking = [name for name in nodes if not inventory.nodes[name].disks]
     chosen = {name: list(disks) for name in lacking} if disks else _ask_disks(settings, lacking, questions)
     with reported():
@@ -45,10 +49,12 @@ def set_up_flake(settings: Settings, node_set: str, use: str | None, disks: Sequ
         if generated:
             _generate(files)
         if not inventory.flake:
-            files.add_settings({"flake": flake or str(files.flake)})
+            files.add_settings({"flake": flake or f"./{files.flake.name}"})
     for name, own in chosen.items():
         result(clean(f"{name}: an installation will wipe {', '.join(own)}"))
-    result(clean(f"flake: {flake or files.flake}"))
+    result(clean(f"flake: {files.flake if generated else flake}"))
+    if not generated:
+        note("This flake is your own, so nothing was generated.")
     if left := [name for name in lacking if name not in chosen]:
         note(f"{fold(left)}: no disk is chosen yet")
     return code_of_results(len(left), len(nodes))
@@ -62,8 +68,8 @@ def _flake(text: str) -> str:
 
 def _generate(files: Files) -> None:
     try:
-        for kept in generate(files):
-            note(clean(str(kept)))
+        for sentence in generate(files):
+            note(clean(sentence))
     except InventoryError as error:
         raise WrongInventoryError(error.diagnostics) from None
     except (RefusedError, WriteError) as error:

@@ -6,7 +6,6 @@ The file `nodes/NODE/hardware.nix` is written only if the flake imports it, as a
 from __future__ import annotations
 
 import asyncio
-import os
 from collections.abc import Collection, Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -19,12 +18,12 @@ from plasmatui.model.command import CommandError
 from plasmatui.model.system import Disk
 from plasmatui.nix.configuration import Configuration
 from plasmatui.nix.hardware import GENERATED_ARGV, HARDWARE_ARGV, MARK, Hardware, module, obstacles, parse_hardware
-from plasmatui.nix.programs import run_local
 from plasmatui.operations.install.reachable import check_card
 from plasmatui.operations.runner.endings import STOP, NodeLeftError
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import installer
 from plasmatui.operations.runner.work import NodeWork
+from plasmatui.pxe.render.generated import tell_git
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
@@ -124,7 +123,7 @@ async def take_in(work: NodeWork, seen: Seen) -> bool:
         async with work.site.writing:
             changed = await asyncio.to_thread(_write, seen.file, text)
             if changed:
-                await _tell_git(seen.file)
+                await asyncio.to_thread(tell_git, seen.file.parent, [FILE])
     except (OSError, ValueError, CommandError) as error:
         work.log(f"its hardware configuration is not written into the flake: {error}")
         return False
@@ -143,15 +142,6 @@ def _write(path: Path, text: str) -> bool:
             return False
     write_atomic(path, text.encode(), 0o644)
     return True
-
-
-async def _tell_git(path: Path) -> None:
-    """Add the file to git: a flake in a git repository contains only files that git tracks."""
-    if any((above / ".git").exists() for above in path.parents):
-        argv = ("git", "-C", str(path.parent), "add", "--intent-to-add", "--force", "--", path.name)
-        ran = await run_local(argv, os.environ, lambda _: None)
-        if ran.code != 0:
-            raise OSError(f"git does not accept {path}: git add ended with code {ran.code}")
 
 
 async def before_build(work: NodeWork) -> None:

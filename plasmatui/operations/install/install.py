@@ -29,7 +29,7 @@ from plasmatui.operations.install.kexec import kexec_steps, look_at_running, sta
 from plasmatui.operations.install.needs import check_login, read_secrets, with_needs
 from plasmatui.operations.install.nix_calls import Nix
 from plasmatui.operations.install.reachable import check_card
-from plasmatui.operations.install.source import add_hardware, installed_system
+from plasmatui.operations.install.source import add_hardware, installed_system, record_layout
 from plasmatui.operations.install.system import system_steps, wait_system
 from plasmatui.operations.kind import does
 from plasmatui.operations.power.netboot import leave_to_disk, without_installers
@@ -207,6 +207,7 @@ async def install_prepared(work: NodeWork, prepared: Prepared, confirmed: tuple[
         prepared = await _fit(work, prepared, _kernel_names(disks))
     calls = Calls(work, prepared.tools, prepared.built, prepared.source)
     await calls.wipe()
+    await record_layout(work)
     await calls.mount()
     await calls.install()
     system = installed_system(work, prepared.built.toplevel)
@@ -230,7 +231,8 @@ async def _fit(work: NodeWork, prepared: Prepared, disks: tuple[str, ...]) -> Pr
         seen = await look_at(work.node, installer(work), inventory)
         work.log(note(seen, disks, inventory.nodes[work.node].macs))
         written = await take_in(work, seen)
-        if generated := await refresh_flake(work.site):
+        _, generated = await refresh_flake(work.site, wiping=[work.node])
+        if generated:
             work.log(generated)
         changed = await add_hardware(work, written=written or bool(generated))
         configuration = await read_configuration(Nix.of(work)) if changed else prepared.configuration

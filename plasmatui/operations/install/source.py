@@ -4,19 +4,22 @@ for the node since."""
 from __future__ import annotations
 
 import asyncio
-import os
-import shutil
+import contextlib
 from pathlib import Path
-from urllib.parse import quote
 
+from plasmatui.inventory.inventory import Inventory
+from plasmatui.model.system import LockedFlake
 from plasmatui.nix.hardware import MARK
 from plasmatui.operations.install.hardware import FILE
 from plasmatui.operations.runner.endings import NodeFailedError
+from plasmatui.operations.runner.generating import refresh_flake
 from plasmatui.operations.runner.local_jobs import last_argv
-from plasmatui.operations.runner.locking import with_source
+from plasmatui.operations.runner.locking import copy_flake, reference_to, with_source
 from plasmatui.operations.runner.work import NodeWork
-from plasmatui.pxe.render.generated import is_generated
-from plasmatui.pxe.render.quoting import GENERATED
+from plasmatui.pxe.render.deployed import layouts_in, text_of
+from plasmatui.pxe.render.generated import files_of, is_generated
+from plasmatui.pxe.render.quoting import RefusedError
+from plasmatui.pxe.render.site import SiteError
 
 
 async def add_hardware(work: NodeWork, *, written: bool) -> bool:
@@ -31,47 +34,46 @@ async def add_hardware(work: NodeWork, *, written: bool) -> bool:
     if flake is None or directory is None:
         return written
     copy = work.site.jobs / str(work.number) / work.node / "flake"
-    reference = f"path:{quote(str(copy))}" + (f"?dir={quote(flake.directory)}" if flake.directory else "")
-    marks = {FILE: MARK}
-    if await asyncio.to_thread(is_generated, work.site.inventory()):
-        marks["configuration.nix"] = f"# {GENERATED}"
-    changed = False
-    for name, mark in marks.items():
-        own = Path("nodes", work.node, name)
-        source = copy if work.site.inventory().locked_flake == reference else Path(flake.path)
-        try:
-            added = await asyncio.to_thread(_overlay, source, copy, flake.directory / own, directory / own, mark)
-        except OSError as error:
-            text = f"{work.node}: the locked flake cannot be copied to add {own}: {error}. Nothing was wiped."
-            raise NodeFailedError("install-failed", text) from error
-        if added:
-            work.log(f"builds from the locked flake, with {own} as it was written")
-            work.site, changed = with_source(work.site, reference), True
-    return changed
-
-
-def _overlay(source: Path, copy: Path, file: Path, written: Path, mark: str) -> bool:
-    """Make `copy` the same as `source`, with `written` as its `file`. Return False if `source` is that already, or
-    if `written` does not begin with our `mark`."""
-    text = _read(written)
-    if not text.startswith(mark) or text == _read(source / file):
+    reference = reference_to(copy, flake)
+    source = copy if work.site.inventory().locked_flake == reference else Path(flake.path)
+    own = await asyncio.to_thread(_own_files, work.node, (work.site.latest or work.site.inventory)(), directory, flake)
+    files = await asyncio.to_thread(_differing, own, source / flake.directory)
+    if not files:
         return False
-    if source != copy:
-        shutil.rmtree(copy, ignore_errors=True)
-        shutil.copytree(source, copy, symlinks=True)
-        for directory, _, _ in os.walk(copy):
-            os.chmod(directory, 0o700)  # nothing in the store can be written
-    (copy / file).parent.mkdir(parents=True, exist_ok=True)
-    (copy / file).unlink(missing_ok=True)
-    (copy / file).write_text(text, "utf-8")
+    names = " and ".join(files)
+    try:
+        await asyncio.to_thread(copy_flake, flake, source, copy, files)
+    except OSError as error:
+        text = f"{work.node}: the locked flake cannot be copied to add {names}: {error}. Nothing was wiped."
+        raise NodeFailedError("install-failed", text) from error
+    work.log(f"builds from the locked flake, with {names} as it was written")
+    work.site = with_source(work.site, reference)
     return True
 
 
-def _read(path: Path) -> str:
-    try:
-        return path.read_text("utf-8", "replace")
-    except (FileNotFoundError, NotADirectoryError):
-        return ""
+def _own_files(node: str, inventory: Inventory, directory: Path, flake: LockedFlake) -> dict[str, str]:
+    """Return our files of a node by path. Its configuration is for the disk layout that was confirmed."""
+    hardware, configuration = f"nodes/{node}/{FILE}", f"nodes/{node}/configuration.nix"
+    files = {hardware: text} if (text := text_of(directory / hardware)).startswith(MARK) else {}
+    if is_generated(inventory):
+        with contextlib.suppress(SiteError, RefusedError, KeyError):  # then the locked one stays
+            confirmed = layouts_in(Path(flake.path, flake.directory), [node])
+            files[configuration] = files_of(inventory, confirmed)[configuration]
+    return files
+
+
+def _differing(files: dict[str, str], directory: Path) -> dict[str, str]:
+    return {path: text for path, text in files.items() if text != text_of(directory / path)}
+
+
+async def record_layout(work: NodeWork) -> None:
+    """Write into a generated flake the layout with which the node's disks were just formatted. It then stays."""
+    flake = work.flake
+    source = Path(flake.path, flake.directory) if flake else work.site.inventory().flake_directory
+    installed = await asyncio.to_thread(layouts_in, source, [work.node])
+    done, notes = await refresh_flake(work.site, installed={work.node: "", **installed})
+    if notes:
+        work.log(notes if done else f"{notes}. Before an update, check the layout in nodes/{work.node}/disko.nix.")
 
 
 def installed_system(work: NodeWork, built: str) -> str:

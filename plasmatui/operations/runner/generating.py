@@ -1,16 +1,20 @@
-"""Generates our own flake again before an installation, since a boot may have taught the inventory something."""
+"""Generates our own flake again before anything is built from it, since the inventory may have changed."""
 
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Collection, Mapping
 
 from plasmatui.operations.runner.site import Site
 
 
-async def refresh_flake(site: Site) -> str:
-    """Bring a generated flake up to date. Return a sentence if that changed it or failed, else ""."""
+async def refresh_flake(
+    site: Site, *, installed: Mapping[str, str] | None = None, wiping: Collection[str] = ()
+) -> tuple[bool, str]:
+    """Bring a generated flake up to date; see `generate_again`. Return whether it is now, and what the user should
+    know."""
     from plasmatui.pxe.render.files import WriteError
-    from plasmatui.pxe.render.generated import REPLACED, generate_again, is_generated
+    from plasmatui.pxe.render.generated import generate_again, is_generated
     from plasmatui.pxe.render.quoting import RefusedError
     from plasmatui.pxe.render.site import SiteError
 
@@ -18,11 +22,8 @@ async def refresh_flake(site: Site) -> str:
         inventory = (site.latest or site.inventory)()
         try:
             if not await asyncio.to_thread(is_generated, inventory):
-                return ""
-            changed = await asyncio.to_thread(generate_again, inventory)
+                return False, ""
+            generated = await asyncio.to_thread(generate_again, inventory, installed, wiping)
         except (SiteError, RefusedError, WriteError, OSError) as error:
-            return f"The flake could not be generated again, and is used as it is: {error}"
-    if not changed:
-        return ""
-    more = f" and {len(changed) - 3} more" if len(changed) > 3 else ""
-    return f"The flake was generated again: {', '.join(changed[:3])}{more}. The former files are in {REPLACED}."
+            return False, f"The flake could not be generated again, and is used as it is: {error}"
+    return True, " ".join(generated.notes)

@@ -8,6 +8,8 @@ import hashlib
 import os
 import shutil
 import tempfile
+from collections.abc import Callable, Mapping
+from functools import partial
 from pathlib import Path
 from typing import Final
 from urllib.parse import quote
@@ -41,14 +43,21 @@ async def locked(order: Order, nodes: tuple[str, ...], site: Site) -> tuple[Orde
     if nodes and others and not isinstance(order, UpdateOrder):
         return with_flake(order, None), ""  # their own installers build nothing
     from plasmatui.nix.tools import OutputError
+    from plasmatui.pxe.render.deployed import layouts_in
 
-    generated = "" if isinstance(order, UpdateOrder) else await refresh_flake(site)
+    if isinstance(order, UpdateOrder):  # its nodes are installed, whoever has done that
+        installed = await asyncio.to_thread(layouts_in, inventory.flake_directory, nodes)
+        is_ours, generated = await refresh_flake(site, installed=installed)
+    else:
+        is_ours, generated = await refresh_flake(site, wiping=nodes)
     try:
         found = await _lock(site)
         if isinstance(order, UpdateOrder):
             found = await asyncio.to_thread(_described, found)
             found = await _renewed(found, site) if order.renew_lock else found
-    except (CommandError, OutputError, TimeoutError, ValueError) as error:
+        elif is_ours:
+            found = await _with_new_layouts(found, nodes, site)
+    except (CommandError, OutputError, OSError, ValueError) as error:
         why = str(error) or f"timed out after {TIMEOUT:g} s"
         note = (
             "The flake is not locked, so nodes that are built later would get any edit that you make during the "
@@ -131,15 +140,14 @@ async def _lock(site: Site) -> LockedFlake:
 def _described(flake: LockedFlake) -> LockedFlake:
     """Return a flake with the facts on which the offer of new packages rests, as far as they can be read."""
     from plasmatui.nix import lockfile
-    from plasmatui.pxe.render.quoting import GENERATED
+    from plasmatui.pxe.render.deployed import was_rendered
 
     lock = lockfile.stored(flake)
     try:
-        generated = lock.with_name("flake.nix").read_bytes().startswith(f"# {GENERATED}".encode())
         date = lockfile.pins(lockfile.read(lock)).get("nixpkgs", Pin()).date
     except (OSError, ValueError):
         return flake
-    return msgspec.structs.replace(flake, generated=generated, packages_date=date)
+    return msgspec.structs.replace(flake, generated=was_rendered(lock.parent), packages_date=date)
 
 
 async def _renewed(flake: LockedFlake, site: Site) -> LockedFlake:
@@ -162,10 +170,8 @@ async def _renewed(flake: LockedFlake, site: Site) -> LockedFlake:
         if site.progress is not None:
             site.progress("fetching the newest inputs of the flake")
         old = lockfile.read(lockfile.stored(flake))
-        with tempfile.TemporaryDirectory(prefix="plasmatui-lock-") as temporary:
-            copy = await asyncio.to_thread(_without_lock, flake, Path(temporary, "source"))
-            async with asyncio.timeout(TIMEOUT):
-                new = await _metadata(copy, inventory, "--refresh")  # else nix trusts what it fetched within an hour
+        # Without --refresh, nix trusts what it fetched within an hour.
+        new = await _lock_copy(partial(_without_lock, flake), inventory, "--refresh")
         changes = lockfile.changes(old, lockfile.read(lockfile.stored(new)))
     except (OSError, ValueError) as error:
         return msgspec.structs.replace(flake, renewal=Renewal(problem=str(error) or f"timed out after {TIMEOUT:g} s"))
@@ -174,11 +180,46 @@ async def _renewed(flake: LockedFlake, site: Site) -> LockedFlake:
     return msgspec.structs.replace(flake, renewal=Renewal(changes, lockfile.digest(old)))
 
 
+async def _with_new_layouts(flake: LockedFlake, nodes: tuple[str, ...], site: Site) -> LockedFlake:
+    """Return a generated flake, or a copy of it in which installed nodes have the inventory's disk layout."""
+    from plasmatui.pxe.render.generated import files_to_install
+
+    inventory = (site.latest or site.inventory)()
+    if not (files := await asyncio.to_thread(files_to_install, inventory, nodes)):
+        return flake
+    new = await _lock_copy(partial(copy_flake, flake, Path(flake.path), files=files), inventory)
+    return msgspec.structs.replace(flake, reference=new.reference, path=new.path, dirty=bool(flake.revision))
+
+
+async def _lock_copy(make: Callable[[Path], str], inventory: Inventory, *options: str) -> LockedFlake:
+    """Lock a copy of a flake. `make` writes it into a directory, and returns a reference to it."""
+    with tempfile.TemporaryDirectory(prefix="plasmatui-lock-") as temporary:
+        copy = await asyncio.to_thread(make, Path(temporary, "source"))
+        async with asyncio.timeout(TIMEOUT):
+            return await _metadata(copy, inventory, *options)
+
+
 def _without_lock(flake: LockedFlake, target: Path) -> str:
-    """Copy a flake out of the store without its lock file, and return a reference to the copy."""
     from plasmatui.nix import lockfile
 
-    shutil.copytree(flake.path, target, symlinks=True)
-    (target / flake.directory).chmod(0o755)
-    (target / flake.directory / lockfile.NAME).unlink(missing_ok=True)
-    return f"path:{quote(str(target))}" + (f"?dir={quote(flake.directory)}" if flake.directory else "")
+    return copy_flake(flake, Path(flake.path), target, {lockfile.NAME: None})
+
+
+def copy_flake(flake: LockedFlake, source: Path, target: Path, files: Mapping[str, str | None]) -> str:
+    """Make `target` the same as `source`, but for some files of the flake; None removes one. Return a reference."""
+    if source != target:
+        shutil.rmtree(target, ignore_errors=True)
+        shutil.copytree(source, target, symlinks=True)
+        for each, _, _ in os.walk(target):
+            os.chmod(each, 0o700)  # nothing in the store can be written
+    for name, text in files.items():
+        file = target / flake.directory / name
+        file.parent.mkdir(parents=True, exist_ok=True)
+        file.unlink(missing_ok=True)
+        if text is not None:
+            file.write_text(text, "utf-8", "surrogateescape")
+    return reference_to(target, flake)
+
+
+def reference_to(copy: Path, flake: LockedFlake) -> str:
+    return f"path:{quote(str(copy))}" + (f"?dir={quote(flake.directory)}" if flake.directory else "")

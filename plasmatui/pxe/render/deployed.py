@@ -1,7 +1,7 @@
-"""Read from the deployed flake what the inventory does not contain: the channel, and each node's first release.
+"""Read from the deployed flake what the inventory does not contain: the user's `flake.nix`, and how each node was
+installed. These facts lie in the flake itself, so that they go with it into every clone and copy.
 
-Rendering keeps both: users change the channel in `flake.nix`, and `system.stateVersion` must stay at the release with
-which a node was installed (NixOS manual, "Upgrading NixOS").
+`system.stateVersion` must stay at the release with which a node was installed (NixOS manual, "Upgrading NixOS").
 """
 
 from __future__ import annotations
@@ -11,60 +11,101 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
-FIRST_RELEASE = "26.11"
-"""Release for the first rendering, without a flake. Newer systems accept an older `system.stateVersion`."""
+from plasmatui.model.node import Node
+from plasmatui.pxe.render.own_flake import FLEET, converted
+from plasmatui.pxe.render.quoting import GENERATED
 
-INPUTS = {
-    "nixpkgs": f"github:NixOS/nixpkgs/nixos-{FIRST_RELEASE}",
-    "disko": "github:nix-community/disko",
-}
+FIRST_RELEASE = "26.11"
+"""Release for a flake whose channel names none. Newer systems accept an older `system.stateVersion`."""
+
+PLANNED = "# plasmatui-layout: planned\n"
+"""Marks a node's `disko.nix` until the node is installed. Earlier versions wrote no mark, so all their nodes count as
+installed."""
+
 _LONGEST = 1 << 20
-_URL = r'(?ms)(?:^|[{{;])\s*(?:inputs\.)?{name}(?:\.url|\s*=\s*\{{[^}}]*?\burl)\s*=\s*"([^"$\\]+)"'
-_RELEASE = re.compile(r"nixos-(\d\d\.\d\d)\b")
-_ONE_BOOT_DISK = re.compile(r"disko/zfs\.nix \{ disks")
+_RELEASE = re.compile(r"(?m)^[^#\n]*?nixos-(\d\d\.\d\d)\b")
 _STATE = re.compile(r'\bsystem\.stateVersion = "(\d\d\.\d\d)"')
+_HOST_ID = re.compile(r'\bnetworking\.hostId = "([0-9a-f]{8})"')
 
 
 @dataclass(frozen=True)
 class Deployed:
-    """Data of a deployed flake.
+    """Texts of a deployed flake.
 
     Attributes:
-        inputs: URL by name.
-        releases: by node, for nodes that have a configuration in the flake.
-        one_boot_disk: the nodes whose ZFS layout has boot partitions on the first disk only. They are installed so.
+        flake: its `flake.nix`, converted if that is due; "" if there is none.
+        configurations: by node. layouts: the `disko.nix` of each installed node.
+        imported: the files in `disko/` that these layouts import, by path.
     """
 
-    inputs: Mapping[str, str] = field(default_factory=lambda: INPUTS)
-    releases: Mapping[str, str] = field(default_factory=dict)
-    one_boot_disk: frozenset[str] = frozenset()
+    flake: str = ""
+    configurations: Mapping[str, str] = field(default_factory=dict)
+    layouts: Mapping[str, str] = field(default_factory=dict)
+    imported: Mapping[str, str] = field(default_factory=dict)
+
+    def name_of(self, node: Node) -> str:
+        """Return the name that a node has in the flake. One that was renamed is recognised by its MAC address."""
+        if node.name in self.configurations or node.name in self.layouts:
+            return node.name
+        former = (name for name, text in self.configurations.items() if any(f'"{mac}"' in text for mac in node.macs))
+        return next(former, node.name)
 
     def release_of(self, node: str) -> str:
         """Return the node's own release, or the channel's for a new node."""
-        channel = _RELEASE.search(self.inputs["nixpkgs"])
-        return self.releases.get(node) or (channel[1] if channel else FIRST_RELEASE)
+        own = _STATE.search(self.configurations.get(node, ""))
+        return own[1] if own else min(_RELEASE.findall(self.flake), default=FIRST_RELEASE)
+
+    def host_id_of(self, node: str) -> str:
+        """Return the id under which a node imports its ZFS pool, or ""."""
+        return found[1] if (found := _HOST_ID.search(self.configurations.get(node, ""))) else ""
 
 
-def look(directory: Path | None, nodes: Collection[str]) -> Deployed:
-    """Read a flake's directory. Missing values are the same as in a first rendering."""
+def look(directory: Path | None) -> Deployed:
+    """Read a flake's directory. Of a flake that the user wrote, only the nodes' releases count."""
     if directory is None:
         return Deployed()
+    nodes = sorted(directory.glob("nodes/*"))
+    configurations = {each.name: text for each in nodes if (text := text_of(each / "configuration.nix"))}
+    if not was_rendered(directory):
+        return Deployed(configurations=configurations)
     flake = text_of(directory / "flake.nix")
-    found = {name: re.search(_URL.format(name=name), flake) for name in INPUTS}
-    states = {name: _STATE.search(text_of(directory / "nodes" / name / "configuration.nix")) for name in nodes}
-    return Deployed(
-        {name: match[1] if match else INPUTS[name] for name, match in found.items()},
-        {name: match[1] for name, match in states.items() if match},
-        frozenset(name for name in nodes if _ONE_BOOT_DISK.search(text_of(directory / "nodes" / name / "disko.nix"))),
-    )
+    if flake and (has_header(directory / "flake.nix") or not text_of(directory / FLEET)) and FLEET not in flake:
+        flake = converted(flake)
+    layouts = {
+        each.name: text
+        for each in nodes
+        # Every installation writes hardware.nix, also into a flake that it does not generate.
+        if (text := text_of(each / "disko.nix")) and (PLANNED not in text or text_of(each / "hardware.nix"))
+    }
+    imported = {path: text_of(directory / path) for path in imports_of(*layouts.values())}
+    return Deployed(flake, configurations, layouts, imported)
+
+
+def layouts_in(directory: Path | None, nodes: Collection[str]) -> dict[str, str]:
+    """Return the `disko.nix` of those nodes that have one in a flake."""
+    return {name: text for name in nodes if directory and (text := text_of(directory / "nodes" / name / "disko.nix"))}
+
+
+def imports_of(*layouts: str) -> list[str]:
+    """Return the paths in the flake of the files that the `disko.nix` of some nodes import."""
+    return sorted({path for text in layouts for path in re.findall(r"\.\./\.\./(disko/\w+\.nix)", text)})
+
+
+def was_rendered(directory: Path) -> bool:
+    """Whether any version of plasmatui has written this flake."""
+    return any(has_header(directory / name) for name in (FLEET, "flake.nix", "netboot/base.nix"))
+
+
+def has_header(path: Path) -> bool:
+    return text_of(path).startswith(f"# {GENERATED}")
 
 
 def text_of(path: Path) -> str:
-    """Return the text of a deployed file, or "" if it cannot be read."""
+    """Return the exact text of a deployed file, or "" if it cannot be read."""
     try:
         if not path.is_file():  # a pipe would block
             return ""
-        with path.open(encoding="utf-8", errors="replace") as file:
+        with path.open(encoding="utf-8", errors="surrogateescape", newline="") as file:
             return file.read(_LONGEST)
     except OSError:
         return ""

@@ -20,7 +20,7 @@ from plasmatui.inventory.ranges import fold
 from plasmatui.model.node import Node
 from plasmatui.pxe.addresses import OwnAddress, own_address, provisioning_address
 from plasmatui.pxe.builtin.status import last_status
-from plasmatui.pxe.render.deployed import text_of
+from plasmatui.pxe.render.deployed import text_of, was_rendered
 from plasmatui.pxe.render.layouts import layout_of
 from plasmatui.pxe.render.quoting import GENERATED
 from plasmatui.pxe.render.site import HTTP_PREFIX, SCRIPT, Site
@@ -50,6 +50,7 @@ class Kept:
         modules: services beside the platform's whose NixOS modules are switched on.
         dhcp_only, console_unlock: nodes without a static address, and without SSH in their initrd.
         static: nodes whose address stays static, although this user cannot see who gives out addresses.
+        flake: the directory of the flake whose `flake.nix` and installed layouts stay.
     """
 
     authoritative: bool = False
@@ -58,6 +59,7 @@ class Kept:
     dhcp_only: frozenset[str] = frozenset()
     console_unlock: frozenset[str] = frozenset()
     static: frozenset[str] = frozenset()
+    flake: Path | None = None
 
 
 @dataclass(frozen=True)
@@ -87,7 +89,9 @@ def find_kept(inventory: Inventory, directories: Collection[Path]) -> Kept:
     systems = {name: _texts(flakes, "flake", f"nodes/{name}/configuration.nix") for name in inventory.nodes}
     modules = {name for texts in systems.values() for text in texts for name in _MODULE.findall(text)}
     choices = inventory.render
+    places = (inventory.flake_directory, *(each for top in directories for each in (top / "flake", top)))
     return Kept(
+        flake=next(filter(was_rendered, filter(None, places)), inventory.flake_directory),
         authoritative=not inventory.pxe.authoritative_given and any(map(_AUTHORITATIVE.search, dhcp)),
         script_file=not choices.boot_script and any(map(_serves_script_file, nginx)),
         modules=frozenset(() if choices.service_modules else modules & inventory.services.keys() - SERVICES.keys()),

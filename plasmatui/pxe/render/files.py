@@ -37,13 +37,14 @@ class Written:
     removed: tuple[str, ...]
 
 
-def write(files: Collection[File], directory: Path, only: Collection[str] = ()) -> Written:
+def write(files: Collection[File], directory: Path, only: Collection[str] = (), ours: Collection[str] = ()) -> Written:
     """Write files into a directory, and remove earlier rendered files that are no longer needed.
 
     All files are first written beside their final paths, then each is moved there atomically.
 
     Args:
         only: outputs that were rendered; files of other outputs stay unchanged.
+        ours: paths that were rendered, although the manifest may not list them.
 
     Raises:
         WriteError: a path is taken by a file that was not rendered, a path leads out of the directory, or the disk is
@@ -57,14 +58,15 @@ def write(files: Collection[File], directory: Path, only: Collection[str] = ()) 
         stale = [path for path in before if path not in wanted and path not in kept]
         changed = [path for path, file in wanted.items() if _text(directory / path) != file.text]
         for path in changed:
-            _refuse_foreign(directory, path, path in before)
+            _refuse_foreign(directory, path, path in before or path in ours)
         names = {path: file.name for path, file in wanted.items()}
         with contextlib.ExitStack() as stack:  # all are written before the first one is replaced
             written = {}
             for path in changed:
                 target = directory / path
                 target.parent.mkdir(parents=True, exist_ok=True)
-                written[target] = stack.enter_context(staged(target, wanted[path].text.encode(), _MODE))
+                data = wanted[path].text.encode("utf-8", "surrogateescape")
+                written[target] = stack.enter_context(staged(target, data, _MODE))
             _save_manifest(directory, {**before, **names})  # the next run must know them if this one is interrupted
             for target, new in written.items():
                 os.replace(new, target)

@@ -6,6 +6,7 @@ Only data from the inventory is rendered. The site's own files are included if t
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Mapping
 from pathlib import Path
 
 from plasmatui.inventory import initrd
@@ -13,13 +14,15 @@ from plasmatui.inventory.catalogue import ARCHITECTURES, DEFAULT_SSH_PORT, SERVI
 from plasmatui.inventory.inventory import NO_UNIT, Inventory, Profile, Service, SshEntry
 from plasmatui.model.node import Node
 from plasmatui.pxe.render.arguments import consoles
-from plasmatui.pxe.render.deployed import Deployed, look
+from plasmatui.pxe.render.deployed import PLANNED, Deployed, imports_of, look
 from plasmatui.pxe.render.earlier import DEFAULTS_LINE, SSH_UNLOCK, Kept, defaults_of, find_kept, static_address
 from plasmatui.pxe.render.fingerprints import SCRIPT as FINGERPRINTS
 from plasmatui.pxe.render.ipxe import RESCUE
-from plasmatui.pxe.render.layouts import ALL, host_id, layout_of, misfit
+from plasmatui.pxe.render.layouts import host_id, layout_of, misfit
 from plasmatui.pxe.render.nix import Value, to_nix
+from plasmatui.pxe.render.node_disks import installed_layout, name_of_layout, wanted_layout
 from plasmatui.pxe.render.node_networks import networkd
+from plasmatui.pxe.render.own_flake import FLEET
 from plasmatui.pxe.render.quoting import NIX, Quoted, fill, header
 from plasmatui.pxe.render.site import Site
 from plasmatui.text import clean_line
@@ -42,42 +45,52 @@ def nodes_of(inventory: Inventory) -> tuple[Node, ...]:
     )
 
 
-def flake(inventory: Inventory, site: Site, kept: Kept | None = None) -> dict[str, str]:
-    """Return the flake's files by path. Without `kept`, they keep what those of the inventory's flake did."""
-    kept = kept or find_kept(inventory, ())
+def flake(
+    inventory: Inventory, site: Site, kept: Kept | None = None, installed: Mapping[str, str] | None = None
+) -> dict[str, str]:
+    """Return the flake's files by path. Without `kept`, they keep what those of the inventory's flake did.
+
+    Args:
+        installed: the `disko.nix` of nodes that are installed with it, whatever the deployed flake has; "" for the
+            layout of the inventory.
+    """
+    kept, installed = kept or find_kept(inventory, ()), installed or {}
     nodes = nodes_of(inventory)
-    deployed = look(inventory.flake_directory, [node.name for node in nodes])
+    deployed = look(kept.flake)
     profiles = tuple(dict.fromkeys((*site.profiles, RESCUE)))
     marked = header(NIX, site.source, "nodes, profiles, networks and services")
-    files = {
-        "flake.nix": fill(
-            NIX,
-            "flake.nix.j2",
-            header=marked,
-            inputs=deployed.inputs,
-            nodes=to_nix([node.name for node in nodes], 6),
-            profiles=to_nix(list(profiles), 6),
-            systems=to_nix(_systems(inventory, nodes), 6),
-            consoles=to_nix({profile: _image_consoles(inventory, profile) for profile in profiles}, 6),
-        ),
+    lists: dict[str, Value] = {
+        "nodes": [node.name for node in nodes],
+        "profiles": list(profiles),
+        "systems": _systems(inventory, nodes),
+        "consoles": {profile: _image_consoles(inventory, profile) for profile in profiles},
     }
-    layouts = {layout_of(inventory, node) for node in nodes}
-    for layout in ALL:
-        if layout in layouts:
-            files[f"disko/{layout}.nix"] = marked + (_TEMPLATES / "disko" / f"{layout}.nix").read_text("utf-8")
-    if any(node.name in inventory.data_disks for node in nodes):
-        files["disko/data.nix"] = marked + (_TEMPLATES / "disko" / "data.nix").read_text("utf-8")
-    if any(_unlocks_over_ssh(inventory, node, kept) for node in nodes):
+    files = {
+        "flake.nix": deployed.flake or (_TEMPLATES / "flake.nix").read_text("utf-8"),
+        FLEET: fill(NIX, "fleet.nix.j2", header=marked),
+        "inventory.nix": f"{marked}{to_nix(lists)}\n",
+    }
+    # A node that has left the inventory may come back with its disks as they are.
+    layouts = dict(deployed.layouts)
+    for node in nodes:
+        mark = "" if node.name in installed else PLANNED
+        own = installed_layout(node, installed.get(node.name, deployed.layouts.get(deployed.name_of(node), "")))
+        layouts[node.name] = own or marked + mark + wanted_layout(inventory, node)
+        configuration = _configuration(inventory, site, node, layouts[node.name], deployed, kept)
+        files[f"nodes/{node.name}/configuration.nix"] = configuration
+    files |= {f"nodes/{name}/disko.nix": text for name, text in layouts.items()}
+    for path in imports_of(*layouts.values()):
+        if (_TEMPLATES / path).is_file():
+            files[path] = deployed.imported.get(path) or marked + (_TEMPLATES / path).read_text("utf-8")
+    if any(_unlocks_over_ssh(inventory, node, layouts[node.name], kept) for node in nodes):
         files["unlock/default.nix"] = fill(NIX, "unlock/default.nix.j2", header=marked, initrd=initrd)
         files["unlock/unlock-disk.sh"] = marked + (_TEMPLATES / "unlock" / "unlock-disk.sh").read_text("utf-8")
-    for node in nodes:
-        files[f"nodes/{node.name}/configuration.nix"] = _configuration(inventory, site, node, deployed, kept)
-        files[f"nodes/{node.name}/disko.nix"] = marked + _disko(inventory, node, deployed)
+    usual = inventory.ssh.port or DEFAULT_SSH_PORT
     files["netboot/base.nix"] = fill(
         NIX,
         "netboot/base.nix.j2",
         header=marked,
-        port=inventory.ssh.port or DEFAULT_SSH_PORT,
+        ports=_unless_default([usual, *(port for node in nodes for port in _ssh_ports(inventory, node))]),
         fingerprints=to_nix(FINGERPRINTS),
         release=deployed.release_of(""),
     )
@@ -104,25 +117,23 @@ def _systems(inventory: Inventory, nodes: tuple[Node, ...]) -> dict[str, Value]:
     return {**{node.name: arms[node.profile] for node in nodes if node.profile in arms}, **images}
 
 
-def _mirrors_boot(inventory: Inventory, node: Node, deployed: Deployed) -> bool:
-    """Whether a ZFS mirror has its boot partitions on every disk."""
-    return layout_of(inventory, node) == "zfs" and len(node.disks) > 1 and node.name not in deployed.one_boot_disk
+def _ssh_ports(inventory: Inventory, node: Node) -> list[int]:
+    """Return the ports of a node's sshd. At another address than its own, its port may be a forwarded one."""
+    own, usual = inventory.ssh_entries.get(node.name, SshEntry()), inventory.ssh.port or DEFAULT_SSH_PORT
+    is_direct = own.address in ("", node.provisioning_ip, node.production_ip)
+    return sorted({own.port or usual} if is_direct else {own.port or usual, usual})
 
 
-def _disko(inventory: Inventory, node: Node, deployed: Deployed) -> str:
-    mirrored = "mirrorBoot = true; " if _mirrors_boot(inventory, node, deployed) else ""
-    system = f"import ../../disko/{layout_of(inventory, node)}.nix {{ {mirrored}disks = {to_nix(list(node.disks))}; }}"
-    data = inventory.data_disks.get(node.name)
-    if not data:
-        return f"{system}\n"
-    kept = f"import ../../disko/data.nix {{ disks = {to_nix(data, 4)}; }}"
-    return f"{{\n  imports = [\n    ({system})\n    ({kept})\n  ];\n}}\n"
+def _unless_default(ports: Iterable[int]) -> Quoted:
+    """Return ports of sshd for a Nix list, or nothing if NixOS has them by default."""
+    found = sorted(set(ports))
+    return Quoted("" if found == [DEFAULT_SSH_PORT] else " ".join(map(str, found)))
 
 
-def _unlocks_over_ssh(inventory: Inventory, node: Node, kept: Kept) -> bool:
+def _unlocks_over_ssh(inventory: Inventory, node: Node, disko: str, kept: Kept) -> bool:
     """Whether a node's initrd runs sshd. Its host key comes from the inventory's `secrets`."""
     has_keys = bool(inventory.secrets or initrd.chosen_unlock(inventory, node))
-    return layout_of(inventory, node) == "luks" and has_keys and SSH_UNLOCK in defaults_of(inventory, node, kept)
+    return name_of_layout(disko) == "luks" and has_keys and SSH_UNLOCK in defaults_of(inventory, node, kept)
 
 
 def _has_module(inventory: Inventory, service: str, kept: Kept) -> bool:
@@ -130,8 +141,8 @@ def _has_module(inventory: Inventory, service: str, kept: Kept) -> bool:
     return service in SERVICES or service in kept.modules or inventory.render.service_modules == "all"
 
 
-def _configuration(inventory: Inventory, site: Site, node: Node, deployed: Deployed, kept: Kept) -> str:
-    layout = layout_of(inventory, node)
+def _configuration(inventory: Inventory, site: Site, node: Node, disko: str, deployed: Deployed, kept: Kept) -> str:
+    layout, known_as = name_of_layout(disko) or layout_of(inventory, node), deployed.name_of(node)
     arm = bool(_systems(inventory, (node,)).get(node.name))
     own = inventory.ssh_entries.get(node.name, SshEntry())
     user = own.user or inventory.ssh.user
@@ -151,20 +162,20 @@ def _configuration(inventory: Inventory, site: Site, node: Node, deployed: Deplo
         services=[(name, to_nix(_service(inventory, node, name), 6)) for name, ours in services.items() if ours],
         others=[Quoted(_needs(inventory.services[name])) for name, ours in services.items() if not ours],
         defaults=Quoted(" ".join((DEFAULTS_LINE, *defaults))),
-        unlock=_unlocks_over_ssh(inventory, node, kept),
+        unlock=_unlocks_over_ssh(inventory, node, disko, kept),
         rules=_rules(inventory, node),
         syslog=inventory.policy.syslog,
-        host_id=host_id(node.name) if layout == "zfs" else "",
-        mirrored=layout == "raid1" or _mirrors_boot(inventory, node, deployed),
+        host_id=deployed.host_id_of(known_as) or host_id(node.name) if layout == "zfs" else "",
+        mirrored=layout == "raid1" or "mirrorBoot = true" in disko,
         user=user if user != "root" else "",
         sudo=sudo,
-        port=inventory.ssh.port or DEFAULT_SSH_PORT,
+        ports=_unless_default(_ssh_ports(inventory, node)),
         arm=arm,
         consoles=to_nix(list(consoles(serial)), 6),
         serial_unit=int(serial.device.removeprefix("ttyS")) if serial.device.startswith("ttyS") else 0,
         serial_speed=serial.speed,
         secrets=SECRETS,
-        release=deployed.release_of(node.name),
+        release=deployed.release_of(known_as),
     )
 
 

@@ -31,7 +31,7 @@ let
     optional = condition: value: if condition then [ value ] else [ ];
     optionalAttrs = condition: value: if condition then value else { };
     genAttrs = names: value: builtins.listToAttrs (map (name: { inherit name; value = value name; }) names);
-    nixosSystem = { system, modules }: rec { config = merge "config" ([ { nixpkgs.system = system; networking.nftables.enable = override 1500 false; } ] ++ builtins.concatMap (valuesOf config) modules); };
+    nixosSystem = { system, modules, specialArgs ? { } }: rec { config = merge "config" ([ { nixpkgs.system = system; networking.nftables.enable = override 1500 false; } ] ++ builtins.concatMap (valuesOf (specialArgs // { inherit config; })) modules); };
   };
 
   # Packages are told by their names.
@@ -52,13 +52,13 @@ let
     services.chainfire = { };
   };
 
-  valuesOf = config: module:
+  valuesOf = arguments: module:
     let
       # Modules of nixpkgs itself are strings here, and say nothing.
       read = if builtins.isPath module then import module else if builtins.isString module then { } else module;
-      given = if builtins.isFunction read then read { inherit config lib options pkgs; modulesPath = "/nixos/modules"; } else read;
+      given = if builtins.isFunction read then read (arguments // { inherit lib options pkgs; modulesPath = "/nixos/modules"; }) else read;
       own = given.config or (removeAttrs given [ "imports" ]);
     in
-    builtins.concatMap (valuesOf config) (given.imports or [ ]) ++ unmerged own;
+    builtins.concatMap (valuesOf arguments) (given.imports or [ ]) ++ unmerged own;
 in
 { inherit lib pkgs; }

@@ -6,30 +6,24 @@ from pathlib import Path
 
 import pytest
 
-from plasmatui.pxe.render.deployed import FIRST_RELEASE, INPUTS, look
+from plasmatui.pxe.render.deployed import FIRST_RELEASE, Deployed, look
 
 
 @pytest.mark.parametrize(
-    ("text", "nixpkgs", "disko"),
+    ("text", "release"),
     [
-        ('inputs.nixpkgs.url = "n";\n', "n", ""),
-        ('{ inputs = { nixpkgs.url = "n"; disko = { url = "d"; }; }; }', "n", "d"),
-        ('inputs = {\n  nixpkgs = {\n    type = "git";\n    url = "n";\n  };\n  disko.url = "d";\n};', "n", "d"),
-        ('  # nixpkgs.url = "old";\n  nixpkgs.url = "n";\n', "n", ""),
-        ('  nixpkgs-stable.url = "s";\n  disko.inputs.nixpkgs.follows = "nixpkgs";\n', "", ""),
-        ("no flake at all", "", ""),
+        ('inputs.nixpkgs.url = "github:NixOS/nixpkgs/nixos-27.05";', "27.05"),
+        ('  # nixpkgs.url = "nixos-24.11";\n  nixpkgs.url = "git+https://example.com/n?ref=nixos-27.05";', "27.05"),
+        ('next.url = "github:NixOS/nixpkgs/nixos-27.05";\nnixpkgs.url = "github:NixOS/nixpkgs/nixos-26.05";', "26.05"),
+        ('nixpkgs.url = "github:NixOS/nixpkgs/nixos-unstable";', FIRST_RELEASE),
     ],
 )
-def test_inputs_are_read_in_the_forms_that_people_write(tmp_path: Path, text: str, nixpkgs: str, disko: str) -> None:
-    (tmp_path / "flake.nix").write_text(text)
-    found = look(tmp_path, ["n1"])
-    assert found.inputs == {"nixpkgs": nixpkgs or INPUTS["nixpkgs"], "disko": disko or INPUTS["disko"]}
+def test_new_node_gets_the_oldest_release_among_the_inputs(text: str, release: str) -> None:
+    assert Deployed(text).release_of("new") == release
 
 
-def test_a_node_keeps_its_release_and_a_new_one_gets_the_channels(tmp_path: Path) -> None:
-    assert look(tmp_path / "none", ["old"]).release_of("old") == FIRST_RELEASE
+def test_a_node_keeps_its_release(tmp_path: Path) -> None:
+    assert look(tmp_path / "none").release_of("old") == FIRST_RELEASE
     (tmp_path / "nodes/old").mkdir(parents=True)
     (tmp_path / "nodes/old/configuration.nix").write_text('      system.stateVersion = "24.11";\n')
-    (tmp_path / "flake.nix").write_text('inputs.nixpkgs.url = "github:NixOS/nixpkgs/nixos-26.05";\n')
-    found = look(tmp_path, ["old", "new"])
-    assert (found.release_of("old"), found.release_of("new")) == ("24.11", "26.05")
+    assert look(tmp_path).release_of("old") == "24.11"

@@ -1,12 +1,18 @@
 """A flake that was generated beside the inventory follows it, and no other flake is touched."""
 
 import asyncio
+import shutil
+import subprocess
 from types import SimpleNamespace
 
+import pytest
+
 from plasmatui.inventory.loader import load
-from plasmatui.model.operation import ProvisionOrder
+from plasmatui.model.operation import ProvisionOrder, UpdateOrder
 from plasmatui.operations.runner.locking import locked
-from plasmatui.pxe.render.generated import REPLACED, generate_again
+from plasmatui.pxe.render.files import MANIFEST
+from plasmatui.pxe.render.generated import REPLACED, files_to_install, generate_again, is_generated
+from tests.support.released_flakes import released_site, replace_in
 
 MAC = "52:54:00:00:00:07"
 SITE = """\
@@ -21,10 +27,26 @@ nodes:
 """
 
 
-def note_of_a_plan(inventory, monkeypatch) -> str:
+@pytest.fixture
+def site(tmp_path):
+    (tmp_path / "inventory.yaml").write_text(SITE)
+    generate_again(load(tmp_path / "inventory.yaml"))
+    return tmp_path / "inventory.yaml"
+
+
+def generate(inventory):
+    return " ".join(generate_again(load(inventory)).notes)
+
+
+def texts(inventory, pattern="**/*"):
+    flake = inventory.with_name("flake")
+    return {str(path.relative_to(flake)): path.read_bytes() for path in flake.glob(pattern) if path.is_file()}
+
+
+def note_of_a_plan(inventory, monkeypatch, order=ProvisionOrder) -> str:
     monkeypatch.setenv("PATH", "")  # without nix, the flake is not locked
     site = SimpleNamespace(inventory=lambda: load(inventory), latest=None, writing=asyncio.Lock(), progress=None)
-    return asyncio.run(locked(ProvisionOrder(), ("n1",), site))[1]
+    return asyncio.run(locked(order(), ("n1",), site))[1]
 
 
 def test_plan_of_an_installation_generates_the_flake_again_and_keeps_the_former_text(tmp_path, monkeypatch):
@@ -46,3 +68,133 @@ def test_own_flake_at_the_same_place_is_left_alone(tmp_path, monkeypatch):
     (tmp_path / "flake/flake.nix").write_text("{ }")
     assert "generated" not in note_of_a_plan(tmp_path / "inventory.yaml", monkeypatch)
     assert [path.name for path in (tmp_path / "flake").iterdir()] == ["flake.nix"]
+
+
+def test_flake_nix_is_written_once(site):
+    main = site.with_name("flake") / "flake.nix"
+    main.write_bytes(mine := b'# caf\xe9\r\n{ outputs = _: let nodes = [ "mine" ]; in { }; }\r\n')
+    site.write_text(f"{SITE}  n2: {{disks: [/dev/disk/by-id/b]}}\n")
+    assert "flake.nix" not in generate(site)
+    assert main.read_bytes() == mine
+    assert b'"n2"' in texts(site)["inventory.nix"]
+
+
+def test_copy_of_an_edit_outlives_later_generations(site):
+    replace_in(site.with_name("flake") / "nodes/n1/configuration.nix", "  config =", "  # my line\n  config =")
+    for digit in "123":
+        site.write_text(SITE.replace("n1: {", f"n1: {{mac: '{MAC[:-1]}{digit}', "))
+        generate(site)
+    copies = site.with_name(REPLACED).glob("nodes/n1/*")
+    assert sorted("# my line" in path.read_text() for path in copies) == [False, False, True]
+
+
+def test_update_takes_in_a_changed_inventory_but_for_the_disks(site, monkeypatch):
+    site.write_text(SITE.replace("n1: {disks: [", f"n1: {{mac: '{MAC}', disks: [/dev/disk/by-id/b, "))
+    assert "keeps its file systems" in note_of_a_plan(site, monkeypatch, UpdateOrder)
+    generate(site)
+    assert MAC.encode() in texts(site)["nodes/n1/configuration.nix"]
+    assert b"single.nix" in texts(site)["nodes/n1/disko.nix"]
+
+
+def test_layout_follows_the_inventory_only_until_an_installation(site):
+    replace_in(site, "by-id/a", "by-id/b")
+    assert "keeps" not in generate(site)
+    assert b"by-id/b" in texts(site)["nodes/n1/disko.nix"]
+    (site.with_name("flake") / "nodes/n1/hardware.nix").write_text("{ }")
+    replace_in(site, "by-id/b", "by-id/c")
+    assert "keeps its file systems" in generate(site)
+    assert b"by-id/b" in texts(site)["nodes/n1/disko.nix"]
+
+
+@pytest.mark.parametrize("version", ["0.4.0", "0.5.0"])
+def test_earlier_flake_is_converted_once_with_its_inputs_and_a_copy(tmp_path, version):
+    site = released_site(tmp_path, version)
+    replace_in(site.with_name("flake") / "flake.nix", "  inputs = {\n", '  inputs = {\n    sops-nix.url = "x";\n')
+    before = texts(site)["flake.nix"]
+    assert "flake.nix is yours from now on. It imports fleet.nix." in generate(site)
+    assert (site.with_name(REPLACED) / "flake.nix").read_bytes() == before
+    assert b'sops-nix.url = "x";' in texts(site)["flake.nix"]
+    assert b"nix.gc" not in b"".join(texts(site).values())
+    assert generate_again(load(site)).changed == ()
+
+
+def test_edited_outputs_stay_and_learn_of_new_nodes(tmp_path):
+    site = released_site(tmp_path, "0.5.0")
+    mine = '{ services.x.nodes = [ "a" ]; } '
+    replace_in(site.with_name("flake") / "flake.nix", "disko.nixosModules.disko ", f"disko.nixosModules.disko {mine}")
+    assert "keeps your edits" in generate(site)
+    main = texts(site)["flake.nix"].decode()
+    assert (mine in main, main.count("inherit (import ./inventory.nix)"), main.count("own ++")) == (True, 4, 1)
+    assert generate_again(load(site)).changed == ()
+
+
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [
+        ("lab", "lab"),
+        ("disk_layout: zfs", "disk_layout: raid1"),
+        ("by-id/a]", "by-id/a, /dev/disk/by-id/z]"),
+        ("by-id/a]", "by-id/z]"),
+        ("by-id/a]", "by-id/a], data_disks: {/srv: /dev/disk/by-id/z}"),
+        ("/dev/disk/by-id/b, ", ""),
+        ("  n2:", "  # n2:"),
+    ],
+)
+def test_installed_nodes_keep_their_file_systems_also_in_a_clone(tmp_path, old, new):
+    site = released_site(tmp_path, "0.5.0")
+    replace_in(site.with_name("flake") / "disko/single.nix", '"ext4"', '"xfs"')
+    before, original = texts(site, "**/disko*") | texts(site, "disko/*"), site.read_text()
+    generate(site)
+    clone = shutil.copytree(site.parent, tmp_path / "clone", ignore=shutil.ignore_patterns(MANIFEST)) / site.name
+    assert is_generated(load(clone))
+    for text in (original.replace(old, new), original):
+        clone.write_text(text)
+        generate(clone)
+        assert texts(clone, "**/disko*") | texts(clone, "disko/*") == before
+        assert b"networking.hostId" in texts(clone)["nodes/n3/configuration.nix"]
+
+
+def test_renamed_node_keeps_its_layout_and_the_id_of_its_pool(tmp_path):
+    site = released_site(tmp_path, "0.5.0")
+    before = texts(site)
+    replace_in(site, "n3:", "store:")
+    generate(site)
+    assert texts(site)["nodes/store/disko.nix"] == before["nodes/n3/disko.nix"]
+    (line,) = (line for line in before["nodes/n3/configuration.nix"].splitlines() if b"hostId" in line)
+    assert line in texts(site)["nodes/store/configuration.nix"]
+
+
+def test_replaced_disk_of_a_mirror_changes_only_its_name(tmp_path):
+    site = released_site(tmp_path, "0.5.0")
+    before = texts(site)["nodes/n2/disko.nix"]
+    replace_in(site, "by-id/b", "by-id/z")
+    assert "keeps its file systems" not in generate(site)
+    assert texts(site)["nodes/n2/disko.nix"] == before.replace(b"by-id/b", b"by-id/z")
+
+
+def test_only_the_source_of_a_new_installation_gets_the_new_layout(tmp_path):
+    site = released_site(tmp_path, "0.5.0")
+    generate(site)
+    before = texts(site)
+    files = files_to_install(load(site), ["n1", "n2"])
+    assert (sorted(files), texts(site)) == (["disko/mirror.nix", "nodes/n2/disko.nix"], before)
+    generate_again(load(site), {"n2": files["nodes/n2/disko.nix"]})
+    assert texts(site) == before | {path: text.encode() for path, text in files.items()}
+
+
+def test_git_is_told_of_our_files_and_the_user_of_theirs(site):
+    flake = site.with_name("flake")
+    subprocess.run(["git", "init", "-q", site.parent], check=True)
+    (flake / "nodes/n1/local.nix").write_text("{ }")
+    site.write_text(f"{SITE}  n2: {{disks: [/dev/disk/by-id/b]}}\n")
+    assert "git does not track: nodes/n1/local.nix." in generate(site)
+    tracked = subprocess.run(["git", "ls-files"], cwd=flake, check=True, capture_output=True, text=True).stdout
+    assert set(tracked.split()) == texts(site).keys() - {"nodes/n1/local.nix"}
+
+
+@pytest.mark.parametrize(("ssh", "ports"), [("{port: 2222}", "2222"), ("{port: 2222, address: 192.0.2.9}", "22 2222")])
+def test_port_of_a_node_reaches_its_system_and_the_images(site, ssh, ports):
+    replace_in(site, "n1: {", f"n1: {{ssh: {ssh}, ")
+    generate(site)
+    assert f"openssh.ports = lib.mkDefault [ {ports} ];".encode() in texts(site)["nodes/n1/configuration.nix"]
+    assert b"openssh.ports = lib.mkDefault [ 22 2222 ];" in texts(site)["netboot/base.nix"]

@@ -127,10 +127,14 @@ def test_layouts_follow_from_disks_and_profile(make_inventory: Make, inventory: 
     named = "profiles: {control-plane: {disk_layout: zfs}, worker: {disk_layout: luks}}\nnodes:"
     other = make_inventory(INVENTORY.replace("nodes:", named, 1))
     files = node_configs.flake(other, make_site(other))
-    assert {path for path in files if path.startswith("disko/")} == {"disko/zfs.nix", "disko/luks.nix"}
+    assert {path for path in files if path.startswith("disko/")} == {
+        "disko/zfs.nix",
+        "disko/mirror.nix",
+        "disko/luks.nix",
+    }
     assert f'networking.hostId = "{host_id("node01")}";' in files["nodes/node01/configuration.nix"]
     assert "hostId" not in files["nodes/worker01/configuration.nix"]
-    assert "spare" not in files["flake.nix"]
+    assert "spare" not in files["inventory.nix"]
     assert re.fullmatch(r"[0-9a-f]{8}", host_id("node01"))
 
 

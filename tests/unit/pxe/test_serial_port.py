@@ -59,7 +59,7 @@ def test_generated_system_grub_and_images_use_the_port(make_inventory):
     for node, port in PORTS.items():
         assert f'"console={port}n8"\n      ];' in files[f"nodes/{node}/configuration.nix"]
     assert "serial --unit=1 --speed=57600\n" in files["nodes/dell/configuration.nix"]
-    images = " ".join(files["flake.nix"].split())
+    images = " ".join(files["inventory.nix"].split())
     assert 'dell = [ "console=tty0" "console=ttyS1,57600n8" ];' in images
     assert "mixed = [ ];" in images  # the boot script names each node's port
 

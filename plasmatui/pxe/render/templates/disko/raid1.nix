@@ -1,4 +1,4 @@
-# Two disks or more, mirrored by md: EFI system partition and ext4.
+# Two disks or more, mirrored by md: EFI system partition and ext4. For new nodes, mirror.nix replaces the former.
 { disks }:
 let
   member = number: {

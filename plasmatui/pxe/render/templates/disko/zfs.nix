@@ -1,5 +1,5 @@
-# A ZFS pool over all disks, mirrored when there are several. With mirrorBoot each disk can boot the machine: their EFI
-# system partitions are mirrored by md. Without it, only the first has one.
+# A ZFS pool over all disks, mirrored when there are several. Only the first has an EFI system partition, to which
+# mirror.nix adds the others. Nodes that plasmatui 0.4 and 0.5 installed have mirrorBoot: md mirrors these partitions.
 { disks, mirrorBoot ? false }:
 let
   files = {

@@ -1,0 +1,60 @@
+"""Write each node's `disko.nix`. An installed node keeps its own, because its file systems must stay as they are."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection
+from typing import Final
+
+from plasmatui.inventory.inventory import Inventory
+from plasmatui.inventory.ranges import fold
+from plasmatui.model.node import Node
+from plasmatui.pxe.render.deployed import PLANNED, Deployed, imports_of
+from plasmatui.pxe.render.layouts import ALL, layout_of
+from plasmatui.pxe.render.nix import to_nix
+
+_DISKS: Final = re.compile(r"\bdisks = \[[^]]*\]")
+_STRING: Final = re.compile(r'"([^"\n]*)"')
+
+
+def wanted_layout(inventory: Inventory, node: Node) -> str:
+    """Return the layout with which the inventory would install a node."""
+    layout, disks = f"import ../../disko/{layout_of(inventory, node)}.nix", to_nix(list(node.disks))
+    mirror = f"import ../../disko/mirror.nix {{ layout = {layout}; disks = {disks}; }}"
+    system = mirror if len(node.disks) > 1 else f"{layout} {{ disks = {disks}; }}"
+    data = inventory.data_disks.get(node.name)
+    if not data:
+        return f"{system}\n"
+    kept = f"import ../../disko/data.nix {{ disks = {to_nix(data, 4)}; }}"
+    return f"{{\n  imports = [\n    ({system})\n    ({kept})\n  ];\n}}\n"
+
+
+def installed_layout(node: Node, text: str) -> str:
+    """Return the layout of a node that was installed with `text`. Only a replaced disk of a mirror is taken from the
+    inventory: GRUB must be written to it, and no file system names it."""
+    text = text.replace(PLANNED, "")
+    if found := _DISKS.search(text):
+        disks = _STRING.findall(found[0])
+        if len(disks) == len(node.disks) and sum(old != new for old, new in zip(disks, node.disks, strict=True)) == 1:
+            return text.replace(found[0], f"disks = {to_nix(list(node.disks))}") if len(disks) > 1 else text
+    return text
+
+
+def name_of_layout(text: str) -> str:
+    """Return which of our layouts a `disko.nix` imports, or ""."""
+    return next((name for name in ALL if f"disko/{name}.nix" in imports_of(text)), "")
+
+
+def layout_notes(inventory: Inventory, nodes: Collection[Node], deployed: Deployed) -> list[str]:
+    """Return a sentence if the inventory describes other disks than some of these nodes were installed with."""
+    differing = []
+    for node in nodes:
+        texts = installed_layout(node, deployed.layouts.get(node.name, "")), wanted_layout(inventory, node)
+        old, new = ((name_of_layout(text), _STRING.findall(text)) for text in texts)
+        if old[0] and old != new:
+            differing.append(node.name)
+    text = (
+        "The inventory has other disks or another layout for {}, but an installed node keeps its file systems until it "
+        "is installed again. To change them without that, edit or delete nodes/NODE/disko.nix."
+    )
+    return [text.format(fold(differing))] if differing else []

@@ -1,0 +1,47 @@
+"""The user's `flake.nix`. Up to 0.5.0 it was generated with the list of nodes in it; such a file is converted once."""
+
+from __future__ import annotations
+
+import hashlib
+import re
+from typing import Final
+
+from plasmatui.pxe.render.quoting import GENERATED
+
+FLEET: Final = "fleet.nix"
+"""The generated file that `flake.nix` imports."""
+
+_HEADER: Final = re.compile(rf"\A# {GENERATED}.*\n.*\n")
+_MINE: Final = "# This file is yours. plasmatui has converted it once, and never changes it again.\n"
+_INPUTS_COMMENT: Final = re.compile(r" *# Yours to change, here where the flake lies.*\n")
+_LIST, _SET = r'\[(?:\s|"[^"]*")*\]', r'\{(?:[\s\w=;\[\]-]|"[^"]*")*\}'
+_GENERATED: Final = {"systems": _SET, "nodes": _LIST, "profiles": _LIST, "consoles": _SET}
+_OUTPUTS: Final = re.compile(r"(?s)\boutputs = [^:]*:\s*(let\b.*)")
+_UNEDITED: Final = frozenset(("83e210922ef37ce6", "2216253b703f71d9"))
+"""Digests of the outputs that 0.4.0 and 0.5.0 wrote, without their lists and white space."""
+_IMPORT: Final = f"""\
+outputs = {{ self, nixpkgs, disko, ... }}@inputs: import ./{FLEET} {{
+    inherit inputs;
+    # Modules for all nodes, beside those in modules/. Add those of your inputs here.
+    modules = [ ];
+  }};
+}}
+"""
+
+
+def converted(text: str) -> str:
+    """Return an earlier version's `flake.nix` without what the inventory decides. Its inputs stay. Outputs that the
+    user has edited stay, too, and import only their lists, so that each node evaluates to the same system."""
+    text = _MINE + _INPUTS_COMMENT.sub("", _HEADER.sub("", text))
+    if outputs := _OUTPUTS.search(text):
+        code = "".join(_replace_lists(outputs[1], "").split())
+        if hashlib.sha256(code.encode(errors="replace")).hexdigest()[:16] in _UNEDITED:
+            return text[: outputs.start()] + _IMPORT
+    text = _replace_lists(text, r"inherit (import ./inventory.nix) \1;")
+    return text.replace("own ++ [ (./netboot", "[ (./netboot")
+
+
+def _replace_lists(text: str, replacement: str) -> str:
+    for name, value in _GENERATED.items():
+        text = re.sub(rf"(?<=\s)({name}) = {value};", replacement, text, count=1)
+    return text
