@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import os
-from dataclasses import dataclass, field
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, field, fields, replace
 from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
+from typing import Any
 
 from plasmatui.inventory.diagnostics import Diagnostic, InventoryError, Place
 from plasmatui.inventory.machines import (
@@ -360,6 +362,20 @@ class RenderChoices:
 
 
 @dataclass(frozen=True)
+class NodeEntry:
+    """All that an inventory says about one node.
+
+    Attributes:
+        settings: its values in the tables of `NODE_TABLES`, by the table's name; None where it has none.
+        services: those of its profile.
+    """
+
+    settings: dict[str, Any]
+    profile: Profile | None
+    services: tuple[Service | None, ...]
+
+
+@dataclass(frozen=True)
 class Inventory:
     """A loaded inventory.
 
@@ -419,6 +435,26 @@ class Inventory:
     moved: dict[str, str] = field(default_factory=dict, kw_only=True)
     render: RenderChoices = field(default_factory=RenderChoices)
 
+    def entry(self, node: str) -> NodeEntry | None:
+        """Return a node's whole entry, or None if the node is unknown."""
+        if node not in self.nodes:
+            return None
+        return NodeEntry(
+            {table: getattr(self, table).get(node) for table in NODE_TABLES},
+            self.profiles.get(self.nodes[node].profile),
+            tuple(map(self.services.get, self.profile_of(node).services)),
+        )
+
+    def with_entries(self, other: Inventory, nodes: Collection[str]) -> Inventory:
+        """Return this inventory with the entries that these nodes have in `other`."""
+        profiles = {other.nodes[node].profile for node in nodes}
+        services = {name for node in nodes for name in other.profile_of(node).services}
+        taken = {**dict.fromkeys(NODE_TABLES, nodes), "profiles": profiles, "services": services}
+        tables: dict[str, Any] = {
+            table: _with(getattr(self, table), getattr(other, table), names) for table, names in taken.items()
+        }
+        return replace(self, **tables)
+
     def profile_of(self, node: str) -> Profile:
         """Return a node's profile, or the defaults if it has none."""
         return self.profiles.get(self.nodes[node].profile) or Profile("")
@@ -475,3 +511,20 @@ class Inventory:
             if not uri.startswith(("/", ".", "~")):
                 return None
         return (self.path.absolute().parent / Path(os.path.expanduser(uri))).resolve()
+
+
+NODE_TABLES = tuple(
+    each.name
+    for each in fields(Inventory)
+    if each.name not in ("networks", "profiles", "services", "actions", "hooks", "moved")
+    and str(each.type).startswith("dict[")
+)
+"""The dictionaries of `Inventory` that hold settings by node name. A new one counts unless it is excluded here."""
+
+
+def _with(own: Mapping[str, object], other: Mapping[str, object], names: Collection[str]) -> dict[str, object]:
+    """Return a table with the values that `other` has for these names. Names that the table lacks come last, so that
+    they take precedence over other entries with the same addresses."""
+    entries = {name: other.get(name) if name in names else entry for name, entry in own.items()}
+    entries |= {name: other.get(name) for name in names if name not in entries}
+    return {name: entry for name, entry in entries.items() if entry is not None}

@@ -6,16 +6,12 @@ machine would be switched. Changes in the file apply when the operation has ende
 
 from __future__ import annotations
 
-import dataclasses
-from collections.abc import Callable, Collection, Mapping
-from typing import TypeVar
+from collections.abc import Callable, Mapping
 
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.nodesets import fold
 from plasmatui.operations.runner.runner import Busy
-
-T = TypeVar("T")
 
 
 class OrderedNodes:
@@ -47,26 +43,12 @@ class OrderedNodes:
         other = {
             node: each.number
             for node, each in busy.items()
-            if node in read.nodes and _said_of(read, node) != _said_of(used, node)
+            if node in read.nodes and read.entry(node) != used.entry(node)
         }
         self._say("removed", gone, "not in the inventory any more")
         self._say("changed", other, "changed in the inventory")
         self._kept = frozenset(gone | other)
-        if not self._kept:
-            return read
-        profiles = {name for node in self._kept if (name := used.nodes[node].profile) in used.profiles}
-        services = {name for profile in profiles for name in used.profiles[profile].services}
-        return dataclasses.replace(
-            read,
-            nodes=_with(read.nodes, used.nodes, self._kept),
-            bmcs=_with(read.bmcs, used.bmcs, self._kept),
-            ssh_entries=_with(read.ssh_entries, used.ssh_entries, self._kept),
-            configurations=_with(read.configurations, used.configurations, self._kept),
-            consoles=_with(read.consoles, used.consoles, self._kept),
-            power=_with(read.power, used.power, self._kept),
-            profiles=_with(read.profiles, used.profiles, profiles),
-            services=_with(read.services, used.services, services),
-        )
+        return read.with_entries(used, self._kept) if self._kept else read
 
     def _say(self, key: str, nodes: Mapping[str, int], what: str) -> None:
         text = ""
@@ -79,19 +61,3 @@ class OrderedNodes:
                 f"The change takes effect when the {'operations' if len(numbers) > 1 else 'operation'} {has} ended"
             )
         self._store.notice(f"ordered {key}", text)
-
-
-def _said_of(inventory: Inventory, node: str) -> tuple[object, ...]:
-    """Return all inventory data of a node that operations use."""
-    profile = inventory.profiles.get(inventory.nodes[node].profile)
-    services = tuple(inventory.services.get(name) for name in (profile.services if profile is not None else ()))
-    reached = inventory.bmcs.get(node), inventory.power.get(node), inventory.ssh_entries.get(node)
-    return inventory.nodes[node], *reached, inventory.configurations.get(node), profile, services
-
-
-def _with(read: Mapping[str, T], used: Mapping[str, T], names: Collection[str]) -> dict[str, T]:
-    """Return the new inventory with these current entries. Entries that are no longer in the file come last, so
-    that they take precedence over other entries with the same addresses."""
-    entries = {name: used.get(name) if name in names else entry for name, entry in read.items()}
-    entries |= {name: used.get(name) for name in names if name not in entries}
-    return {name: entry for name, entry in entries.items() if entry is not None}

@@ -16,7 +16,7 @@ from plasmatui.base.files import sync_directory
 from plasmatui.base.macs import parse_mac
 from plasmatui.inventory.cards import cards_after_boot
 from plasmatui.inventory.checks import cross_check
-from plasmatui.inventory.inventory import Inventory, InventoryError
+from plasmatui.inventory.inventory import InventoryError
 from plasmatui.inventory.loader import Reading, decode, read, read_text
 from plasmatui.inventory.ranges import expand
 from plasmatui.inventory.sections.nodes import NODE_KEYS
@@ -400,22 +400,10 @@ class Editor:
         reading = self._load(text)
         old, new = self._reading.inventory, reading.inventory
         for name in (old.nodes.keys() | new.nodes.keys()) - changed:
-            if _said_of(old, name) != _said_of(new, name):
+            if old.entry(name) != new.entry(name):
                 raise EditError(f"this would change {name} as well; edit the inventory by hand")
         self._text, self._reading = text, reading
         self._changed |= changed
-
-
-def _said_of(inventory: Inventory, name: str) -> tuple[object, ...]:
-    return (
-        inventory.nodes.get(name),
-        inventory.bmcs.get(name),
-        inventory.ssh_entries.get(name),
-        inventory.consoles.get(name),
-        inventory.power.get(name),
-        inventory.configurations.get(name),
-        inventory.booting.get(name),
-    )
 
 
 def _rows_apart(names: list[str], own: set[str]) -> list[list[int]]:

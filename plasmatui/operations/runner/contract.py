@@ -255,18 +255,15 @@ class _AnyBmc:
 
 
 def _entry(inventory: Inventory, name: str) -> object:
-    """Return the parts of a node's entry that decide which machine is reached and what is done to it. Tags, its place
-    and passwords do not."""
-    node = inventory.nodes.get(name)
-    if node is None:
+    """Return a node's entry without what decides neither which machine is reached nor what is done to it: its tags and
+    place, and how its BMC is spoken to. Its services and its installer have digests of their own."""
+    if (entry := inventory.entry(name)) is None:
         return None
-    bmc, profile = inventory.bmcs.get(name), inventory.profiles.get(node.profile)
-    return (
-        (node.profile, profile and profile.services, node.voter, node.disks, inventory.data_disks.get(name)),
-        (node.macs, node.provisioning_ip, node.production_ip, inventory.ssh_entries.get(name)),
-        inventory.configurations.get(name),
-        (bmc and (bmc.address, bmc.port, bmc.system), inventory.power.get(name)),
-    )
+    node = msgspec.structs.replace(inventory.nodes[name], tags=(), rack="", unit=None, bmc_driver="")
+    bmc = inventory.bmcs.get(name)
+    reached = bmc and (bmc.address, bmc.port, bmc.system, bmc.jump, bmc.firmware)
+    profile = entry.profile and dataclasses.replace(entry.profile, install=None)
+    return entry.settings | {"nodes": node, "bmcs": reached}, profile, inventory.installer_of(name) is None
 
 
 def _answers(inventory: Inventory, node: str) -> str:
