@@ -14,6 +14,7 @@ from ipaddress import IPv4Address
 from pathlib import Path
 
 from plasmatui.inventory.catalogue import DEFAULT_BMC_PORTS, DEFAULT_SSH_PORT, SERVICES, VENDOR_LOGINS
+from plasmatui.inventory.exposure import exposure
 from plasmatui.inventory.fields import Problems, close_to
 from plasmatui.inventory.inventory import BmcEntry, Inventory, Links, Network
 from plasmatui.inventory.machines import BootWay
@@ -355,6 +356,8 @@ def _disks(inventory: Inventory, places: Places, problems: Problems) -> None:
 
 
 def _secrets(inventory: Inventory, places: Places, problems: Problems) -> None:
+    if exposed := exposure(inventory):
+        problems.warning(place_of(places, "flake"), f"flake: nothing is built from it, because {exposed}")
     flake = inventory.flake_directory
     if not inventory.secrets or flake is None:
         return
@@ -442,7 +445,7 @@ CHECKS = (
     Check("names", "no node or profile has the name of a group", _names),
     Check("rack-units", "no rack unit is used twice", _rack_units),
     Check("disks", "disks have names that last", _disks),
-    Check("secrets", "the nodes' secrets lie outside the flake", _secrets),
+    Check("secrets", "secrets and private keys lie outside the flake", _secrets),
 )
 
 FIRMWARE = Check("firmware", "every IPMI node has its firmware mode", firmware_modes)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, fields, replace
+from functools import cached_property
 from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
 from typing import Any
@@ -25,7 +26,7 @@ from plasmatui.inventory.machines import (
     Ssh,
     SshEntry,
 )
-from plasmatui.inventory.secrets import Secret
+from plasmatui.inventory.secrets import Secret, secrets_in
 from plasmatui.inventory.windows import Window
 from plasmatui.model.node import Node
 
@@ -495,6 +496,15 @@ class Inventory:
         """Return the nodes that have a serial console."""
         own = {name: console.kind != "none" for name, console in self.consoles.items()}
         return tuple(name for name in self.nodes if own.get(name, name in self.bmcs))
+
+    @cached_property
+    def secret_files(self) -> tuple[str, ...]:
+        """Return the real paths of the private keys and passwords that the inventory names."""
+        keyed = (self.ssh, *self.ssh_entries.values(), *self.services.values(), self.policy.shared)
+        files = {each.key for each in (*keyed, self.pxe.https, self.pxe.secure_boot) if each is not None}
+        files |= {service.workload.kubeconfig for service in self.services.values() if not service.workload.ssh}
+        files |= {secret.file for secret in secrets_in(self)}
+        return tuple(sorted({os.path.realpath(os.path.expanduser(file)) for file in files if file}))
 
     @property
     def flake_directory(self) -> Path | None:

@@ -15,6 +15,7 @@ from urllib.parse import quote, urlencode
 import msgspec
 
 from plasmatui.inventory import values
+from plasmatui.inventory.exposure import exposure
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.machines import ConfigurationEntry
 from plasmatui.model.system import LockedFlake
@@ -38,8 +39,10 @@ def reference(inventory: Inventory) -> str:
     directory.
 
     Raises:
-        ValueError: the inventory names no flake.
+        ValueError: the inventory names no flake, or one that contains its secrets.
     """
+    if exposed := exposure(inventory):
+        raise ValueError(exposed)
     if not inventory.flake:
         raise ValueError("the inventory names no flake: add `flake: /srv/provisioning`")
     uri = inventory.flake.partition("#")[0]

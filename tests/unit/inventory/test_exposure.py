@@ -1,0 +1,59 @@
+"""No secret file of the inventory is given to nix with the flake."""
+
+import contextlib
+import subprocess
+
+import pytest
+
+from plasmatui.inventory.loader import load
+from plasmatui.nix.flake import location
+
+
+def inventory(directory, text, flake=".", nodes="n1: {}"):
+    for name in ("flake.nix", "secret"):
+        (directory / name).touch(0o600)
+    head = f"version: 1\ncluster: {{name: c}}\nflake: '{flake}'\nnodes: {{{nodes}}}\n"
+    (directory / "inventory.yaml").write_text(head + text.replace("HERE", str(directory)))
+    return load(directory / "inventory.yaml")
+
+
+def is_refused(loaded):
+    warned = any("/secret. Move them" in warning.message for warning in loaded.warnings)
+    with pytest.raises(ValueError, match=r"/secret\. Move them") if warned else contextlib.nullcontext():
+        location(loaded, "n1")
+    return warned
+
+
+@pytest.mark.parametrize(
+    ("text", "node"),
+    [
+        ("ssh: {key: secret}", ""),
+        ("", "ssh: {key: secret}"),
+        ("bmc_defaults: {username: a, password: {file: secret}}", "bmc: 127.0.0.1"),
+        ("services: {etcd: {kind: etcd, port: 2379, certificate: flake.nix, key: secret}}", ""),
+        ("pxe: {https: {cert: HERE/flake.nix, key: HERE/secret}}", ""),
+        ("policy: {shared: {etcd: ['https://127.0.0.1:9'], certificate: flake.nix, key: secret}}", ""),
+    ],
+)
+def test_each_kind_of_secret_is_found(tmp_path, text, node):
+    assert is_refused(inventory(tmp_path, text, nodes=f"n1: {{{node}}}"))
+
+
+@pytest.mark.parametrize(
+    ("flake", "git", "refused"),
+    [
+        pytest.param("./sub", "", False, id="beside the flake"),
+        pytest.param(".", "flake.nix", False, id="not tracked"),
+        pytest.param(".", "secret", True, id="tracked"),
+        pytest.param("./sub", "secret", True, id="tracked in the repository around the flake"),
+        pytest.param("path:.", "flake.nix", True, id="path: copies what git does not track"),
+    ],
+)
+def test_only_what_nix_copies_counts(tmp_path, flake, git, refused):
+    (tmp_path / "sub").mkdir()
+    (tmp_path / "sub/flake.nix").touch()
+    if git:
+        (tmp_path / git).touch(0o600)
+        for words in (("init", "-q"), ("add", "-f", git)):
+            subprocess.run(["git", "-C", tmp_path, *words], check=True)
+    assert is_refused(inventory(tmp_path, "ssh: {key: secret}", flake)) == refused
