@@ -196,8 +196,11 @@ def _serve(
 
     try:
         asyncio.run(run())
-    except OSError as error:
-        raise Failure(FAILED, f"{log_file or 'standard output'}: {error.strerror or error}") from error
+    except* OSError as errors:
+        error = errors.exceptions[0]
+        while isinstance(error, ExceptionGroup):
+            error = error.exceptions[0]
+        raise Failure(FAILED, f"{error.filename or log_file or 'standard output'}: {error.strerror or error}") from None
     return DONE
 
 

@@ -10,7 +10,7 @@ from typing import Final
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.machines import BootWay
 from plasmatui.pxe.builtin.leases import Lease
-from plasmatui.pxe.builtin.survey import default_pool
+from plasmatui.pxe.builtin.survey import LARGEST_POOL, default_pool
 from plasmatui.pxe.render.lint import fixed_addresses
 from plasmatui.pxe.render.site import Site
 
@@ -20,12 +20,18 @@ ENLARGE: Final = "Set a larger networks.provisioning.pool, or give nodes a provi
 def with_pool(site: Site) -> Site:
     """Return the site with a pool in the server's own network."""
     own, *relayed = site.subnets
-    return replace(site, subnets=(replace(own, pool=own.pool or default_pool(own.network)), *relayed))
+    return replace(site, subnets=(replace(own, pool=_span(site)), *relayed))
+
+
+def _span(site: Site) -> tuple[IPv4Address, IPv4Address]:
+    """Each address that was not surveyed is a line for dnsmasq, which answers nobody while it reads 60,000 of them."""
+    first, last = site.subnets[0].pool or default_pool(site.subnets[0].network)
+    return first, IPv4Address(min(int(last), int(first) + LARGEST_POOL - 1))
 
 
 def own_pool(site: Site) -> Iterator[IPv4Address]:
     """Return the addresses of the pool in the server's own network."""
-    first, last = site.subnets[0].pool or default_pool(site.subnets[0].network)
+    first, last = _span(site)
     return map(IPv4Address, range(int(first), int(last) + 1))
 
 

@@ -10,7 +10,7 @@ import contextlib
 import math
 import os
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final
@@ -111,10 +111,12 @@ class Supervisor:
         self._lost = LostCards(self._directory)
         self._order_began = 0.0  # Unix seconds; 0 while no order waits
         self._last_end = -math.inf  # of dnsmasq, on the monotonic clock
+        self._written: Status | None = None  # as the file has it
+        self._unwritten: set[str] = set()  # the files whose last write has failed
 
     async def run(self) -> None:
-        """Run until cancelled. Raises OSError if the directory cannot be written."""
-        write_status(self._pxe, self._status)
+        """Run until cancelled. Raises OSError if the lock or the logs cannot be opened."""
+        self._publish(self._status)
         with contextlib.ExitStack() as stack:
             stack.callback(os.close, lock(self._pxe))
             stack.callback(self._lookout.forget)
@@ -186,6 +188,7 @@ class Supervisor:
                 if child.started:
                     self._update(run, child)
                 await child.wait(INTERVAL)
+                self._publish(self._status)
                 self._rotate_logs()
                 pxe, found = self._source.inventory.pxe, self._lookout.found
                 if (
@@ -273,10 +276,11 @@ class Supervisor:
             if child is None:
                 self._write_hosts(run, hosts, None)
                 return
-            with contextlib.suppress(OSError):  # a full disk must not stop DHCP
+            with self._writing(settings.HOSTS):
                 self._write_hosts(run, hosts, child)
                 run.basis = basis
-                for lease in settings.outdated(leases, site):
+            with contextlib.suppress(OSError):
+                for lease in settings.outdated(leases, site) if run.basis is basis else ():
                     end_lease(lease, site.interface, site.server)
             self._publish(status)
         lookout.poll(run.mode, inventory, self._site(), self._order_began, published=self._status.surveyed)
@@ -309,14 +313,32 @@ class Supervisor:
 
     def _publish(self, status: Status) -> None:
         before, self._status = self._status, status
-        if status == before:
-            return
-        with contextlib.suppress(OSError):  # a full disk must not stop boots
-            write_status(self._pxe, status)
+        if status != self._written:
+            with self._writing("status"):
+                write_status(self._pxe, status)
+                self._written = status
         for fault in (fault for fault in status.faults if fault not in before.faults):
             self._note(f"{'warning' if fault.warning else 'error'}: {fault}")
         if status.ready and not (before.ready and before.summary == status.summary):
             self._note(f"{self._pxe.interface}: {status.summary}")
+
+    @contextlib.contextmanager
+    def _writing(self, file: str) -> Iterator[None]:
+        """Report the begin and the end of a time in which files cannot be written. A full disk must not stop DHCP."""
+        failed_before = bool(self._unwritten)
+        try:
+            yield
+        except OSError as error:
+            self._unwritten.add(file)
+            if not failed_before:
+                self._note(
+                    f"error: {self._directory} cannot be written: {error.strerror or error}. New nodes and changes of "
+                    "the inventory are not served until it can."
+                )
+        else:
+            self._unwritten.discard(file)
+            if failed_before and not self._unwritten:
+                self._note(f"{self._directory} can be written again")
 
     def _rotate_logs(self) -> None:
         for kind in ("dhcp", "tftp", "http"):

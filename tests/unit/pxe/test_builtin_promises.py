@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import errno
 import json
 import os
 from dataclasses import replace
@@ -11,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from plasmatui.base import cards
+from plasmatui.base import cards, files
 from plasmatui.checks.host import dhcp_port_after_survey
 from plasmatui.engine.router_addresses import with_router_addresses
 from plasmatui.inventory.loader import load
@@ -357,3 +358,32 @@ async def test_what_ends_an_observation(network, nodes, pxe, expected):
         network.request_of_router(NODE, "10.0.100.77")
         await network.edit(nodes, pxe)
         assert addresses(network)[0] == expected
+
+
+async def test_only_the_first_4096_addresses_of_a_pool_are_used(network):
+    network.card = replace(network.card, address=IPv4Interface("10.0.100.10/16"))
+    await network.edit(more=pool("10.0.128.0-10.0.255.254", "10.0.0.0/16"))
+    async with network.serving():
+        assert (network.status.pool, len(network.dnsmasq.hosts) < 4096) == (("10.0.128.0", "10.0.143.255"), True)
+
+
+async def test_a_full_disk_is_named_at_the_start_and_later_and_its_end_is_noticed(network, monkeypatch):
+    def full(*_, **__):
+        raise OSError(errno.ENOSPC, "No space left on device")
+
+    def reports():
+        return sum("cannot be written: No space left" in note for note in network.notes)
+
+    with monkeypatch.context() as disk:
+        disk.setattr(files, "staged", full)
+        async with network.serving():
+            assert reports() == 1
+            disk.undo()
+            await asyncio.sleep(12)
+            assert (network.status.ready, any("written again" in note for note in network.notes)) == (True, True)
+            disk.setattr(files, "staged", full)
+            await network.edit(TWO)
+            assert (reports(), network.ask(NODE), network.ask(NEW)) == (2, "10.0.100.51", None)
+            disk.undo()
+            await asyncio.sleep(1)
+            assert network.ask(NEW) == "10.0.100.52"
