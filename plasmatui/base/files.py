@@ -86,4 +86,5 @@ def stamp_of(path: Path) -> tuple[int, int, int] | None:
 
 
 def _beside(path: Path) -> Path:
-    return path.with_name(f".{path.name[:200]}.{os.urandom(4).hex()}.new")
+    name = os.fsencode(path.name)[:200].decode(errors="ignore")  # file systems count bytes, and take 255
+    return path.with_name(f".{name}.{os.urandom(4).hex()}.new")

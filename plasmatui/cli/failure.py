@@ -24,6 +24,7 @@ _BY_PROBLEM = {
     "unknown-node": USAGE,
     "unknown-operation": USAGE,
     "inventory": USAGE,
+    "too-large": USAGE,
     "cancelled": INTERRUPTED,
 }
 

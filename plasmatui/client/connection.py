@@ -244,9 +244,13 @@ class EngineClient:
     def _send(self, number: int, body: wire.RequestBody) -> asyncio.Future[wire.ReplyBody | None]:
         if self._lost is not None:
             raise EngineUnreachableError(f"the connection to the engine is gone: {self._lost}")
+        try:
+            frame = wire.encode(wire.Request(number, body))
+        except OverflowError:
+            raise EngineError(wire.Problem("too-large", "a number that was given is too large")) from None
         future: asyncio.Future[wire.ReplyBody | None] = asyncio.get_running_loop().create_future()
         self._replies[number] = future
-        self._writer.write(wire.encode(wire.Request(number, body)))
+        self._writer.write(frame)
         return future
 
     async def _reply(self, number: int, future: asyncio.Future[wire.ReplyBody | None]) -> wire.ReplyBody:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from types import SimpleNamespace
 from typing import cast
 
@@ -91,3 +92,14 @@ def test_logs_of_a_server_whose_clock_is_behind_do_not_make_the_console_older(be
     assert found is not None
     assert found.reached is not None
     assert seen(found)
+
+
+def test_a_clock_that_is_set_back_after_the_order_does_not_hide_the_boot(monkeypatch) -> None:
+    record, boots = StepRecord("power-up", "", "", ORDERED), [boot(firmware=ORDERED - 9000)]
+    site = SimpleNamespace(boots=SimpleNamespace(current=lambda _: boots[-1]))
+    work = cast("NodeWork", SimpleNamespace(node="n1", history=History({}, lambda: (record,)), site=site))
+    remember_boot(work)
+    boots.append(replace(boot(firmware=ORDERED - 3595), number=3))
+    assert boot_after(work, "power-up") is None
+    monkeypatch.setattr(time, "time", lambda clock=time.time: clock() - 3600)
+    assert boot_after(work, "power-up") is boots[-1]

@@ -19,6 +19,7 @@ _OURS: Final = (Stage.POWERING_ON, Stage.FIRMWARE)
 
 def remember_boot(work: NodeWork) -> None:
     """Remember the boot that the next power order or reboot ends. Call this right before each."""
+    work.history.note_clock()
     former = work.site.boots.current(work.node)
     work.former_boot = former.number if former is not None else 0
     if former is not None and former.stages and all(span.stage in _ORDERS for span in former.stages):
@@ -37,7 +38,7 @@ def boot_after(work: NodeWork, *ordered: str) -> BootTimeline | None:
     begin, ours = _begin(boot)
     # By our own clock, what began before the order is the boot before, such as that of an installer.
     apart = 0.0 if ours and work.former_boot is None else CLOCKS
-    if begin is None or begin < max(work.history.begun(step) for step in ordered) - apart:
+    if begin is None or begin < max(work.history.begun(step) for step in ordered) - apart - work.history.set_back:
         return None
     return boot
 

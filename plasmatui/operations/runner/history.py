@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable, Iterable, Mapping
 
 from plasmatui.model.operation import StepRecord
@@ -31,6 +32,16 @@ class History:
         self._prior = prior
         self._now = now
         self._since = 0.0
+        self._clock = time.time() - time.monotonic()
+
+    def note_clock(self) -> None:
+        """Begin to measure `set_back`."""
+        self._clock = time.time() - time.monotonic()
+
+    @property
+    def set_back(self) -> float:
+        """The whole seconds by which the clock has been set back since `note_clock`."""
+        return max(0, round(self._clock - (time.time() - time.monotonic())))
 
     def before(self, id_: str) -> StepRecord | None:
         """Return a step's last record from an earlier run. None if it was not started there, or no longer counts."""

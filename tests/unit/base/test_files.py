@@ -39,3 +39,8 @@ def test_link_that_cannot_be_made_leaves_nothing_behind(tmp_path):
     with pytest.raises(IsADirectoryError):
         link_atomic(tmp_path / "taken", "elsewhere")
     assert os.listdir(tmp_path) == ["taken"]
+
+
+def test_the_longest_name_is_written_in_any_alphabet(tmp_path):
+    write_atomic(tmp_path / ("x" + "\u3042" * 83), b"data")
+    assert [path.read_bytes() for path in tmp_path.iterdir()] == [b"data"]
