@@ -74,9 +74,10 @@ from plasmatui.model.event import AuditLine, ConsoleChanged, Event, LifecycleCha
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import Origin, Pace
 from plasmatui.model.rows import KEPT_OPERATIONS
-from plasmatui.model.words import Power
+from plasmatui.model.words import Lifecycle, Power
 from plasmatui.operations.runner.runner import Runner
 from plasmatui.operations.runner.site import Site
+from plasmatui.operations.runner.usage import SERVED, times_served
 from plasmatui.paths import EnginePaths, UnsafeDirectoryError
 from plasmatui.remote.fence import fenced
 from plasmatui.workloads.guard import WorkloadGuard
@@ -495,6 +496,8 @@ class Engine:
     def _stands(self, node: str, payload: LifecycleChanged) -> None:
         """Process a change of a node's lifecycle."""
         self._heritage.keep(node, payload)
+        if self._begun and payload.lifecycle is Lifecycle.ACTIVE:
+            self._memory.put(SERVED + node, b"%d" % (times_served(node, self._memory) + 1))
         if self._begun and not self._team.hearing:
             self._coordinator.facts.tell(f"lifecycle/{node}", msgspec.msgpack.encode(payload))
 

@@ -87,6 +87,7 @@ class Basis(msgspec.Struct, frozen=True, omit_defaults=True):
         lock: its lock, or that it has none.
         behind: the last operation that is at work on it, or waits to be. awaited: the one that waits for the machine,
             and that a power order cuts into. Both are numbers, 0 for none.
+        kept: for a retry, the ids of the steps that it takes over from the earlier try.
     """
 
     entry: str = ""
@@ -101,6 +102,20 @@ class Basis(msgspec.Struct, frozen=True, omit_defaults=True):
     lock: str = ""
     behind: int = 0
     awaited: int = 0
+    kept: tuple[str, ...] | None = None
+
+
+class ServiceHistory(msgspec.Struct, frozen=True, omit_defaults=True):
+    """What tells a retry whether a node has been in service since the earlier try.
+
+    Attributes:
+        times: how often it has become active. serving: it is seen to work for the cluster now.
+        installed: its lifecycle says that it has a system which was put into service.
+    """
+
+    times: int = 0
+    serving: bool = False
+    installed: bool = False
 
 
 class Summary(msgspec.Struct, frozen=True):
@@ -138,6 +153,8 @@ class NodePlan(msgspec.Struct, frozen=True):
         error: id of the reason for skipping ("bmc-auth", "no-bmc"), if it has one.
         summary: None if the order does not disturb the node.
         cause: id of the error behind `skipped` where `error`, which decides the exit code, is empty.
+        service: only in the plan for a retry, where a node that is skipped keeps its `steps`.
+        asks: what a person will certainly be asked after the node was disturbed, and how to avoid that; else empty.
     """
 
     node: str
@@ -152,6 +169,8 @@ class NodePlan(msgspec.Struct, frozen=True):
     consequences: Consequences = Consequences()
     cause: str = ""
     details: tuple[str, ...] = ()
+    service: ServiceHistory = ServiceHistory()
+    asks: str = ""
 
 
 class Plan(msgspec.Struct, frozen=True):
@@ -167,6 +186,7 @@ class Plan(msgspec.Struct, frozen=True):
         locked: which nodes other users have locked, who and why; empty if none. Only an admin may continue anyway.
         own_locks: the same for locks of the user who asks. They refuse nothing.
         routine: those of the `notes` that only explain why a healthy cluster can spare the nodes.
+        judged: those of the `notes` that are the guards'.
     """
 
     order: Order
@@ -181,6 +201,7 @@ class Plan(msgspec.Struct, frozen=True):
     own_locks: str = ""
     verdict: GuardVerdict = GuardVerdict()
     routine: tuple[str, ...] = ()
+    judged: tuple[str, ...] = ()
 
 
 class NodeRecord(msgspec.Struct, frozen=True):
@@ -200,6 +221,7 @@ class NodeRecord(msgspec.Struct, frozen=True):
         behind: the operation that it waits for before it begins; 0: none.
         omitted: number of earlier steps that are left out of `steps`. Always 0 unless a summary was asked for.
         patient_until: Unix seconds until which `--yes` leaves its question open, because it may resolve by itself.
+        served: `ServiceHistory.times` when its steps began. None in records of older versions.
     """
 
     node: str
@@ -220,6 +242,7 @@ class NodeRecord(msgspec.Struct, frozen=True):
     omitted: int = 0
     behind: int = 0
     patient_until: float = 0.0
+    served: int | None = None
 
     @property
     def disturbed(self) -> bool:

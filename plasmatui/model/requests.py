@@ -37,8 +37,8 @@ class PlanOrder(msgspec.Struct, frozen=True, tag="plan"):
     `to_start`: the user means to start it and gives up at a lock of another user, which the audit log then records.
     `choice`: replaces parts of `pace`, or of the inventory's policy. `unattended`: nobody will read the plan, so it
     leaves out slow previews. While it is made, `PlanProgress` items say what it waits for. An inventory that changed
-    on disk is read first; Problem "inventory" if it is invalid. `retry`: for `RetryOperation`; a node may be in use
-    because of the first try, which only its turn can tell.
+    on disk is read first; Problem "inventory" if it is invalid. `retry`: for `retries.plan_of_retry`, which
+    makes it the plan of a `RetryOperation`.
     """
 
     order: Order

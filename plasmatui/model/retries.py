@@ -2,11 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
-import msgspec
+from msgspec.structs import replace
 
-from plasmatui.model.operation import NodePlan, NodeRecord, OperationRecord, Order, Plan, UnknownOrder
+from plasmatui.model.operation import (
+    Basis,
+    DecommissionOrder,
+    InstallOrder,
+    NodePlan,
+    NodeRecord,
+    OperationRecord,
+    Order,
+    Plan,
+    ServiceHistory,
+    UnknownOrder,
+)
+from plasmatui.model.step import Effect, Step, StepRecord
 from plasmatui.model.words import OperationState, StepResult, without_node
 
 
@@ -25,29 +37,88 @@ def order_again(record: OperationRecord) -> Order | str:
     return record.order
 
 
+def kept_steps(planned: Sequence[Step], row: NodeRecord, service: ServiceHistory) -> tuple[StepRecord, ...]:
+    """Return the steps that a retry does not repeat: those that destroyed data or whose result is unknown, and all
+    steps up to the last one that settled the node.
+
+    They end once the node has been in service since, because a working node is disturbed only by a whole order, with
+    its drain. A retry that has nothing left but checks may still finish those.
+    """
+    last = {step.id: step for step in row.steps}
+    done = {id_ for id_, step in last.items() if step.result is StepResult.DONE}
+    settled = max((place for place, step in enumerate(planned, 1) if step.settles and step.id in done), default=0)
+    returned = service.installed if row.served is None else service.times > row.served
+    if (returned or service.serving) and any(step.effect.disturbs for step in planned[settled:]):
+        return ()
+    kept = {step.id for place, step in enumerate(planned) if step.destroys or place < settled}
+    results = (None, StepResult.DONE, StepResult.UNCERTAIN)
+    return tuple(step for id_, step in last.items() if id_ in kept and step.result in results)
+
+
 def plan_of_retry(plan: Plan, failed: Mapping[str, NodeRecord], number: int) -> Plan:
-    """Return the plan of a retry. It includes all failed nodes, even if the plan would skip them now. Nodes where
+    """Return the plan of a retry, without the changes that the earlier try has made and that still count. Nodes where
     all destructive steps are done lose no more data, so they need no typed confirmation.
 
     Args:
         plan: of the operation's order, for the nodes that failed.
         number: of the operation.
     """
-    destroys = {step.id for node in plan.nodes for step in node.steps if step.destroys}
-    nodes: list[NodePlan] = []
-    wiped: list[str] = []
-    for node in plan.nodes:
-        done = {step.id for step in failed[node.node].steps if step.result is StepResult.DONE} & destroys
-        notes = [*node.notes, *(f"{id_} was done before and is not done again" for id_ in sorted(done))]
-        if node.skipped:
-            notes.append(f"not ready now: {without_node(node.skipped, node.node)}")
-        kept = plan.confirm < 3 or (bool(done) and done == destroys)
-        if not kept:
-            wiped.append(node.node)
-        nodes.append(
-            msgspec.structs.replace(node, skipped="", error="", notes=tuple(notes), disks=() if kept else node.disks)
-        )
+    nodes = tuple(_node_of_retry(node, failed[node.node]) for node in plan.nodes)
+    wiped = [
+        new.node
+        for old, new in zip(plan.nodes, nodes, strict=True)
+        if plan.confirm >= 3 and not new.skipped and (_destroys(new.steps) or not _destroys(old.steps))
+    ]
     phrase = wiped[0] if len(wiped) == 1 else f"wipe {len(wiped)}" if wiped else ""
     level = plan.confirm if plan.confirm < 3 or wiped else 2
-    cli = f"plasmatui ops retry {number}"
-    return msgspec.structs.replace(plan, nodes=tuple(nodes), confirm=level, phrase=phrase, cli=cli)
+    return replace(plan, nodes=nodes, confirm=level, phrase=phrase, cli=f"plasmatui ops retry {number}")
+
+
+def _destroys(steps: Sequence[Step]) -> bool:
+    return any(step.destroys for step in steps)
+
+
+def _node_of_retry(plan: NodePlan, row: NodeRecord) -> NodePlan:
+    """A node that a new order would skip takes part, since the earlier try may be the reason. That cannot be so if the
+    node has been in service since, or if it is refused a wipe that was never prepared."""
+    kept = kept_steps(plan.steps, row, plan.service)
+    ended = not kept and bool(kept_steps(plan.steps, replace(row, served=0), ServiceHistory()))
+    if plan.skipped and (not plan.steps or ended or (not kept and plan.error == "refused" and _destroys(plan.steps))):
+        return replace(plan, steps=())
+    done = [step.id for step in kept if step.result is StepResult.DONE and step.effect.changes]
+    steps = tuple(step for step in plan.steps if step.id not in done)
+    wiped = _destroys(plan.steps) and not _destroys(steps)
+    notes = list(plan.notes)
+    if done:
+        was, is_ = ("were", "are") if done[1:] else ("was", "is")
+        notes.append(f"{', '.join(done)} {was} done before and {is_} not done again")
+    if ended:
+        notes.append("it has been in service since the earlier try, so every step is run again")
+    if plan.skipped and not wiped:
+        notes.append(f"not ready now: {without_node(plan.skipped, plan.node)}")
+    return replace(
+        plan,
+        steps=steps,
+        skipped="",
+        error="",
+        notes=tuple(notes),
+        disks=() if wiped else plan.disks,
+        asks="" if any(step.effect is Effect.DESTROYS for step in kept) else plan.asks,
+        basis=replace(plan.basis, kept=tuple(step.id for step in kept)),
+    )
+
+
+def order_of_retry(order: Order, planned: Order | None, bases: Mapping[str, Basis]) -> Order:
+    """Return the order of the earlier try, with the disks that the retry's plan has shown. What only the earlier plan
+    could read of a disk still counts."""
+    if not isinstance(order, DecommissionOrder | InstallOrder) or not isinstance(planned, type(order)):
+        return order
+    disks = {each.node: each for each in order.disks}
+    for new in planned.disks:
+        old = disks.get(new.node, new)
+        if isinstance(order, InstallOrder) and bases.get(new.node, Basis()).kept:
+            continue  # the installation goes on only on the disks that were wiped
+        known = {disk.name: disk for disk in old.disks}
+        named = tuple(disk if disk.path else known.get(disk.name, disk) for disk in new.disks)
+        disks[new.node] = replace(new, disks=named, seen=new.seen or old.seen)
+    return replace(order, disks=tuple(disks.values()))

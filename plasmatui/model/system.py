@@ -13,6 +13,7 @@ class Disk(msgspec.Struct, frozen=True):
         path: the kernel's name in this boot (/dev/nvme0n1).
         size: bytes.
         contents: present contents, in words; empty for none.
+        shared: the file system on it that several machines may mount at once; empty for none.
     """
 
     name: str
@@ -21,6 +22,7 @@ class Disk(msgspec.Struct, frozen=True):
     size: int = 0
     serial: str = ""
     contents: str = ""
+    shared: str = ""
 
 
 class Mark(StrEnum):

@@ -4,18 +4,32 @@ from __future__ import annotations
 
 import asyncio
 import dataclasses
+import functools
 
 import pytest
 
 from plasmatui.client import EngineError
 from plasmatui.inventory.loader import load
 from plasmatui.model import wire
-from plasmatui.model.operation import NodeRecord, Pace, PaceChoice, PowerOrder
+from plasmatui.model.operation import (
+    AddOrder,
+    DecommissionOrder,
+    InstallOrder,
+    NodeRecord,
+    Pace,
+    PaceChoice,
+    PowerOrder,
+    ProvisionOrder,
+    ReplaceOrder,
+    ReprovisionOrder,
+)
 from plasmatui.model.starting import start_request
 from plasmatui.model.words import OperationState, Power, PowerAction
+from plasmatui.operations.runner.contract import Contract
 from plasmatui.operations.runner.rollout import Turns, waves
 from tests.engine.conftest import until
 from tests.engine.test_rollout import changed
+from tests.support.entries import CHANGES, HARMLESS, OWN, own_with, write_inventory
 
 OFF = PowerOrder(PowerAction.OFF)
 TEXT = """version: 1
@@ -209,3 +223,24 @@ async def test_cancelled_canary_is_replaced_by_one_node_of_the_next_batch():
     assert (turns.together("b"), waits["c"].done()) == ({"b"}, False)
     turns.ended(changed("b"))
     assert await asyncio.gather(waits["c"], waits["d"]) == ["", ""]
+
+
+DESTRUCTIVE = (ProvisionOrder(), AddOrder(), InstallOrder(), ReprovisionOrder(), ReplaceOrder())
+
+
+async def test_every_setting_that_changes_after_the_confirmation_stops_every_destructive_order(start, tmp_path):
+    written = functools.partial(write_inventory, tmp_path)
+    running = await start(inventory=written(OWN))
+    for key, value in CHANGES.items():
+        confirmed, edited = written(own_with(key)), written(own_with(key) | {key: value})
+        before = dataclasses.replace(running.engine._runner._site, inventory=lambda kept=confirmed: kept, latest=None)
+        after = dataclasses.replace(before, latest=lambda edited=edited: edited)
+        for order in (*DESTRUCTIVE, DecommissionOrder(), DecommissionOrder(erase=True)):
+            found = Contract(order, after).differences("n1", Contract(order, before).basis("n1"))
+            assert found == (() if key in HARMLESS else ("its entry in the inventory has changed",)), (key, order)
+
+
+async def test_a_number_that_fits_into_no_request_is_named(lab):
+    with pytest.raises(EngineError, match="too large"):
+        await lab.plan("n1", choice=PaceChoice(per_rack=10**30))
+    assert (await lab.plan("n1")).nodes[0].steps

@@ -1,15 +1,20 @@
 """`decommission --erase` on the simulated rack. Each machine has the disk that the inventory names, and another."""
 
+import re
 import signal
 
 import pytest
 
 from plasmatui.inventory.loader import load
 from plasmatui.model import wire
-from plasmatui.model.operation import DecommissionOrder
+from plasmatui.model.operation import AddOrder, DecommissionOrder
+from plasmatui.model.retries import plan_of_retry
+from plasmatui.model.starting import retry_request
 from plasmatui.model.words import OperationState, PowerAction
 from tests.support.operator import Operator, step_of, told
 from tests.support.quicksite import quick_site
+
+pytestmark = pytest.mark.usefixtures("services_without_tls")
 
 ERASE = DecommissionOrder(erase=True)
 NODE = "node04"
@@ -51,6 +56,11 @@ class Rack:
         assert record.nodes[0].state is state, told(record)
         return record.nodes[0]
 
+    def retry_plan(self, number):
+        record = self.operator.record(number)
+        plan = self.operator.ask(wire.PlanOrder(record.order, (NODE,), retry=True)).plan
+        return plan_of_retry(plan, {NODE: record.nodes[0]}, number)
+
     def audit(self):
         lines = self.operator.ask(wire.ListAudit(500, (NODE,))).lines
         return {line.text: line.result for line in lines if line.text.startswith("erase /dev/")}
@@ -64,16 +74,21 @@ def rack():
         yield Rack(site)
 
 
-@pytest.mark.slow
 def test_the_named_disk_is_erased_and_another_one_only_if_a_person_says_so(rack):
     plan = rack.operator.plan(ERASE, NODE)
     assert (plan.confirm, plan.phrase, plan.cli) == (3, NODE, f"plasmatui decommission {NODE} --erase")
     assert [disk.serial for disk in plan.nodes[0].disks] == [rack.named.serial]
     assert any(rack.other.serial in note for note in plan.nodes[0].notes)
-    assert f"--confirm {NODE}" in rack.site.cli("decommission", NODE, "--erase", "-y").err
+    script = rack.site.cli("decommission", NODE, "--erase", "--confirm", NODE)
+    assert (script.code, rack.other.serial in script.err) == (4, True), "it would stop at the question, after the drain"
     number = rack.operator.begin(plan)
+    rack.operator.wait(number, "the drain", lambda record: record.nodes[0].disturbed)
+    rack.rename(f"{rack.named.by_id}]\n    data_disks: {{/srv: {rack.other.by_id}}}  # [")
+    rack.operator.ask(wire.Reload())
     assert rack.other.serial in rack.answer(number, "keep")
-    assert rack.ended(number, OperationState.DONE).after == "erased and retired"
+    done = rack.ended(number, OperationState.DONE)
+    assert done.after == "retired, and 1 of 2 disks NOT erased"
+    assert re.search(f"NOT erased: .*{rack.other.serial}.* Erased: .*{rack.named.serial}", done.message)
     assert (rack.wipes(), rack.is_listed(), rack.machine.powered) == ((1, 0), False, False)
     lines = rack.site.cli("audit").out.splitlines()
     assert any(rack.named.serial in line and "erased by overwriting with zeros" in line for line in lines)
@@ -100,7 +115,6 @@ def test_a_disk_that_was_exchanged_after_the_plan_is_not_erased(rack):
     assert ("is not in the machine" in failed.message, rack.wipes()) == (True, (0, 0))
 
 
-@pytest.mark.slow
 def test_a_name_that_may_change_is_asked_about_if_the_plan_could_not_show_the_disk(rack):
     rack.rename(rack.named.path)
     assert rack.site.cli("power", "off", NODE, "-y").code == 0
@@ -116,7 +130,6 @@ def test_an_order_without_a_plan_erases_nothing(rack):
     assert rack.wipes() == (0, 0)
 
 
-@pytest.mark.slow
 def test_a_node_whose_bmc_belongs_to_another_machine_is_left_out(rack):
     bmcs = load(rack.site.inventory).bmcs
     own, other = (f"port: {bmcs[name].port}" for name in (NODE, "node03"))
@@ -126,14 +139,13 @@ def test_a_node_whose_bmc_belongs_to_another_machine_is_left_out(rack):
     assert rack.operator.plan(ERASE, NODE).nodes[0].error == "identity-mismatch"
 
 
-@pytest.mark.slow
 def test_the_next_engine_follows_an_erase_and_does_not_begin_it_again(rack):
     number = rack.erasing()
     boots = len(rack.operator.boots(NODE))
     rack.site.stop_engine(signal.SIGKILL)
     rack.site.engine()
     assert len(rack.operator.boots(NODE)) == boots
-    rack.ended(number, OperationState.DONE)
+    assert rack.other.serial in rack.ended(number, OperationState.DONE).message, "the kept disk is still named"
     assert (rack.wipes(), rack.is_listed()) == ((1, 0), False)
 
 
@@ -150,7 +162,6 @@ def test_an_erase_that_lost_its_power_is_not_repeated_and_does_not_count_as_done
     assert (rack.wipes(), rack.is_listed(), rack.machine.powered) == ((1, 0), True, False)
 
 
-@pytest.mark.slow
 def test_a_cancel_ends_the_overwriting_and_a_new_order_finishes(rack):
     number = rack.erasing()
     rack.operator.ask(wire.CancelOperation(number))
@@ -162,7 +173,6 @@ def test_a_cancel_ends_the_overwriting_and_a_new_order_finishes(rack):
     assert rack.wipes() == (2, 0)
 
 
-@pytest.mark.slow
 def test_a_machine_that_still_erases_after_a_cancel_is_not_switched(rack, monkeypatch):
     monkeypatch.setattr("plasmatui.sim.host.commands.erase._SECONDS", 1e5)  # as long as a drive's own command
     number = rack.erasing()
@@ -172,3 +182,29 @@ def test_a_machine_that_still_erases_after_a_cancel_is_not_switched(rack, monkey
         "is still erasing" in rack.ended(rack.operator.start(DecommissionOrder(), NODE), OperationState.FAILED).message
     )
     assert (rack.machine.powered, rack.is_listed()) == (True, True)
+
+
+def test_a_late_retry_drains_a_node_that_is_in_service_again(rack):
+    def changes(steps):
+        return [step.id for step in steps if step.effect.disturbs]
+
+    first = rack.operator.start(ERASE, NODE)
+    rack.answer(first, "stop")
+    rack.ended(first, OperationState.CANCELLED)
+    early = rack.retry_plan(first)
+    assert changes(early.nodes[0].steps) == ["power-up", "erase", "power-off"]
+
+    added = rack.operator.start(AddOrder(), NODE)
+    rack.operator.wait(added, "its work", lambda record: record.nodes[0].steps)
+    queued = rack.operator.ask(retry_request(first, rack.retry_plan(first))).operation.number
+    rack.ended(added, OperationState.DONE)
+    assert "put into service since" in rack.ended(queued, OperationState.FAILED).message
+    changed = rack.operator.ask(retry_request(first, early))
+    assert f"{NODE}: it has been in service" in changed.differences
+
+    number = rack.operator.ask(retry_request(first, changed.plan)).operation.number
+    rack.answer(number, "erase")
+    done, begin = rack.ended(number, OperationState.DONE), rack.operator.record(number).begin
+    assert changes(step for step in done.steps if step.begin >= begin) == changes(changed.plan.nodes[0].steps)
+    assert (done.steps[0].id, done.after) == ("see-state", "erased and retired")
+    assert any(step.id.startswith("stop-") for step in changed.plan.nodes[0].steps)

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import asyncio
 import time
 
 import pytest
 from msgspec.structs import replace
 
+from plasmatui.client import EngineClient
 from plasmatui.model import wire
 from plasmatui.model.consequences import GuardName, Reboot
 from plasmatui.model.operation import DrainOrder, PowerOrder, RebootOrder, RollbackOrder, UndrainOrder, UpdateOrder
@@ -40,6 +42,14 @@ def refused(plan):
     return {node: each.guard for node, each in plan.verdict.refused.items()}
 
 
+async def prepare(rack, order, node):
+    """Let the engine make a plan and keep it. Return its number."""
+    async with await EngineClient.connect(rack.socket, kind="cli") as client:
+        plan, kept = await asyncio.gather(client.ask(wire.PlanOrder(order, (node,))), client.ask(wire.KeepPlan()))
+    assert not plan.plan.refused
+    return kept.pending.number
+
+
 def test_plan_names_the_voters_that_will_be_refused(rack, operator):
     rolling = operator.plan(RebootOrder(), *VOTERS)
     assert (refused(rolling), rolling.verdict.voters_take_turns) == ({}, True)
@@ -47,7 +57,10 @@ def test_plan_names_the_voters_that_will_be_refused(rack, operator):
     for order in (OFF, CYCLE, DrainOrder()):
         assert refused(operator.plan(order, *VOTERS)) == dict.fromkeys(VOTERS[1:], GuardName.QUORUM)
 
+    prepared = rack.do(prepare(rack, DrainOrder(), "node02"))
     assert operator.run(DrainOrder(), "node01").state is DONE
+    shown, fresh = operator.ask(wire.AskPlan(prepared)).plan, operator.plan(DrainOrder(), "node02")
+    assert (shown.refused, shown.notes, refused(shown)) == (fresh.refused, fresh.notes, {"node02": GuardName.QUORUM})
     assert refused(operator.plan(RebootOrder(), "node02", "node03", "node04")).keys() == {"node02", "node03"}
     assert operator.plan(OFF, "node02").refused
     plan = operator.plan(OFF, "node02", "node04")

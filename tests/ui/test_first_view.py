@@ -128,7 +128,9 @@ async def test_a_slow_plan_leaves_its_dialog_outlives_the_screen_and_then_asks(r
         assert (ui.dialog, machine.counters.orders) == (ui.main, 0), "it does not interrupt a user who has gone on"
 
         await ui.plan("Q")
-        assert len(ui.world.of(wire.PlanOrder)) == 1
+        await ui.press("escape")
+        await ui.plan("Q")
+        assert (len(ui.world.of(wire.PlanOrder)), ui.world.of(wire.DropPlan)) == (1, []), "looking does not end it"
         path = ui.world.rack.inventory_path
         path.write_text(path.read_text().replace("52:54:", "52:56:"))
         await ui.press("y")
@@ -153,6 +155,10 @@ async def test_a_slow_plan_is_cancelled_or_returns_to_a_user_who_waits(rack_cock
         await ui.settle(lambda: store.pending and ui.dialog is ui.main)
         builds.set()
         await ui.plan()
+        await ui.plan("c")
+        assert ui.dialog.plan.order == PowerOrder(PowerAction.CYCLE), "a changed option needs a plan of its own"
+        await ui.press("escape")
+        await ui.plan("Q")
         async with await ui.world.connect(False) as other:
             await other.ask(wire.DropPlan(store.pending[0].number))
         await ui.settle(lambda: not store.pending)

@@ -66,8 +66,8 @@ async def _decline(watcher: Watcher, record: OperationRecord) -> None:
             with contextlib.suppress(EngineError):  # it was answered meanwhile
                 await watcher.client.ask(wire.ReleaseOperation(record.number, node.node, "stop"))
                 note(
-                    f"{node.node}: answered stop, because --yes does not wait for an answer. To answer yourself, add "
-                    "--detach."
+                    f"{node.node}: answered stop, because a command with --confirm or --yes does not wait for an "
+                    "answer. To answer yourself, add --detach."
                 )
 
 

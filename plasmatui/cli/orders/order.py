@@ -94,6 +94,7 @@ def start(
         check_guard(plan, options)
         warn_of_skipped(plan, options.as_json)
         confirm(plan, options)
+        check_questions(plan, options)
         try:
             outcome = run_async(_start(settings, request(plan), plan, options, node_json, started))
         except KeyboardInterrupt:
@@ -141,6 +142,21 @@ def check_guard(plan: Plan, options: OrderOptions) -> None:
         note(f"plasmatui: the quorum guard is overridden{why}")
     elif options.override:
         note(f"plasmatui: the guard of {clean(' and '.join(options.override))} is overridden")
+
+
+def check_questions(plan: Plan, options: OrderOptions) -> None:
+    """Refuse an order that would disturb a node, and then stop at a question because nobody answers.
+
+    Raises:
+        Failure: the plan knows of such a question.
+    """
+    asked = [f"{node.node} would stop to ask {clean(node.asks)}" for node in plan.nodes if node.asks]
+    if asked and options.unattended and not options.detach:
+        raise Failure(
+            REFUSED,
+            "refused, because nobody answers with --confirm or --yes. " + ".\n".join(asked),
+            "to answer it yourself, add --detach and use `plasmatui ops release`",
+        )
 
 
 def check_override(client: EngineClient, options: OrderOptions) -> None:
@@ -228,7 +244,7 @@ async def _start(
                 note(text)
             return _print_detached(record, options.as_json)
         try:
-            record, states = await follow_on(settings, watcher, record, unattended=options.yes)
+            record, states = await follow_on(settings, watcher, record, unattended=options.unattended)
         finally:
             started.append(watcher.operations.get(record.number, record))
     return print_outcome(record, plan, states, node_json, options.as_json)
@@ -246,11 +262,12 @@ async def follow_on(
             except EngineUnreachableError as lost:
                 if ends > MOST_ENDS:
                     raise
-                note(
-                    "plasmatui: the engine has ended. Waiting for the next engine, which continues operation "
-                    f"{record.number}."
-                )
                 crashed = not watcher.client.dismissed
+                if crashed and (remote := settings.remote) is not None:
+                    what = f"the connection to {remote.host} was lost. Connecting again to follow"
+                else:
+                    what = "the engine has ended. Waiting for the next engine, which continues"
+                note(f"plasmatui: {what} operation {record.number}.")
                 try:
                     following = (
                         engine(settings, read_only=not unattended, notices=False)

@@ -148,7 +148,8 @@ def resume(ctx: click.Context, number: int, as_json: bool) -> int:
 def retry(settings: Settings, number: int, options: OrderOptions) -> int:
     """Retry the failed and cancelled nodes of operation NUMBER.
 
-    Data that it has already destroyed is not destroyed a second time.
+    Data that it has already destroyed is not destroyed a second time. A node that has been in service since begins
+    again with the first step.
     """
     if not options.plan:
         require_writable(settings)
@@ -167,8 +168,7 @@ def retry(settings: Settings, number: int, options: OrderOptions) -> int:
 
 
 async def _plan_retry(settings: Settings, number: int, options: OrderOptions) -> tuple[OperationRecord, Plan]:
-    """Return the operation and the plan for retrying its failed nodes. Data that was already destroyed is not
-    destroyed again."""
+    """Return the operation and the plan for retrying its failed nodes."""
     async with engine(settings, read_only=True) as client:
         record = await one_operation(client, number)
         check_override(client, options)

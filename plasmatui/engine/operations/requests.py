@@ -18,8 +18,8 @@ from plasmatui.engine.state.store import Store
 from plasmatui.journal.journal import Journal
 from plasmatui.model import wire
 from plasmatui.model.access import role_of_order
-from plasmatui.model.operation import OperationRecord, Order, Pace, Plan
-from plasmatui.model.retries import failed_nodes, order_again, plan_of_retry
+from plasmatui.model.operation import NodeRecord, OperationRecord, Order, Pace, Plan
+from plasmatui.model.retries import failed_nodes, order_again, order_of_retry, plan_of_retry
 from plasmatui.model.rows import summarized
 from plasmatui.model.system import flake_of
 from plasmatui.operations.runner.locking import with_flake
@@ -117,7 +117,8 @@ class OperationRequests:
 
     async def _pending_plan(self, session: Session, _: int, body: wire.AskPlan) -> wire.ReplyBody:
         await self._marks.refresh()
-        return wire.PlanReply(self._marks.with_locks(self._pending.plan(body.number), session, to_start=False))
+        plan = await self._runner.judged_again(self._pending.plan(body.number))
+        return wire.PlanReply(self._marks.with_locks(plan, session, to_start=False))
 
     async def _start(self, session: Session, _: int, body: wire.StartOrder) -> wire.ReplyBody:
         await self._refresh()
@@ -154,15 +155,15 @@ class OperationRequests:
         order: Order,
         nodes: tuple[str, ...],
         pace: Pace | None,
+        failed: tuple[NodeRecord, ...] = (),
     ) -> wire.PlanChanged | None:
         """Return the new plan if the one that a request names no longer holds."""
         bases = {node: body.bases[node] for node in nodes if node in body.bases} if body.bases else {}
-        retry = isinstance(body, wire.RetryOperation)
-        differences = await self._runner.differences(order, bases, retry=retry)
+        differences = await self._runner.differences(order, bases, failed)
         if not differences:
             return None
         progress = None if body.unattended else lambda _: None
-        plan = await self._runner.plan(order, nodes, pace, progress=progress, retry=retry)
+        plan = await self._runner.plan(order, nodes, pace, progress=progress, retry=bool(failed))
         result = f"refused: the plan has changed: {'; '.join(differences)}"
         self._store.audit(session.id.user, "", plan.cli, result, origin=session.id.origin)
         return wire.PlanChanged(self._marks.with_locks(plan, session, to_start=False), differences)
@@ -243,7 +244,8 @@ class OperationRequests:
         await self._marks.refresh()
         self._marks.refuse(session, nodes, break_lock=body.break_lock)
         order = with_flake(order, flake_of(body.planned))  # the flake may have been mended since the first try
-        if changed := await self._changed(session, body, order, nodes, record.pace):
+        order = order_of_retry(order, body.planned, body.bases or {})
+        if changed := await self._changed(session, body, order, nodes, record.pace, failed):
             plan = plan_of_retry(changed.plan, {node.node: node for node in failed}, record.number)
             return msgspec.structs.replace(changed, plan=plan)
         record = msgspec.structs.replace(record, order=await self._runner.with_lock(order, nodes))

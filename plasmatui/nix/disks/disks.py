@@ -17,7 +17,7 @@ from plasmatui.text import clean_line
 
 LSBLK_ARGV: Final = (
     *("lsblk", "--json", "--bytes", "--output"),
-    "NAME,PATH,TYPE,SIZE,MODEL,SERIAL,WWN,TRAN,ROTA,RM,RO,MOUNTPOINTS,FSTYPE,PTTYPE,LABEL,PARTLABEL",
+    "NAME,PATH,TYPE,SIZE,MODEL,SERIAL,WWN,TRAN,ROTA,RM,RO,MOUNTPOINTS,FSTYPE,PTTYPE,LABEL,PARTLABEL,PARTTYPE",
 )
 LINKS_ARGV: Final = ("find", "/dev/disk/by-id", "/dev/disk/by-path", "-type", "l", "-printf", r"%p\t%l\n")
 """List persistent disk names. It fails if one of the directories is missing; its output is still valid."""
@@ -32,6 +32,14 @@ INSTALLED_AT: Final = "/mnt"
 
 _VIRTUAL: Final = ("virtual", "idrac", "aten", "lenovo xclarity", "ilo ")
 
+_SHARED: Final = {
+    **dict.fromkeys(("gfs", "gfs2"), "GFS2"),
+    **dict.fromkeys(("vmfs", "vmfs_volume_member", "aa31e02a-400f-11db-9590-000c2911d1b8"), "VMFS"),
+    "ocfs2": "OCFS2",
+    "37affc90-ef7d-4e96-91c3-2d7ae055b174": "GPFS",
+}
+"""File systems that several machines mount at once, by libblkid's signature or by the type of their GPT partition."""
+
 
 class Disk(msgspec.Struct, frozen=True):
     """A whole disk.
@@ -45,6 +53,7 @@ class Disk(msgspec.Struct, frozen=True):
         signature: file system or other signature on the whole disk (xfs, crypto_LUKS ...). table: partition table type.
         parts: label and signature of each partition.
         transport: as lsblk names it ("sata", "usb", "fc"); "" for volumes of most RAID controllers.
+        shared: the name of a file system on it that several machines may mount at once; "" for none.
     """
 
     name: str
@@ -62,6 +71,7 @@ class Disk(msgspec.Struct, frozen=True):
     table: str = ""
     parts: tuple[tuple[str, str], ...] = ()
     transport: str = ""
+    shared: str = ""
 
     @property
     def title(self) -> str:
@@ -83,6 +93,7 @@ class _Block(msgspec.Struct):
     fstype: str | None = None
     table: str | None = msgspec.field(name="pttype", default=None)
     partlabel: str | None = None
+    parttype: str | None = None
     tran: str | None = None
     children: list[_Block] = []
 
@@ -130,6 +141,7 @@ def _is_number(link: str) -> bool:
 def _disk(block: _Block, names: dict[str, tuple[str, ...]]) -> Disk:
     model = clean_line((block.model or "").strip(), 80)
     parts = list(_below(block))
+    marks = ((mark or "").lower() for part in (block, *parts) for mark in (part.fstype, part.parttype))
     return Disk(
         name=clean_line(block.name, 80),
         path=clean_line(block.path or f"/dev/{block.name}", 120),
@@ -148,6 +160,7 @@ def _disk(block: _Block, names: dict[str, tuple[str, ...]]) -> Disk:
             (clean_line(part.partlabel or "", 80), clean_line(part.fstype or "", 80)) for part in block.children
         ),
         transport=clean_line(block.tran or "", 20),
+        shared=next((_SHARED[mark] for mark in marks if mark in _SHARED), ""),
     )
 
 

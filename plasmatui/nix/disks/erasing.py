@@ -58,6 +58,7 @@ class Choice(msgspec.Struct, frozen=True):
         named: those that the inventory names. unsure: those of them whose name may mean another disk in each boot.
         others: disks in the machine that it does not name.
         outside: other devices, each with what it is. They are never erased.
+        missing: disks that the plan saw, and that are not there now.
         problems: why nothing may be erased.
     """
 
@@ -66,17 +67,21 @@ class Choice(msgspec.Struct, frozen=True):
     others: tuple[Disk, ...]
     outside: tuple[tuple[Disk, str], ...]
     problems: tuple[str, ...]
+    missing: tuple[Disk, ...] = ()
 
 
-def choose(names: Sequence[str], confirmed: Iterable[system.Disk], there: Sequence[Disk]) -> Choice:
+def choose(
+    names: Sequence[str], confirmed: Iterable[system.Disk], there: Sequence[Disk], earlier: Iterable[system.Disk] = ()
+) -> Choice:
     """Find the disks that the inventory names. One that the plan showed is found by its serial number, whatever the
-    kernel calls it now."""
+    kernel calls it now. `earlier`: all disks that the plan saw."""
+    there, missing = _compared(there, earlier)
     shown = {disk.name: disk for disk in confirmed if disk.serial}
     named: list[Disk] = []
     unsure, problems = [], []
     for name in names:
         found = find_disk(name, there)
-        lasting = name.startswith(LASTING) or not name.startswith("/")
+        lasting = is_lasting(name)
         if (seen := shown.get(name)) is not None:
             same = [each for each in there if (each.serial, each.size) == (seen.serial, seen.size)]
             found = tuple(each for each in same if not lasting or each in found)
@@ -89,9 +94,37 @@ def choose(names: Sequence[str], confirmed: Iterable[system.Disk], there: Sequen
             named.append(found[0])
             if not lasting and seen is None:
                 unsure.append(found[0])
-    rest = [(disk, _objection(disk, sure=False)) for disk in there if disk not in named and disk.size]
+    rest = [(disk, _objection(disk, sure=False)) for disk in there if disk not in named]
     others = tuple(disk for disk, objection in rest if not objection)
-    return Choice(tuple(named), tuple(unsure), others, tuple(each for each in rest if each[1]), tuple(problems))
+    outside = tuple(each for each in rest if each[1])
+    return Choice(tuple(named), tuple(unsure), others, outside, tuple(problems), missing)
+
+
+def is_lasting(name: str) -> bool:
+    """Whether a name means the same disk in every boot. One that is no path is a serial number."""
+    return name.startswith(LASTING) or not name.startswith("/")
+
+
+def _compared(there: Sequence[Disk], earlier: Iterable[system.Disk]) -> tuple[list[Disk], tuple[Disk, ...]]:
+    """Return the disks that are there, and those that are gone. The running system may have seen a shared file system
+    inside a volume that the installer has not opened."""
+    unmet = [Disk(disk.name, disk.path, (), disk.model, disk.serial, disk.size, shared=disk.shared) for disk in earlier]
+    found = []
+    for disk in there:
+        same = next((each for each in unmet if _identity(each) == _identity(disk)), None)
+        found.append(disk if same is None else msgspec.structs.replace(disk, shared=disk.shared or same.shared))
+        if same is not None:
+            unmet.remove(same)
+    return found, tuple(unmet)
+
+
+def _identity(disk: Disk) -> object:
+    return disk.serial or (disk.model, disk.size)
+
+
+def is_disk(device: Disk) -> bool:
+    """Whether a device can hold the site's data, unlike a virtual medium of the BMC or an empty card reader."""
+    return not (device.transport == "usb" and device.virtual) and bool(device.size or not device.removable)
 
 
 def _objection(disk: Disk, *, sure: bool) -> str:
@@ -101,8 +134,17 @@ def _objection(disk: Disk, *, sure: bool) -> str:
     # Volumes of RAID controllers and disks of virtual machines are called virtual, too, but are not on USB.
     if disk.transport == "usb" and disk.virtual:
         return "is a virtual medium of the BMC"
+    if not disk.size:
+        return "reports a size of 0"
+    if disk.read_only:
+        return "is read-only"
     if disk.transport == "usb" and not sure:
         return "is a USB device that the inventory does not name by /dev/disk/by-id"
+    if disk.shared and not sure:
+        return (
+            f"holds the shared file system {disk.shared}, which other machines may use, and the inventory does not "
+            "name it by /dev/disk/by-id"
+        )
     return ""
 
 

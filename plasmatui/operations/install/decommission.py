@@ -13,9 +13,10 @@ from plasmatui.inventory.text.edit import Editor
 from plasmatui.model.event import LifecycleChanged
 from plasmatui.model.operation import DecommissionOrder, DrainOrder, NodeDisks, NodePlan, Order, Step
 from plasmatui.model.step import Effect
+from plasmatui.model.system import Disk
 from plasmatui.model.words import Lifecycle, Power
 from plasmatui.operations.install.erase import STEP as ERASE
-from plasmatui.operations.install.erase import erase, erase_steps, runs_idle_installer, with_erased_disks
+from plasmatui.operations.install.erase import account_of, erase, erase_steps, runs_idle_installer, with_erased_disks
 from plasmatui.operations.install.inventory_changes import amend, amend_step, previewed
 from plasmatui.operations.install.provision import with_note
 from plasmatui.operations.kind import Leaves, does
@@ -68,8 +69,10 @@ async def look(order: DecommissionOrder, plans: tuple[NodePlan, ...], site: Site
     elsewhere."""
     plans = await drain.with_vms(plans, site)
     if order.erase:
-        plans = tuple(await asyncio.gather(*(with_erased_disks(plan, site) for plan in plans)))
-        order = replace(order, disks=tuple(NodeDisks(plan.node, plan.disks) for plan in plans if plan.disks))
+        seen: dict[str, tuple[Disk, ...]] = {}
+        plans = tuple(await asyncio.gather(*(with_erased_disks(plan, site, seen) for plan in plans)))
+        disks = (NodeDisks(plan.node, plan.disks, seen.get(plan.node, ())) for plan in plans if plan.disks)
+        order = replace(order, disks=tuple(disks))
     return order, tuple(await asyncio.gather(*(_look(plan, site) for plan in plans)))
 
 
@@ -130,8 +133,8 @@ async def decommission(work: NodeWork, order: DecommissionOrder) -> None:
     node, site = work.node, work.site
     await work.check_records()
     if node in site.inventory().nodes:
-        confirmed = next((each.disks for each in order.disks if each.node == node), ())
-        if order.erase and not confirmed:
+        confirmed = next((each for each in order.disks if each.node == node), NodeDisks(node, ()))
+        if order.erase and not confirmed.disks:
             raise NodeFailedError(
                 "refused", f"{node}: its disks were not confirmed. Give the order again to get a new plan."
             )
@@ -145,9 +148,9 @@ async def decommission(work: NodeWork, order: DecommissionOrder) -> None:
         work.tell(LifecycleChanged(Lifecycle.RETIRED))
     await amend(work, _removal(node))
     seen = work.history.last("see-leftovers")
-    work.update(
-        after="erased and retired" if order.erase else "retired", message=seen.message if seen is not None else ""
-    )
+    account = account_of(work)
+    message = f"{account} {seen.message if seen is not None else ''}".strip()
+    work.update(after=account.outcome if order.erase else "retired", message=message)
 
 
 async def _leave_cluster(work: NodeWork) -> None:

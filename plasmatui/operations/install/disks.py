@@ -4,6 +4,7 @@ confirmation."""
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from plasmatui import units
@@ -182,6 +183,12 @@ def _kept(node: str, layout: Layout, there: tuple[nix_disks.Disk, ...]) -> dict[
                 raise NodeFailedError("data-disk-differs", text)
             kept[device.device] = disk
     return kept
+
+
+def about_names(names: Sequence[str]) -> str:
+    """Return `NodePlan.asks` for disk names that may mean another disk after a reboot."""
+    remedy = "To avoid that, name the disks by /dev/disk/by-id in the inventory"
+    return f"which disk is meant by {', '.join(names)}. {remedy}" if names else ""
 
 
 def _was_seen(disk: Disk, confirmed: tuple[Disk, ...]) -> bool:

@@ -5,18 +5,19 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Sequence
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 import msgspec
 
 from plasmatui.model.command import CommandError
-from plasmatui.model.operation import NodePlan, Step
+from plasmatui.model.operation import NodeDisks, NodePlan, Step
 from plasmatui.model.step import Effect, Phase
 from plasmatui.model.system import Disk
 from plasmatui.nix.disks import disks as nix_disks
 from plasmatui.nix.disks import erasing
-from plasmatui.nix.disks.erasing import SAMPLES, SCRIPT, Job, Task, choose, describe
-from plasmatui.operations.install.disks import LIMIT, RUNNING_LIMIT, check_installer, read_disks
+from plasmatui.nix.disks.erasing import SAMPLES, SCRIPT, Job, Task, choose, describe, is_disk
+from plasmatui.operations.install.disks import LIMIT, RUNNING_LIMIT, about_names, check_installer, read_disks
 from plasmatui.operations.power.boot import installer_device, power_steps, to_installer, watch_steps
 from plasmatui.operations.runner.endings import STOP, NodeFailedError, NodeLeftError
 from plasmatui.operations.runner.plans import is_off
@@ -44,6 +45,24 @@ INTERVAL: Final = 2.0
 
 ERASE, KEEP = "erase", "keep"
 """Answers about disks that the plan could not show."""
+
+
+class Account(msgspec.Struct, frozen=True):
+    """Every disk of a machine, in words with its serial number: those that are erased, and the rest with the reason."""
+
+    erased: tuple[str, ...] = ()
+    rest: tuple[str, ...] = ()
+
+    @property
+    def outcome(self) -> str:
+        if not self.erased:  # an older version has begun the erase
+            return "retired; the audit names the erased disks"
+        count = len(self.erased) + len(self.rest)
+        return f"retired, and {len(self.rest)} of {count} disks NOT erased" if self.rest else "erased and retired"
+
+    def __str__(self) -> str:
+        parts = (("NOT erased", self.rest), ("Erased", self.erased))
+        return " ".join(f"{label}: {'; '.join(disks)}." for label, disks in parts if disks)
 
 
 def erase_steps(node: str, site: Site) -> tuple[Step, ...]:
@@ -77,20 +96,16 @@ def erase_steps(node: str, site: Site) -> tuple[Step, ...]:
     )
 
 
-def _names(node: str, site: Site) -> tuple[str, ...]:
-    inventory = site.inventory()
-    return (*inventory.nodes[node].disks, *inventory.data_disks.get(node, {}).values())
-
-
-async def with_erased_disks(plan: NodePlan, site: Site) -> NodePlan:
-    """Return the plan with the disks that would be erased, as the running system shows them if it answers."""
+async def with_erased_disks(plan: NodePlan, site: Site, seen: dict[str, tuple[Disk, ...]]) -> NodePlan:
+    """Return the plan with the disks that would be erased, as the running system shows them if it answers. Add all of
+    the node's disks to `seen`."""
     node = plan.node
     if plan.skipped or node not in site.inventory().nodes:
         return plan
     if site.inventory().installer_of(node):
         text = "its profile boots another system's installer, and only the NixOS installer can erase disks"
         return NodePlan(node, skipped=f"{node}: {text}. Give it a profile without `install` first", error="refused")
-    names = _names(node, site)
+    names = (*site.inventory().nodes[node].disks, *site.inventory().data_disks.get(node, {}).values())
     if not names:
         return NodePlan(
             node,
@@ -104,35 +119,44 @@ async def with_erased_disks(plan: NodePlan, site: Site) -> NodePlan:
             there = await read_disks(node, site.hosts().system(node))
     except (CommandError, NodeFailedError, TimeoutError):
         note = "its disks are read in the installer. If there are more than these, you are asked about them"
-        return msgspec.structs.replace(plan, disks=tuple(map(Disk, names)), notes=(*plan.notes, note))
+        asks = about_names([name for name in names if not erasing.is_lasting(name)])
+        return msgspec.structs.replace(plan, disks=tuple(map(Disk, names)), notes=(*plan.notes, note), asks=asks)
     disks = tuple(_shown(name, nix_disks.find_disk(name, there)) for name in names)
     choice = choose(names, disks, there)
     if choice.problems:
         return NodePlan(node, skipped=_refusal(node, choice.problems), error="refused")
     notes = [f"you will be asked about {describe(disk)}, which the inventory does not name" for disk in choice.others]
-    return msgspec.structs.replace(plan, disks=disks, notes=(*plan.notes, *notes))
+    notes += [f"{describe(disk)} is not erased, because it {why}" for disk, why in choice.outside if is_disk(disk)]
+    seen[node] = tuple(_shown(disk.name, (disk,)) for disk in there if is_disk(disk))
+    asks = about_names([name for name in names if any(nix_disks.find_disk(name, choice.unsure))])
+    if choice.others:
+        unnamed = "; ".join(map(describe, choice.others))
+        asks = f"whether to erase {unnamed}. To erase that too, add it to `data_disks` in the inventory"
+    return msgspec.structs.replace(plan, disks=disks, notes=(*plan.notes, *notes), asks=asks)
 
 
 def _shown(name: str, found: Sequence[nix_disks.Disk]) -> Disk:
     if len(found) != 1:
         return Disk(name)
-    return Disk(name, found[0].path, found[0].model, found[0].size, found[0].serial, found[0].contents)
+    (disk,) = found
+    return Disk(name, disk.path, disk.model, disk.size, disk.serial, disk.contents, disk.shared)
 
 
 def _refusal(node: str, problems: Sequence[str]) -> str:
     return f"{node}: no disk is erased, since {'; '.join(problems)}. Correct `disks` and `data_disks` in the inventory"
 
 
-async def erase(work: NodeWork, confirmed: tuple[Disk, ...]) -> None:
+async def erase(work: NodeWork, confirmed: NodeDisks) -> None:
     """Run the steps of `erase_steps`. An erase that was begun before is only followed to its end."""
     tasks: tuple[Task, ...] = ()
     if work.history.was_begun(STEP):
+        account = account_of(work)
         for step in erase_steps(work.node, work.site)[:-1]:
             work.done_before(step.id)
     else:
         await to_installer(work, installer_device(None, ""))
         await work.look("check-installer", lambda: check_installer(work))
-        tasks = await work.look("check-disks", lambda: _tasks(work, confirmed))
+        tasks, account = await work.look("check-disks", lambda: _tasks(work, confirmed))
     cancelled = asyncio.Event()
 
     async def run() -> None:
@@ -142,19 +166,31 @@ async def erase(work: NodeWork, confirmed: tuple[Disk, ...]) -> None:
         await start(installer(work), tasks)
         await _follow(work, cancelled, len(tasks))
 
-    await work.act(STEP, run, seen=lambda: _follow(work, cancelled), stop=cancelled.set)
+    seen = partial(_follow, work, cancelled, len(account.erased) or 1)
+    await work.act(STEP, run, seen=seen, stop=cancelled.set, value=msgspec.json.encode(account).decode())
 
 
-async def _tasks(work: NodeWork, confirmed: tuple[Disk, ...]) -> tuple[Task, ...]:
-    """Return what to do with each disk. Ask about those that the plan did not show."""
+def account_of(work: NodeWork) -> Account:
+    """Return the account of the erase that this run or an earlier one has begun."""
+    step = work.history.last(STEP)
+    return msgspec.json.decode(step.value, type=Account) if step is not None and step.value else Account()
+
+
+async def _tasks(work: NodeWork, confirmed: NodeDisks) -> tuple[tuple[Task, ...], Account]:
+    """Return what to do with each disk. Ask about those that the plan did not show, or that are gone."""
     node, host = work.node, installer(work)
-    choice = choose(_names(node, work.site), confirmed, await read_disks(node, host))
+    names = [disk.name for disk in confirmed.disks]
+    choice = choose(names, confirmed.disks, await read_disks(node, host), confirmed.seen)
     problems = [*choice.problems, *(f"{describe(disk)} is mounted" for disk in choice.named if disk.mounted)]
     if problems or not choice.named:
         raise NodeFailedError(FINDING, _refusal(node, problems or ["the inventory names none"]))
     if choice.unsure:
         await _ask(work, "the inventory has disk names that may change at a reboot", choice.unsure)
-    disks, left = choice.named, list(choice.outside)
+    if choice.missing:
+        gone = "; ".join(map(describe, choice.missing))
+        await _ask(work, f"the installer does not see {gone}, which keeps its data. It can erase", choice.named)
+    disks = choice.named
+    left = [*choice.outside, *((disk, "was not seen by the installer") for disk in choice.missing)]
     if choice.others:
         if await _ask(work, "it also has disks that the inventory does not name", choice.others, keep=True) == ERASE:
             disks += choice.others
@@ -162,7 +198,8 @@ async def _tasks(work: NodeWork, confirmed: tuple[Disk, ...]) -> tuple[Task, ...
             left += [(disk, "was kept, because the operator chose so") for disk in choice.others]
     for disk, why in left:
         _record(work, describe(disk), f"not erased: it {why}")
-    return tuple([await task_of(host, disk) for disk in disks])
+    rest = tuple(f"{describe(disk)}, which {why}" for disk, why in left if is_disk(disk))
+    return tuple([await task_of(host, disk) for disk in disks]), Account(tuple(map(describe, disks)), rest)
 
 
 async def _ask(work: NodeWork, why: str, disks: Sequence[nix_disks.Disk], *, keep: bool = False) -> str:
@@ -206,7 +243,7 @@ async def jobs_of(host: Host) -> tuple[Job, ...]:
     return erasing.parse_status((await host.run(("bash", SCRIPT, "status"), limit=LIMIT)).out)
 
 
-async def _follow(work: NodeWork, cancelled: asyncio.Event, expected: int = 1) -> bool:
+async def _follow(work: NodeWork, cancelled: asyncio.Event, expected: int) -> bool:
     """Wait until at least `expected` disks, and all that were begun, are erased. Audit the result of each.
 
     Raises:

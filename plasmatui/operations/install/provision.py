@@ -13,8 +13,9 @@ from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.operation import DrainOrder, NodePlan, Order, ProvisionOrder, ReprovisionOrder, Step
 from plasmatui.model.step import Effect
 from plasmatui.model.system import Disk
+from plasmatui.nix.disks.disks import LASTING
 from plasmatui.operations.install import install, unattended
-from plasmatui.operations.install.disks import running_disks
+from plasmatui.operations.install.disks import about_names, running_disks
 from plasmatui.operations.install.first_boot import join_note
 from plasmatui.operations.install.hardware import running_hardware
 from plasmatui.operations.install.joining import groups_of, join_steps, see_join
@@ -95,8 +96,15 @@ async def _checked(plans: Sequence[NodePlan], site: Site) -> tuple[NodePlan, ...
     others = [plan for plan in plans if not plan.skipped and site.inventory().installer_of(plan.node)]
     found = {plan.node: await unattended.with_answers(plan, site) for plan in others}
     nixos = await with_needs((plan for plan in plans if plan.node not in found), site, boots=True)
-    found |= {plan.node: plan for plan in nixos}
+    found |= {plan.node: _with_question(plan) for plan in nixos}
     return tuple(found[plan.node] for plan in plans)
+
+
+def _with_question(plan: NodePlan) -> NodePlan:
+    """If no disk has a lasting name, a person is asked before the wipe. Otherwise the layout may keep the others."""
+    names = [disk.name for disk in plan.disks]
+    lasting = any(name.startswith(LASTING) for name in names)
+    return plan if lasting else msgspec.structs.replace(plan, asks=about_names(names))
 
 
 def _moves_vms(step: Step, site: Site) -> bool:

@@ -15,7 +15,8 @@ import msgspec
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.identity import FINDING, NEW_HARDWARE
 from plasmatui.model.node import NodeLock, NodeState
-from plasmatui.model.operation import Basis, NodePlan, Order, Step
+from plasmatui.model.operation import Basis, NodePlan, NodeRecord, Order, ServiceHistory, Step, StepRecord
+from plasmatui.model.retries import kept_steps
 from plasmatui.model.starting import TO_BMCS
 from plasmatui.model.step import Effect
 from plasmatui.model.wire import Problem
@@ -23,7 +24,7 @@ from plasmatui.operations.kinds import kind_of
 from plasmatui.operations.runner.locking import building_from
 from plasmatui.operations.runner.ports import Depth, Machines
 from plasmatui.operations.runner.site import Site
-from plasmatui.operations.runner.usage import Use, drains, in_use, known_use, observe_use, summarize
+from plasmatui.operations.runner.usage import Use, drains, in_use, known_use, observe_use, service_history, summarize
 
 WIPED: Final = "wiped:"
 """Journal key prefix, before a node's name: the mark of the last operation that destroyed data on it."""
@@ -52,7 +53,7 @@ class Contract:
 
     Args:
         count: number of its nodes.
-        retry: the nodes may be in use because of a first try.
+        retry: the steps of an earlier try may count, so it matters whether the nodes are in service.
     """
 
     def __init__(self, order: Order, site: Site, count: int = 1, *, retry: bool = False) -> None:
@@ -77,10 +78,11 @@ class Contract:
         destroyed = [node for node in asked if self._destroys(node)]
         depth = Depth.GLANCE if self._kind.urgent else Depth.BMC if self.to_bmc else Depth.SSH
         survey = self._site.identities.survey(asked, Depth.FULL if destroyed else depth, self._count)
-        if not destroyed:
+        used = [node for node in asked if node in destroyed or (self._retry and self._settles(node))]
+        if not used:
             await survey
             return
-        due = [node for node in destroyed if time.monotonic() - self._uses.get(node, (-FRESH,))[0] >= FRESH]
+        due = [node for node in used if time.monotonic() - self._uses.get(node, (-FRESH,))[0] >= FRESH]
         _, uses = await asyncio.gather(survey, observe_use(due, self._site))
         self._uses |= {node: (time.monotonic(), use) for node, use in uses.items()}
 
@@ -117,14 +119,14 @@ class Contract:
         return self.contradiction(node) or Problem(FINDING, f"{node}: {first.text}")
 
     def objection(self, node: str, system: str = "") -> Problem | None:
-        """Return why the order must not be carried out on a node, whatever was confirmed, or None."""
+        """Return why the order must not be carried out on a node from its beginning, or None."""
         return _about(node, self.obstacle(node, system))
 
-    def obstacle(self, node: str, system: str = "") -> Problem | None:
-        """As `objection`, in words that do not begin with the node's name."""
+    def obstacle(self, node: str, system: str = "", *, begun: bool = False) -> Problem | None:
+        """As `objection`, in words that do not begin with the node's name. `begun`: a retry goes on with the node."""
         if (problem := self._contradiction(node, system)) is not None:
             return problem
-        if not self._kind.vacant or self._retry or node not in self._uses:
+        if not self._kind.vacant or begun or node not in self._uses:
             return None
         if not (
             reason := in_use(node, self._uses[node][1], self._site, takes_over=getattr(self.order, "kexec", False))
@@ -187,6 +189,14 @@ class Contract:
         old, so that stays unknown."""
         return msgspec.structs.replace(self.basis(node), **{"running": ""} | msgspec.to_builtins(confirmed))
 
+    def service(self, node: str) -> ServiceHistory:
+        """Return what decides whether a retry keeps steps of the node."""
+        return service_history(node, self._use(node), self._site)
+
+    def kept(self, row: NodeRecord) -> tuple[StepRecord, ...]:
+        """Return the steps of an earlier try that a retry would keep now."""
+        return kept_steps(self.steps_of(row.node), row, self.service(row.node))
+
     def wiped(self, node: str) -> None:
         """Note that the node's data is being destroyed."""
         self._site.identities.wiped(node, replaced=self._kind.replaces)
@@ -211,6 +221,9 @@ class Contract:
 
     def _destroys(self, node: str) -> bool:
         return any(step.destroys for step in self.steps_of(node))
+
+    def _settles(self, node: str) -> bool:
+        return any(step.settles for step in self.steps_of(node))
 
     def steps_of(self, node: str) -> tuple[Step, ...]:
         """Return the node's steps as far as order and inventory decide them."""

@@ -57,7 +57,7 @@ async def _plan(
     order, unlocked = await locked(order, nodes, site)
     flake, site = flake_of(order), building_from(site, order)
     inventory = site.inventory()  # what changes while the plan is made is not part of it
-    plans = tuple(_node_plan(kind, order, node, site, claims[node]) for node in nodes)
+    unlooked = plans = tuple(_node_plan(kind, order, node, site, claims[node]) for node in nodes)
     contract = Contract(
         order, dataclasses.replace(site, inventory=lambda: inventory, latest=None), len(nodes), retry=retry
     )
@@ -84,23 +84,43 @@ async def _plan(
         from plasmatui.operations.power.secure_boot import with_secure_boot
 
         plans = await with_secure_boot(order, plans, site)
-    disturbed = tuple(plan.node for plan in plans if any(step.disruptive for step in plan.steps))
-    refused, notes, verdict = await _judged(order, plans, disturbed, site)
-    routine = notes if _is_routine(kind, site) else ()
-    if (disturbed or kind.powers) and (other := site.other_engine()):
-        notes = (other, *notes)
+    disturbed = _disturbed(plans)
+    other = site.other_engine() if disturbed or kind.powers else ""
+    notes: tuple[str, ...] = (other,) if other else ()
     notes += boot_notes
     notes += (unlocked,) if unlocked else ()
     notes += await _agent_note(plans, site) if disturbed else ()
     contract.order = order = with_flake(order, flake)
+    level = level_of(order)
+    whole_plan = await judged(Plan(order, plans, pace, command_line(order, nodes), level, notes=notes), site)
     outlook = Outlook(order, site)
     plans = tuple(plan if plan.skipped else outlook.added(contract.described(plan)) for plan in plans)
-    level = level_of(order)
     taking = tuple(plan.node for plan in plans if plan.steps)
     phrase = "" if level < 3 else site.inventory().cluster if kind.by_cluster else phrase_of(kind, order, taking)
-    return Plan(
-        order, plans, pace, command_line(order, nodes), level, refused, phrase, notes, verdict=verdict, routine=routine
+    if retry:
+        plans = tuple(
+            msgspec.structs.replace(plan, steps=plan.steps or first.steps, service=contract.service(plan.node))
+            for plan, first in zip(plans, unlooked, strict=True)
+        )
+    return msgspec.structs.replace(whole_plan, nodes=plans, phrase=phrase)
+
+
+async def judged(plan: Plan, site: Site) -> Plan:
+    """Return a plan with what the guards say now, in place of what they have said before."""
+    plans = tuple(node for node in plan.nodes if not node.skipped)
+    refused, notes, verdict = await _ask_guards(plan.order, plans, _disturbed(plans), site)
+    return msgspec.structs.replace(
+        plan,
+        refused=refused,
+        verdict=verdict,
+        notes=(*notes, *(note for note in plan.notes if note not in plan.judged)),
+        judged=notes,
+        routine=notes if _is_routine(kind_of(plan.order), site) else (),
     )
+
+
+def _disturbed(plans: Sequence[NodePlan]) -> tuple[str, ...]:
+    return tuple(plan.node for plan in plans if any(step.disruptive for step in plan.steps))
 
 
 def _is_routine(kind: Kind, site: Site) -> bool:
@@ -110,7 +130,7 @@ def _is_routine(kind: Kind, site: Site) -> bool:
     return well and kind.judge is None and kind.absence is not Absence.RETIRES
 
 
-async def _judged(order: Order, plans: tuple[NodePlan, ...], disturbed: tuple[str, ...], site: Site) -> Judgement:
+async def _ask_guards(order: Order, plans: tuple[NodePlan, ...], disturbed: tuple[str, ...], site: Site) -> Judgement:
     """Ask the guards. Where both refuse a node, the quorum guard is named: overriding a workload would not help."""
     kind = kind_of(order)
     if kind.judge is not None:

@@ -14,8 +14,18 @@ import msgspec
 
 from plasmatui.bmc.controller import BmcError
 from plasmatui.model.event import OperationTouched
-from plasmatui.model.operation import Basis, NodeRecord, OperationRecord, Pace, PowerOrder, RollbackOrder, Step
+from plasmatui.model.operation import (
+    Basis,
+    NodeRecord,
+    OperationRecord,
+    Pace,
+    PowerOrder,
+    RollbackOrder,
+    ServiceHistory,
+    Step,
+)
 from plasmatui.model.phases import ended
+from plasmatui.model.retries import kept_steps
 from plasmatui.model.step import Effect
 from plasmatui.model.words import OperationState, PowerAction
 from plasmatui.operations.kind import Leaves
@@ -30,6 +40,7 @@ from plasmatui.operations.runner.pacing import Budget, Starts
 from plasmatui.operations.runner.rollout import Turns, Waves
 from plasmatui.operations.runner.sharing import Claimant, Sharing
 from plasmatui.operations.runner.site import Site
+from plasmatui.operations.runner.usage import times_served
 from plasmatui.operations.runner.work import NodeWork
 
 BATCH: Final = 64
@@ -327,6 +338,8 @@ class Run:
             self._end(msgspec.structs.replace(node, state=OperationState.FAILED, error="refused", message=claim.text))
         elif self._has_booted(name) and not self._locked(name):
             self._void(node, f"{name} has booted since the order was given")
+        elif self._is_back_in_service(node):
+            self._void(node, f"{name} has been put into service since the retry was confirmed")
         else:
             if name in self._waits:
                 self._keep(msgspec.structs.replace(node, message="", behind=0, basis=self._rebased(node)))
@@ -351,6 +364,13 @@ class Run:
         if basis is None or self._waits[node.node].last > basis.behind or isinstance(self._order, RollbackOrder):
             return basis
         return msgspec.structs.replace(basis, running=basis.running and running_of(self._site.state(node.node)))
+
+    def _is_back_in_service(self, node: NodeRecord) -> bool:
+        """Whether the steps that a retry has kept have ended while it waited."""
+        if not self.header.retry_of or not node.steps or node.planned:
+            return False
+        service = ServiceHistory(times_served(node.node, self._site.memory))
+        return not kept_steps(self._contract.steps_of(node.node), node, service)
 
     def _has_booted(self, node: str) -> bool:
         """Whether a power order is void. A machine that boots by itself counts only if the order has waited for another
@@ -394,7 +414,8 @@ class Run:
         self._states_before[node.node] = self._site.ledger.standing(node.node)
         self._starts.begin(node.node)
         self._lent.discard(node.node)
-        work = self._work(msgspec.structs.replace(node, planned=len(steps)), steps)
+        served = times_served(node.node, self._site.memory)
+        work = self._work(msgspec.structs.replace(node, planned=len(steps), served=served), steps)
         self._works[node.node] = work
         task = asyncio.create_task(self._node(work), name=f"operation {self.header.number}: {node.node}")
         self._tasks.add(task)

@@ -27,7 +27,6 @@ from plasmatui.model.operation import (
     PaceChoice,
     Plan,
     PowerOrder,
-    Step,
     StepRecord,
 )
 from plasmatui.model.phases import Phases
@@ -42,12 +41,12 @@ from plasmatui.operations.runner.contract import Contract
 from plasmatui.operations.runner.history import last_of_each
 from plasmatui.operations.runner.locking import is_foreign, locked
 from plasmatui.operations.runner.pacing import Budget
-from plasmatui.operations.runner.plans import command_line, make_plan, obstacle, pace_options
+from plasmatui.operations.runner.plans import command_line, judged, make_plan, obstacle, pace_options
 from plasmatui.operations.runner.ports import Locks
 from plasmatui.operations.runner.run import Run
 from plasmatui.operations.runner.sharing import Claimant, Sharing
 from plasmatui.operations.runner.site import Site
-from plasmatui.operations.runner.usage import INSTALLED
+from plasmatui.workloads.workload import snapshot
 
 CLOSE_LIMIT = 5.0
 """Seconds that running steps get to finish when the engine stops."""
@@ -146,18 +145,31 @@ class Runner:
         """Return an order that is started without a plan with its flake as it is now."""
         return order if flake_of(order) else (await locked(order, nodes, self._site))[0]
 
-    async def differences(self, order: Order, bases: Mapping[str, Basis], *, retry: bool = False) -> tuple[str, ...]:
-        """Return why a confirmed plan no longer holds: one line for each difference, with its nodes."""
+    async def judged_again(self, plan: Plan) -> Plan:
+        """Return a plan that was made earlier, with what the guards say now."""
+        with snapshot():
+            return await judged(plan, self._site)
+
+    async def differences(
+        self, order: Order, bases: Mapping[str, Basis], failed: Collection[NodeRecord] = ()
+    ) -> tuple[str, ...]:
+        """Return why a confirmed plan no longer holds: one line for each difference, with its nodes. `failed`: the rows
+        that the order tries again."""
         if is_foreign(order, self._site):
             return ("the inventory's `flake` has changed since the plan was made",)
-        bases = {node: basis for node, basis in bases.items() if basis.entry}  # the others were not described
-        contract = Contract(order, self._site, len(bases), retry=retry)
+        rows = {row.node: row for row in failed}
+        bases = {node: basis for node, basis in bases.items() if basis.entry or basis.kept}  # the others say nothing
+        contract = Contract(order, self._site, len(bases), retry=bool(rows))
         claims = self._claims(order, bases)
         await contract.observe([node for node in bases if claims[node].access is not Access.WAITS])
         claims = self._claims(order, bases)
         found: dict[str, list[str]] = {}
         for node, basis in bases.items():
-            objection, claim = contract.obstacle(node), claims[node]
+            claim = claims[node]
+            kept = tuple(step.id for step in contract.kept(rows[node])) if node in rows else ()
+            objection = contract.obstacle(node, begun=bool(kept))
+            if basis.kept not in (None, kept):
+                found.setdefault(f"it {'is no longer' if kept else 'has been'} in service", []).append(node)
             if basis.behind and claim.access is Access.WAITS:  # that operation may be changing the system
                 basis = msgspec.structs.replace(basis, running="")
             texts = (objection.message,) if objection else contract.differences(node, basis)
@@ -228,7 +240,7 @@ class Runner:
         unattended: bool = False,
     ) -> OperationRecord:
         """Start an operation that retries the failed and cancelled nodes of an ended one. Data that it destroyed
-        successfully is not destroyed a second time.
+        successfully is not destroyed a second time, unless the node has been in service since.
 
         Raises:
             UnknownOperationError: the operation has not ended, or no node of it failed.
@@ -471,15 +483,12 @@ class Runner:
     def _admit_again(
         self, order: Order, node: NodeRecord, contract: Contract, bases: Mapping[str, Basis] | None, claim: Claim
     ) -> NodeRecord:
-        """As `_admit`, with the steps that a retry keeps. An installation that was left half-way is over once the node
-        has been put into service: its retry would count the node as wiped, and not ask whether it is in use."""
-        planned = kind_of(order).steps(order, node.node, self._site)
-        kept = _kept(planned, node)
-        lifecycle = self._site.state(node.node).lifecycle
-        if _is_half_installed(planned, kept) and lifecycle in INSTALLED:
-            text = f"{node.node} has been installed since and is {lifecycle}, so there is nothing to try again"
-            return NodeRecord(node.node, OperationState.FAILED, error="refused", message=text, steps=kept)
-        return msgspec.structs.replace(self._admit(order, node.node, contract, bases, claim), steps=kept)
+        """As `_admit`, with the steps that the confirmed plan keeps. Without one, with those that count now."""
+        confirmed = (bases or {}).get(node.node, Basis()).kept
+        last = last_of_each(node.steps).values()
+        kept = contract.kept(node) if confirmed is None else tuple(step for step in last if step.id in confirmed)
+        admitted = self._admit(order, node.node, contract, bases, claim)
+        return msgspec.structs.replace(admitted, steps=kept, served=contract.service(node.node).times)
 
     def wake(self) -> None:
         """Check waiting operations again, because nodes were released."""
@@ -492,30 +501,6 @@ class Runner:
             self._lights.follow(run.record, run.record.order)
         if not task.cancelled():
             task.result()  # raises a program error to the loop's exception handler
-
-
-def _kept(planned: tuple[Step, ...], node: NodeRecord) -> tuple[StepRecord, ...]:
-    """Return the steps that a retry does not repeat: those that destroyed data or whose result is unknown, and all
-    steps up to the last one that settled the node."""
-    last = last_of_each(node.steps)
-    settled = [step.settles and step.id in last and last[step.id].result is StepResult.DONE for step in planned]
-    kept = {step.id for place, step in enumerate(planned) if step.destroys or any(settled[place:])}
-    return tuple(
-        step
-        for id_, step in last.items()
-        if id_ in kept and step.result in (None, StepResult.DONE, StepResult.UNCERTAIN)
-    )
-
-
-def _is_half_installed(planned: tuple[Step, ...], kept: tuple[StepRecord, ...]) -> bool:
-    """Whether a retry would write to the disks again: a step that destroys was begun, and none has settled since."""
-    results = {step.id: step.result for step in kept}
-    for step in reversed(planned):
-        if step.settles and results.get(step.id) is StepResult.DONE:
-            return False
-        if step.destroys and step.id in results:
-            return True
-    return False
 
 
 def _waiting(node: NodeRecord) -> NodeRecord:

@@ -12,10 +12,11 @@ from plasmatui.model.command import CommandError
 from plasmatui.model.consequences import Loss, LossKind, Work
 from plasmatui.model.facts import SystemKind
 from plasmatui.model.health import ANSWERED
-from plasmatui.model.operation import NodePlan, Step, Summary
+from plasmatui.model.node import NodeState
+from plasmatui.model.operation import NodePlan, ServiceHistory, Step, Summary
 from plasmatui.model.step import Effect
 from plasmatui.model.words import Health, Lifecycle, Power
-from plasmatui.operations.runner.ports import Absence
+from plasmatui.operations.runner.ports import Absence, Memory
 from plasmatui.operations.runner.roles import left_by
 from plasmatui.operations.runner.site import Site
 
@@ -41,6 +42,9 @@ INSTALLED: Final = frozenset(
 
 FOUND: Final = frozenset((Lifecycle.DISCOVERED, Lifecycle.ENROLLED, Lifecycle.VERIFIED))
 """Nodes that plasmatui has neither installed nor wiped: they may be bare, or members that were installed otherwise."""
+
+SERVED: Final = "served:"
+"""Journal key prefix, before a node's name: how often it has become active."""
 
 NAMED: Final = 4
 """Services up to which each is named."""
@@ -122,12 +126,9 @@ def in_use(node: str, use: Use, site: Site, *, takes_over: bool = False) -> str:
     """Return why a node must not be installed over, or "". `takes_over`: the order is made for a running system."""
     state, off = site.state(node), _is_off(node, site)
     use = known_use(node, site, use)
-    system, installer = state.facts.system, state.facts.identity("installer")
-    booted = state.stage is not None and state.stage.outcome == "installer-up"
-    # An installer may run a service itself, and a cluster takes a while to miss a node.
-    installing = booted and installer is not None and installer.at > (system.at if system is not None else 0.0)
+    system, booted = state.facts.system, state.stage is not None and state.stage.outcome == "installer-up"
     ready = not off and any(each.ready for each in state.facts.workloads)
-    if (use.services or ready) and not installing:
+    if (use.services or ready) and not _runs_installer(state):
         return "; ".join(use.running) or "its cluster calls it ready"
     if state.lifecycle not in (INSTALLED if takes_over else INSTALLED | FOUND):
         return ""
@@ -140,6 +141,26 @@ def in_use(node: str, use: Use, site: Site, *, takes_over: bool = False) -> str:
         return "its system runs" + (f", and it is {state.lifecycle}" if state.lifecycle in INSTALLED else "")
     # Where raft groups list the members, a silent node that they do not list has left, or the whole cluster is lost.
     return "" if left_by(node, site) else f"it is {'off' if off else 'silent'}, and has an installed system"
+
+
+def _runs_installer(state: NodeState) -> bool:
+    """An installer may run a service itself, and a cluster takes a while to miss a node."""
+    system, installer = state.facts.system, state.facts.identity("installer")
+    booted = state.stage is not None and state.stage.outcome == "installer-up"
+    return booted and installer is not None and installer.at > (system.at if system is not None else 0.0)
+
+
+def times_served(node: str, memory: Memory) -> int:
+    """Return how often a node has become active."""
+    return int(memory.get(SERVED + node) or 0)
+
+
+def service_history(node: str, use: Use, site: Site) -> ServiceHistory:
+    """Return whether a node works for the cluster, and how often it has begun to."""
+    state = site.state(node)
+    installed = state.lifecycle in INSTALLED
+    serving = bool(use.services or (installed and use.listed)) and not _runs_installer(state)
+    return ServiceHistory(times_served(node, site.memory), serving, installed)
 
 
 def _is_installed(node: str, site: Site) -> bool:

@@ -183,6 +183,7 @@ class NodeWork:
         seen: Callable[[], Awaitable[bool | None]] | None = None,
         stop: Callable[[], None] | None = None,
         restores: bool = False,
+        value: str = "",
     ) -> None:
         """Run a planned step that changes the machine. It is audited and never run twice. If it is disruptive, the
         guard is asked right before it, each time. Before the first such step the node is compared with the plan.
@@ -194,6 +195,7 @@ class NodeWork:
             stop: asks a long step to end when the operation is cancelled. `do` then raises `NodeLeftError` and says
                 what it leaves behind. Without `stop`, a cancel waits until the step ends.
             restores: the step restores the node's earlier state, which is allowed even without a majority.
+            value: JSON that the step's record has from its beginning, for whoever finds the step interrupted.
 
         Raises: as `look`.
         """
@@ -214,7 +216,7 @@ class NodeWork:
             return
         while True:
             interrupted = prior is not None and prior.result in (None, StepResult.UNCERTAIN)
-            if prior is not None and interrupted and await self._settle(step, prior, seen):
+            if prior is not None and interrupted and await self._settle(step, prior, seen, value):
                 if step.disruptive:
                     self._guard.resume()
                 return
@@ -234,7 +236,7 @@ class NodeWork:
                 continue
             if step.destroys and not restores:
                 self.check_identity()
-            started = await self._begin(step)
+            started = await self._begin(step, value=value)
             self._untouched &= not (step.disruptive or step.destroys)
             if step.destroys and not self.destroyed:
                 self.destroyed = True
@@ -453,10 +455,11 @@ class NodeWork:
             self._uncancel()
             raise NodeLeftError(self._left()) from None
 
-    async def _begin(self, step: Step, begin: float = 0.0) -> StepRecord:
+    async def _begin(self, step: Step, begin: float = 0.0, *, value: str = "") -> StepRecord:
         await self._open_gate()
         usual = self.site.ledger.usual(self._context.word, step.id)
         started = record_of(step, begin or time.time(), usual and max(usual, step.waits))
+        started = msgspec.structs.replace(started, value=value)
         self._reported = 0.0
         self._said = self._risk = ""
         self._printed.clear()
@@ -501,10 +504,12 @@ class NodeWork:
             self._acting = False
             self._limit = None
 
-    async def _settle(self, step: Step, prior: StepRecord, seen: Callable[[], Awaitable[bool | None]] | None) -> bool:
+    async def _settle(
+        self, step: Step, prior: StepRecord, seen: Callable[[], Awaitable[bool | None]] | None, value: str
+    ) -> bool:
         """Check whether an interrupted step took effect. Return True if it need not be repeated."""
         found: bool | None = None
-        started = await self._begin(step, prior.begin)
+        started = await self._begin(step, prior.begin, value=value)
         if seen is not None:
             found = await self._perform(started, seen, acts=self._stop is not None)
         if found:

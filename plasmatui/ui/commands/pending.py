@@ -116,7 +116,8 @@ class PendingPlans:
         from plasmatui.ui.dialogs.running import RetryDialog
 
         def answered(outcome: Outcome | None) -> None:
-            self._drop(pending)
+            if outcome is not None and dialog.is_prepared:
+                self._drop(pending)
             self._operations.start(outcome)
 
         context, request = self._main.context, pending.request

@@ -110,6 +110,11 @@ class OrderDialog(Confirm[Outcome]):
         self.stagger.chosen = STAGGER.index(choice.stagger or 0.0)
         self.per_rack.chosen = PER_RACK.index(choice.per_rack or 0)
 
+    @property
+    def is_prepared(self) -> bool:
+        """Whether the dialog still shows the plan of `resume`. A changed option makes a new one."""
+        return self._pending is not None
+
     def contents(self) -> Sequence[Widget]:
         body, *rest = super().contents()
         return (body, *self._option_lines, *rest)

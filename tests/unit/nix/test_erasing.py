@@ -43,7 +43,7 @@ ALL = (SATA, SECOND, RAID, STICK, MEDIUM, LUN, disk("sdg", size=0))
 def test_sticks_virtual_media_and_disks_of_the_network_are_not_even_offered():
     choice = choose([f"{BY_ID}sda", "SDA"], (), ALL)
     assert (choice.named, choice.unsure, choice.others, choice.problems) == ((SATA,), (), (SECOND, RAID), ())
-    assert [each for each, _ in choice.outside] == [STICK, MEDIUM, LUN]
+    assert [each for each, _ in choice.outside] == [STICK, MEDIUM, LUN, ALL[-1]]
 
 
 @pytest.mark.parametrize(
