@@ -436,7 +436,9 @@ CHECKS = (
     Check("addresses", "no address is used twice", _duplicate_addresses),
     Check("ssh", "no two nodes are reached by SSH at one place, and host keys are checked", _ssh),
     Check("networks", "networks, gateways, pools and the PXE server fit together", _networks),
-    Check("address-in-network", "every address lies in its network", _addresses_in_networks),
+    Check(
+        "address-in-network", "every address lies in its network, if `networks` describes that", _addresses_in_networks
+    ),
     Check("reservations", "no reservation lies inside a DHCP pool", _reservations),
     Check("vlans", "tagged networks are known, and their addresses fit", _vlans),
     Check("profiles", "every node's profile is known", _profiles),

@@ -399,6 +399,7 @@ class Inventory:
         data_disks: by node name: disks that an installation does not touch, by mount point.
         configurations: by node name; only nodes that name their NixOS configuration.
         booting: by node name; only nodes with their own `serial_port` or `boot`.
+        firmware: by node name: the firmware mode of nodes without a BMC, if the inventory gives one.
         moved: the `provisioning_ip` in the file, of nodes that have an observed address here in its place.
     """
 
@@ -435,6 +436,7 @@ class Inventory:
     booting: dict[str, Booting] = field(default_factory=dict)
     moved: dict[str, str] = field(default_factory=dict, kw_only=True)
     render: RenderChoices = field(default_factory=RenderChoices)
+    firmware: dict[str, str] = field(default_factory=dict, kw_only=True)
 
     def entry(self, node: str) -> NodeEntry | None:
         """Return a node's whole entry, or None if the node is unknown."""

@@ -181,6 +181,7 @@ def _read_inventory(path: Path, root: Node | None, source: Source, complete: boo
         data_disks=reader.data_disks,
         configurations=reader.configurations,
         booting=reader.booting,
+        firmware=reader.firmware,
         flake=top.get("flake", text, ""),
         builders=tuple(each for each, _ in top.each("builders", fields.as_text(values.builder))),
         tools=source.file(top, "tools"),

@@ -25,7 +25,7 @@ def own_address(inventory: Inventory, node: Node) -> OwnAddress | None:
 
     Return None if the address belongs to another DHCP server, or lies in no network of the inventory.
     """
-    owned = inventory.boot_way(node.name) is BootWay.CD or _we_give_addresses(inventory)
+    owned = inventory.boot_way(node.name) is BootWay.CD or we_give_addresses(inventory)
     return provisioning_address(inventory, node) if owned else None
 
 
@@ -41,7 +41,8 @@ def provisioning_address(inventory: Inventory, node: Node) -> OwnAddress | None:
     return OwnAddress(IPv4Interface((address, network.cidr.prefixlen)), network.gateway, network.dns)
 
 
-def _we_give_addresses(inventory: Inventory) -> bool:
+def we_give_addresses(inventory: Inventory) -> bool:
+    """Whether the machines get their addresses from our DHCP server, and not from a router."""
     pxe = inventory.pxe
     if pxe.proxy is not None:
         return not pxe.proxy

@@ -9,7 +9,8 @@ from dataclasses import replace
 import pytest
 
 from plasmatui.inventory.loader import load
-from plasmatui.model.operation import BootOrder
+from plasmatui.inventory.text.edit import Editor
+from plasmatui.model.operation import BootOrder, ProvisionOrder
 from plasmatui.model.words import OperationState
 from plasmatui.operations.power import secure_boot
 from plasmatui.pxe.images.publishing import deploy
@@ -146,3 +147,15 @@ def test_a_site_with_its_own_key_is_warned_only_of_an_image_that_was_not_signed_
     assert warning() == ""
     assert f"{unsigned} was not signed" in warning(BootOrder(netboot=unsigned))
     assert "was not signed" in warning(key=replace(key, cert=f"{tmp_path}/new.crt"))
+
+
+def test_a_new_machine_for_another_installer_shows_its_card_by_the_command_that_provision_names(lab):
+    publish(lab.root, "installer", "i")
+    macs = load(lab.site.inventory).nodes[DEBIAN_NODE].macs
+    editor = Editor(lab.site.inventory)
+    editor.set_field(DEBIAN_NODE, "mac", None)
+    editor.edit().apply()
+    assert "--netboot installer" in lab.operator.plan(ProvisionOrder(), DEBIAN_NODE).nodes[0].skipped
+    assert booted(lab, BootOrder(netboot="installer"), DEBIAN_NODE) == "i"
+    assert (load(lab.site.inventory).nodes[DEBIAN_NODE].macs[0], lab.wipes) == (macs[0], 0)
+    assert not lab.operator.plan(ProvisionOrder(), DEBIAN_NODE).nodes[0].skipped

@@ -383,3 +383,14 @@ def test_a_node_whose_console_shows_another_nodes_card_gets_no_installer() -> No
         lab.site.rack.write(NODE, f"\r\n>>Start PXE over IPv4 on MAC: {other.upper().replace(':', '-')}.\r\n".encode())
         (node,) = lab.operator.ended(number).nodes
         assert (node.error, lab.wipes) == ("identity-mismatch", 0), (own, node.message)
+
+
+def test_a_profile_that_asks_for_encryption_is_refused_unless_the_new_system_has_it():
+    with started(install=f"disk_layout: luks, {INSTALL}") as lab:
+        text = lab.site.inventory.read_text().replace("control-plane: {", "control-plane: {disk_layout: luks, ")
+        lab.site.inventory.write_text(text)
+        debian, nixos = lab.operator.plan(ProvisionOrder(), NODE, "node01").nodes
+        assert "it would be unencrypted after the wipe" in debian.skipped
+        assert "its configuration encrypts no disk" in nixos.skipped
+        lab.template.write_text(preseed() + "d-i partman-auto/method string crypto\n")
+        assert not lab.operator.plan(ProvisionOrder(), NODE).nodes[0].skipped

@@ -99,6 +99,7 @@ class NodeReader:
     data_disks: dict[str, dict[str, str]] = field(default_factory=dict)
     configurations: dict[str, ConfigurationEntry] = field(default_factory=dict)
     booting: dict[str, Booting] = field(default_factory=dict)
+    firmware: dict[str, str] = field(default_factory=dict)
 
     def read(self, section: Section) -> None:
         if _too_large(section, self.problems):
@@ -186,6 +187,8 @@ class NodeReader:
             self._place_parts(name, macs[index], disks, bmc)
             if bmc is not None:
                 self.bmcs[name] = bmc
+            elif defaults.firmware:
+                self.firmware[name] = defaults.firmware
             ssh_entry = ssh_entries[index]
             if ssh_entry is not None:
                 self.ssh_entries[name] = ssh_entry
@@ -220,7 +223,7 @@ class NodeReader:
     def _place_entry(self, name: str, entry: Section, key: Node, index: int, count: int) -> None:
         """Remember where a node's values stand. `index`: the node's place in a range of `count` nodes."""
         self.places["nodes", name] = (key.line, key.column)
-        for each in ("profile", "rack", "unit", "production_ip", "provisioning_ip", "bmc", "ssh", "vlans"):
+        for each in entry.entries:
             value = entry.at(each)
             if value is not None:
                 at = value.items[index] if isinstance(value, Sequence) and len(value.items) == count else value

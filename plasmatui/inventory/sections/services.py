@@ -36,6 +36,8 @@ def read_profiles(top: Section, source: Source) -> dict[str, Profile]:
     profiles: dict[str, Profile] = {}
     for name, value in source.named(top, "profiles"):
         entry = Section(value, f"profiles.{name}", source.problems, PROFILE_KEYS)
+        for key in entry.entries:
+            source.place(entry.at(key), "profiles", name, key)
         services = entry.each("services", fields.as_text(values.label))
         for service, node in services:
             source.place(node, "profiles", name, "services", service)

@@ -47,6 +47,12 @@ class Part(msgspec.Struct, frozen=True):
     partitions: dict[str, Part] | tuple[Part, ...] = ()
     lvs: dict[str, Part] = {}
 
+    @property
+    def has_luks(self) -> bool:
+        partitions = self.partitions.values() if isinstance(self.partitions, dict) else self.partitions
+        inside = (self.content, *partitions, *self.lvs.values())
+        return self.type == "luks" or any(part.has_luks for part in inside if part is not None)
+
 
 class Layout(msgspec.Struct, frozen=True):
     """A node's layout (`disko.devices`)."""
@@ -54,6 +60,10 @@ class Layout(msgspec.Struct, frozen=True):
     disk: dict[str, Part] = {}
     lvm_vg: dict[str, Part] = {}
     mdadm: dict[str, Part] = {}
+
+    @property
+    def has_luks(self) -> bool:
+        return any(part.has_luks for kind in (self.disk, self.lvm_vg, self.mdadm) for part in kind.values())
 
     @property
     def devices(self) -> tuple[DiskoDevice, ...]:

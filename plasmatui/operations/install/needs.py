@@ -22,6 +22,7 @@ from plasmatui.operations.install.flake import read_configuration
 from plasmatui.operations.install.nix_calls import Nix, PlanProgress
 from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.site import Site
+from plasmatui.pxe.render.ignored_keys import IgnoredKeys
 
 if TYPE_CHECKING:  # it imports cryptography, which is slow
     from plasmatui.nix.extrafiles import Source
@@ -62,6 +63,7 @@ async def _with_needs(plan: NodePlan, nix: Nix, end: float, doubts: Doubts, *, b
     except (CommandError, NodeFailedError) as error:
         return NodePlan(plan.node, skipped=error.message, error=error.id)
     try:
+        plan = await with_ignored_keys(plan, site, boots=boots)
         await check_login(plan.node, site, configuration, boots=boots)
         await read_secrets(plan.node, site, configuration, planning=True)
         if configuration is not None:
@@ -92,6 +94,19 @@ def _spared(plan: NodePlan, layout: Layout) -> NodePlan:
     return msgspec.structs.replace(plan, disks=disks, notes=(*plan.notes, text))
 
 
+async def with_ignored_keys(plan: NodePlan, site: Site, *, boots: bool) -> NodePlan:
+    """Return the plan with a note for each key of the inventory that the new system will not follow.
+
+    Raises:
+        NodeFailedError: "refused": the node would be unreachable or unencrypted.
+    """
+    ignored = await asyncio.to_thread(lambda: IgnoredKeys(site.inventory()).of(plan.node, boots=boots))
+    if harmful := next((each for each in ignored if each.harmful), None):
+        result = "unencrypted" if harmful.of_profile else "unreachable"
+        raise NodeFailedError("refused", f"{plan.node}: it would be {result} after the wipe: {harmful}.")
+    return msgspec.structs.replace(plan, notes=(*plan.notes, *map(str, ignored)))
+
+
 async def check_login(node: str, site: Site, configuration: Configuration | None, *, boots: bool) -> None:
     """Check, as far as the configuration shows, that the installation can start and that its end can be observed.
 
@@ -100,7 +115,7 @@ async def check_login(node: str, site: Site, configuration: Configuration | None
 
     Raises:
         NodeFailedError: "ssh-refused": the login would be refused; "install-failed": disko would ask for a
-            passphrase.
+            passphrase; "refused": the disks would lack the encryption that the profile asks for.
     """
     from plasmatui.operations.credentials.logins import shut_out
 
@@ -109,6 +124,10 @@ async def check_login(node: str, site: Site, configuration: Configuration | None
         raise NodeFailedError(
             "install-failed", f"{node}: {text}. Name a file that contains it (passwordFile, or keylocation)"
         )
+    encrypted = configuration is None or configuration.layout.has_luks or configuration.disk_keys()
+    if not encrypted and site.inventory().profile_of(node).disk_layout == "luks":
+        text = "its profile has `disk_layout: luks`, but its configuration encrypts no disk"
+        raise NodeFailedError("refused", f"{node}: {text}. Encrypt them in the flake, or remove that key.")
     if refused := await asyncio.to_thread(shut_out, node, site.inventory(), configuration, boots=boots):
         raise NodeFailedError("ssh-refused", refused)
 

@@ -28,6 +28,7 @@ from plasmatui.model.step import Effect
 from plasmatui.model.step import Phase as StepPhase
 from plasmatui.model.words import Lifecycle, Stage
 from plasmatui.operations.install.following import Follower
+from plasmatui.operations.install.needs import with_ignored_keys
 from plasmatui.operations.install.system import BACK_LIMIT
 from plasmatui.operations.members.passphrase import while_unlocking
 from plasmatui.operations.power.boot import BOOT_LIMIT, power_steps, power_up
@@ -40,6 +41,7 @@ from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
 from plasmatui.pxe.installers.answers import Answers, AnswersError, fill, missing_files
 from plasmatui.pxe.installers.offers import Offer, Phase
+from plasmatui.pxe.render.site import FALLBACK_IMAGE
 from plasmatui.pxe.service.once import StateFileError
 from plasmatui.remote.hostkeys import MOST, fingerprint_of
 from plasmatui.text import clean_line
@@ -111,6 +113,7 @@ async def with_answers(plan: NodePlan, site: Site) -> NodePlan:
     """Return the plan with what its answers do to the disks. Leave the node out if it could not be installed."""
     try:
         answers = await _fill(site.inventory(), plan.node, "TOKEN", trial=True)
+        plan = await with_ignored_keys(plan, site, boots=True)
     except NodeFailedError as error:
         return NodePlan(plan.node, skipped=error.message, error=error.id)
     note = (
@@ -179,7 +182,8 @@ async def _fill(inventory: Inventory, node: str, token: str, *, trial: bool = Fa
         assert installer is not None
         answers = fill(inventory, node, token, public_half, trial=trial)
         if not inventory.nodes[node].macs:
-            raise AnswersError("it has no `mac`, so the boot service cannot recognise it")
+            learn = f"To learn it without wiping anything, run `plasmatui boot {node} --netboot {FALLBACK_IMAGE}`"
+            raise AnswersError(f"it has no `mac`, so the boot service cannot recognise it. {learn}")
         if missing := missing_files(installer, Path(os.path.expanduser(inventory.pxe.assets))):
             raise AnswersError(f"{missing[0]} is missing. Copy the installer's kernel and initrd below pxe.assets")
         if offers_of(inventory) is None:

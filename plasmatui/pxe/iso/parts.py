@@ -68,13 +68,13 @@ def find_parts(inventory: Inventory, node: str) -> Parts:
     uefi_name, names = _UEFI_LOADERS[profile.arch]
     loaders = _existing(ipxe, names)
     uefi = next(filter(_reads_script, loaders), None)
-    if uefi is None and (bmc.firmware if bmc is not None else profile.firmware) != "bios":
+    if uefi is None and (bmc.firmware if bmc is not None else inventory.firmware.get(node)) != "bios":
         if not loaders:
             raise _missing(f"iPXE's {names[0]}")
         raise IsoError(
             f"{loaders[0]} is too old to start from a CD under UEFI, because it does not read {UEFI_SCRIPT}. Unpack "
             "an iPXE of 2021 or later, such as Debian 13's package, and name its directory as pxe.tftp.root. A machine "
-            "with a BIOS needs only `firmware: bios` in its profile"
+            "with a BIOS needs only `firmware: bios`"
         )
     if profile.arch != "x86-64":
         return Parts(uefi, uefi_name, None)

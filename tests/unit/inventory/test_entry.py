@@ -38,5 +38,6 @@ def test_the_profile_and_its_services_belong_to_the_entry(written):
 
 def test_every_field_of_the_inventory_that_has_a_node_name_as_a_key_is_part_of_the_entry(written):
     loaded = [written(own_with(key) | {key: CHANGES[key]}) for key in NODE_KEYS]
+    loaded.append(written({"firmware": "bios"}))  # a node without a BMC keeps it in a table of its own
     tables = ((field.name, getattr(each, field.name)) for each in loaded for field in dataclasses.fields(Inventory))
     assert {name for name, table in tables if isinstance(table, dict) and "n1" in table} == set(NODE_TABLES)
