@@ -53,7 +53,12 @@ async def _start(settings: Settings) -> int:
 @click.pass_obj
 def stop(settings: Settings, force: bool) -> int:
     """Stop the engine. It closes every session with a BMC first."""
-    return run_async(stop_engine(settings, force))
+    from plasmatui.setup.services import ENGINE, has_unit
+
+    code = run_async(stop_engine(settings, force))
+    if settings.remote is None and settings.sim is None and has_unit(settings.inventory_path()):
+        note(f"Any command now starts an engine outside systemd. To avoid that, run: sudo systemctl start {ENGINE}")
+    return code
 
 
 async def stop_engine(settings: Settings, force: bool) -> int:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import platform
 import sys
@@ -49,9 +50,15 @@ def info(settings: Settings, as_json: bool) -> int:
 
 
 def _engine_paths(settings: Settings) -> dict[str, str]:
+    from plasmatui.inventory.inventory import InventoryError
+    from plasmatui.inventory.loader import load
+
     if (remote := settings.remote) is not None:
         return {"inventory": str(remote)}
     engine = engine_paths(settings.inventory_path(start_rack=False))
+    images = {}
+    with contextlib.suppress(InventoryError):  # `check` says why
+        images["boot files (pxe.assets)"] = load(engine.inventory).pxe.assets
     return {
         "inventory": str(engine.inventory),
         "engine socket": str(engine.socket),
@@ -62,6 +69,7 @@ def _engine_paths(settings: Settings) -> dict[str, str]:
         "jobs": str(engine.jobs),
         "known host keys": str(engine.known_hosts),
         "the site's host keys": str(site_known_hosts(engine.inventory)),
+        **images,
     }
 
 

@@ -139,7 +139,7 @@ class Services:
 
     def orphaned(self) -> list[str]:
         """Return the units that a set-up has written for an inventory that is gone."""
-        return [name for name in self.texts if _inventory_is_gone(_text(name))]
+        return [name for name in self.texts if _is_gone(_inventory_of(name))]
 
     def are_current(self) -> bool:
         """Whether both units are as they would be written, start with the host, and run."""
@@ -163,6 +163,11 @@ class Services:
             script = f"systemctl -q disable --now {' '.join(names)}\nrm {files}\nsystemctl daemon-reload\n"
         script += "".join(each.close_script() for each in opened)
         return script + (f"loginctl disable-linger {user_name()}\n" if linger else "")
+
+
+def has_unit(inventory: Path) -> bool:
+    """Whether a set-up has installed the engine's unit for this inventory."""
+    return _inventory_of(ENGINE) == inventory
 
 
 def needs_linger() -> bool:
@@ -196,11 +201,14 @@ def _quoted(word: str) -> str:
     return '"' + word.replace("\\", "\\\\").replace('"', '\\"').replace("%", "%%") + '"'
 
 
-def _inventory_is_gone(unit: str) -> bool:
-    if (owner := re.search(r"(?m)^X-Inventory=(.+)$", unit)) is None:
-        return False
+def _inventory_of(unit: str) -> Path | None:
+    owner = re.search(r"(?m)^X-Inventory=(.+)$", _text(unit))
+    return Path(re.sub(r'\\(.)|%(%)|"', r"\1\2", owner[1])) if owner else None  # the reverse of `_quoted`
+
+
+def _is_gone(inventory: Path | None) -> bool:
     try:
-        return not is_there(Path(re.sub(r'\\(.)|%(%)|"', r"\1\2", owner[1])))  # the reverse of `_quoted`
+        return inventory is not None and not is_there(inventory)
     except PermissionError:
         return False
 

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import contextlib
+import os
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import click
 
 from plasmatui.cli.completion import complete_node
-from plasmatui.cli.failure import DONE, FAILED, SOME_FAILED, USAGE, Failure
+from plasmatui.cli.failure import DONE, FAILED, REFUSED, SOME_FAILED, USAGE, Failure
 from plasmatui.cli.images.listing import check_data, check_lines
 from plasmatui.cli.images.reporting import shown_bytes, told
 from plasmatui.cli.images.signing import prepare_signing
@@ -47,7 +48,20 @@ def store_of(settings: Settings, root: Path | None) -> Store:
     """Return the images below the HTTP root. Raises Failure if the inventory is needed and invalid."""
     from plasmatui.pxe.images.store import Store
 
-    return Store(root.absolute() if root is not None else Path(inventory_of(settings).pxe.assets))
+    return Store(root.absolute() if root is not None else assets_of(inventory_of(settings)))
+
+
+def assets_of(inventory: Inventory) -> Path:
+    """Return the HTTP root. Raises Failure if it lies in the home of another user, who shares the engine."""
+    from plasmatui.paths import engine_paths, state_root
+
+    assets = Path(inventory.pxe.assets)
+    with contextlib.suppress(OSError):  # no engine is shared
+        owner = engine_paths(inventory.path).shared.stat().st_uid
+        if owner != os.getuid() and assets.is_relative_to(state_root()):
+            message = f"the boot files are in the home of user {owner}, who runs the engine"
+            raise Failure(REFUSED, message, "run this command as that user, or set pxe.assets to a shared directory")
+    return assets
 
 
 def _pxe_of(settings: Settings, root: Path | None) -> Pxe | None:

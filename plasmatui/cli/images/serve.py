@@ -274,13 +274,14 @@ def _open(store: Store) -> tuple[Source, Images | None, str]:
 
 
 def _inventory(store: Store) -> tuple[Source, Path, str]:
+    from plasmatui.cli.images.images import assets_of
     from plasmatui.cli.inventories import refuse_wrong_inventory
     from plasmatui.paths import engine_paths
     from plasmatui.pxe.service.machines import InventorySource
 
     path = store.settings.inventory_path()
-    pxe = refuse_wrong_inventory(path).pxe
-    assets = store.images or Path(pxe.assets)
+    inventory = refuse_wrong_inventory(path)
+    pxe, assets = inventory.pxe, store.images or assets_of(inventory)
     listening = pxe.boot_service or (f"{pxe.server}:{pxe.http_port}" if pxe.server is not None else ADDRESS)
     if pxe.builtin:
         listening = f":{pxe.http_port}"  # on the card, whose address may come late or change

@@ -26,6 +26,8 @@ from plasmatui.setup.firewall import Opening, find_opening
 START_TIMEOUT: Final = 60.0
 """Seconds for the boot servers to start. Their probe for other DHCP servers takes six."""
 
+_LATER: Final = "try again after their end, or run `plasmatui engine stop --force` and then this command"
+
 
 class DeclinedError(Exception):
     """The user did not let root run the script."""
@@ -166,11 +168,16 @@ def stop_idle_engine(settings: Settings) -> None:
             raise Failure(
                 REFUSED,
                 f"the engine must be stopped, but these operations are still running: {numbers}",
-                "try again after their end",
+                _LATER,
             )
     elif isinstance(status.__cause__, NOBODY):
         return
-    run_async(stop_engine(settings, force=False))
+    try:
+        run_async(stop_engine(settings, force=False))
+    except Failure as failure:  # an engine of another version words its own refusal, with an option of `engine stop`
+        raise Failure(
+            failure.code, f"`plasmatui engine stop` failed: {failure.message}", failure.hint or _LATER
+        ) from None
 
 
 def _wait(pxe: Pxe) -> Status:

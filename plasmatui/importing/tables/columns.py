@@ -164,7 +164,7 @@ def _role(column: Column) -> str:
         return "bmc"
     if column.share(lambda cell: values.first_address(cell) or "://" in cell) >= 0.5:
         return _address_role(means)
-    if "bmc" in means and not means & {"user", "port", "kind", "status"} and column.share(values.address):
+    if "bmc" in means and not means & {"user", "port", "kind", "status"} and column.share(_is_bmc_address):
         return "bmc"  # the other cells hold host names, or words such as "pending"
     if column.share(values.is_ipv6) >= 0.5:
         return _address_role(means) if behind else ""
@@ -194,6 +194,11 @@ def _role(column: Column) -> str:
     if means & {"host", "name"}:
         return "name"
     return ""
+
+
+def _is_bmc_address(cell: str) -> bool:
+    """Whether a cell is an address, or HOST:PORT."""
+    return bool(values.address(cell) or ((found := values.bmc(cell)) and found.port))
 
 
 def _address_role(means: frozenset[str]) -> str:

@@ -152,3 +152,10 @@ def test_the_first_row_of_a_sheet_without_machines_is_not_printed(capsys: pytest
     out, err = capsys.readouterr()
     assert "n1: {bmc: 192.0.2.1}" in out
     assert "Door" not in out + err
+
+
+def test_a_bmc_keeps_its_port(capsys: pytest.CaptureFixture[str]) -> None:
+    Path("ports.csv").write_text("name,bmc\na,192.0.2.9:6230\nb,bmc.lan:6231\n")
+    assert run(["import", "ports.csv", "--into", "inventory.yaml", "--write"]) == 0
+    bmcs = load(Path("inventory.yaml")).bmcs
+    assert [(bmcs[name].address, bmcs[name].port) for name in "ab"] == [("192.0.2.9", 6230), ("bmc.lan", 6231)]

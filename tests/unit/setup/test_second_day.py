@@ -155,3 +155,22 @@ def test_setup_brings_the_host_keys_of_an_earlier_version_into_the_folder(host):
     engine_paths(host.inventory).known_hosts.write_text(f"node01 {(key := another_key())}\n")
     assert host.setup(*BASIC) == 0
     assert key in host.inventory.with_name("inventory.known_hosts").read_text()
+
+
+def test_a_colleague_is_told_that_the_boot_files_are_another_user_s(host, monkeypatch, capfd):
+    assert host.setup(*FIRST) == 0
+    monkeypatch.setenv("PLASMATUI_SHARED", str(host.root))
+    engine_paths(host.inventory).shared.touch()
+    assert run(["images", "list"]) == 0
+    with monkeypatch.context() as colleague:
+        colleague.setattr("os.getuid", lambda: 4243)
+        assert run(["images", "list"]) == run(["serve", "explain", "--mac", "52:54:00:00:00:01"]) == 4
+    assert "who runs the engine" in capfd.readouterr().err
+
+
+def test_info_names_the_boot_files_and_engine_stop_the_unit(host, capfd):
+    assert host.setup(*FIRST) == 0
+    assert run(["info"]) == run(["engine", "stop"]) == 0
+    output = "".join(capfd.readouterr())
+    assert f"(pxe.assets): {load(host.inventory).pxe.assets}" in output
+    assert f"systemctl start {ENGINE}" in output
