@@ -4,13 +4,12 @@ interpreted as markup."""
 from __future__ import annotations
 
 from collections.abc import Sequence
-from itertools import zip_longest
 from typing import ClassVar
 
 from rich.cells import cell_len
 from rich.segment import Segment
 from textual import events
-from textual.geometry import Region, Size
+from textual.geometry import Size
 from textual.message import Message
 from textual.scroll_view import ScrollView
 from textual.strip import Strip
@@ -160,24 +159,6 @@ def wrapped(line: TextLine, width: int) -> list[TextLine]:
     return pieces
 
 
-NO_LINE = TextLine(())
-
-
-def _changed_cells(before: TextLine, now: TextLine, width: int) -> tuple[int, int]:
-    """Return the range of cells that differ, all `width` if characters may be wider than a cell."""
-    if before.key != now.key or not (before.plain.isascii() and now.plain.isascii()):
-        return 0, width
-    old = [(character, style) for text, style in before.parts for character in text]
-    new = [(character, style) for text, style in now.parts for character in text]
-    short = min(len(old), len(new))
-    start = next((place for place in range(short) if old[place] != new[place]), short)
-    end = max(len(old), len(new))
-    if len(old) == len(new):
-        end = next((place + 1 for place in range(end - 1, start, -1) if old[place] != new[place]), start + 1)
-    start = min(start, width - 1)
-    return max(0, start), min(max(end, start + 1), width)
-
-
 class LinesPane(ScrollView, can_focus=True):
     """A scrollable list of lines. At its end it follows appended lines; elsewhere it does not move."""
 
@@ -275,7 +256,7 @@ class LinesPane(ScrollView, can_focus=True):
         if new == self._lines:
             return
         at_end = self._follow and self._at_end
-        old, self._lines = self._lines, new
+        self._lines = new
         widest = max((cell_len(line.plain) for line in new), default=0)
         self._resize_content(Size(widest, len(new)))
         if self._cursor and not any(line.key == self._cursor for line in new):
@@ -283,7 +264,7 @@ class LinesPane(ScrollView, can_focus=True):
         if at_end:
             self.scroll_end(animate=False, force=True, immediate=True)  # else a frame shows the old position first
             self.scroll_end(animate=False, force=True)  # where a layout has yet to find the end
-        self._refresh_changed(old)
+        self.refresh()  # `Frames` sends only the cells that differ
 
     def _resize_content(self, new: Size) -> None:
         """Move the scrollbars, as Textual does after a layout. It lays out again only if one comes or goes, or if the
@@ -293,18 +274,6 @@ class LinesPane(ScrollView, can_focus=True):
             self.virtual_size = new
         elif new != self.virtual_size:
             move_scrollbars(self, new)
-
-    def _refresh_changed(self, old: tuple[TextLine, ...]) -> None:
-        """Draw the cells that changed."""
-        top, width = self.scroll_offset.y, self.size.width
-        pairs = list(zip_longest(old, self._lines, fillvalue=NO_LINE))[top : top + self.size.height]
-        regions = []
-        for y, (before, now) in enumerate(pairs):
-            if before != now:
-                start, end = _changed_cells(before, now, width)
-                regions.append(Region(start, y, end - start, 1))
-        if regions:
-            self.refresh(*regions)
 
     def choose(self, key: str) -> None:
         """Move the cursor to the line with this key."""

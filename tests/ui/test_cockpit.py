@@ -167,7 +167,7 @@ async def test_tiles_follow_what_boots_or_fails(cockpit) -> None:
         tiles = ui.main.view.panes.tiles
         ui.world.change("node005", stage=BOOTING)
         await ui.settle(lambda: tiles.names == ("node001", "node005"))
-        ui.world.change("node003", stage=BOOTING)
+        ui.world.change("node003", stage=replace(BOOTING, begin=NOW - 10))
         await ui.settle(lambda: "+1 more in view 2" in ui.text())
         assert tiles.names == ("node001", "node005"), "a machine keeps its tile"
         ui.world.change("node009", stage=STOPPED, findings=(MISSING,))

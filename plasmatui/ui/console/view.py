@@ -20,7 +20,7 @@ from plasmatui.ui.screens.messages import (
     ReopenRequested,
     ViewRequested,
 )
-from plasmatui.ui.state.store import Dirt
+from plasmatui.ui.state.store import Dirt, Topic
 from plasmatui.ui.widgets.console import ConsoleView
 
 LAYOUTS = (1, 2, 4, 6, 9)
@@ -152,6 +152,8 @@ class ConsolesView(View):
                 tile.retitle()
 
     def update_view(self, dirt: Dirt) -> None:
+        if Topic.NODES in dirt.topics:
+            self._arrange() if self.tile.node or self._picked else self.begin_at_cursor()  # the engine has started
         for tile in self.tiles:
             if tile.node in dirt.names:
                 tile.retitle()

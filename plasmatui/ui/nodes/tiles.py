@@ -30,7 +30,7 @@ STOPPED, BUSY, IDLE = range(3)
 
 
 class Tiles(Container):
-    """A machine keeps its tile until one that deserves it more needs the place."""
+    """Which machine has which tile depends only on the present state, and changes as little as that allows."""
 
     def __init__(self, *, id: str | None = None) -> None:  # noqa: A002 - Textual's word
         super().__init__(id=id)
@@ -85,29 +85,34 @@ class Tiles(Container):
         """Give out the tiles that fit into this room."""
         columns = max(1, min(MOST_COLUMNS, width // NARROWEST))
         room = columns * max(1, min(MOST_ROWS, height // LOWEST)) - 1
-        held = [tile.node for tile in self.tiles[1 : room + 1]]
-        ranks = self._ranks(selected, conditions, room, held)
+        ranks, numbers = self._ranks(selected, conditions, room), {name: index for index, name in enumerate(conditions)}
         if columns == 1:  # the selected console gives up lines only for something that happens
             ranks = {name: rank for name, rank in ranks.items() if rank != IDLE}
-        chosen = sorted(ranks, key=lambda name: (ranks[name], name not in held))[:room]
-        new = (name for name in chosen if name not in held)
-        places = [name if name in chosen else next(new, None) for name in held] + list(new)
-        self._show([selected or None, *(name for name in places if name is not None)], columns)
+        chosen = sorted(ranks, key=lambda name: (ranks[name], self._began(name) if ranks[name] == BUSY else 0.0))[:room]
+        places: list[str | None] = [None] * len(chosen)
+        for name in chosen:  # each has a favourite place, so that one that leaves seldom moves the others
+            around = ((numbers[name] - 1 + step) % len(places) for step in range(len(places)))
+            places[next(index for index in around if places[index] is None)] = name
+        self._show([selected or None, *places], columns)
         more = sum(rank != IDLE for rank in ranks.values()) - sum(ranks[name] != IDLE for name in chosen)
         for index, tile in enumerate(self.tiles):
             tile.count_others(more if index == len(chosen) else 0)
         self._choose_sources()
 
-    def _ranks(
-        self, selected: str, conditions: Mapping[str, Condition], room: int, held: list[str | None]
-    ) -> dict[str, int]:
+    def _began(self, name: str) -> float:
+        """Return when a machine's operation or boot began. A later one does not take its tile."""
+        context = context_of(self)
+        work, stage = context.work.get(name), context.store.state(name).stage
+        return work.begin if work is not None else stage.begin if stage is not None else 0.0
+
+    def _ranks(self, selected: str, conditions: Mapping[str, Condition], room: int) -> dict[str, int]:
         """Of the idle machines, return only those that could get a tile."""
         states, ranks = context_of(self).store.states, {}
         idle, failed, on = 0, Condition.FAILED, Power.ON
         for name, condition in conditions.items():
             if condition in MOVING:
                 ranks[name] = BUSY
-            elif (condition is failed or idle <= room or name in held) and (state := states.get(name)) is not None:
+            elif (condition is failed or idle <= room) and (state := states.get(name)) is not None:
                 stopped = condition is failed and state.stage is not None and state.stage.outcome == "stopped"
                 if state.power.value is on:
                     ranks[name] = STOPPED if stopped else IDLE

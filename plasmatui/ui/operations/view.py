@@ -78,7 +78,6 @@ class OperationsView(View):
         self._phase: Phase | None = None
         self._started = 0
         self._height = 0
-        self._at_work: frozenset[int] = frozenset()
         self._asked: set[int] = set()
         self._fetched = -1.0
         self._resting: Timer | None = None
@@ -90,7 +89,6 @@ class OperationsView(View):
         self.set_interval(TICK, self._tick, name="operation-ages")
 
     def on_resize(self) -> None:
-        self._height = 0
         self._redraw()
 
     def focus_view(self) -> None:
@@ -100,7 +98,6 @@ class OperationsView(View):
 
     def shown(self) -> None:
         super().shown()
-        self._height = 0
         self._asked.clear()
         self._fetch_once()
         self.log_panel.seen(self.in_log)
@@ -192,11 +189,9 @@ class OperationsView(View):
         return key_of(record, row)
 
     def _fit(self, most: int) -> None:
-        """Leave what the list does not need to the cell. It shrinks only when an operation begins or ends."""
-        running = frozenset(record.number for record in self.context.store.running)
-        if running != self._at_work:
-            self._at_work, self._height = running, 0
-        self._height = max(self._height, len(self.pane.lines))
+        """Leave what the list does not need to the cell. Shared rows come and go, so they get all room at once."""
+        shared = any(row.nodes[1:] for each in self.context.store.running for row in self._rows.get(each.number, ()))
+        self._height = most if shared else len(self.pane.lines)
         self.pane.styles.height = min(self._height, most) if self.context.store.operations else "1fr"
 
     def _explain(self) -> None:
