@@ -47,6 +47,10 @@ class FindingRaised(msgspec.Struct, frozen=True, tag="finding"):
     finding: Finding
 
 
+OF_FINDINGS = ("finding", "finding-cleared")
+"""Kinds of events that only the history shows. Elsewhere a finding stands exactly as long as it holds."""
+
+
 class FindingCleared(msgspec.Struct, frozen=True, tag="finding-cleared"):
     id: str
 

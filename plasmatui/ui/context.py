@@ -95,6 +95,8 @@ class Context(Struct, eq=False):
             return "read-only: started with --read-only"
         if not self.store.link.online:
             return "the engine is not connected"
+        if self.store.link.silent:
+            return "the engine does not answer"
         if self.store.past is not None:
             return not_of_the_past(self.store.past)
         return ""

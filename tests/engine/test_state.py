@@ -267,3 +267,9 @@ def test_what_every_engine_says_hides_nothing() -> None:
     assert run(stopped, PowerSeen(Power.ON), PowerSeen(Power.OFF)).last_event == "power off"
     assert run(stopped, up, lost).last_event.startswith("BMC waiting")
     assert run(stopped, up, lost, up).last_event == "BMC answers"
+
+
+def test_a_finding_is_never_the_last_event() -> None:
+    risk = FindingRaised(Finding("quorum-at-risk", Severity.WARNING, "One more voter.", "Bring it back.", 1.0))
+    assert run(Note("rebooted"), risk).last_event == "rebooted"
+    assert run(Note("rebooted"), risk, FindingCleared("quorum-at-risk")).last_event == "rebooted"

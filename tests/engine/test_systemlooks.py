@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import dataclasses
 import json
+import time
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
@@ -18,10 +19,10 @@ from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory, Profile
 from plasmatui.model import wire
 from plasmatui.model.command import CommandError, Completed
-from plasmatui.model.event import PowerSeen
+from plasmatui.model.event import PowerSeen, StageSeen
 from plasmatui.model.health import NodeServices, ServiceState
-from plasmatui.model.node import Node
-from plasmatui.model.words import Health, Power
+from plasmatui.model.node import Node, StageState
+from plasmatui.model.words import Health, Power, Stage
 from plasmatui.nix.mirrors import MIRRORS_ARGV
 from plasmatui.text import is_clean
 from tests.engine.conftest import until
@@ -248,3 +249,20 @@ async def test_only_what_is_installed_and_not_off_is_asked_by_itself(looks: Syst
 def test_a_version_that_is_no_store_path() -> None:
     assert version_of("/run/booted-system", "n1") == ""
     assert version_of("/nix/store/aaaaaaaa-other", "n1") == "other (aaaaaa)"
+
+
+@pytest.mark.simulated_time
+async def test_a_system_is_read_once_soon_after_its_boot(looks: SystemLooks, store: Store, hosts: FakeHosts) -> None:
+    for name in ("n1", "n2"):
+        store.node_services(NodeServices(name, (ServiceState("iam", Health.OK),)))
+    running = asyncio.create_task(looks.run())
+    await asyncio.sleep(1)
+    store.tell("n2", "test", StageSeen(StageState(Stage.HEALTHY, time.time(), outcome="healthy")))
+    await asyncio.sleep(15)
+    assert store.systems.keys() == {"n2"}
+    read = store.systems["n2"].at
+    await asyncio.sleep(30)
+    assert store.systems["n2"].at == read
+    await asyncio.sleep(30)
+    assert store.systems.keys() == {"n1", "n2"}
+    running.cancel()

@@ -233,3 +233,31 @@ async def test_an_answer_does_not_replace_the_progress_that_arrived_right_behind
         monkeypatch.setattr(context.link, "ask", ask)
         await context.link.load_operation(1)
         assert context.store.operations[1].nodes[0].steps[-1].progress == "1 job left"
+
+
+async def test_an_engine_that_hangs_on_a_quiet_rack_is_stale_within_30_seconds(cockpit, monkeypatch) -> None:
+    async with cockpit() as ui:
+        await ui.pilot.pause(45)
+        assert "STALE" not in ui.text()
+        running, ask = asyncio.Event(), ui.world.engine.ask
+
+        async def stopped(body):
+            await running.wait()
+            return await ask(body)
+
+        monkeypatch.setattr(ui.world.engine, "ask", stopped)
+        await ui.pilot.pause(30)
+        assert "STALE" in ui.text()
+        await ui.press("P")
+        assert ui.dialog is ui.main, "the order would start whenever the engine wakes up"
+        running.set()
+        await ui.settle(lambda: "STALE" not in ui.text() and not ui.main.has_class("stale"), 2)
+
+
+async def test_consoles_that_were_opened_while_the_engine_started_are_filled(cockpit) -> None:
+    world = FakeWorld()
+    world.down, world.recording = True, {"node01": b"login:"}
+    async with cockpit(world, grid=True) as ui:
+        await ui.press("2")
+        world.down = False
+        await ui.settle(lambda: "login:" in ui.text())

@@ -1,8 +1,9 @@
 """Read the state of node systems over SSH: running and next system, first-boot units, failed units, usage, and
 connections to the voters.
 
-Each check costs a login and a few commands. It therefore runs only while a client is connected, minutes apart, on few
-nodes at once, and only on nodes whose services answer or that we installed. A check that a user requests always runs.
+Each check costs a login and a few commands. It therefore runs only while a client is connected, minutes apart or after
+a boot, on few nodes at once, and only on nodes whose services answer or that we installed. A check that a user requests
+always runs.
 """
 
 from __future__ import annotations
@@ -42,6 +43,9 @@ if TYPE_CHECKING:  # asyncssh takes a fifth of a second
 FIRST: Final = 60.0
 PACE: Final = 600.0
 """Seconds until the first automatic check, and between two."""
+
+AFTER_BOOT: Final = 10.0
+"""Seconds between two searches for nodes that have booted since their system was read."""
 
 SPACING: Final = 0.5
 """Average seconds between two nodes of an automatic check. A login and its commands take 10 to 20 ms of CPU: those of
@@ -100,15 +104,18 @@ class SystemLooks:
 
     async def run(self) -> None:
         """Check until cancelled. An unexpected error ends one check, not the loop."""
-        wait = FIRST
+        started, due = time.time(), time.monotonic() + FIRST
         while True:
-            await asyncio.sleep(wait)
-            wait = PACE
+            await asyncio.sleep(min(AFTER_BOOT, max(0.0, due - time.monotonic())))
+            everybody = time.monotonic() >= due
+            if everybody:
+                due = time.monotonic() + (PACE if self._attached() else FIRST)
             if not self._attached():
-                wait = FIRST
                 continue
             try:
-                await self.look(self.installed(), spacing=SPACING)
+                nodes = [name for name in self.installed() if everybody or self._has_booted(name, started)]
+                if nodes:
+                    await self.look(nodes, spacing=SPACING)
             except Exception as error:  # noqa: BLE001 - the boundary of a supervised task
                 context = {"message": "the periodic check of the nodes' systems", "exception": error}
                 asyncio.get_running_loop().call_exception_handler(context)
@@ -116,6 +123,12 @@ class SystemLooks:
     def installed(self) -> tuple[str, ...]:
         """Return the nodes that are on and have a system that should accept our login."""
         return tuple(name for name in self._store.states if self._runs(name) and self._is_installed(name))
+
+    def _has_booted(self, name: str, since: float) -> bool:
+        """Return whether a node may run another system than the one that was read last, as after an installation."""
+        state, looked = self._store.states[name], self._store.systems.get(name)
+        read = max(since, looked.at if looked else 0.0, state.facts.system.at if state.facts.system else 0.0)
+        return state.stage is not None and state.stage.outcome != "running" and state.stage.since > read
 
     def retarget(self) -> None:
         """Switch to a new inventory."""

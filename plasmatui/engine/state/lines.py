@@ -55,9 +55,9 @@ def describe(before: NodeState, event: Event) -> str:
             known = any(each.id == finding.id for each in before.findings)
             text = "" if known else " ".join((f"{finding.id}: {finding.cause}", *finding.evidence[:1]))
         case FindingCleared():
-            hidden = payload.id == "quorum-at-risk"  # also cleared when an operation takes the missing voter
+            taken_over = payload.id == "quorum-at-risk"  # also cleared when an operation takes the missing voter
             known = any(each.id == payload.id for each in before.findings)
-            text = f"{payload.id} resolved" if known and not hidden else ""
+            text = f"{payload.id} {'is no longer reported' if taken_over else 'resolved'}" if known else ""
         case OperationTouched():
             text = _operation(payload.number, payload.record)
         case LifecycleChanged():
@@ -104,13 +104,13 @@ def boot_words(boot: BootDevice | None) -> str:
 
 
 def _operation(number: int, record: NodeRecord) -> str:
-    """Describe a node's state in an operation: "operation 7 done: off -> on"."""
+    """Describe a node's state in an operation: "done in operation 7: off -> on". Other nodes may go on."""
     if not record.state.ended:
         return f"operation {number} begins"
     change = f"{record.before} -> {record.after}" if record.before and record.after else record.after
     told = (record.message, change) if record.state is OperationState.FAILED else (change, record.message)
     detail = "; ".join(part for part in told if part)
-    return f"operation {number} {record.state}{': ' if detail else ''}{detail}"
+    return f"{record.state} in operation {number}{': ' if detail else ''}{detail}"
 
 
 def _bmc(before: BmcState, after: BmcState) -> str:

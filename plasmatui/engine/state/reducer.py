@@ -6,6 +6,7 @@ import msgspec
 
 from plasmatui.engine.state.lines import describe
 from plasmatui.model.event import (
+    OF_FINDINGS,
     BmcChanged,
     BootDeviceSeen,
     ConsoleChanged,
@@ -47,7 +48,7 @@ def reduce(state: NodeState, event: Event) -> NodeState:
         return state
     text = describe(state, event)
     lasts = state.last_event and state.last_event not in ROUTINE and state.last_event_kind not in _PASSING
-    if not text or (text in ROUTINE and lasts):
+    if not text or event.kind in OF_FINDINGS or (text in ROUTINE and lasts):
         return after
     return msgspec.structs.replace(after, last_event=text, last_event_at=event.wall, last_event_kind=event.kind)
 

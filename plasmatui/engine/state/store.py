@@ -16,6 +16,7 @@ from plasmatui.inventory.ranges import fold
 from plasmatui.model import wire
 from plasmatui.model.boot import BootTimeline, SourceState, UnknownClient
 from plasmatui.model.event import (
+    OF_FINDINGS,
     AuditLine,
     Event,
     EventLine,
@@ -115,7 +116,7 @@ class Store:
         for line in events:
             self.events.append(line)
             state = self.states.get(line.node)
-            if state is not None and line.text not in ROUTINE:
+            if state is not None and line.text not in ROUTINE and line.kind not in OF_FINDINGS:
                 self.states[line.node] = replace(
                     state, last_event=line.text, last_event_at=line.wall, last_event_kind=line.kind
                 )

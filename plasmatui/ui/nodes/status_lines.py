@@ -6,6 +6,7 @@ from msgspec.structs import replace
 
 from plasmatui import units
 from plasmatui.model.boot import BootTimeline, StageSpan
+from plasmatui.model.event import OF_FINDINGS
 from plasmatui.model.node import Finding
 from plasmatui.model.operation import BootOrder, NodeRecord, OperationRecord, StepRecord
 from plasmatui.model.words import OperationState, Severity, Stage
@@ -81,7 +82,8 @@ def _operation_lines(context: Context, problem: Problem, name: str) -> list[Text
 
 def _last_events(context: Context, name: str, room: int) -> list[TextLine]:
     """Return the node's newest events, if the pane has `room` for some."""
-    events = [each for each in context.store.events if each.node == name][-room:] if room >= EVENTS_LEAST else []
+    own = (each for each in context.store.events if each.node == name and each.kind not in OF_FINDINGS)
+    events = list(own)[-room:] if room >= EVENTS_LEAST else []
     lines = [text_line((f" {units.clock(each.wall)} {each.text}", "role-muted"), cut=True) for each in events]
     return [_BLANK, text_line((" Lately", "bold")), *lines] if lines else []
 
@@ -244,9 +246,11 @@ def _step_lines(context: Context, step: StepRecord) -> list[TextLine]:
 def _head(context: Context, record: OperationRecord, node: NodeRecord) -> list[Part]:
     sign, role = glyphs.OPERATION[node.state]
     length = units.duration((record.end or context.clock()) - record.begin)
+    goes_on = node.state.ended and not record.state.ended
     return [
         (f" operation {record.number} ", "bold"),
         (f"{order_text(record)}  ", ""),
+        ("runs; this node: " * goes_on, "role-busy"),
         (f"{context.glyphs[sign]} {node.state}", f"bold role-{role}"),
         (f"  {length}, by {record.by} at {units.moment(record.begin, context.clock())}", "role-muted"),
     ]

@@ -8,6 +8,7 @@ from collections.abc import Iterable
 from rich.cells import cell_len
 
 from plasmatui import units
+from plasmatui.model.event import OF_FINDINGS
 from plasmatui.model.facts import WorkloadFacts, total_load
 from plasmatui.model.health import GroupState
 from plasmatui.model.words import Health, Lifecycle, Power, without_node
@@ -16,7 +17,7 @@ from plasmatui.report.conditions import URGENT, Condition, sign_of, style_of
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import Part, TextLine, text_line
 from plasmatui.report.problems import Source
-from plasmatui.report.systems import revisions
+from plasmatui.report.systems import revision_of, revisions
 from plasmatui.ui.context import Context
 
 _NAME = 11
@@ -65,15 +66,27 @@ def health_lines(context: Context, width: int, height: int) -> list[TextLine]:
 
 
 def _systems(context: Context, room: int) -> list[TextLine]:
-    """Return a line for each revision that nodes run, or one for all if there is no `room` for that."""
-    glyph, found = context.glyphs, revisions(context.store.states.values())
-    sign: Part = (glyph["ok"], "role-ok") if len(found) == 1 else (glyph["busy"], "role-warning")
-    if min(len(found), _REVISIONS) > max(1, room):
-        return [_row(sign, "system", (f"{len(found)} revisions", "role-warning"))]
+    """Return lines that cover every node: one for each revision, or one for all if there is no `room` for that."""
+    glyph, total = context.glyphs, len(context.store.nodes)
+    found = revisions(context.store.states.values())
+    if not found:
+        return []
+    unknown = sum(not revision_of(context.store.state(name)) for name in context.store.nodes)
+    others = total - unknown - sum(count for _, count in found[:_REVISIONS])
+    rows = [
+        *found[:_REVISIONS],
+        *((word, count) for word, count in (("others", others), ("unknown", unknown)) if count),
+    ]
+    sign: Part = (glyph["busy"], "role-warning")
+    if not found[1:] and not others:
+        sign = (glyph["unknown"], "role-unknown") if unknown else (glyph["ok"], "role-ok")
+    if len(rows) > max(1, room):
+        text = f"{len(found)} revisions" if found[1:] else f"{found[0][0]} {found[0][1]}/{total}"
+        return [_row(sign, "system", (text, sign[1]))]
     lines = []
-    for index, (revision, count) in enumerate(found[:_REVISIONS]):
-        more = f", {len(found) - _REVISIONS} more" if index == _REVISIONS - 1 and found[_REVISIONS:] else ""
-        parts: list[Part] = [(revision, "role-warning" if index else ""), (f" on {count}{more}", "role-muted")]
+    for index, (revision, count) in enumerate(rows):
+        style = "" if not index else "role-warning" if index < len(found) else "role-muted"
+        parts: list[Part] = [(revision, style), (f" on {count}", "role-muted")]
         lines.append(_row((" ", ""), "", *parts) if index else _row(sign, "system", *parts))
     return lines
 
@@ -94,6 +107,7 @@ def _events(context: Context, room: int) -> list[TextLine]:
             cut=True,
         )
         for event in shown
+        if event.kind not in OF_FINDINGS
     ]
     return [text_line(), *lines]
 
@@ -115,13 +129,14 @@ def _group(glyph: Glyphs, group: GroupState, width: int) -> TextLine:
 
 
 def _services(context: Context) -> list[TextLine]:
-    """Count the services that should answer. Those of a machine that is off, boots or is drained need not."""
+    """Count the services that should answer. Those of a machine that is off, drained or being installed need not."""
     counts = Counter[Health]()
     for name, node in context.store.services.items():
-        state = context.store.state(name)
+        state, work = context.store.state(name), context.work.get(name)
         missed = {finding.id for finding in state.findings}
+        changing = work is not None and not (work.node.state.ended or work.installs or work.boots)
         serves = state.health is not Health.UNKNOWN or (
-            state.lifecycle is Lifecycle.INSTALLED and state.power.value is not Power.OFF
+            (changing or state.lifecycle is Lifecycle.INSTALLED) and state.power.value is not Power.OFF
         )
         for each in node.services:
             if each.askable and (each.status is not Health.UNKNOWN or serves or each.finding in missed):

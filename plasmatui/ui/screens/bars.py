@@ -50,7 +50,7 @@ def status_parts(context: Context, fresh: int, width: int) -> tuple[list[Part], 
         right.append((f" {others + 1} users ", "role-busy"))
     if context.frozen:
         right.append((f" FROZEN +{fresh} ", "reverse role-warning"))
-    if store.link.online:
+    if store.link.online and not store.link.silent:
         right.append(CONNECTED)
     elif store.link.seen:  # else nothing is shown that could be outdated
         right.append((f" STALE {units.age(store.clock() - store.link.seen)} ", "reverse role-error"))
@@ -102,6 +102,10 @@ def banner_parts(context: Context, width: int) -> tuple[list[Part], list[Part]]:
     """Return why the engine is unreachable and the keys that help. If it is reachable, return the past moment that
     is shown, if any. A long reason is cut; one of the keys shows all of it."""
     link = context.store.link
+    if link.silent:
+        return [
+            (f" {context.glyphs['error']} The engine does not answer. What you see may be old.", "bold role-error")
+        ], []
     if link.online:
         return past_parts(context, width)
     if link.starting:

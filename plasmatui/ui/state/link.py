@@ -21,6 +21,10 @@ LONGEST_DELAY = 15.0
 
 CONNECT_LIMIT = 30.0
 
+HEARTBEAT, PATIENCE = 10.0, 15.0
+"""Seconds between two questions whether the engine lives, and that it has for the answer. A quiet rack sends nothing by
+itself."""
+
 MOST_STARTS = 3
 """Number of crashed engines that a screen replaces by itself."""
 
@@ -108,13 +112,30 @@ class Link:
         self.store.load(reply)
         if self.on_online is not None:
             self.on_online()
-        reason = await self._lost
+        heartbeat = asyncio.create_task(self._heartbeat(engine), name="heartbeat")
+        try:
+            reason = await self._lost
+        finally:
+            heartbeat.cancel()
         if self.store.running and not engine.dismissed and self._starts_left:
             self._starts_left -= 1
             self._start = True  # it crashed: its operations go on only in another engine
         await self._drop()
         self.store.offline(reason)
         return None
+
+    async def _heartbeat(self, engine: Engine) -> None:
+        """Notice an engine that hangs. The connection is kept, because the engine may go on."""
+        with contextlib.suppress(EngineUnreachableError):
+            while True:
+                await asyncio.sleep(HEARTBEAT)
+                late = asyncio.get_running_loop().call_later(PATIENCE, lambda: self.store.heard(answer=False))
+                try:
+                    with contextlib.suppress(EngineError):  # a refusal is an answer, too
+                        await engine.ask(wire.AskEngine())
+                finally:
+                    late.cancel()
+                self.store.heard(answer=True)
 
     def _attach(self, engine: Engine, lost: asyncio.Future[str]) -> None:
         self._engine = engine

@@ -97,13 +97,15 @@ class Watcher:
 
 
 class LinkState(msgspec.Struct, frozen=True):
-    """State of the connection to the engine. Times are Unix seconds; `retry_at` is 0 during an attempt."""
+    """State of the connection to the engine. Times are Unix seconds; `retry_at` is 0 during an attempt. `silent`: the
+    connection is open, but the engine does not answer."""
 
     online: bool = False
     reason: str = "connecting"
     since: float = 0.0
     retry_at: float = 0.0
     seen: float = 0.0
+    silent: bool = False
 
     @property
     def starting(self) -> bool:
@@ -225,7 +227,7 @@ class Store(msgspec.Struct, eq=False):
                 self.clients = changes.clients
                 self._tell(frozenset(), frozenset((Topic.CLIENTS,)))
             return
-        topics: set[Topic] = set()
+        topics: set[Topic] = {Topic.LINK} if self.link.silent else set()
         if changes.nodes is not None:
             self._set_nodes(changes.nodes)
             topics.add(Topic.NODES)
@@ -351,6 +353,13 @@ class Store(msgspec.Struct, eq=False):
         else:
             self.pxe.reading[version] = size
         self._tell(frozenset(), frozenset((Topic.PXE,)))
+
+    def heard(self, *, answer: bool) -> None:
+        """Record whether the engine has answered a heartbeat in time."""
+        before = self.link
+        self.link = msgspec.structs.replace(before, silent=not answer, seen=self.clock() if answer else before.seen)
+        if before.silent is answer:
+            self._tell(frozenset(), frozenset((Topic.LINK,)))
 
     def offline(self, reason: str, retry_at: float = 0.0) -> None:
         """Mark the engine as disconnected. The data stays, but counts as outdated."""
