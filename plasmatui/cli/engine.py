@@ -231,7 +231,8 @@ def status_json(status_: wire.EngineStatus) -> dict[str, Any]:
 def status_lines(status_: wire.EngineStatus) -> list[str]:
     """Return the engine's status as lines of text."""
     bmcs = ", ".join(f"{count} {word}" for word, count in sorted(status_.counts.items())) or "none"
-    running = ", ".join(str(number) for number in status_.running) or "none"
+    numbers = ", ".join(str(number) for number in status_.running)
+    running = f"{len(status_.running)} (number{'s' * bool(status_.running[1:])} {numbers})" if numbers else "none"
     up = units.age(time.time() - status_.started)
     lines = [
         f"engine: process {status_.pid}, version {clean(status_.version)}, up {up}",

@@ -19,6 +19,7 @@ MEANT: Final = {
     "reset": "power reset", "restart": "reboot", "sol": "console", "upgrade": "update", "deploy": "update",
     "apply": "update", "cordon": "drain", "uncordon": "undrain", "remove": "decommission", "validate": "check",
     "reload": "engine reload", "stop": "engine stop", "version": "--version",
+    "erase": "decommission --erase", "wipe": "decommission --erase",
 }  # fmt: skip
 """Words of other tools with the command to suggest. They are never run: some would be a guess that stops a machine."""
 
@@ -62,6 +63,8 @@ def usual(root: click.Group, context: click.Context, arguments: Sequence[str]) -
             helps = True
         else:
             word = ALIASES.get(word, word) if command is root else word
+            if command.name == "ops" and word.isdecimal():
+                word, words = "show", [word, *words]
             rest.append(word)
             if not isinstance(command, click.Group):
                 positionals += 1

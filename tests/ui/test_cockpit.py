@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from plasmatui.model import wire
 from plasmatui.model.facts import Identity, NodeFacts, SystemFacts, SystemKind, WorkloadFacts
-from plasmatui.model.health import GroupState, MemberState
+from plasmatui.model.health import GroupState, MemberState, NodeServices, ServiceState
 from plasmatui.model.node import Finding, Node, NodeState, PowerState, StageState
 from plasmatui.model.operation import (
     DrainOrder,
@@ -21,6 +21,7 @@ from plasmatui.model.operation import (
     RecoverOrder,
     RollbackOrder,
     StepRecord,
+    UpdateOrder,
 )
 from plasmatui.model.step import Effect
 from plasmatui.model.words import Health, Lifecycle, OperationState, Power, Severity, Stage
@@ -32,6 +33,7 @@ from plasmatui.ui.screens.bars import quorum_parts
 from plasmatui.ui.state.keeping import Kept, write
 from plasmatui.ui.widgets.cell_layout import Shape, arrange
 from tests.ui.fake import NOW, FakeWorld
+from tests.ui.pipelines import UPDATE, in_waves, operation
 from tests.ui.test_operations import install
 
 ON = PowerState(Power.ON, NOW - 60)
@@ -310,3 +312,39 @@ async def test_a_scrolled_grid_names_the_group_at_its_top(cockpit) -> None:
         await ui.press("b", "G")
         assert ui.main.view.cells.scroll_offset.y > 1
         assert ui.text().splitlines()[3].split()[0] == ui.context.store.nodes[ui.context.current].profile
+
+
+async def test_the_summary_covers_every_node_and_every_service_of_an_update(cockpit) -> None:
+    world = fleet(12)
+    world.services = tuple(NodeServices(node.name, (ServiceState("iam", Health.OK),)) for node in world.nodes)
+    async with cockpit(world, grid=True) as ui:
+        assert all(words in ui.text() for words in ("12 ok", "✓ system"))
+        rollout = operation(7, UpdateOrder(), in_waves(["node001", "node002"], UPDATE, 1, ago=460))
+        silent = replace(world.states["node002"], health=Health.UNKNOWN, facts=NodeFacts(), operation=7)
+        world.push(silent, operations=(rollout,), services=(NodeServices("node002", (ServiceState("iam"),)),))
+        await ui.settle(lambda: "11 of 12 ok" in ui.text())
+        assert all(words in ui.text() for words in ("? system", "3f2a1c9 on 11", "unknown on 1"))
+        assert "operation 7 update  runs; this node: ✓ done" in ui.text()
+
+
+async def test_marks_end_when_their_order_starts(cockpit) -> None:
+    async with cockpit(fleet(4)) as ui:
+        await ui.press("space", "space")
+        ui.main.operations.start(wire.StartOrder(UpdateOrder(), ("node004",)))
+        await ui.settle(lambda: 1 in ui.context.store.operations)
+        assert ui.context.marks == {"node001", "node002"}
+        ui.main.operations.start(wire.StartOrder(UpdateOrder(), ("node001", "node002")))
+        await ui.settle(lambda: not ui.context.marks)
+
+
+async def test_help_begins_with_the_actions_that_fit(cockpit) -> None:
+    world = fleet(4)
+    world.states["node001"] = replace(world.states["node001"], lifecycle=Lifecycle.DRAINED)
+    async with cockpit(world) as ui:
+        await ui.press("?")
+        ids = [line.key for line in ui.dialog.pane.lines if line.key]
+        assert ids[:5] == ["nodes.undrain", "nodes.power", "nodes.update", "nodes.rollback", "nodes.open"]
+        for word in ("erase", "wipe"):
+            ui.dialog.query_one("#search").value = word
+            await ui.settle()
+            assert "nodes.reprovision" in [line.key for line in ui.dialog.pane.lines]

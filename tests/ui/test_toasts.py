@@ -59,3 +59,9 @@ async def test_what_toasts_said_can_be_read_later(cockpit) -> None:
         await ui.type("notices")
         await ui.press("enter")
         assert "node05: healthy" in ui.text()
+
+
+async def test_a_long_notice_is_wrapped_at_80_columns(cockpit) -> None:
+    async with cockpit(size=(80, 24), read_only=True) as ui:
+        await ui.press("X")
+        await ui.settle(lambda: "--read-only" in ui.text())

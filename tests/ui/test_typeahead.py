@@ -39,3 +39,34 @@ async def test_a_key_that_waited_in_vain_is_dropped(monkeypatch: pytest.MonkeyPa
         app.post_message(events.Key("y", "y"))
         await pilot.pause(0.1)
         assert screen.got == ["P", "escape", "y"]
+
+
+async def at_once(ui, *keys: str) -> None:
+    """Deliver keys in one packet, as a slow link does."""
+    for key in keys:
+        ui.app.post_message(events.Key(key, key if len(key) == 1 else None))
+    await ui.pilot.pause(0.5)
+
+
+async def test_keys_that_arrive_together_keep_their_order(cockpit) -> None:
+    async with cockpit() as ui:
+        await at_once(ui, *"/node[04-09", "backspace", *"7]", "enter", "a")
+        assert ui.context.marks == {"node04", "node05", "node06", "node07"}
+        await at_once(ui, "escape", "escape", *"?last node", "enter", "space")
+        assert ui.context.marks == {"node12"}, "the key after a dialog follows the dialog's action"
+        await at_once(ui, "escape", "o", "enter", "home", "space")
+        assert ui.context.marks == {"node12"}, "sorted by name again, so reversed"
+
+
+async def test_no_key_acts_behind_terminal_too_small(cockpit) -> None:
+    async with cockpit() as ui:
+        await ui.pilot.resize_terminal(40, 10)
+        await at_once(ui, "space", "D", "q")
+        assert (ui.dialog, ui.context.marks) == (ui.main, frozenset())
+        await ui.pilot.resize_terminal(80, 24)
+        await at_once(ui, "q")
+        await ui.pilot.resize_terminal(40, 10)
+        await at_once(ui, "y")
+        assert not ui.app.is_leaving
+        await at_once(ui, "escape")
+        assert ui.dialog is ui.main

@@ -9,7 +9,12 @@ from plasmatui.model.orders.boot import Firmware, NodeDisks
 from plasmatui.model.system import Flake
 from plasmatui.model.words import Role
 
-REPLACE = Act("reprovision", "Replace, reprovision or decommission", "dead node, reinstall, or out of the cluster", "X")
+REPLACE = Act(
+    "reprovision",
+    "Replace, reprovision or decommission",
+    "replace a dead node, reinstall one, or remove one and erase its disks",
+    "X",
+)
 
 
 @order("Recover", "diagnose and fix", level=2)

@@ -259,6 +259,8 @@ class CommandLine:
     def _instead(self, word: str) -> str:
         """Suggest an action for an unknown word: one with this name in other tools, or a command with this
         beginning."""
+        if word in ("erase", "wipe"):
+            return "; did you mean decommission --erase?"
         keymap = self._main.context.keymap
         scopes = (self._main.view.SCOPE, "global", "nodes")
         for action in sorted(ACTIONS, key=lambda each: scopes.index(each.scope) if each.scope in scopes else 9):

@@ -63,6 +63,7 @@ class OperationActions:
         self._running.add(record.number)
         if isinstance(request, wire.StartOrder):
             self._main.context.ordered = request.nodes
+            self._main.end_marks(request.nodes)
         self._main.refresh_bars()
         self.look()
 

@@ -45,7 +45,7 @@ SYNONYMS = {
     "reboot": "restart",
     "recover": "repair fix heal",
     "refresh": "reload poll update",
-    "reprovision": "reinstall wipe delete remove replace",
+    "reprovision": "reinstall erase wipe delete remove replace retire",
     "restore": "import",
     "retry": "again repeat",
     "rollback": "undo revert downgrade generations",

@@ -47,7 +47,8 @@ class Choice(Static, can_focus=True):
 
 
 class Dialog(PacedScreen[Answer], ModalScreen[Answer]):
-    """A modal dialog. Escape and `n` cancel it."""
+    """A modal dialog. Escape and `n` cancel it. Use `set_focus`: `Widget.focus` waits behind keys that were typed
+    ahead."""
 
     AUTO_FOCUS = ""
     INPUT_KEYS: ClassVar[frozenset[str]] = frozenset(("escape",))
@@ -165,7 +166,7 @@ class Confirm(Dialog[Answer]):
         if welcome is not None and welcome.environment.lower().startswith("prod"):
             frame, rack = self.query_one("#frame"), f"{welcome.cluster} ({welcome.environment})"
             frame.border_title = Content(clean_line(f"{self._title}  on {rack}", 250))
-        self.query_one("#cancel").focus()
+        self.set_focus(self.query_one("#cancel"))
         self._fit()
 
     def on_resize(self, event: events.Resize) -> None:
@@ -215,9 +216,9 @@ class Confirm(Dialog[Answer]):
         self.phrase_line.say(asked, [("shift+tab: options ", "role-muted")])
         self.verdict.say(self._verdict())
         if self.phrase_input.display and not self._left_field:
-            self.phrase_input.focus()
+            self.set_focus(self.phrase_input)
         elif self.focused in (None, self.phrase_input):  # a dialog's own fields keep the focus
-            self.query_one("#cancel").focus()
+            self.set_focus(self.query_one("#cancel"))
 
     def to_choose(self) -> Option | None:
         """Return the option that must be chosen before there is a question."""
@@ -248,7 +249,7 @@ class Confirm(Dialog[Answer]):
     def _accept(self) -> None:
         if self.blocked or self.missing or (self.level == 2 and monotonic() - self._shown_at < GUARD):
             return
-        if self.level and not self.context.store.link.online:
+        if self.level and (not self.context.store.link.online or self.context.store.link.silent):
             self.verdict.say([(GONE, "bold role-error")])
             return
         self.accepted()
@@ -265,7 +266,7 @@ class Confirm(Dialog[Answer]):
             self.cancel()
         elif key in ("tab", "shift+tab") and self.phrase_input.display:
             self._left_field = key == "shift+tab" and not self._left_field  # to the keys of the options, and back
-            (self.query_one("#cancel") if self._left_field else self.phrase_input).focus()
+            self.set_focus(self.query_one("#cancel") if self._left_field else self.phrase_input)
         elif key in ("up", "down"):
             self.body.page(-0.2 if key == "up" else 0.2)
         elif key in ("pgup", "pgdn"):

@@ -34,7 +34,7 @@ class BiosDialog(ListDialog[None]):
         return (self._status, self.pane)
 
     def on_mount(self) -> None:
-        self.pane.focus()
+        self.set_focus(self.pane)
         self.run_worker(self._ask(), name="bios")  # ends with the dialog
 
     def lines(self) -> list[TextLine]:

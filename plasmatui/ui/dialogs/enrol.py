@@ -78,7 +78,7 @@ class EnrolDialog(Confirm[wire.EnrolNode]):
         assert isinstance(reply, wire.EnrolReply)
         self._shown = request
         self.question(_diff(reply.diff), 1)
-        self.query_one("#cancel").focus()
+        self.set_focus(self.query_one("#cancel"))
 
     def accepted(self) -> None:
         if self._shown is not None:

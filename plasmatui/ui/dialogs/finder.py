@@ -38,14 +38,15 @@ def score(words: list[str], action: Action) -> int:
 
 
 class FinderDialog(Dialog[Action]):
-    """Returns the chosen action. `nodes`: those that orders would go to. The orders are listed first."""
+    """Returns the chosen action. `nodes`: those that orders would go to. The actions that fit them are listed
+    first. `looks_first`: the other orders come last, behind the keys that only look."""
 
     INPUT_KEYS: ClassVar[frozenset[str]] = frozenset(("escape", "up", "down", "pageup", "pagedown"))
 
-    def __init__(self, scope: str, nodes: tuple[str, ...]) -> None:
+    def __init__(self, scope: str, nodes: tuple[str, ...], *, looks_first: bool = False) -> None:
         super().__init__("Keys and actions   type to search, enter: run, esc: close")
         self.add_class("tall")
-        self._scope, self._targets = scope, nodes
+        self._scope, self._targets, self._looks_first = scope, nodes, looks_first
         self._search = Input(
             placeholder="What do you want to do? For example: reboot, sort, ssh", id="search", select_on_focus=False
         )
@@ -75,15 +76,16 @@ class FinderDialog(Dialog[Action]):
     def _sections(self) -> dict[str, list[Action]]:
         welcome, scope = self.context.store.welcome, self._scope
         own = [action for action in ACTIONS if action.scope == scope and action.call != "all_actions"]
-        orders = [action for action in own if action.acts]
-        orders += own_actions(scope, welcome.actions if welcome is not None else {}).values()
-        fitting = [name for name, _ in next_steps(self.context, self._targets)]
-        orders.sort(key=lambda action: [*fitting, action.id.partition(".")[2]].index(action.id.partition(".")[2]))
-        acts = {f"For {fold(self._targets)}" if self._targets else "Changes": orders}
-        looks = {SCOPES.get(scope, ""): [action for action in own if not action.acts]}
+        own += own_actions(scope, welcome.actions if welcome is not None else {}).values()
+        steps = next_steps(self.context, self._targets) if f"{scope}.all" in BY_ID else []
+        fitting = [found for name, _ in steps if (found := BY_ID.get(f"{scope}.{name}") or BY_ID.get(f"global.{name}"))]
+        sections = {SCOPES.get(scope, ""): [action for action in own if not action.acts]}
         others = ("global", *(("writing",) if scope == "consoles" else ()), "dialog")
-        rest = {SCOPES[each]: [action for action in ACTIONS if action.scope == each] for each in others}
-        return acts | looks | rest
+        sections |= {SCOPES[each]: [action for action in ACTIONS if action.scope == each] for each in others}
+        acts = {"Other changes" if fitting else "Changes": [action for action in own if action.acts]}
+        sections = sections | acts if self._looks_first and fitting else acts | sections
+        rest = {title: [each for each in actions if each not in fitting] for title, actions in sections.items()}
+        return {f"For {fold(self._targets)}": fitting} | rest
 
     def _fill(self) -> None:
         sections, words = self._sections(), self._search.value.lower().split()
@@ -97,15 +99,8 @@ class FinderDialog(Dialog[Action]):
             moves = [action for action in actions if action.id.partition(".")[2] in MOVES]
             found = [self._line(action) for action in actions if action not in moves]
             if moves:
-                keys = [
-                    key
-                    for each in moves
-                    for key in self.context.keymap.keys(each.id)
-                    if len(key) > 1 and "+" not in key
-                ]
-                found.append(
-                    text_line((f" {'move':<{KEYS}} ", "bold role-busy"), (f"{' '.join(keys)}; also vi's keys", ""))
-                )
+                keys = [key for each in moves for key in self.context.keymap.keys(each.id) if "+" not in key]
+                found.append(text_line((f" {'':<{KEYS}} Move with ", ""), (" ".join(keys), "bold role-busy"), cut=True))
             lines += [text_line((title, "bold")), *found, text_line()] if found else []
         self.pane.begin(follow=False)
         self.pane.set_lines(lines)

@@ -43,7 +43,7 @@ class GenerationsDialog(KeyDialog):
         return (self._said, self.pane)
 
     def on_mount(self) -> None:
-        self.pane.focus()
+        self.set_focus(self.pane)
         self.run_worker(self._ask(), name="generations")  # ends with the dialog
         self._show()
 

@@ -32,7 +32,7 @@ class ListDialog(Dialog[Answer]):
         return (self.pane,)
 
     def on_mount(self) -> None:
-        self.contents()[0].focus()
+        self.set_focus(self.contents()[0])
         self._watcher = self.context.store.watch(self._changed)
 
     def on_unmount(self) -> None:

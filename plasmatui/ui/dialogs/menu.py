@@ -70,7 +70,7 @@ class MenuDialog(Dialog[str]):
         return (self._list, self._about)
 
     def on_mount(self) -> None:
-        self._list.focus()
+        self.set_focus(self._list)
         self._list.highlighted = next((i for i, item in enumerate(self._items) if not item.disabled), None)
 
     def _option(self, place: int, item: MenuItem) -> Option:

@@ -69,7 +69,7 @@ class TextDialog(Dialog[str]):
     def on_mount(self) -> None:
         self.body.set_lines(self._lines)
         self.hint.say([("enter accepts, esc cancels; no machine is changed", "role-busy")])
-        self.field.focus()
+        self.set_focus(self.field)
 
     def on_input_submitted(self, event: Input.Submitted) -> None:
         event.stop()

@@ -221,6 +221,13 @@ class HookedScreen(Screen[ScreenResultType]):
                 widget._exchange_repaint_regions()
         super()._on_timer_update()
 
+    async def _on_key(self, event: events.Key) -> None:
+        """Run the binding of a key that no widget has taken, such as enter or backspace in an input. Textual leaves
+        that to the app, in whose queue the key would stand behind all that arrived with it."""
+        if not event._stop_propagation:
+            event.stop()
+            await self.app._check_bindings(event.key)
+
     async def _dispatch_message(self, message: Message) -> None:
         try:
             await super()._dispatch_message(message)

@@ -9,10 +9,11 @@ from textual.screen import Screen
 from textual.widgets import Static
 
 MIN_WIDTH, MIN_HEIGHT = 60, 15
+SMALL = "small"
 
 
 class TooSmall(Static):
-    """Covers the screen while the screen has the class `small`."""
+    """Covers the screen while the screen has the class `SMALL`."""
 
     def __init__(self) -> None:
         super().__init__("", id="too-small", markup=False)
@@ -20,6 +21,8 @@ class TooSmall(Static):
     def look(self, screen: Screen[Any], size: Size) -> None:
         """Update after a change of the terminal's size."""
         small = size.width < MIN_WIDTH or size.height < MIN_HEIGHT
-        screen.set_class(small, "small")
+        screen.set_class(small, SMALL)
         if small:
-            self.update(f"terminal too small: {size.width}x{size.height}; {MIN_WIDTH}x{MIN_HEIGHT} is needed")
+            self.update(
+                f"terminal too small: {size.width}x{size.height}; {MIN_WIDTH}x{MIN_HEIGHT} is needed. Keys are ignored."
+            )

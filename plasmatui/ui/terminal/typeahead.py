@@ -16,6 +16,8 @@ from textual.app import App
 from textual.dom import DOMNode
 from textual.screen import Screen
 
+from plasmatui.ui.terminal.too_small import SMALL
+
 LIMIT, PARTS = 2.0, 20
 """Longest time in seconds that a key waits for the previous one, so that a hanging action does not freeze the screen.
 After it, a key is dropped: it might reach another widget than it was typed for. It is counted in parts: while the first
@@ -38,20 +40,33 @@ class TypeAheadApp(App[int]):
     inputs = 0
     grab: Callable[[Typed], bool] | None = None
     _key_went_to: DOMNode | None = None
+    _was_text = False
 
     async def on_event(self, event: events.Event) -> None:
         if isinstance(event, (events.Key, events.Paste, events.MouseDown)) and not event.is_forwarded:
             self.inputs += 1
         if isinstance(event, (events.Key, events.Paste)) and not event.is_forwarded:
             before, self._key_went_to = self._key_went_to, None
-            if before is not None and not await _handled(before) and getattr(event, "key", "") not in WAY_OUT:
+            key = getattr(event, "key", "")
+            if before is not None and not await self._has_taken_effect(before) and key not in WAY_OUT:
                 self._key_went_to = before
                 self.notify("The screen was busy: what you typed was ignored.", severity="warning")
                 return
+            if self.screen.has_class(SMALL) and (key not in WAY_OUT or self.grab is not None):
+                return  # the user cannot see what it would do
             if self.grab is not None and self.grab(event):
                 return
             self._key_went_to = self.focused or self.screen
+            self._was_text = isinstance(event, events.Key) and event.is_printable
         await super().on_event(event)
+
+    async def _has_taken_effect(self, target: DOMNode) -> bool:
+        """Wait for the previous key. A binding makes its widget post a message, which climbs once more, and the answer
+        of a dialog that has closed goes to the screen below."""
+        for _ in range(1 if self._was_text else 2):
+            if not await _handled(target):
+                return False
+        return self.screen in target.ancestors_with_self or await _handled(self.screen)
 
 
 def length(event: Typed) -> int:

@@ -41,6 +41,7 @@ ROOT = Path(__file__).parents[3]
         ("--sim nodes", "--sim=12 nodes"),
         ("ops show --sim 3", "--sim=12 ops show 3"),
         ("ops show 3 --sim 64", "--sim=64 ops show 3"),
+        ("ops 7 --json", "ops show 7 --json"),
         ("help", "--help"),
         ("help power on", "power on --help"),
         ("-i help status n1", "-i help nodes n1"),
