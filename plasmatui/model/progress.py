@@ -1,4 +1,4 @@
-"""How far an operation is, and how long it still takes, from the times of its phases."""
+"""How far an operation is, by the phases that have finished, and how long it still takes, by their times."""
 
 from __future__ import annotations
 
@@ -27,20 +27,45 @@ minutes in its firmware and one in its boot, 6 GB cross a link of 1 Gbit/s in a 
 cache, and the other phases are a few calls or a restart of services. `docs/operations.md` states them."""
 
 OVERDUE: Final = 0.05
-"""Share of its expected time that is left of a phase which takes longer. Only its end completes it."""
+"""Share of its expected time that is left of a phase until it ends or is overdue."""
+
+GRACE: Final = 5.0
+"""Seconds beyond its expected time after which a phase is overdue. Times left are rounded to as many."""
+
+ALMOST: Final = 0.99
+"""Most progress of what has not ended."""
+
+
+class Overdue(msgspec.Struct, frozen=True):
+    """A running phase that has taken longer than expected. `usual`: 0 if it was never measured."""
+
+    node: str
+    phase: Phase
+    seconds: float
+    usual: float
+
+    def __str__(self) -> str:
+        usual = f"usually {_exact(self.usual)}" if self.usual else "longer than expected"
+        return f"{self.phase}, {_exact(self.seconds)} ({usual})"
+
+
+def _exact(seconds: float) -> str:
+    return units.duration(seconds) if seconds >= 60 else units.age(max(1.0, seconds))
 
 
 class Estimate(msgspec.Struct, frozen=True):
-    """Seconds that something takes in all, and that are left. `guessed`: most of what is left rests on `DEFAULTS`."""
+    """Attributes:
+    total, left: seconds that something takes in all, and that are left.
+    guessed: most of what is left rests on `DEFAULTS`.
+    fraction: what has finished, from 0 to 1; None if there are no phases to tell it by. The clock does not move it.
+    overdue: the phase that is latest. While there is one, `left` says nothing.
+    """
 
     total: float = 0.0
     left: float = 0.0
     guessed: bool = False
-
-    @property
-    def fraction(self) -> float | None:
-        """Return the progress from 0 to 1, None if there are no phases to tell it by."""
-        return max(0.0, 1 - self.left / self.total) if self.total else None
+    fraction: float | None = None
+    overdue: Overdue | None = None
 
     def words(self, seconds: float) -> str:
         """Return `about 22m`."""
@@ -66,13 +91,18 @@ def median(values: Iterable[float]) -> float:
 def estimate(nodes: Sequence[NodeRecord], now: float, pace: Pace = Pace()) -> Estimate:  # noqa: B008 - frozen
     """Return the times of nodes that work at this pace, or in waves. A phase is expected to take what it took on the
     nodes that have passed it, else its usual time at this site, else its default."""
-    measured = _measured(nodes)
+    measured, needless = _measured(nodes), _needless(nodes)
     totals, stated, lefts = _Schedule(pace), _Schedule(pace), _Schedule(pace)
     known = guessed = 0.0
+    late: list[Overdue] = []
     for node in nodes:
         whole, usual, rest = [0.0, 0.0], [0.0, 0.0], [0.0, 0.0]  # together with other nodes, and in its turn
         for phase in node.phases:
+            if phase.state is PhaseState.SKIPPED or (phase.state is PhaseState.PENDING and phase.phase in needless):
+                continue
             planned = measured.get(phase.phase, phase.usual or DEFAULTS[phase.phase])
+            if phase.state is PhaseState.RUNNING and spent(phase, now) > planned + GRACE:
+                late.append(Overdue(node.node, phase.phase, spent(phase, now), measured.get(phase.phase, phase.usual)))
             turn = bool(node.wave) and phase.phase not in BEFORE_THE_TURN
             whole[turn] += planned
             usual[turn] += phase.usual or DEFAULTS[phase.phase]
@@ -86,9 +116,22 @@ def estimate(nodes: Sequence[NodeRecord], now: float, pace: Pace = Pace()) -> Es
         totals.add(node.wave, *whole, begun=False)
         stated.add(node.wave, *usual, begun=False)
         lefts.add(node.wave, *rest, begun=bool(node.steps) or node.state.ended)
-    if guessed > known:  # compare a guess with guesses: on quick machines, what is done would weigh nothing
-        return Estimate(max(totals.seconds, stated.seconds), lefts.seconds, guessed=True)
-    return Estimate(totals.seconds, lefts.seconds)
+    total = max(totals.seconds, stated.seconds) if guessed > known else totals.seconds
+    latest = max(late, key=lambda each: each.seconds - each.usual, default=None)
+    return Estimate(total, lefts.seconds, guessed > known, _finished(nodes), latest)
+
+
+def _finished(nodes: Sequence[NodeRecord]) -> float | None:
+    """Return the share of the phases that have ended, each weighed by its usual time. Skipped ones are no work."""
+    ended = whole = 0.0
+    for node in nodes:
+        for phase in node.phases:
+            weight = 0.0 if phase.state is PhaseState.SKIPPED else phase.usual or DEFAULTS[phase.phase]
+            whole += weight
+            ended += weight * (node.state.ended or phase.state in (PhaseState.DONE, PhaseState.FAILED))
+    if not whole:
+        return None
+    return 1.0 if all(node.state.ended for node in nodes) else min(ALMOST, ended / whole)
 
 
 def expected(node: NodePlan) -> NodeRecord:
@@ -105,13 +148,24 @@ def estimate_of_plan(plan: Plan) -> Estimate:
 
 
 def _measured(nodes: Sequence[NodeRecord]) -> Mapping[Phase, float]:
+    """Return what the phases took. A node that had nothing to change says nothing about those that have."""
     times: dict[Phase, list[float]] = {}
-    for node in nodes:
-        done = node.state is OperationState.DONE
+    for node in filter(_worked, nodes):
         for phase in node.phases:
-            if done or phase.state is PhaseState.DONE:
+            if phase.state is PhaseState.DONE:
                 times.setdefault(phase.phase, []).append(phase.seconds)
     return {phase: median(seconds) for phase, seconds in times.items()}
+
+
+def _worked(node: NodeRecord) -> bool:
+    return not any(each.phase is Phase.SWITCH and each.state is PhaseState.SKIPPED for each in node.phases)
+
+
+def _needless(nodes: Sequence[NodeRecord]) -> set[Phase]:
+    """Return the phases that every node skipped which is done with real work, as the reboot of a small update."""
+    done = [node for node in nodes if node.state is OperationState.DONE and node.wave and _worked(node)]
+    skipped = [{each.phase for each in node.phases if each.state is PhaseState.SKIPPED} for node in done]
+    return set.intersection(*skipped) if skipped else set()
 
 
 class _Schedule:

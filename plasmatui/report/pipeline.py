@@ -11,7 +11,7 @@ import msgspec
 from plasmatui import units
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.operation import NodeRecord, OperationRecord
-from plasmatui.model.progress import estimate, median, spent
+from plasmatui.model.progress import Estimate, estimate, median, spent
 from plasmatui.model.step import Phase, PhaseRecord, PhaseState
 from plasmatui.model.words import OperationState, without_node
 from plasmatui.report import glyphs
@@ -248,10 +248,18 @@ def strip(glyph: Glyphs, node: NodeRecord, now: float) -> list[Part]:
 
 
 def time_left(record: OperationRecord, now: float) -> tuple[float | None, str]:
-    """Return the progress of a running operation, and `about 22m left`; "" while it waits for the user."""
+    """Return the progress of a running operation, and `outlook`."""
     found = estimate(record.nodes, now, record.pace)
-    text = f"{found.words(found.left)} left{' (a guess)' * found.guessed}"
-    return found.fraction, text if found.left and not report.is_held(record) else ""
+    return found.fraction, outlook(record, found)
+
+
+def outlook(record: OperationRecord, found: Estimate) -> str:
+    """Return `about 22m left`, or `node06: reboot, 12m (usually 4m)`; "" while the operation waits for the user."""
+    if report.is_held(record):
+        return ""
+    if found.overdue is not None:
+        return f"{found.overdue.node}: {found.overdue}"
+    return f"{found.words(found.left)} left{' (a guess)' * found.guessed}" if found.left else ""
 
 
 def time_chart(glyph: Glyphs, nodes: Sequence[NodeRecord], width: int) -> list[TextLine]:

@@ -7,9 +7,9 @@ import msgspec
 from plasmatui import units
 from plasmatui.model.health import ON_PURPOSE, state_word
 from plasmatui.model.node import Finding, NodeState, StageState
-from plasmatui.model.progress import OVERDUE, estimate, spent
+from plasmatui.model.progress import Overdue, estimate, spent
 from plasmatui.model.step import Effect, Phase, StepRecord
-from plasmatui.model.words import BmcStatus, Health, Lifecycle, Power, without_node
+from plasmatui.model.words import BmcStatus, Health, Lifecycle, Power, Stage, without_node
 from plasmatui.report import glyphs
 from plasmatui.report.conditions import MOVING, Condition, Work, condition_of, of_machine
 from plasmatui.report.glyphs import Glyphs
@@ -37,6 +37,13 @@ _DOING = {
     Phase.GO_BACK: "going back",
 }
 """Phases in words that fit a card. During the others it names the order."""
+
+_STAGES = tuple(Stage)
+_BOOTS = (
+    _STAGES[: _STAGES.index(Stage.SSH_READY) + 1],
+    (*_STAGES[: _STAGES.index(Stage.FIRMWARE) + 1], *_STAGES[_STAGES.index(Stage.REBOOT) :]),
+)
+"""The stages of a boot from the network, and of one from the disk."""
 
 _OF_SERVICES = {"service-unhealthy": "unhealthy", "service-silent": "silent"}
 """Findings whose lines of evidence begin with a service."""
@@ -144,7 +151,7 @@ def _running(condition: Condition, state: NodeState, now: float, work: Work | No
     work = None if work is None or work.node.state.ended else work
     stage = state.stage if state.stage is not None and state.stage.outcome == "running" else None
     step = running_step(work.node) if work is not None else None
-    seconds, time, progress = _times(stage, now, work) if now else (0.0, "", None)
+    seconds, time, progress, overdue = _times(stage, now, work) if now else (0.0, "", None, None)
     word, detail, slow = work.order if work is not None else f"operation {state.operation}", "", False
     if step is not None:
         word = _doing(state, step) or word
@@ -154,23 +161,36 @@ def _running(condition: Condition, state: NodeState, now: float, work: Work | No
         detail = f"{times(ratio)}  {_amount(stage, now)}" if slow else _amount(stage, now)
     if step is not None and not detail and (stage is None or not watches_boot(step)):
         detail = activity(step) or ("" if stage is not None else step.text)
+    if overdue is not None and not slow:
+        slow, detail = True, f"{overdue}  {detail}"
     colour, duration = "warning" if slow else "busy", units.duration(seconds) if seconds else ""
     return Standing(
         condition, word, role(colour), cell(detail, colour), duration and duration + time, progress, duration
     )
 
 
-def _times(stage: StageState | None, now: float, work: Work | None) -> tuple[float, str, float | None]:
-    """Return the seconds so far, what follows them in words, and the progress."""
+def _times(stage: StageState | None, now: float, work: Work | None) -> tuple[float, str, float | None, Overdue | None]:
+    """Return the seconds so far, what follows them in words, the progress, and the phase that is overdue."""
     if work is not None and work.node.phases:
         found = estimate((work.node,), now)
+        progress = _passed(stage) if work.boots and stage is not None else found.fraction
         if not (found.guessed and work.boots and stage is not None and stage.whole):
-            left = f", {units.age(found.left)} left" if found.left >= 1 and not found.guessed else ""
-            return sum(spent(phase, now) for phase in work.node.phases), left, found.fraction
-    seconds = max(0.0, now - stage.begin) if stage is not None and stage.begin else 0.0
-    if stage is None or not stage.whole or not seconds:
-        return seconds, "", None
-    return seconds, f" of {units.duration(stage.whole)}", min(1 - OVERDUE, seconds / stage.whole)
+            known = found.left >= 1 and not found.guessed and found.overdue is None
+            left = f", {units.age(found.left)} left" if known else ""
+            return sum(spent(phase, now) for phase in work.node.phases), left, progress, found.overdue
+    if stage is None or not stage.begin:
+        return 0.0, "", None, None
+    seconds = max(0.0, now - stage.begin)
+    usual = f"{' of' if seconds <= stage.whole else ', usual'} {units.duration(stage.whole)}" if stage.whole else ""
+    return seconds, usual, _passed(stage), None
+
+
+def _passed(stage: StageState) -> float | None:
+    """Return the share of a boot's stages that lie before this one, and of its transfer."""
+    for stages in _BOOTS:
+        if stage.stage in stages:
+            return (stages.index(stage.stage) + min(99.0, stage.percent or 0.0) / 100) / len(stages)
+    return None
 
 
 def _doing(state: NodeState, step: StepRecord) -> str:

@@ -46,7 +46,7 @@ async def test_an_update_with_a_failure_at_80x24(cockpit) -> None:
     async with cockpit(world_with(update_of_forty()), (80, 24)) as ui:
         await ui.press("4")
         assert listed(ui)[:7] == [
-            "▼ 7 ~ update node[001-040] 5/40 done 1 failed 26% about 31m left",
+            "▼ 7 ~ update node[001-040] 5/40 done 1 failed about 31m left",
             "wave build copy drain switch reboot check undrain",
             "✗ node007 3 ✓ 48s ✓ 6s ✓ 31s ✗ 9s - - -",
             WHY,

@@ -214,9 +214,9 @@ BAR = 8
 
 
 def bar_text(glyph: Glyphs, part: float) -> str:
-    """Return a progress bar with its percentage."""
-    full = round(BAR * part)
-    return f"{glyph['bar'] * full}{glyph['rest'] * (BAR - full)} {part * 100:3.0f}%  "
+    """Return a progress bar. It is full only at the end."""
+    full = int(BAR * part)
+    return f"{glyph['bar'] * full}{glyph['rest'] * (BAR - full)}  "
 
 
 def row_cells(

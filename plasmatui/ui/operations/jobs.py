@@ -5,6 +5,7 @@ from __future__ import annotations
 
 from plasmatui import units
 from plasmatui.model.operation import NodeRecord, OperationRecord
+from plasmatui.model.progress import estimate
 from plasmatui.model.step import Effect
 from plasmatui.model.words import OperationState
 from plasmatui.report import pending
@@ -20,7 +21,7 @@ from plasmatui.report.operation import (
     running_step,
     watches_boot,
 )
-from plasmatui.report.pipeline import time_left
+from plasmatui.report.pipeline import outlook
 from plasmatui.report.problems import Source
 from plasmatui.report.usual import slow
 from plasmatui.ui.context import Context
@@ -33,14 +34,12 @@ STEP_LEAST = 14
 """Fewest cells for a step."""
 
 
-def bar_parts(context: Context, part: float | None, *, bar: bool = True) -> list[Part]:
-    """Return a percentage, with its `bar`, empty if unknown."""
+def bar_parts(context: Context, part: float | None) -> list[Part]:
+    """Return a progress bar, empty if the progress is unknown."""
     if part is None:
         return []
-    full = min(CELLS, int(CELLS * part + 0.001))
-    glyph = context.glyphs
-    drawn: list[Part] = [(glyph["bar"] * full, "role-ok"), (f"{glyph['rest'] * (CELLS - full)}  ", "role-muted")]
-    return [(f"{int(part * 100 + 0.001):>3}% ", ""), *(drawn if bar else ())]
+    full, glyph = int(CELLS * part + 0.001), context.glyphs
+    return [(glyph["bar"] * full, "role-ok"), (f"{glyph['rest'] * (CELLS - full)}  ", "role-muted")]
 
 
 def job_lines(context: Context, width: int) -> list[tuple[list[Part], list[Part]]]:
@@ -49,8 +48,14 @@ def job_lines(context: Context, width: int) -> list[tuple[list[Part], list[Part]
     lines = []
     for place, record in enumerate(running[:JOBS_SHOWN]):
         more = len(running) - JOBS_SHOWN if place == JOBS_SHOWN - 1 else 0
-        part, time = time_left(record, context.clock())
-        left, right = [*job_parts(context, record), *bar_parts(context, part)], _right(context, record, time, more)
+        found = estimate(record.nodes, context.clock(), record.pace)
+        left, time = [*job_parts(context, record), *bar_parts(context, found.fraction)], outlook(record, found)
+        if time and found.overdue is not None:
+            step = next(running_step(node) for node in record.nodes if node.node == found.overdue.node)
+            end = gives_up(step, context.clock()) if step is not None else ""
+            lines.append(([*left, (f"{time}  {end}", "role-warning")], _right(context, record, "", more)))
+            continue
+        right = _right(context, record, time, more)
         room = width - sum(len(text) for text, _ in (*left, *right))
         lines.append((left + _foremost_parts(context, record, room), right))
     return lines

@@ -149,7 +149,7 @@ def _head(context: Context, record: OperationRecord, what: Sequence[Part], is_op
             parts.append((f" {count} {word}", f"role-{name}"))
     if not record.state.ended:
         part, left = pipeline.time_left(record, now)
-        parts += [(" ", ""), *bar_parts(context, part, bar=wide), (left, "")]
+        parts += [(" ", ""), *(bar_parts(context, part) if wide else ()), (left, "")]
     elif NARROW <= width < NARROW * 3 // 2:
         parts.append((f"  by {record.by} at {units.moment(record.begin, now)}", "role-muted"))
     if record.override or record.overridden:

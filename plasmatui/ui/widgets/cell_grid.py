@@ -187,7 +187,7 @@ class CellGrid(ScrollView, can_focus=True, inherit_bindings=False):
         if face.progress is None:
             detail = face.detail if line == 2 or cell_len(face.detail) <= room else ""
             return [edge, (lead, style), (f"{fit(detail, room)} ", "role-muted")]
-        full = round(room * face.progress)
+        full = int(room * face.progress)
         return [
             edge,
             (lead, style),

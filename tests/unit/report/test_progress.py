@@ -1,14 +1,17 @@
-"""Progress is by time: from this operation, else this site's earlier ones, else defaults."""
+"""Progress counts what has finished. The time left is from this operation, earlier ones, or defaults."""
 
 from __future__ import annotations
 
 import pytest
+from msgspec.structs import replace
 
-from plasmatui.model.operation import NodeRecord, Pace
-from plasmatui.model.progress import DEFAULTS, Estimate, estimate
+from plasmatui.model.operation import InstallOrder, NodeRecord, Pace
+from plasmatui.model.progress import DEFAULTS, estimate
 from plasmatui.model.step import Phase
+from plasmatui.model.words import StepResult
+from plasmatui.report.pipeline import time_left
 from tests.ui.fake import NOW
-from tests.ui.pipelines import INSTALL, UPDATE, in_waves, row
+from tests.ui.pipelines import INSTALL, UPDATE, in_waves, operation, row, with_phases
 
 NAMES = [f"n{number}" for number in range(41)]
 
@@ -20,7 +23,7 @@ def test_every_phase_has_a_default() -> None:
 @pytest.mark.parametrize("ago", [0, 50, 300, 600])
 def test_with_usual_times_what_is_left_is_what_it_will_take(ago: int) -> None:
     found = estimate([row("n1", INSTALL, NOW - ago, usual=1.0)], NOW)
-    assert found == Estimate(633, 633 - ago)
+    assert (found.total, found.left, found.overdue) == (633, 633 - ago, None)
 
 
 def test_a_first_run_is_guessed_from_the_defaults() -> None:
@@ -28,13 +31,51 @@ def test_a_first_run_is_guessed_from_the_defaults() -> None:
     assert (found.guessed, found.words(found.left)) == (True, "about 12m")
 
 
-def test_a_phase_that_is_overdue_never_completes_by_itself() -> None:
-    assert 0.9 < estimate([row("n1", INSTALL[:2], NOW - 90, usual=0.1)], NOW).fraction < 1
+def test_the_clock_alone_moves_no_progress() -> None:
+    node = row("n1", INSTALL, NOW - 150, usual=1.0)
+    assert {estimate([node], NOW + later).fraction for later in (0, 100, 10_000)} == {99 / 633}
+
+
+def test_progress_only_grows_and_is_full_only_at_the_end() -> None:
+    moments = [in_waves(NAMES[:3], UPDATE, 1, ago, usual=1.0) for ago in range(0, 720, 7)]
+    fractions = [estimate(nodes, NOW).fraction for nodes in moments]
+    assert fractions == sorted(fractions)
+    assert [each == 1 for each in fractions] == [all(node.state.ended for node in nodes) for nodes in moments]
+
+
+@pytest.mark.parametrize(
+    ("usual", "later", "words"),
+    [
+        (1.0, 0, "about 8m left"),
+        (1.0, 669, "n1: boot, 12m00s (usually 3m12s)"),
+        (0.0, 669, "n1: boot, 12m00s (longer than expected)"),
+    ],
+)
+def test_an_overdue_phase_shows_its_length_and_no_time_left(usual: float, later: int, words: str) -> None:
+    record = operation(7, InstallOrder(), [row("n1", INSTALL, NOW - 150, usual=usual)])
+    assert time_left(record, NOW + later)[1] == words
+
+
+def done_without(name: str, *phases: Phase) -> NodeRecord:
+    node = row(name, UPDATE, NOW - 999, wave=1, usual=1.0)
+    steps = tuple(replace(each, result=StepResult.SKIPPED) if each.phase in phases else each for each in node.steps)
+    return with_phases(replace(node, steps=steps), UPDATE, 1.0)
+
+
+def test_a_node_with_nothing_to_change_is_no_measurement() -> None:
+    unchanged = done_without("n1", Phase.DRAIN, Phase.SWITCH, Phase.REBOOT, Phase.CHECK, Phase.UNDRAIN)
+    found = estimate([unchanged, row("n2", UPDATE, NOW - 54, wave=1, usual=1.0)], NOW)
+    assert (found.left, found.fraction) == (216, 108 / 324)
+
+
+def test_no_reboot_is_expected_if_the_canary_needed_none() -> None:
+    waiting = row("n2", UPDATE, NOW - 54, wave=2, usual=1.0)
+    assert estimate([done_without("n1", Phase.REBOOT), waiting], NOW).left == 216 - 130
 
 
 def test_waves_take_what_the_canary_took() -> None:
     found = estimate(in_waves(NAMES, UPDATE, 4, ago=54 + 216 + 16), NOW)
-    assert found == Estimate(54 * 41 / 16 + 11 * 216, 10 * 216 - 16)
+    assert (found.total, found.left) == (54 * 41 / 16 + 11 * 216, 10 * 216 - 16)
 
 
 def test_nodes_share_the_places_of_the_pace() -> None:
@@ -49,5 +90,4 @@ def test_without_phases_nothing_is_claimed() -> None:
 
 def test_on_quick_machines_a_first_run_still_makes_progress() -> None:
     quick = tuple((step, seconds / 20) for step, seconds in INSTALL)
-    found = estimate([row("n1", quick, NOW - 16)], NOW)
-    assert 0.45 < found.fraction < 0.55, "it installs"
+    assert 0.45 < estimate([row("n1", quick, NOW - 16)], NOW).fraction < 0.55, "it installs"
