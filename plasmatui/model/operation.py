@@ -212,6 +212,7 @@ class NodeRecord(msgspec.Struct, frozen=True):
         error: id ("timeout", "bmc-auth", ...) of the error, empty for none; `message` says it in words, or what
             the node waits for.
         question: while it is held: the question for the user; `answers` are the words that `ops release` accepts.
+        meanings: what each of `answers` does, as a verb phrase. destroying: the answers that destroy data.
         planned: number of steps of its plan.
         evidence: lines that show the error.
         remedy: what to do, if more is known than the catalogue of findings says about `error`.
@@ -243,6 +244,14 @@ class NodeRecord(msgspec.Struct, frozen=True):
     behind: int = 0
     patient_until: float = 0.0
     served: int | None = None
+    meanings: tuple[str, ...] = ()
+    destroying: tuple[str, ...] = ()
+
+    @property
+    def whole_question(self) -> str:
+        """The question, and what each answer does."""
+        ways = ", ".join(f"{answer} to {meaning}" for answer, meaning in zip(self.answers, self.meanings, strict=False))
+        return f"{self.question}{'.' * (not self.question.endswith('?'))} Answer {ways}" if ways else self.question
 
     @property
     def disturbed(self) -> bool:

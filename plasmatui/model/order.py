@@ -25,6 +25,10 @@ class BaseOrder(msgspec.Struct, frozen=True):
         """Describe the order in a few words, for lists of operations."""
         return str(self.__struct_config__.tag).replace("-", " ")
 
+    def danger(self) -> str:
+        """Return a sentence about what becomes of the nodes' data, unless the disks of the plan say it."""
+        return ""
+
     def turns(self, copies: int) -> str:
         """Describe how many nodes are worked on at once, if the order sets that instead of the operation's pace.
         `copies`: number of nodes that systems are copied to in parallel."""
@@ -42,7 +46,8 @@ class Option(msgspec.Struct, frozen=True):
         least, most: bounds of a number; most 0: none.
         form: "path" on this host, "image" for a URL, "secret" for env:NAME or file:PATH.
         keys: letters that change it in the dialog. A single letter steps through `choices`. With several, each selects
-            one of the choices, and the user must press one of them. "" if the dialog does not offer it.
+            one of the choices, and the user must press one of them. "" if the dialog does not offer it. An upper-case
+            letter is offered on the first page, and also works in the field for the phrase.
         title: its name in the dialog, or in the dialog's title if it cannot be changed there.
         choices: values in the dialog, with labels where the value itself is not clear.
     """

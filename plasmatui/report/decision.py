@@ -15,7 +15,7 @@ from plasmatui.model.consequences import Change, Consequences, Loss, LossKind, R
 from plasmatui.model.messages import group_messages
 from plasmatui.model.operation import NodePlan, Plan
 from plasmatui.model.phases import BEFORE_THE_TURN
-from plasmatui.model.progress import estimate, expected
+from plasmatui.model.progress import Estimate, estimate, expected, rounded_time
 from plasmatui.model.system import Disk, flake_of
 from plasmatui.model.words import Power, without_node
 from plasmatui.report.glyphs import Glyphs
@@ -48,9 +48,6 @@ def decision_lines(glyph: Glyphs, plan: Plan, now: Now | None = None) -> list[Te
     notes = [(node.node, without_node(note, node.node)) for node in taking for note in node.notes]
     flake, guarded = flake_of(plan.order), any(step.disruptive for node in taking for step in node.steps)
 
-    def each_node(words: Callable[[Consequences], str], style: str = "") -> list[Row]:
-        return _shared([(node.node, text) for node in taking if (text := words(node.consequences))], style, count)
-
     who = {
         "Node" if alone else "Nodes": [
             *_nodes([node.node for node in taking], now or _power(taking), whole=True),
@@ -60,14 +57,15 @@ def decision_lines(glyph: Glyphs, plan: Plan, now: Now | None = None) -> list[Te
     }
     what: dict[str, list[Row]] = {
         "Erases": disk_rows(taking, alone=alone, whole=True),
-        "Reboots": each_node(lambda known: _reboots(glyph, known), "bold"),
+        "Data": danger_rows(plan, taking),
+        "Reboots": reboot_rows(glyph, taking, whole=True),
         "Loses": _shared(
             [(name, str(loss)) for name, each in summaries for loss in each.losses], "role-warning", count
         ),
-        "Moves": _moves(taking),
-        "Changes": each_node(_changes),
+        "Moves": [[(text, "")]] if (text := moves(taking, whole=True)) else [],
+        "Changes": _shared(_texts(taking, _changes), "", count),
         "Edits": [[("the inventory file", "")]] if any(node.diff for node in plan.nodes) else [],
-        "Way back": each_node(_way_back, "bold role-error" if lacks_way_back(taking) else ""),
+        "Way back": way_back_rows(taking, whole=True),
         "Takes": _takes(plan, taking),
         "Quorum": _quorum(glyph, plan, guarded=guarded),
         "Locked": [[(text, "bold role-warning")] for text in (plan.own_locks and f"by you: {plan.own_locks}",) if text],
@@ -130,16 +128,56 @@ def _count(number: int, noun: str) -> str:
     return str(Work(number, noun))
 
 
+def _texts(taking: list[NodePlan], words: Callable[[Consequences], str]) -> Texts:
+    return [(node.node, text) for node in taking if (text := words(node.consequences))]
+
+
+def _sentences(texts: Texts, style: str, everybody: int, *, whole: bool) -> list[Row]:
+    """Give each text its nodes as the subject. Unless all are wanted `whole`, similar texts are left out."""
+
+    def subject(names: Collection[str], _: int | None) -> Part:
+        if len(names) == everybody:
+            return ("Each node " if everybody > 1 else "It ", style)
+        return (f"{'Each of ' * (len(names) > 1)}{fold(names) if whole else _briefly(names)} ", style or "bold")
+
+    if whole:
+        return [[subject(names, everybody), (text, style)] for text, names in _nodes_of(texts).items()]
+    return by_kind(texts, style, everybody, who=subject)
+
+
+def danger_rows(plan: Plan, taking: list[NodePlan]) -> list[Row]:
+    """Return what the order says about the data, and the steps that destroy data on disks that the plan cannot name."""
+    steps = ((node.node, step) for node in taking if not node.disks for step in node.steps if step.destroys)
+    rows = by_kind(
+        [(name, f"{step.text}. This destroys data.") for name, step in steps], "bold role-error", len(taking)
+    )
+    stated = plan.order.danger() if taking else ""
+    return [*rows, [(stated, "bold role-warning")]] if stated else rows
+
+
+def reboot_rows(glyph: Glyphs, taking: list[NodePlan], *, whole: bool) -> list[Row]:
+    return _sentences(_texts(taking, lambda known: _reboots(glyph, known)), "", len(taking), whole=whole)
+
+
 def _reboots(glyph: Glyphs, known: Consequences) -> str:
-    """That a node does not reboot is worth a row only if it gets another system."""
+    """That a node does not reboot is worth a sentence only if it gets another system."""
+    if known.unchanged:
+        return "has nothing to change."
     parts = ", ".join(change_words(glyph, change) for change in known.boot_changes)
     if known.reboots is Reboot.YES:
-        return f"yes: {parts}" if parts else "yes"
+        return f"reboots ({parts})." if parts else "reboots."
     if known.reboots is Reboot.UNKNOWN:
-        return "only if it has to: that is decided on the node"
-    if known.boot_changes:
-        return f"no, so these changes take effect at the next boot: {parts}"
-    return "" if known.way_back is WayBack.NOT_NEEDED else "no"
+        return "reboots only if it has to."
+    if parts:
+        return f"does not reboot, so these changes take effect only at its next boot: {parts}."
+    if known.restarts:
+        restarts = _listed(known.restarts) if len(known.restarts) <= FEW else _count(len(known.restarts), "unit")
+        return f"needs no reboot, and restarts {restarts}."
+    return "" if known.way_back is WayBack.NOT_NEEDED else "needs no reboot."
+
+
+def _listed(words: Sequence[str]) -> str:
+    return " and ".join(filter(None, (", ".join(words[:-1]), words[-1])))
 
 
 def change_words(glyph: Glyphs, change: Change) -> str:
@@ -156,19 +194,25 @@ def _changes(known: Consequences) -> str:
     return "; ".join(filter(None, words))
 
 
-def _way_back(known: Consequences) -> str:
-    old = f"generation {known.generation}" if known.generation else "the present system"
-    return {
-        WayBack.NOT_NEEDED: "",
-        WayBack.TIMER: f"returns to {old} by itself if the new system is unhealthy",
-        WayBack.ONE_TIME_BOOT: f"boots the new system once; {old} stays the default until it is healthy",
-        WayBack.NONE: f"NONE: {known.no_way_back}" if known.no_way_back else "NONE",
-        WayBack.UNKNOWN: "not known yet; it is checked on the node",
-    }[known.way_back]
+def way_back_rows(taking: list[NodePlan], *, whole: bool) -> list[Row]:
+    """Return what becomes of a node whose new system is bad. `whole`: also how."""
+    changing = [node for node in taking if not node.consequences.unchanged]
+    rolling = any(node.consequences.waves > 1 for node in taking)
 
+    def words(known: Consequences) -> str:
+        named = known.generation and (whole or not taking[1:])
+        back = f"returns to generation {known.generation}" if named else "is switched back"
+        back += " if it is unhealthy" + (", and the rest stop." if rolling else " afterwards.")
+        return {
+            WayBack.NOT_NEEDED: "",
+            WayBack.TIMER: back + " A timer on the node does that." * whole,
+            WayBack.ONE_TIME_BOOT: back + " The new system becomes the default only when it is healthy." * whole,
+            WayBack.NONE: f"has NO WAY BACK{': ' * bool(known.no_way_back)}{known.no_way_back}.",
+            WayBack.UNKNOWN: "may have no way back to its present system. That is checked on the node.",
+        }[known.way_back]
 
-def lacks_way_back(taking: list[NodePlan]) -> bool:
-    return any(node.consequences.way_back is WayBack.NONE for node in taking)
+    style = "bold role-error" if any(node.consequences.way_back is WayBack.NONE for node in taking) else ""
+    return _sentences(_texts(changing, words), style, len(taking), whole=whole)
 
 
 def _total(work: Iterable[Work]) -> list[Work]:
@@ -180,14 +224,14 @@ def _total(work: Iterable[Work]) -> list[Work]:
     return [Work(count, noun, tuple(sorted(targets[noun]))) for noun, count in counts.items() if count]
 
 
-def moved(taking: list[NodePlan]) -> list[Work]:
-    """Return the work that the drains of a plan move."""
-    return _total(work for node in taking for work in node.consequences.moves)
-
-
-def _moves(taking: list[NodePlan]) -> list[Row]:
-    text = "; ".join(f"{work} to {_briefly(work.to)}" if work.to else str(work) for work in moved(taking))
-    return [[(text, "")]] if text else []
+def moves(taking: list[NodePlan], *, whole: bool) -> str:
+    """Return the work that the drains of a plan move. `whole`: also where to."""
+    moved = _total(work for node in taking for work in node.consequences.moves)
+    if not moved:
+        return ""
+    targets = {name for work in moved for name in work.to} if whole else set()
+    verb = "moves" if len(moved) == moved[0].count == 1 else "move"
+    return f"{_listed([str(work) for work in moved])} {verb}{f' to {_briefly(targets)}' if targets else ''}."
 
 
 def loss_rows(taking: list[NodePlan], *, without: LossKind) -> list[Row]:
@@ -233,7 +277,9 @@ def _who(names: Collection[str], everybody: int | None) -> Part:
     return ("" if len(names) == everybody else f"{_briefly(names)}  ", "bold")
 
 
-def by_kind(texts: Texts, style: str, everybody: int | None) -> list[Row]:
+def by_kind(
+    texts: Texts, style: str, everybody: int | None, who: Callable[[Collection[str], int | None], Part] = _who
+) -> list[Row]:
     """As `_shared`, but of many texts that differ only in names and numbers, return the first. A rare one is never
     left out."""
     kinds: dict[str, Texts] = {}
@@ -243,10 +289,10 @@ def by_kind(texts: Texts, style: str, everybody: int | None) -> list[Row]:
     for kind in kinds.values():
         nodes = _nodes_of(kind)
         if len(nodes) <= FEW or len(dict(kind)) == 1:
-            rows += [[_who(names, everybody), (text, style)] for text, names in nodes.items()]
+            rows += [[who(names, everybody), (text, style)] for text, names in nodes.items()]
         else:
             more: Part = (f"  and {len(nodes) - 1} more like it", "role-muted")
-            rows.append([_who(dict(kind), everybody), (kind[0][1], style), more])
+            rows.append([who(dict(kind), everybody), (kind[0][1], style), more])
     return rows
 
 
@@ -293,7 +339,11 @@ def _quorum(glyph: Glyphs, plan: Plan, *, guarded: bool) -> list[Row]:
         return [*refused_rows(glyph, plan), *rows]
     if not rows and all(node.summary and node.summary.power is Power.OFF for node in plan.nodes):
         return []
-    return [[(f"{glyph['ok']} safe  ", "role-ok"), *(rows[0] if rows else ())], *rows[1:]]
+    return [[safe(glyph)], *rows]
+
+
+def safe(glyph: Glyphs) -> Part:
+    return (f"{glyph['ok']} Quorum is safe.", "role-ok")
 
 
 def refused_rows(glyph: Glyphs, plan: Plan) -> list[Row]:
@@ -305,11 +355,14 @@ def refused_rows(glyph: Glyphs, plan: Plan) -> list[Row]:
     ]
 
 
+def duration(whole: Estimate) -> str:
+    """Return `About 12m`, "" if it is not known."""
+    return f"About {rounded_time(whole.total)}{' (not measured yet)' * whole.guessed}" if whole.total else ""
+
+
 def _takes(plan: Plan, taking: list[NodePlan]) -> list[Row]:
     nodes = [expected(node) for node in taking]
-    whole, words = estimate(nodes, 0.0, plan.pace), list[str]()
-    if whole.total:
-        words.append(whole.words(whole.total) + " (not measured yet)" * whole.guessed)
+    words = [duration(estimate(nodes, 0.0, plan.pace))]
     away = [
         each for node, each in zip(taking, nodes, strict=True) if each.wave and node.consequences.reboots is Reboot.YES
     ]
@@ -325,11 +378,10 @@ def _takes(plan: Plan, taking: list[NodePlan]) -> list[Row]:
 
 def turns(plan: Plan, taking: list[NodePlan]) -> str:
     waves = max(node.consequences.waves for node in taking)
-    canary = next((node.node for node in taking if node.consequences.canary), "")
     if waves > 1:
         most = max(Counter(node.consequences.wave for node in taking if node.consequences.wave).values())
-        size = f"{waves} waves of up to {most} nodes" if most > 1 else "one node at a time"
-        return f"{size}; {canary} goes first, as the canary" if canary else size
+        canary = next((f", {node.node} first" for node in taking if node.consequences.canary), "")
+        return f"{'one' if most == 1 else f'up to {most}'} at a time{canary}"
     pace = plan.pace
     unlimited = len(taking) <= pace.parallel and not (pace.stagger or pace.per_rack or pace.bandwidth)
     text = "all at once" if unlimited and not plan.order.turns(pace.parallel) else pace_text(pace, plan.order)

@@ -244,6 +244,7 @@ async def test_a_wipe_is_done_again_only_by_a_person(world: World) -> None:
     second.runner.resume(kept, 5.0)
     await until(lambda: second.node().state is HELD)
     assert "It deletes data" in second.node().question
+    assert second.node().destroying == ("again",)
     assert second.guard.resumed == ["n1"], "it counts as lost while it is asked about"
     second.runner.release(1, "ben", "n1", "again")
     assert (await second.ended()).state is DONE

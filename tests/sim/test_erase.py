@@ -43,6 +43,7 @@ class Rack:
     def answer(self, number, answer):
         record = self.operator.wait(number, "a question", lambda record: record.nodes[0].question)
         self.operator.ask(wire.ReleaseOperation(number, NODE, answer))
+        assert record.nodes[0].destroying == ("erase",)
         return record.nodes[0].question
 
     def erasing(self):

@@ -32,6 +32,7 @@ def test_the_installer_s_hardware_is_built_in_and_what_cannot_boot_is_asked_abou
         assert any(f"these disks are kept: {data.by_id} (data)" in note for note in plan.nodes[0].notes)
         number = operator.begin(plan)
         record = operator.wait(number, "a question", lambda record: bool(node_of(record, "node02").question))
+        assert node_of(record, "node02").destroying == ("install",)
         assert "needs vmd, which the initrd lacks" in node_of(record, "node02").question
         operator.ask(wire.ReleaseOperation(number, "node02", "stop"))
         record = operator.ended(number)

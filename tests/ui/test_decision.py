@@ -22,12 +22,16 @@ from plasmatui.model.consequences import (
     Work,
 )
 from plasmatui.model.operation import (
+    DecommissionOrder,
     InstallOrder,
     NodePlan,
     NodeRecord,
+    OperationRecord,
     Pace,
     Plan,
     PowerOrder,
+    RecoverClusterOrder,
+    RestoreOrder,
     Step,
     Summary,
     UpdateOrder,
@@ -38,6 +42,7 @@ from plasmatui.report.brief import brief_lines
 from plasmatui.report.decision import decision_lines
 from plasmatui.report.glyphs import PLAIN
 from plasmatui.workloads.programs import Programs
+from tests.ui.fake import NOW
 from tests.ui.test_cockpit import fleet
 from tests.ui.test_operations import install
 
@@ -65,8 +70,8 @@ async def test_dialogs_of_the_real_planner(rack_cockpit) -> None:
         first, *rest = squeezed(brief_lines(PLAIN, ui.dialog.plan))
         assert first.startswith("Update 5 nodes (node[01-05]), one at a time, node04 first. About ")
         assert [re.sub(r"\d+ VMs", "N VMs", re.sub(r"node\d+", "nodeN", row)) for row in rest] == [
-            "Each reboots (Linux 6.12.41 -> 6.12.58). N VMs move.",
-            "An unhealthy node is rolled back, and the rest stay as they are.",
+            "Each node reboots (Linux 6.12.41 -> 6.12.58). N VMs move.",
+            "Each node is switched back if it is unhealthy, and the rest stop.",
             "+ Quorum is safe. The leader, nodeN, goes last.",
         ]
         assert ui.dialog.query_one("#frame").size.height <= 8
@@ -102,26 +107,28 @@ LINUX = (Change("Linux", "6.12.41", "6.12.58"), Change("initrd"))
                 Reboot.YES, LINUX, (Work(2, "VM", ("node05",)),), ("a.service",), 4, 0, WayBack.ONE_TIME_BOOT, 3
             ),
             [
-                "Reboots yes: Linux 6.12.41 -> 6.12.58, initrd",
-                "Moves 2 VMs to node05",
+                "Reboots It reboots (Linux 6.12.41 -> 6.12.58, initrd).",
+                "Moves 2 VMs move to node05.",
                 "Changes 4 packages; restarts a.service",
-                "Way back boots the new system once; generation 3 stays the default until it is healthy",
+                "Way back It returns to generation 3 if it is unhealthy afterwards. The new system becomes the default "
+                "only when it is healthy.",
             ],
         ),
         (
             Consequences(boot_changes=LINUX[:1], packages=1, growth=2000, way_back=WayBack.NONE, no_way_back="why"),
             [
-                "Reboots no, so these changes take effect at the next boot: Linux 6.12.41 -> 6.12.58",
+                "Reboots It does not reboot, so these changes take effect only at its next boot: "
+                "Linux 6.12.41 -> 6.12.58.",
                 "Changes 1 package; +2 kB",
-                "Way back NONE: why",
+                "Way back It has NO WAY BACK: why.",
             ],
         ),
         (
             Consequences(way_back=WayBack.TIMER, phases={"switch": 60.0, "reboot": 600.0}),
             [
-                "Reboots no",
-                "Way back returns to the present system by itself if the new system is unhealthy",
-                "Takes about 1m",
+                "Reboots It needs no reboot.",
+                "Way back It is switched back if it is unhealthy afterwards. A timer on the node does that.",
+                "Takes About 1m",
             ],
         ),
     ],
@@ -183,7 +190,14 @@ async def test_many_nodes_fit_into_80x24_and_tab_shows_each(rack_cockpit) -> Non
 
 async def test_replacing_a_healthy_member_needs_its_name(cockpit) -> None:
     world = fleet(2)
-    part = NodeRecord("node001", OperationState.HELD, question="It is healthy.", answers=("replace", "stop"))
+    part = NodeRecord(
+        "node001",
+        OperationState.HELD,
+        question="It is healthy.",
+        answers=("replace", "stop"),
+        meanings=("replace it", "leave it"),
+        destroying=("replace",),
+    )
     world.operations = {7: replace(install(), nodes=(part,))}
     async with cockpit(world) as ui:
         await ui.press("Q", "r")
@@ -211,3 +225,68 @@ async def test_a_refusal_of_workloads_alone_is_overridden_by_their_names(rack_co
         await ui.type("slurm")
         await ui.start("enter")
         assert [(each.override, each.override_quorum) for each in ui.world.of(wire.StartOrder)] == [(("slurm",), "")]
+
+
+def test_each_plan_states_its_own_danger() -> None:
+    def rows(order, *nodes: NodePlan) -> list[str]:
+        return squeezed(brief_lines(PLAIN, Plan(order, nodes, Pace(), "", 3)))[1:]
+
+    unnamed = NodePlan("n1", (Step("run", "Let the installer wipe and install", "-", 60, True, True),))
+    assert rows(InstallOrder(), unnamed) == ["Let the installer wipe and install. This destroys data."]
+    assert rows(InstallOrder(), NodePlan("n1")) == [], "a retry that wipes nothing again"
+    assert rows(DecommissionOrder(), NodePlan("n1")) == ["The disks keep their data."]
+    for order in (RestoreOrder(), RecoverClusterOrder()):
+        assert "replaces the present data" in rows(order, NodePlan("n1"))[0]
+
+
+def test_a_sentence_about_some_nodes_has_them_as_its_subject() -> None:
+    kinds = (Consequences(Reboot.YES), Consequences(unchanged=True), Consequences(unchanged=True))
+    nodes = tuple(NodePlan(f"n{number}", consequences=known) for number, known in enumerate(kinds, 1))
+    rows = squeezed(brief_lines(PLAIN, Plan(UpdateOrder(), nodes, Pace(), "", 2)))
+    assert rows[1:] == ["n1 reboots.", "Each of n[2-3] has nothing to change."]
+
+
+async def test_decommission_keeps_the_data_unless_erasing_is_chosen(rack_cockpit) -> None:
+    async with rack_cockpit((80, 24), nodes=4, on=4) as ui:
+        await ui.press("G")
+        await ui.plan("X", "d")
+        assert all(words in ui.text() for words in ("The disks keep their data.", "E erase the disks: no"))
+        assert not any(words in ui.text() for words in ("destroys", "DNS"))
+        await ui.plan("E")
+        disk = ui.dialog.plan.nodes[0].disks[0]
+        assert all(words in ui.text() for words in ("Erases", disk.name[-10:], 'type "node04"'))
+        assert "keep their data" not in ui.text()
+        await ui.plan("E")
+        await ui.type("node04")
+        await ui.start("enter")
+        await ui.settle(lambda: "The disks keep their data. Left for you: " in "".join(ui.toasts()), 300)
+
+
+DISK = "/dev/nvme1n1 WDC WUS4BB096D7P3E3 (A0251ED36A) 960 GB, now: gpt, 1 partition: xfs"
+
+
+@pytest.mark.parametrize(
+    ("meanings", "key", "typed"),
+    [
+        (("erase them", "keep them", "stop"), "e", True),
+        (("erase them", "keep them", "stop"), "2", False),
+        ((), "2", True),
+    ],
+)
+async def test_an_answer_that_destroys_data_needs_the_name(cockpit, meanings, key: str, typed: bool) -> None:
+    asks = NodeRecord(
+        "node01",
+        OperationState.HELD,
+        question=f"it also has disks that the inventory does not name: {DISK}",
+        answers=("erase", "keep", "stop"),
+        meanings=meanings,
+        destroying=("erase",),
+    )
+    record = OperationRecord(3, DecommissionOrder(True), "anna", "", NOW, OperationState.RUNNING, (asks,), Pace())
+    async with cockpit(size=(80, 24)) as ui:
+        ui.world.push(operations=(record,))
+        await ui.press("Q", key)
+        assert all(word in ui.text() for word in DISK.split())
+        await ui.pilot.pause(1)
+        await ui.press("y")
+        assert bool(ui.world.of(wire.ReleaseOperation)) is not typed

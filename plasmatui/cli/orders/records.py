@@ -104,7 +104,7 @@ def part_json(record: NodeRecord) -> dict[str, Any]:
         "message": record.message,
         "evidence": list(record.evidence),
         "remedy": record.remedy or None,
-        "question": record.question or None,
+        "question": record.whole_question or None,
         "answers": list(record.answers),
     }
 
@@ -237,7 +237,7 @@ def holds(record: OperationRecord) -> dict[str, str]:
     for node in record.nodes:
         if node.state is OperationState.HELD and node.answers:
             answers = [f"  {release} {node.node} {clean(answer)}" for answer in node.answers]
-            texts[node.node] = "\n".join((_about(node, node.question), *answers))
+            texts[node.node] = "\n".join((_about(node, node.whole_question), *answers))
     return texts
 
 

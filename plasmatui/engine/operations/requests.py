@@ -227,7 +227,7 @@ class OperationRequests:
             return f"operation {body.number} has no node {body.node}"
         if not node.answers:
             return f"{body.node} waits for no answer in operation {body.number}"
-        return f"{body.node} takes one of these answers: {', '.join(node.answers)}. {node.question}"
+        return f"{body.node} takes one of these answers: {', '.join(node.answers)}. {node.whole_question}"
 
     async def _retry(self, session: Session, _: int, body: wire.RetryOperation) -> wire.ReplyBody:
         await self._refresh()

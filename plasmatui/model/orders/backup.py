@@ -57,6 +57,9 @@ class BackupOrder(BaseOrder, frozen=True, tag="backup"):
         return "One node at a time, leaders last"
 
 
+_REPLACES = "The backup replaces the present data of the services. The old data stays on the disk."
+
+
 @order(RESTORE, level=3, role=Role.ADMIN, paced=False, letter="r", choice="restore: the others live")
 class RestoreOrder(BaseOrder, frozen=True, tag="restore"):
     """Replace the nodes' data with the backup in DIR.
@@ -67,6 +70,9 @@ class RestoreOrder(BaseOrder, frozen=True, tag="restore"):
 
     backup: Place = ""
     services: Services = ()
+
+    def danger(self) -> str:
+        return _REPLACES
 
 
 @order(RESTORE, level=3, role=Role.ADMIN, paced=False, letter="c", choice="recover the cluster: all is lost")
@@ -79,3 +85,6 @@ class RecoverClusterOrder(BaseOrder, frozen=True, tag="recover-cluster"):
     """
 
     backup: Place = ""
+
+    def danger(self) -> str:
+        return _REPLACES

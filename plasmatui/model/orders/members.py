@@ -52,7 +52,7 @@ class ReprovisionOrder(BaseOrder, frozen=True, tag="reprovision"):
     flake: Flake = msgspec.UNSET
 
 
-@order(REPLACE, level=3, role=Role.ADMIN, letter="d", choice="remove from cluster")
+@order(REPLACE, level=3, role=Role.ADMIN, letter="d", choice="remove from cluster, with or without erasing")
 class DecommissionOrder(BaseOrder, frozen=True, tag="decommission"):
     """Remove nodes from the cluster for good.
 
@@ -60,12 +60,15 @@ class DecommissionOrder(BaseOrder, frozen=True, tag="decommission"):
     their data, unless --erase is given.
     """
 
-    # The dialog has no key for it: a letter of a phrase that is typed too early could choose it.
+    # The key is upper-case: a letter of a phrase that is typed too early must not choose it.
     erase: Annotated[
         bool,
         Option(
             "--erase",
             "Boot the installer and erase the disks first. This cannot be undone.",
+            keys="E",
+            title="erase the disks",
+            choices={False: "no", True: "yes"},
         ),
     ] = False
     disks: tuple[NodeDisks, ...] = ()
@@ -73,6 +76,9 @@ class DecommissionOrder(BaseOrder, frozen=True, tag="decommission"):
 
     def brief(self) -> str:
         return "decommission and erase" if self.erase else "decommission"
+
+    def danger(self) -> str:
+        return "" if self.erase else "The disks keep their data."
 
 
 @order("Accept hardware", "a new board, or a renamed host", level=2, paced=False, steps=("accept",))

@@ -256,8 +256,8 @@ async def _see_outside(work: NodeWork, order: SshKeysRotateOrder) -> None:
         names = fold(silent)
         answer = await work.ask(
             f"{names}: SSH does not answer, so the new key could not be tested. Once ssh.key is switched, {order.old} "
-            f"may be the only way in. Answer {SWITCH} to switch, {STOP} to leave both keys everywhere",
-            (SWITCH, STOP),
+            "may be the only way in",
+            {SWITCH: "switch", STOP: "leave both keys everywhere"},
         )
         if answer == STOP:
             raise NodeLeftError("ssh.key was not changed, since the answer was stop. The node accepts both keys")

@@ -18,7 +18,6 @@ from plasmatui.model.words import Lifecycle, Power
 from plasmatui.operations.install.erase import STEP as ERASE
 from plasmatui.operations.install.erase import account_of, erase, erase_steps, runs_idle_installer, with_erased_disks
 from plasmatui.operations.install.inventory_changes import amend, amend_step, previewed
-from plasmatui.operations.install.provision import with_note
 from plasmatui.operations.kind import Leaves, does
 from plasmatui.operations.members import drain
 from plasmatui.operations.members.members import leave_groups, leave_steps
@@ -79,8 +78,8 @@ async def look(order: DecommissionOrder, plans: tuple[NodePlan, ...], site: Site
 async def _look(plan: NodePlan, site: Site) -> NodePlan:
     if plan.skipped:
         return plan
-    for note in await asyncio.to_thread(leftovers, site.inventory(), plan.node):
-        plan = with_note(plan, note)
+    chores = await asyncio.to_thread(leftovers, site.inventory(), plan.node)
+    plan = replace(plan, details=(*plan.details, *(f"Left for you: {chore}" for chore in chores)))
     return await previewed(plan, _removal(plan.node), site)
 
 
@@ -99,23 +98,22 @@ def leftovers(inventory: Inventory, node: str) -> tuple[str, ...]:
     name = f"{node}.{inventory.domain}" if inventory.domain else node
     found = []
     if inventory.domain:
-        found.append(f"remove from DNS with nsupdate: update delete {name}. A")
+        found.append(f"remove its name from DNS (nsupdate: update delete {name}. A)")
     if entry.production_ip:
-        found.append(
-            f"remove from DNS with nsupdate: update delete {ip_address(entry.production_ip).reverse_pointer}. PTR"
-        )
+        pointer = ip_address(entry.production_ip).reverse_pointer
+        found.append(f"remove its address from DNS (nsupdate: update delete {pointer}. PTR)")
     profile = inventory.profiles.get(entry.profile)
     services = [inventory.services[each] for each in (profile.services if profile is not None else ())]
     targets = [f"{name}:{each.port}" for each in services if each.health_port is not None]
     if targets:
-        found.append(f"monitoring: remove the targets {', '.join(targets)}")
+        found.append(f"remove {', '.join(targets)} from your monitoring")
     from plasmatui.certs.files import in_secrets  # cryptography is too slow to import at every engine start
 
     for certificate in in_secrets(inventory, (node,)):
         if certificate.node == node and not certificate.problem:
-            found.append(f"certificate to revoke: {certificate.place} (openssl x509 -noout -serial -in ...)")
+            found.append(f"revoke the certificate {certificate.place}")
     if inventory.secrets:
-        found.append(f"its secrets stay in {inventory.secrets}/{node}, and its key can be used until you delete them")
+        found.append(f"delete its secrets in {inventory.secrets}/{node}, whose key works until then")
     return tuple(found)
 
 
@@ -149,8 +147,9 @@ async def decommission(work: NodeWork, order: DecommissionOrder) -> None:
     await amend(work, _removal(node))
     seen = work.history.last("see-leftovers")
     account = account_of(work)
-    message = f"{account} {seen.message if seen is not None else ''}".strip()
-    work.update(after=account.outcome if order.erase else "retired", message=message)
+    chores = f"Left for you: {seen.message}." if seen is not None and seen.message else ""
+    message = f"{account if order.erase else order.danger()} {chores}".strip()
+    work.update(after=account.outcome if order.erase else "retired", message=message, remedy=chores)
 
 
 async def _leave_cluster(work: NodeWork) -> None:

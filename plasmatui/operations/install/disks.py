@@ -18,7 +18,7 @@ from plasmatui.nix.disks.labels import label_clashes
 from plasmatui.nix.disks.layout import Layout
 from plasmatui.nix.tools import OutputError
 from plasmatui.operations.install.needs import check_room
-from plasmatui.operations.runner.endings import STOP, NodeFailedError, NodeLeftError
+from plasmatui.operations.runner.endings import LEAVE, STOP, NodeFailedError, NodeLeftError
 from plasmatui.operations.runner.facts import observe_installer
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import installer, installer_host
@@ -198,9 +198,9 @@ def _was_seen(disk: Disk, confirmed: tuple[Disk, ...]) -> bool:
 async def _ask(work: NodeWork, disks: list[Disk]) -> None:
     listed = "; ".join(f"{disk.name} is {disk.model} ({disk.serial}) {units.size(disk.size)}" for disk in disks)
     answer = await work.ask(
-        f"{work.node}: the inventory uses disk names that may change at a reboot: {listed}. Answer {WIPE} to wipe "
-        f"them, {STOP} to leave the node as it is",
-        (WIPE, STOP),
+        f"{work.node}: the inventory uses disk names that may change at a reboot: {listed}",
+        {WIPE: "wipe them", **LEAVE},
+        destroying=(WIPE,),
     )
     if answer == STOP:
         raise NodeLeftError("nothing was wiped, since the answer was stop")

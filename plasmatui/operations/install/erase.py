@@ -204,11 +204,9 @@ async def _tasks(work: NodeWork, confirmed: NodeDisks) -> tuple[tuple[Task, ...]
 
 async def _ask(work: NodeWork, why: str, disks: Sequence[nix_disks.Disk], *, keep: bool = False) -> str:
     listed = "; ".join(f"{describe(disk)}, now: {disk.contents}" for disk in disks)
-    kept = f", {KEEP} to erase only the named ones" if keep else ""
-    answer = await work.ask(
-        f"{work.node}: {why}: {listed}. Answer {ERASE} to erase them{kept}, {STOP} to erase nothing",
-        (ERASE, KEEP, STOP) if keep else (ERASE, STOP),
-    )
+    kept = {KEEP: "erase only the named ones"} if keep else {}
+    answers = {ERASE: "erase them", **kept, STOP: "erase nothing"}
+    answer = await work.ask(f"{work.node}: {why}: {listed}", answers, destroying=(ERASE,))
     if answer == STOP:
         raise NodeLeftError(f"nothing was erased, since the answer was stop ({why}). The node still runs its installer")
     return answer

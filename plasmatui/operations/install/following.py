@@ -108,8 +108,8 @@ class Follower:
         try:
             answer = await work.ask(
                 f'{work.node}: its installer waits for input at "{title}". Answer it there (plasmatui console '
-                f"{work.node}), and the operation goes on by itself. Answer {WAIT} to keep waiting, {STOP} to give up",
-                (WAIT, STOP),
+                f"{work.node}), and the operation goes on by itself",
+                {WAIT: "keep waiting", STOP: "give up"},
             )
         finally:
             watching.cancel()

@@ -19,7 +19,7 @@ from plasmatui.model.system import Disk
 from plasmatui.nix.configuration import Configuration
 from plasmatui.nix.hardware import GENERATED_ARGV, HARDWARE_ARGV, MARK, Hardware, module, obstacles, parse_hardware
 from plasmatui.operations.install.reachable import check_card
-from plasmatui.operations.runner.endings import STOP, NodeLeftError
+from plasmatui.operations.runner.endings import LEAVE, STOP, NodeLeftError
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import installer
 from plasmatui.operations.runner.work import NodeWork
@@ -164,9 +164,9 @@ async def check_hardware(work: NodeWork, configuration: Configuration, disks: Co
     found = tuple(obstacles(configuration, seen.hardware, disks))
     if found and not work.history.was_begun("disko"):
         answer = await work.ask(
-            f"{work.node}: the new system would not boot: {'; '.join(found)}. Nothing was wiped. Answer {GO_ON} to "
-            f"install it all the same, {STOP} to leave the node as it is",
-            (GO_ON, STOP),
+            f"{work.node}: the new system would not boot: {'; '.join(found)}. Nothing was wiped",
+            {GO_ON: "wipe the disks and install it all the same", **LEAVE},
+            destroying=(GO_ON,),
         )
         if answer == STOP:
             raise NodeLeftError("nothing was wiped, since the answer was stop")

@@ -149,9 +149,8 @@ async def _see_bmc(work: NodeWork) -> None:
         if not reply:
             return
         answer = await work.ask(
-            f"{reply}. Connect the new machine to power and network, and give its BMC the address. Answer {AGAIN} "
-            f"when it answers, {STOP} to leave {work.node} out of the cluster",
-            (AGAIN, STOP),
+            f"{reply}. Connect the new machine to power and network, and give its BMC the address",
+            {AGAIN: "ask the BMC again", STOP: f"leave {work.node} out of the cluster"},
         )
         if answer == STOP:
             raise NodeLeftError("left out of the cluster, because the answer was stop. `plasmatui ops retry` continues")

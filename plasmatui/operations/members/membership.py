@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from plasmatui.operations.install.joining import left_by
-from plasmatui.operations.runner.endings import NodeFailedError
+from plasmatui.operations.runner.endings import LEAVE, NodeFailedError
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.work import NodeWork
 
@@ -91,8 +91,9 @@ async def see_out(work: NodeWork) -> None:
         return
     answer = await work.ask(
         f"{node} is a healthy member of {' and '.join(alive)}, and its VMs still run. `plasmatui reprovision` would "
-        f"drain it first. Answer {REPLACE} to switch it off and replace it anyway, {STOP} to leave it as it is",
-        (REPLACE, STOP),
+        "drain it first",
+        {REPLACE: "switch it off and replace it anyway", **LEAVE},
+        destroying=(REPLACE,),
     )
     if answer == STOP:
         raise NodeLeftError("left as it was, since the answer was stop")

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final
 
 from plasmatui.model.command import CommandError
 from plasmatui.operations.members.unlock import Unlocker, can_unlock, has_keys
-from plasmatui.operations.runner.endings import STOP, NodeFailedError
+from plasmatui.operations.runner.endings import LEAVE, STOP, NodeFailedError
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
 from plasmatui.pxe.render.layouts import layout_of
@@ -187,14 +187,14 @@ class _Wait:
         """
         work, node = self._work, self._work.node
         failures = "".join(f" Unlocking failed: {reason}." for reason in self._unlocker.failures.values())
-        otherwise = f", or {NO_PROMPT} if its screen shows that the boot has failed" if doubt else ""
+        failed = {NO_PROMPT: "say that its screen shows a failed boot"} if doubt else {}
         question = (
             f"{node} {seen}.{failures} Type the passphrase on its console: plasmatui console {node}. The order then "
-            f"goes on by itself, and the power is left alone. Answer {STOP} to leave the node as it is{otherwise}"
+            "goes on by itself, and the power is left alone"
         )
         work.update(patient_until=time.time() + patience)
         async with _in_background(self._release(), f"watch the prompt of {node}"):
-            answer = await work.ask(question, (GO_ON, *((NO_PROMPT,) if doubt else ()), STOP), undisturbed=True)
+            answer = await work.ask(question, {GO_ON: "keep waiting", **failed, **LEAVE}, undisturbed=True)
         work.update(patient_until=0.0)
         self._prompted_at = None
         if self._answers:

@@ -29,7 +29,7 @@ from plasmatui.operations.power.iso_check import ready_iso
 from plasmatui.operations.power.learning import Learner
 from plasmatui.operations.power.power import ON_LIMIT, restart, restart_from
 from plasmatui.operations.power.serial_port import learn_serial_port
-from plasmatui.operations.runner.endings import STOP, NodeFailedError, NodeLeftError
+from plasmatui.operations.runner.endings import LEAVE, STOP, NodeFailedError, NodeLeftError
 from plasmatui.operations.runner.limits import ASK_LIMIT, CYCLE_LIMIT
 from plasmatui.operations.runner.polling import Polls
 from plasmatui.operations.runner.site import Site
@@ -460,10 +460,9 @@ async def _ask(work: NodeWork, shown: Fingerprint) -> str:
         f"{work.node}: its console showed no host key in this boot. If it went silent when the kernel started, "
         "the node may need another `serial_port` in the inventory. "
         f"The installer that answers shows {shown.sha256} ({shown.algorithm}): compare it on the node's console with: "
-        f"ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub. Answer {TRUST} to trust it for this boot, {STOP} to "
-        "leave the node as it is. For machines without a console, `ssh: {host_keys: accept-new}` in the inventory "
-        "trusts installers without this question",
-        (TRUST, STOP),
+        "ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub. For machines without a console, "
+        "`ssh: {host_keys: accept-new}` in the inventory trusts installers without this question",
+        {TRUST: "trust it for this boot", **LEAVE},
     )
 
 

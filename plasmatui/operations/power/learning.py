@@ -19,7 +19,7 @@ from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.text.edit import EditError
 from plasmatui.operations.power import netboot
 from plasmatui.operations.power.cards import Evidence, Reading
-from plasmatui.operations.runner.endings import STOP, NodeLeftError
+from plasmatui.operations.runner.endings import LEAVE, STOP, NodeLeftError
 from plasmatui.operations.runner.polling import Polls
 from plasmatui.operations.runner.work import NodeWork
 from plasmatui.pxe.builtin.observed import without_sightings
@@ -132,9 +132,8 @@ class Learner:
         try:
             answer = await work.ask(
                 f"{work.node}: a machine with the MAC {arrival.mac} ({machine or 'no serial, no UUID'}) asks to boot, "
-                f"and {evidence}. Is it {work.node}? Answer {YES} to write its MAC into the inventory and boot it, "
-                f"{NO} to wait for another",
-                (YES, NO),
+                f"and {evidence}. Is it {work.node}?",
+                {YES: "write its MAC into the inventory and boot it", NO: "wait for another"},
             )
             if settled.done():  # the next poll decides by the evidence
                 del self._first_seen[arrival.mac]
@@ -198,9 +197,9 @@ class Learner:
             except EditError as error:
                 question = (
                     f"{work.node}: the inventory cannot be changed: {error}. Give {work.node} these lines by hand: "
-                    f"{lines}. Then answer {CONTINUE}. Answer {STOP} to leave the node as it is"
+                    f"{lines}"
                 )
-                if await work.ask(question, (CONTINUE, STOP)) == STOP:
+                if await work.ask(question, {CONTINUE: "go on once they are there", **LEAVE}) == STOP:
                     raise NodeLeftError(f"stopped; the inventory still lacks {lines}") from None
 
 

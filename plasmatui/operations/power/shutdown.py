@@ -10,7 +10,7 @@ from plasmatui.model.operation import Step
 from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import Power, PowerAction, StepResult, without_node
 from plasmatui.operations.power.power import OFF_LIMIT, SOFT_LIMIT
-from plasmatui.operations.runner.endings import STOP, NodeLeftError
+from plasmatui.operations.runner.endings import LEAVE, STOP, NodeLeftError
 from plasmatui.operations.runner.limits import ASK_LIMIT
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.work import NodeWork
@@ -105,9 +105,8 @@ async def _see_off(work: NodeWork) -> None:
     except BmcError as error:
         why = error.message
     answer = await work.ask(
-        f"{why}. A machine that comes back under this name disturbs the cluster. Answer {OFF} when it is "
-        f"switched off or unplugged, {STOP} to leave the node as it is",
-        (OFF, STOP),
+        f"{why}. A machine that comes back under this name disturbs the cluster",
+        {OFF: "confirm that it is switched off or unplugged", **LEAVE},
     )
     if answer == STOP:
         raise NodeLeftError("the answer was stop, so the node is left as it is. It may still be on")

@@ -18,6 +18,7 @@ LAST_PRINTED = 40
 """Lines of a step's output that may say why it did not finish."""
 
 AGAIN, DONE, STOP = "again", "done", "stop"
+LEAVE = {STOP: "leave the node as it is"}
 """Possible answers when it is unknown whether an interrupted step took effect."""
 
 

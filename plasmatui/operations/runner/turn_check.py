@@ -9,7 +9,7 @@ from typing import Final
 from plasmatui.model.operation import Basis
 from plasmatui.operations.runner.context import OperationContext
 from plasmatui.operations.runner.contract import FRESH
-from plasmatui.operations.runner.endings import STOP, NodeFailedError
+from plasmatui.operations.runner.endings import LEAVE, STOP, NodeFailedError
 from plasmatui.operations.runner.site import Site
 
 CONTINUE: Final = "continue"
@@ -27,7 +27,7 @@ class TurnCheck:
     """
 
     def __init__(
-        self, node: str, site: Site, context: OperationContext, ask: Callable[[str, tuple[str, ...]], Awaitable[str]]
+        self, node: str, site: Site, context: OperationContext, ask: Callable[[str, dict[str, str]], Awaitable[str]]
     ) -> None:
         self.system = ""
         self._node = node
@@ -68,8 +68,7 @@ class TurnCheck:
                 return
             basis = self._contract.basis(node)
             text = f"{node} is no longer as the plan described it: {'; '.join(differences)}"
-            question = f"{text}. Answer {CONTINUE} to go on as planned, {STOP} to leave the node as it is"
-            if self._unattended or await self._ask(question, (CONTINUE, STOP)) == STOP:
+            if self._unattended or await self._ask(text, {CONTINUE: "go on as planned", **LEAVE}) == STOP:
                 raise NodeFailedError(
                     "refused", f"{text}. The node was not disturbed. Give the order again to get a new plan."
                 )

@@ -10,7 +10,7 @@ import contextlib
 import functools
 import time
 from collections import deque
-from collections.abc import Awaitable, Callable, Iterable, Iterator
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
 from typing import Final, TypeVar, cast
 
 import msgspec
@@ -30,6 +30,7 @@ from plasmatui.operations.runner.endings import (
     AGAIN,
     DONE,
     LAST_PRINTED,
+    LEAVE,
     STOP,
     NodeFailedError,
     NodeLeftError,
@@ -420,7 +421,7 @@ class NodeWork:
         if self._untouched:
             await self._check.before_disturbing(self._basis(), lambda now: self.update(basis=now))
 
-    async def _ask_about_difference(self, question: str, answers: tuple[str, ...]) -> str:
+    async def _ask_about_difference(self, question: str, answers: Mapping[str, str]) -> str:
         answer = await self.ask(question, answers, undisturbed=True)
         if answer != STOP:
             await self._open_gate()
@@ -522,11 +523,11 @@ class NodeWork:
             self.log(f"{step.text}: this step was interrupted before it had finished")
             return False
         self._end(started, StepResult.UNCERTAIN, "interrupted before the result was known")
-        warning = " It deletes data." if step.destroys else ""
         answer = await self.ask(
-            f"{self.node}: {step.text}: this step was started, and it is not known whether it finished.{warning} "
-            f"Answer {AGAIN} to repeat it, {DONE} to treat it as done, {STOP} to leave the node as it is",
-            (AGAIN, DONE, STOP),
+            f"{self.node}: {step.text}: this step was started, and it is not known whether it finished"
+            + ". It deletes data" * step.destroys,
+            {AGAIN: "repeat it", DONE: "treat it as done", **LEAVE},
+            destroying=(AGAIN,) * step.destroys,
         )
         self._audit(step, f"a person answered: {answer}")
         if answer == STOP:
@@ -631,9 +632,20 @@ class NodeWork:
         finally:
             self._committed = before
 
-    async def ask(self, question: str, answers: tuple[str, ...], *, undisturbed: bool = False) -> str:
-        """Hold the node until a person gives one of `answers`. The wait does not count against the step's time
-        limit. `undisturbed`: nothing was done to the node yet, so a cancel counts as `STOP` even after `commit`.
+    async def ask(
+        self,
+        question: str,
+        answers: Mapping[str, str] | tuple[str, ...],
+        *,
+        destroying: tuple[str, ...] = (),
+        undisturbed: bool = False,
+    ) -> str:
+        """Hold the node until a person gives one of `answers`. The wait does not count against the step's time limit.
+
+        Args:
+            answers: each with what it does: "erase them".
+            destroying: the answers that destroy data. The screen takes them only with the node's name.
+            undisturbed: nothing was done to the node yet, so a cancel counts as `STOP` even after `commit`.
 
         Raises:
             NodeLeftError: the operation was cancelled instead.
@@ -644,8 +656,15 @@ class NodeWork:
             return STOP
         self._may_stop = undisturbed
         self._answer = asyncio.get_running_loop().create_future()
-        self.update(state=OperationState.HELD, question=question, answers=answers)
-        self.log(f"held: {question}")
+        meanings = tuple(answers.values()) if isinstance(answers, Mapping) else ()
+        self.update(
+            state=OperationState.HELD,
+            question=question,
+            answers=tuple(answers),
+            meanings=meanings,
+            destroying=destroying,
+        )
+        self.log(f"held: {self.record.whole_question}")
         await self._context.intent()
         try:
             with self.unlimited():
@@ -655,7 +674,7 @@ class NodeWork:
             raise NodeLeftError(self._left()) from None
         finally:
             self._answer = None
-        self.update(state=OperationState.RUNNING, question="", answers=())
+        self.update(state=OperationState.RUNNING, question="", answers=(), meanings=(), destroying=())
         self.log(f"answered: {answer}")
         return answer
 

@@ -267,6 +267,8 @@ def ending(record: OperationRecord, arrow: str) -> str:
         lines[0] += f", {changes.pop()}"
     why = by_reason(node for node in record.nodes if node.state is OperationState.FAILED)
     lines += [f"{fold(names)}: {text}" for text, names in why[:TOLD]]
+    chores = [node for node in record.nodes if node.state is OperationState.DONE and node.remedy]
+    lines += [f"{node.node}: {node.message}" for node in chores[:TOLD]]
     if len(why) > TOLD:
         lines.append(f"and {len(why) - TOLD} more reasons")
     return "\n".join(lines)

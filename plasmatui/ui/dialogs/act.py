@@ -157,7 +157,11 @@ class ActDialog(OrderDialog):
 
     def on_input_changed(self, event: Input.Changed) -> None:
         """People and scripts press the letter of a kind after the key, as earlier versions required. If the proposed
-        plan was quicker, that letter has landed in the field for the phrase."""
+        plan was quicker, that letter has landed in the field for the phrase. So does the key of an option."""
+        if event.value.isupper() and not self.phrase.startswith(event.value) and self.option_pressed(event.value):
+            self.phrase_input.value = ""
+            self._changed()
+            return
         typed, letters = event.value, [ORDERS[kind].letter for kind in orders_of(self.act)]
         if not self._proposed or self.what.changed or self.phrase.startswith(typed) or typed[0] not in letters:
             return

@@ -239,9 +239,7 @@ class Confirm(Dialog[Answer]):
     def _verdict(self) -> list[Part]:
         if self.blocked:
             return [(f"{self.context.glyphs['error']} {self.blocked}", "bold role-error")]
-        if self.missing:
-            return [(self.missing, "bold role-busy")]
-        return [("This destroys data.", "bold role-error")] if self.level == 3 else []
+        return [(self.missing, "bold role-busy")] if self.missing else []
 
     def accepted(self) -> None:
         """Called when the user confirmed. Override it."""

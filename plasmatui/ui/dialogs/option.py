@@ -23,6 +23,11 @@ class Option:
     """The value on which the cursor of its list begins."""
     changed: bool = False
 
+    @property
+    def stands_out(self) -> bool:
+        """Whether the first page of a dialog shows it: the user has changed it, or its key is upper-case."""
+        return self.changed or self.letters.isupper()
+
     def press(self, key: str) -> bool:
         """Handle a key. Return False if it is not one of this option."""
         if key not in self.letters or not key:
@@ -39,7 +44,11 @@ class Option:
         width = max(map(len, self.values))
         return [
             text_line(
-                (f" {letter}  ", "bold role-busy"), (f"{value:<{width}}  ", "bold"), (note, ""), key=letter, cut=True
+                (f" {letter}  ", "bold role-busy"),
+                (f"{value:<{width}}  ", "bold"),
+                (note, ""),
+                key=letter,
+                hang=width + 6,
             )
             for letter, value, note in zip_longest(self.letters, self.values, self.notes, fillvalue="")
         ]

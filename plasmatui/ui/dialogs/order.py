@@ -273,11 +273,13 @@ class OrderDialog(Confirm[Outcome]):
         return bool(plan.locked) and not self._break_lock and self.context.role is Role.ADMIN
 
     def _show_options(self) -> None:
-        """The summary has only the options that the user has changed. Their letters work on every page."""
+        """The summary has only the options that stand out. Their letters work on every page."""
         every = self.plan is None or self._page == DETAILS or self._left_field or not report.targets(self.plan)
         rows = {"What": self.kinds(), "Options": self.options(), "Pace": self._paces()}
         for line, (label, row) in zip(self._option_lines, rows.items(), strict=True):
-            shown = [option for option in row if option.chosen >= 0 and (every or (option.changed and label != "What"))]
+            shown = [
+                option for option in row if option.chosen >= 0 and (every or (option.stands_out and label != "What"))
+            ]
             units_ = [unit for option in shown for unit in option.units(named=label != "What")]
             units_ += self.more_options() if label == "Options" and every else []
             line.display = bool(units_)

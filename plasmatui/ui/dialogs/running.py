@@ -4,36 +4,23 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from textual.widget import Widget
-
 from plasmatui.inventory.ranges import fold
 from plasmatui.model import wire
 from plasmatui.model.operation import NodeRecord, OperationRecord, Order, Plan
 from plasmatui.model.retries import failed_nodes, plan_of_retry
 from plasmatui.model.starting import retry_request
 from plasmatui.model.words import OperationState
-from plasmatui.report.decision import LABEL, Row, labelled
+from plasmatui.report.decision import Row, labelled
 from plasmatui.report.lines import TextLine, text_line
 from plasmatui.report.operation import by_reason, order_text, order_words, question, running_step
 from plasmatui.ui.context import Context
 from plasmatui.ui.dialogs.base import Confirm, ConfirmDialog
 from plasmatui.ui.dialogs.option import Option
 from plasmatui.ui.dialogs.order import OrderDialog, Request
-from plasmatui.ui.paragraph import Paragraph
-
-DESTROYING = frozenset(("again", "replace", "wipe"))
-"""Answers that may delete data. The user must type the node's name."""
 
 REASONS = 3
 """Most reasons of a failure that the dialog of its retry repeats."""
 
-_MEANINGS = {
-    "again": "do the step again",
-    "done": "take the step as done, and go on",
-    "replace": "switch it off and replace it",
-    "stop": "leave the node as it is",
-    "wipe": "wipe these disks",
-}
 _TAKEN = frozenset("nyqjk")
 """Letters with a meaning in every dialog."""
 
@@ -54,18 +41,11 @@ class AnswerDialog(Confirm[wire.ReleaseOperation]):
         super().__init__(f"{node.node} asks (operation {record.number}: {order_text(record)})")
         self._number, self._node = record.number, node
         meanings = tuple(
-            _MEANINGS.get(each, "as the question says") + "; may delete data" * (each in DESTROYING)
-            for each in node.answers
+            f"{meaning[:1].upper()}{meaning[1:]}." + " This destroys data." * (answer in node.destroying)
+            for answer, meaning in zip(node.answers, node.meanings, strict=False)
         )
         safest = node.answers.index("stop") if "stop" in node.answers else 0
         self.answer = Option("answer", node.answers, _letters(node.answers), -1, meanings, safest)
-        self._options = Paragraph(id="options")
-
-    def contents(self) -> Sequence[Widget]:
-        return (self._options, *super().contents())
-
-    def paragraphs(self) -> Sequence[Paragraph]:
-        return (self._options, *super().paragraphs())
 
     def on_mount(self) -> None:
         self._ask()
@@ -74,18 +54,22 @@ class AnswerDialog(Confirm[wire.ReleaseOperation]):
         return self.answer if self.answer.chosen < 0 else None
 
     def _ask(self) -> None:
-        self._options.say_units([((f"{'What':<{LABEL - 1}}", "role-muted"),), *self.answer.units(named=False)])
-        self._options.display = self.answer.chosen >= 0
         if self.answer.chosen < 0:
             self.offer([*self._lines(), text_line()])
             return
         answer = self._node.answers[self.answer.chosen]
-        level = 3 if answer in DESTROYING else 1 if answer == "stop" else 2
+        dangerous = answer in self._node.destroying or not self._node.meanings  # nobody has said that it is harmless
+        level = 1 if answer == "stop" else 3 if dangerous else 2
         self.question(self._lines(), level, phrase=self._node.node, yes=f"answer {answer}")
 
     def _lines(self) -> list[TextLine]:
         node, chosen = self._node, self.answer.chosen
-        answers: list[Row] = [[(f"{node.answers[chosen]}  ", "bold"), (self.answer.notes[chosen], "")]] * (chosen >= 0)
+        style = "bold role-error" if chosen >= 0 and node.answers[chosen] in node.destroying else "bold"
+        answers: list[Row] = [
+            [(text, style) if index == chosen else (text, "role-muted")]
+            for index, text in enumerate(line.plain.strip() for line in self.answer.lines())
+            if chosen >= 0
+        ]
         steps = [f"{step.text}: {step.message or step.result}" for step in node.steps[-3:] if step.result]
         command = self.context.cli("ops", "release", str(self._number), node.node, "ANSWER")
         return labelled(
