@@ -119,8 +119,9 @@ def installing(look: str) -> Any:
     made = world()
     asks, lost, *done = (row(f"node{i:02d}", INSTALL, NOW - 700, usual=1.0) for i in range(2, 7))
     asks = replace(asks, state=OperationState.HELD, steps=asks.steps[:5], answers=("wipe", "stop"),
-                   question="node02: the inventory uses disk names that may change at a reboot: /dev/sda is QEMU (S1). "
-                   "Answer wipe to wipe them, stop to leave the node as it is")  # fmt: skip
+                   meanings=("wipe them", "leave the node as it is"), destroying=("wipe",),
+                   question="node02: the inventory uses disk names that may change at a reboot: "
+                   "/dev/sda is QEMU (S1)")  # fmt: skip
     lost = failed(lost, INSTALL, Phase.WIPE, "disko-device-missing", "node03: no disk has this name")
     nodes = [
         row("node01", INSTALL, NOW - 400, usual=0.4),
