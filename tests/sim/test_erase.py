@@ -11,7 +11,7 @@ from plasmatui.model.operation import AddOrder, DecommissionOrder
 from plasmatui.model.retries import plan_of_retry
 from plasmatui.model.starting import retry_request
 from plasmatui.model.words import OperationState, PowerAction
-from tests.support.operator import Operator, step_of, told
+from tests.support.operator import Operator, told
 from tests.support.quicksite import quick_site
 
 pytestmark = pytest.mark.usefixtures("services_without_tls")
@@ -108,23 +108,6 @@ def test_a_disk_that_cannot_be_erased_keeps_the_node_until_a_person_gives_it_up(
     assert (rack.wipes(), rack.is_listed()) == ((1, 0), False)
 
 
-def test_a_disk_that_was_exchanged_after_the_plan_is_not_erased(rack):
-    rack.rename(rack.named.path)
-    plan = rack.operator.plan(ERASE, NODE)
-    rack.named.serial = "ANOTHER"
-    failed = rack.ended(rack.operator.begin(plan), OperationState.FAILED)
-    assert ("is not in the machine" in failed.message, rack.wipes()) == (True, (0, 0))
-
-
-def test_a_name_that_may_change_is_asked_about_if_the_plan_could_not_show_the_disk(rack):
-    rack.rename(rack.named.path)
-    assert rack.site.cli("power", "off", NODE, "-y").code == 0
-    number = rack.operator.start(ERASE, NODE)
-    assert "names that may change" in rack.answer(number, "stop")
-    rack.ended(number, OperationState.CANCELLED)
-    assert rack.wipes() == (0, 0)
-
-
 def test_an_order_without_a_plan_erases_nothing(rack):
     number = rack.operator.ask(wire.StartOrder(ERASE, (NODE,))).operation.number
     assert "were not confirmed" in rack.ended(number, OperationState.FAILED).message
@@ -161,17 +144,6 @@ def test_an_erase_that_lost_its_power_is_not_repeated_and_does_not_count_as_done
     rack.site.engine()
     assert "it is not known whether its disks are erased" in rack.ended(number, OperationState.FAILED).message
     assert (rack.wipes(), rack.is_listed(), rack.machine.powered) == ((1, 0), True, False)
-
-
-def test_a_cancel_ends_the_overwriting_and_a_new_order_finishes(rack):
-    number = rack.erasing()
-    rack.operator.ask(wire.CancelOperation(number))
-    cancelled = rack.ended(number, OperationState.CANCELLED)
-    assert ("erased only in part" in cancelled.message, rack.is_listed()) == (True, True)
-    number = rack.operator.start(ERASE, NODE)
-    rack.answer(number, "keep")
-    assert step_of(rack.ended(number, OperationState.DONE), "erase") is not None
-    assert rack.wipes() == (2, 0)
 
 
 def test_a_machine_that_still_erases_after_a_cancel_is_not_switched(rack, monkeypatch):

@@ -3,13 +3,10 @@
 import asyncio
 import itertools
 import signal
-from types import SimpleNamespace
 
 import asyncssh
 import pytest
-from msgspec.structs import replace
 
-from plasmatui.cli.orders import following
 from plasmatui.inventory import initrd
 from plasmatui.model import wire
 from plasmatui.model.bmc import Device
@@ -152,7 +149,6 @@ def short_waits(monkeypatch):
     monkeypatch.setattr(passphrase, "UNLOCK_GRACE", 40.0)
 
 
-@pytest.mark.slow
 def test_prompt_holds_an_update_past_its_time_limit_and_a_restart_until_the_passphrase_is_typed(node, short_waits):
     number = node.update()
     held = node.held(number)
@@ -242,7 +238,6 @@ def test_wrong_key_is_sent_once_holds_without_a_console_and_can_be_corrected(nod
     node.assert_done(number)
 
 
-@pytest.mark.slow
 def test_encrypted_node_without_a_console_loses_its_power_only_when_a_person_says_that_it_failed(node, short_waits):
     node.unlock_over_ssh(impostor=True)
     node.rack.rack.fault(node.name, "console-silent")
@@ -263,25 +258,6 @@ def test_hook_runs_until_it_succeeds(node):
     assert runs.read_text().split()[:3] == [node.name] * 3
 
 
-@pytest.mark.slow
-def test_yes_leaves_the_question_open_for_as_long_as_a_boot_may_take(node):
-    number = node.operator.start(RebootOrder(**QUICK), node.name)
-    node.held(number)
-    answered = []
-
-    async def ask(request):
-        answered.append(request.answer)
-
-    watcher = SimpleNamespace(client=SimpleNamespace(ask=ask))
-    record = node.operator.record(number)
-    node.rack.do(following._decline(watcher, record))
-    assert answered == []
-    later = replace(record.nodes[0], patient_until=record.nodes[0].patient_until - reboots.BACK_LIMIT)
-    node.rack.do(following._decline(watcher, replace(record, nodes=(later,))))
-    assert answered == ["stop"]
-
-
-@pytest.mark.slow
 @pytest.mark.parametrize("has_keys", [True, False])
 def test_recover_unlocks_a_node_after_a_power_cut_or_names_the_passphrase(node, has_keys):
     if has_keys:

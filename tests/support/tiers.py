@@ -62,7 +62,7 @@ LEFT_OUT = (
         paths=(
             *_files("unit/pxe", "quoting render_command traps"),
             *_files("unit/pxe/images", "bootfiles"),
-            *_files("unit/pxe/service", "any_request bootcfg forms gotemplate https matchbox rpc server"),
+            *_files("unit/pxe/service", "any_request bootcfg forms gotemplate https matchbox server"),
             *_files("unit/cli", "boots completion docs limits"),
         ),
     ),

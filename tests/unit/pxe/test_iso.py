@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import asyncio
 import base64
+import itertools
 import os
 import re
 from ipaddress import IPv4Interface
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -18,6 +21,7 @@ from plasmatui.model.operation import NodePlan
 from plasmatui.operations.power.iso_check import with_isos
 from plasmatui.pxe.iso import IsoError, location, parts
 from plasmatui.pxe.iso.script import iso_script
+from plasmatui.pxe.service import bmc_cards, isos
 from plasmatui.pxe.service.machines import InventorySource
 from plasmatui.pxe.service.once import BootStates
 from tests.unit.pxe.service.support import client_of, write
@@ -155,3 +159,94 @@ def test_the_generated_system_gets_the_same_address(site, tmp_path) -> None:
     assert run(["-i", str(inventory.path), "render", "--only", "flake", "-o", str(tmp_path / "out")]) == 0
     (configuration,) = (tmp_path / "out").rglob("nodes/node01/configuration.nix")
     assert all(text in configuration.read_text() for text in (MACS[0], "203.0.113.51/25", "203.0.113.1", "192.0.2.53"))
+
+
+BMC_CARD = Card("bmc0", IPv4Interface("198.51.100.2/24"))
+NO_CD = ("worker: {}", "worker: {boot: pxe}"), ("dhcp: none", "dhcp: builtin"), ("203.0.113.51", "192.0.2.51")
+POWER = "power: {status: [a], 'on': [b], 'off': [c]%s}, bmc: 198"
+
+
+@pytest.fixture
+def two_cards(monkeypatch):
+    monkeypatch.setattr(location, "cards", lambda: (Card("lan0", IPv4Interface("10.1.1.2/24")), BMC_CARD))
+    monkeypatch.setattr(location, "_own_address_towards", lambda _: str(BMC_CARD.address.ip))
+
+
+@pytest.mark.parametrize(
+    ("changes", "listens"),
+    [
+        pytest.param((), True, id="a Redfish BMC with a virtual CD"),
+        pytest.param(NO_CD, False, id="the node boots by PXE"),
+        pytest.param((("driver: redfish", "driver: ipmi"),), False, id="IPMI has no virtual CD"),
+        pytest.param((("driver: redfish", "driver: redfish, jump: bastion"),), False, id="behind a jump host"),
+        pytest.param((("bmc: 198", POWER % ", bootdev: [d, '{device}']"),), False, id="a program boots it"),
+        pytest.param((("bmc: 198", POWER % ""),), True, id="a program only switches it"),
+        pytest.param((("dhcp: none", "dhcp: kea"), ("worker: {}", "worker: {boot: cd}")), False, id="own servers"),
+    ],
+)
+@pytest.mark.usefixtures("two_cards")
+def test_a_card_towards_the_bmcs_is_used_only_if_one_fetches_an_iso_there(site, changes, listens) -> None:
+    assert location.bmc_cards(site(*changes)) == [BMC_CARD] * listens
+
+
+@pytest.mark.simulated_time
+@pytest.mark.usefixtures("two_cards")
+async def test_the_card_is_opened_once_tried_again_and_closed_when_no_bmc_needs_it(site) -> None:
+    source, notes, events = SimpleNamespace(inventory=site()), [], []
+
+    def listen(*place):
+        events.append(place)
+        if len(events) < 3:
+            raise OSError(98, "Address already in use")
+
+    def accept(_):
+        return asyncio.sleep(0, SimpleNamespace(close=lambda: events.append("closed")))
+
+    task = asyncio.create_task(bmc_cards.listen_for_bmcs(source, listen, accept, notes.append))
+    await asyncio.sleep(5)
+    source.inventory = site()
+    await asyncio.sleep(5)
+    assert len(events) == 1, "an edit that changes no BMC changes nothing"
+    await asyncio.sleep(100)
+    source.inventory = site(*NO_CD)
+    await asyncio.sleep(2)
+    assert events == [("198.51.100.2", 8080, "bmc0")] * 3 + ["closed"]
+    assert [note.split()[0] for note in notes] == ["error:", "ISOs"]
+    task.cancel()
+
+
+@pytest.fixture
+async def bmc(site, tmp_path, monkeypatch):
+    """A client at the card towards the BMCs. ISOs are numbered here instead of being built."""
+    numbers = itertools.count(1)
+    monkeypatch.setattr(isos, "build", lambda _: asyncio.sleep(0, b"ISO %d" % next(numbers)))
+    images = write(tmp_path / "images", {"iso/own.iso": "a file of the site", "iso/node02.iso": "another"})
+    path = site(
+        ("nodes:", "nodes:\n  node02: {boot: pxe}"), ("dhcp: none", "dhcp: builtin"), ("r: {}", "r: {boot: cd}")
+    ).path
+    async with client_of(InventorySource(path, images), images, BootStates(tmp_path / "states.json")) as client:
+        client._transport.app = bmc_cards.only_isos(client._transport.app)
+        yield client
+
+
+@pytest.mark.parametrize(
+    "path", ["boot/iso/own.iso", "boot/iso/node02.iso", "boot/boot.ipxe", "boot/iso/node01.iso/..%2Fown.iso", "metrics"]
+)
+async def test_a_bmc_gets_nothing_but_the_iso_of_a_node_that_boots_from_it(bmc, path) -> None:
+    assert (await bmc.get(f"/{path}")).status_code == 404
+
+
+async def test_an_iso_is_made_once_and_again_after_an_edit(bmc, tmp_path) -> None:
+    async def fetch():
+        return (await bmc.get("/boot/iso/node01.iso")).text
+
+    def edit(old, new):
+        (tmp_path / "inventory.yaml").write_text((tmp_path / "inventory.yaml").read_text().replace(old, new))
+
+    assert [await fetch(), await fetch()] == ["ISO 1"] * 2
+    edit("203.0.113.51", "203.0.113.6")
+    assert await fetch() == "ISO 2"
+    kept = list((tmp_path / "states.isos").iterdir())
+    os.utime(kept[0], (0, 0))
+    edit("203.0.113.6", "203.0.113.100")
+    assert (await fetch(), [each.exists() for each in kept]) == ("ISO 3", [False, True])

@@ -1,0 +1,119 @@
+"""Which steps a retry keeps, and that its plan shows the others."""
+
+import pytest
+from msgspec.structs import replace
+
+from plasmatui.model.operation import (
+    Basis,
+    DecommissionOrder,
+    DrainOrder,
+    InstallOrder,
+    NodeDisks,
+    NodePlan,
+    NodeRecord,
+    Pace,
+    Plan,
+    ServiceHistory,
+)
+from plasmatui.model.retries import kept_steps, order_of_retry, plan_of_retry
+from plasmatui.model.step import Effect, Step, record_of
+from plasmatui.model.system import Disk
+from plasmatui.model.words import StepResult
+
+STEPS = {
+    name: Step(name, name, name, 1.0, effect=effect, settles=name in ("leave", "reboot"))
+    for name, effect in (
+        ("build", Effect.LOOKS),
+        ("drain", Effect.MOVES_WORK),
+        ("leave", Effect.LEAVES_GROUP),
+        ("boot", Effect.STOPS_MACHINE),
+        ("wipe", Effect.DESTROYS),
+        ("reboot", Effect.STOPS_MACHINE),
+        ("join", Effect.HARMLESS),
+    )
+}
+ALL = " ".join(STEPS)
+OUT, RETURNED, SERVING = ServiceHistory(1), ServiceHistory(2), ServiceHistory(1, serving=True)
+
+
+def failed_at(last, result=StepResult.FAILED, served=1):
+    names = list(STEPS)[: list(STEPS).index(last) + 1]
+    steps = (replace(record_of(STEPS[name], 1.0), result=result if name == last else StepResult.DONE) for name in names)
+    return NodeRecord("n1", steps=tuple(steps), served=served)
+
+
+def retry(row, steps=ALL, confirm=3, **more):
+    node = NodePlan("n1", tuple(STEPS[name] for name in steps.split()), disks=(Disk("sda"),), asks="which", **more)
+    return plan_of_retry(Plan(DrainOrder(), (node,), Pace(), "", confirm), {"n1": row}, 7)
+
+
+@pytest.mark.parametrize(
+    ("row", "service", "runs"),
+    [
+        pytest.param(failed_at("leave"), OUT, ALL, id="nothing has settled"),
+        pytest.param(failed_at("boot"), OUT, "build boot wipe reboot join", id="it has left"),
+        pytest.param(failed_at("boot"), RETURNED, ALL, id="it has been active since"),
+        pytest.param(failed_at("boot"), SERVING, ALL, id="its services answer"),
+        pytest.param(failed_at("boot"), ServiceHistory(1, installed=True), "build boot wipe reboot join", id="drained"),
+        pytest.param(failed_at("boot", served=None), ServiceHistory(installed=True), ALL, id="an old record"),
+        pytest.param(failed_at("boot", served=None), OUT, "build boot wipe reboot join", id="an old record, retired"),
+        pytest.param(failed_at("wipe"), OUT, "build boot wipe reboot join", id="the wipe has failed"),
+        pytest.param(failed_at("reboot"), OUT, "build boot reboot join", id="it is half installed"),
+        pytest.param(failed_at("reboot"), RETURNED, ALL, id="another order has installed it"),
+        pytest.param(failed_at("join"), RETURNED, "build join", id="it has come up by itself"),
+    ],
+)
+def test_what_a_retry_runs(row, service, runs):
+    plan = retry(row, service=service)
+    (node,), wipes = plan.nodes, "wipe" in runs
+    assert [step.id for step in node.steps] == runs.split()
+    assert node.basis.kept == tuple(step.id for step in kept_steps(tuple(STEPS.values()), row, service))
+    assert (plan.confirm, plan.phrase) == ((3, "n1") if wipes else (2, ""))
+    assert (bool(node.disks), bool(node.asks)) == (wipes, wipes)
+    expected = ["done before"] if runs != ALL else ["in service since"] * (row.steps[-1].id != "leave")
+    assert [text in note for text, note in zip(expected, node.notes, strict=True)] == [True] * len(expected)
+
+
+def test_a_wipe_with_an_unknown_result_is_kept_for_a_person_to_decide():
+    plan = retry(failed_at("wipe", StepResult.UNCERTAIN), service=OUT)
+    assert (plan.nodes[0].basis.kept, plan.phrase) == (("build", "drain", "leave", "wipe"), "n1")
+
+
+@pytest.mark.parametrize(("confirm", "phrase"), [(1, ""), (2, ""), (3, "n1")])
+def test_an_order_without_a_wipe_is_confirmed_as_at_first(confirm, phrase):
+    plan = retry(failed_at("boot"), "drain leave boot", confirm, service=OUT)
+    assert (plan.confirm, plan.phrase) == (confirm, phrase)
+
+
+@pytest.mark.parametrize(
+    ("last", "service", "steps", "error", "takes_part", "warns"),
+    [
+        pytest.param("boot", OUT, ALL, "refused", True, True, id="the earlier try may be the reason"),
+        pytest.param("join", SERVING, ALL, "refused", True, False, id="it is in use, and only checks are left"),
+        pytest.param("boot", RETURNED, ALL, "", False, False, id="it has been in service since"),
+        pytest.param("build", OUT, ALL, "refused", False, False, id="its wipe is refused"),
+        pytest.param("build", OUT, ALL, "ssh-lost", True, True, id="it does not answer"),
+        pytest.param("build", OUT, "build drain", "refused", True, True, id="nothing is wiped"),
+        pytest.param("boot", OUT, "", "no-bmc", False, False, id="its steps cannot be shown"),
+    ],
+)
+def test_a_node_that_a_new_order_would_skip(last, service, steps, error, takes_part, warns):
+    plan = retry(failed_at(last), steps, service=service, skipped="n1: no", error=error)
+    (node,) = plan.nodes
+    assert (not node.skipped, bool(node.steps), "not ready now: no" in node.notes) == (takes_part, takes_part, warns)
+    assert takes_part or not plan.phrase
+
+
+def test_a_retry_takes_the_disks_that_its_plan_has_shown():
+    old, new, unread = Disk("a", "/dev/sda", serial="OLD"), Disk("a", "/dev/sda", serial="NEW"), Disk("a")
+
+    def disks(kind, *named, seen=(), kept=()):
+        order, planned = kind(disks=(NodeDisks("n1", (old,), (old,)),)), kind(disks=(NodeDisks("n1", named, seen),))
+        assert order_of_retry(order, None, {}) == order
+        (found,) = order_of_retry(order, planned, {"n1": Basis(kept=kept)}).disks
+        return found.disks, found.seen
+
+    assert disks(DecommissionOrder, new, seen=(new,), kept=("leave",)) == ((new,), (new,))
+    assert disks(DecommissionOrder, unread, Disk("b")) == ((old, Disk("b")), (old,))
+    assert (disks(InstallOrder, new)[0], disks(InstallOrder, new, kept=("disko",))[0]) == ((new,), (old,))
+    assert order_of_retry(DrainOrder(), DrainOrder(), {}) == DrainOrder()
