@@ -32,7 +32,7 @@ from plasmatui.inventory.loader import load
 from plasmatui.inventory.secrets import Secret
 from plasmatui.model import wire
 from plasmatui.model.bios import Bios
-from plasmatui.model.bmc import BootDevice
+from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.event import BmcChanged, ConsoleChanged, Event, Payload, PowerSeen
 from plasmatui.model.facts import Identity
 from plasmatui.model.node import BmcState, ConsoleState
@@ -87,6 +87,8 @@ class Bmc:
         return BootDevice(flags.device, persistent=flags.persistent, uefi=flags.efi)
 
     async def set_boot_device(self, boot: BootDevice) -> None:
+        if boot.device is Device.HTTP:
+            raise BmcError("unsupported", "IPMI has no boot device http")
         await self._answer()
         efi = self._machine.flags.efi if boot.uefi is None else boot.uefi
         self._outside(self._machine.set_flags, BootFlags.of(boot.device, persistent=boot.persistent, efi=efi))
@@ -99,6 +101,9 @@ class Bmc:
     async def identify(self, seconds: int) -> None:
         await self._answer()
         self._outside(self._machine.set_identify, float(seconds))
+
+    async def sel(self) -> tuple[()]:
+        return ()
 
     async def restart(self) -> None:
         await self._answer()
@@ -213,6 +218,7 @@ class Bmcs:
         pass
 
     def describe(self, node: str, action: PowerAction | BootDevice | str) -> str:
+        self.controller(node)  # as the real fleet, it refuses a node without a BMC
         address = self._inventory.bmcs[node].address
         return f"BMC of {node} at {address}: {action.device if isinstance(action, BootDevice) else action}"
 
@@ -228,7 +234,10 @@ class Bmcs:
     async def query(self, node: str, what: str) -> wire.NodeAnswer:
         if node not in self._inventory.bmcs:
             return wire.NodeAnswer(node, wire.Problem("no-bmc", f"{node} has no BMC"))
-        return wire.NodeAnswer(node, power=await self.controller(node).power())
+        try:
+            return wire.NodeAnswer(node, power=await self.controller(node).power())
+        except BmcError as error:
+            return wire.NodeAnswer(node, wire.Problem(error.id, error.message))
 
     # Consoles
 

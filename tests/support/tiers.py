@@ -87,8 +87,13 @@ LEFT_OUT = (
     ),
     Group("the simulator's own tests", paths=(TESTS / "unit/sim",)),
     Group(
-        "fuzzing, imports from other tools, and building the package",
-        paths=(TESTS / "fuzz", TESTS / "unit/importing", TESTS / "unit/packaging/test_wheel.py"),
+        "fuzzing and the random walk, imports from other tools, and building the package",
+        paths=(
+            TESTS / "fuzz",
+            TESTS / "unit/importing",
+            *_files("unit/packaging", "wheel"),
+            *_files("sim", "random_walk"),
+        ),
     ),
     Group("single tests that are marked as slow", ("slow",)),
 )

@@ -1,0 +1,66 @@
+"""Whatever is typed, nothing crashes or sticks, and no machine is disturbed beyond its confirmed plan.
+
+PLASMATUI_WALK=100-199 walks these seeds, with 40 steps each. `pytest -s` shows every command.
+"""
+
+import functools
+import os
+import sys
+import time
+
+import pytest
+
+from plasmatui.model import retries
+from plasmatui.model.operation import ServiceHistory
+from plasmatui.operations.members import drain
+from plasmatui.operations.runner import contract, run
+from tests.support.walk.typist import all_commands
+from tests.support.walk.walker import walker
+
+FIRST, _, LAST = os.environ.get("PLASMATUI_WALK", "").partition("-")
+
+
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize("seed", range(int(FIRST or 2), int(LAST or FIRST or 2) + 1))
+def test_a_random_walk_finds_nothing(seed):
+    with walker(seed, functools.partial(print, file=sys.stdout)) as walk:
+        failures = walk.walk(40 if FIRST else 25)
+        assert not failures, failures
+        assert FIRST or walk.judge.plans, "the usual seed gives orders"
+
+
+def test_the_walk_finds_a_crash_behind_an_option(monkeypatch):
+    command = dict(all_commands())["audit"]
+    callback = command.callback
+    monkeypatch.setattr(command, "callback", lambda **given: 1 / 0 if given["user"] else callback(**given))
+    with walker(1) as walk:
+        for _ in range(40):
+            walk.command("audit")
+        assert list(walk.judge.found) == ["ZeroDivisionError in the command"]
+        assert "plasmatui audit" in walk.walk(0)
+
+
+def test_the_walk_finds_a_drain_that_is_left_out(monkeypatch):
+    async def forget(work):
+        pass
+
+    monkeypatch.setattr(drain, "take_out", forget)
+    with walker(1, on=5, voters=3) as walk:
+        walk.type("decommission", "node05", "--confirm", "node05")
+        assert "decommission leaves out its drain" in walk.judge.found
+
+
+def test_the_walk_finds_a_retry_that_keeps_its_drain_for_too_long(monkeypatch):
+    kept_steps = retries.kept_steps
+    for module in (retries, contract, run):
+        monkeypatch.setattr(module, "kept_steps", lambda steps, row, _: kept_steps(steps, row, ServiceHistory()))
+    with walker(1, on=5, voters=3) as walk:
+        walk.type("decommission", "node05", "--erase", "--confirm", "node05", "--detach")
+        while not walk.terminal.operations()[1].nodes[0].question:
+            time.sleep(5)
+        walk.type("ops", "release", "1", "node05", "stop")
+        walk.type("add", "node05", "--confirm", "node05")
+        assert not walk.judge.found
+        walk.type("ops", "retry", "1", "--confirm", "node05", "--detach")
+        time.sleep(30)
+        assert list(walk.judge.found) == ["decommission and erase cuts the power of an active node"]
