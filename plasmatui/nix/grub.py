@@ -8,7 +8,7 @@ authorisation"); GRUB's `lib/envblk.c`.
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
@@ -17,6 +17,11 @@ from plasmatui.nix.bootentries import BootEntry
 MENU: Final = "/boot/grub/grub.cfg"
 ENVIRONMENT: Final = "/boot/grub/grubenv"
 NEXT_ENTRY: Final = "next_entry"
+
+_MIRRORS: Final = "/boot-*/grub/grubenv /boot[0-9]/grub/grubenv"
+ENVIRONMENTS_ARGV: Final = ("sh", "-c", f"cat {ENVIRONMENT} {_MIRRORS}")
+"""Print the environment of each disk of `mirroredBoots`; see `parse_environments`. A GRUB reads and clears only its
+own, and the firmware may start any of them."""
 
 STORAGE_ARGV: Final = (
     "sh",
@@ -119,8 +124,17 @@ def parse_environment(block: str) -> dict[str, str]:
     return {name: re.sub(r"\\([\s\S])", r"\1", value) for name, value in found}
 
 
-def choose_argv(environment: Mapping[str, str], entry: str) -> tuple[str, ...]:
-    """Boot an entry once; "" cancels that. The other variables stay.
+def parse_environments(blocks: str) -> tuple[dict[str, str], ...]:
+    """Return the variables of each disk that GRUB can start from."""
+    return tuple(parse_environment(block) for block in blocks.split(_HEADER) if block)
+
+
+def next_entries(environments: Iterable[Mapping[str, str]]) -> tuple[str, ...]:
+    return tuple(each.get(NEXT_ENTRY, "") for each in environments)
+
+
+def choose_argv(environment: Mapping[str, str], entry: str, *, mirrored: bool = False) -> tuple[str, ...]:
+    """Boot an entry once; "" cancels that. The other variables stay. `mirrored`: write it to every disk.
 
     Raises:
         ValueError: they do not fit into the block.
@@ -130,7 +144,11 @@ def choose_argv(environment: Mapping[str, str], entry: str) -> tuple[str, ...]:
     text = _HEADER + "".join(f"{name}={value}\n" for name, value in escaped.items())
     if (free := _BLOCK_BYTES - len(text.encode())) < 0:
         raise ValueError(f"{ENVIRONMENT} has no room for {NEXT_ENTRY}")
-    script = f'printf %s "$1" > {ENVIRONMENT}.new && mv {ENVIRONMENT}.new {ENVIRONMENT} && sync -f {ENVIRONMENT}'
+    write = 'printf %s "$1" > {0}.new && mv {0}.new {0} && sync -f {0}'
+    script = write.format(ENVIRONMENT)
+    if mirrored:
+        each = write.format('"$file"')
+        script = f'for file in {ENVIRONMENT} {_MIRRORS}; do [ ! -e "$file" ] || {{ {each}; }} || exit; done'
     return ("sh", "-c", script, "sh", text + "#" * free)
 
 

@@ -18,7 +18,7 @@ ARGVS: Final = (
     bootentries.READ_ARGV,
     ("grep", "efivarfs", "/proc/mounts"),
     ("cat", grub.MENU),
-    ("cat", grub.ENVIRONMENT),
+    grub.ENVIRONMENTS_ARGV,
     grub.STORAGE_ARGV,
 )
 """Print what `parse_loader` reads. Those for the other boot loader fail."""
@@ -39,13 +39,14 @@ class Loader:
     Attributes:
         entries: those of NixOS systems.
         obstacle: why it cannot boot any entry once; "" if it can.
-        environment: GRUB's variables.
+        environment: GRUB's variables. next_entries: its choice for one boot on each disk that it starts from.
     """
 
     kind: Kind = Kind.OTHER
     entries: tuple[BootEntry, ...] = ()
     obstacle: str = "it has neither systemd-boot nor GRUB"
     environment: Mapping[str, str] = field(default_factory=dict)
+    next_entries: tuple[str, ...] = ()
 
     @property
     def default(self) -> BootEntry | None:
@@ -65,7 +66,9 @@ class Loader:
 
     def once_argv(self, entry: str) -> tuple[str, ...]:
         """Boot an entry once; "" cancels that. Raises ValueError if it cannot be stored."""
-        return grub.choose_argv(self.environment, entry) if self.kind is Kind.GRUB else bootentries.once_argv(entry)
+        if self.kind is Kind.GRUB:
+            return grub.choose_argv(self.environment, entry, mirrored=len(self.next_entries) > 1)
+        return bootentries.once_argv(entry)
 
 
 def _is_current(entry: BootEntry) -> bool:
@@ -78,7 +81,8 @@ def parse_loader(outputs: Sequence[bytes], system: str) -> Loader:
     files, mounts, text, block, storage = (each.decode(errors="replace") for each in outputs[1:])
     listed = tuple(entry for entry in bootentries.parse_list(outputs[0]) if entry.number)
     read_only = "its EFI variables are read-only" if re.search(r" efivarfs ro\b", mounts) else ""
-    environment = grub.parse_environment(block)
+    environments = grub.parse_environments(block)
+    environment = environments[0] if environments else {}
     menu = grub.parse_menu(text, environment)
     obstacle = ""
     if name := grub.unwritable(storage):
@@ -87,7 +91,7 @@ def parse_loader(outputs: Sequence[bytes], system: str) -> Loader:
         obstacle = "GRUB asks for a password before it boots another generation"
     loaders = (
         Loader(Kind.SYSTEMD_BOOT, listed or bootentries.parse_files(files), read_only),
-        Loader(Kind.GRUB, menu.entries, obstacle, environment),
+        Loader(Kind.GRUB, menu.entries, obstacle, environment, grub.next_entries(environments)),
     )
     return max((Loader(), *loaders), key=lambda each: (each.entry(system) is not None, bool(each.entries)))
 

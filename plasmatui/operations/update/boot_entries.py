@@ -88,9 +88,9 @@ async def _choose(work: NodeWork, change: Change, found: Loader) -> str:
     except ValueError as error:
         return str(error)
     release = release_argv(unit_of(work, old.default, "boot"))
-    _, chosen, block = await run_batch(system(work), (release, choose, ("cat", grub.ENVIRONMENT)), limit=LIMIT)
-    stored = grub.parse_environment(block.out.decode(errors="replace")).get(grub.NEXT_ENTRY)
-    if chosen.status != 0 or (found.kind is Kind.GRUB and stored != entry.id):
+    _, chosen, block = await run_batch(system(work), (release, choose, grub.ENVIRONMENTS_ARGV), limit=LIMIT)
+    stored = grub.next_entries(grub.parse_environments(block.out.decode(errors="replace")))
+    if chosen.status != 0 or (found.kind is Kind.GRUB and set(stored) != {entry.id}):
         output = clean_line(chosen.err.decode(errors="replace").strip(), 200)
         return f"{found.kind.value} cannot select a system for one boot only{f' ({output})' if output else ''}"
     return ""
@@ -148,10 +148,10 @@ async def verify_default(work: NodeWork, found: Loader, target: Target, runs: st
 
 
 async def _verify_grub(work: NodeWork, found: Loader, target: Target) -> None:
-    if found.environment.get(grub.NEXT_ENTRY):
+    if any(found.next_entries):
         found = await read_loader(work, target.system, (found.once_argv(""),))
-    if left := found.environment.get(grub.NEXT_ENTRY):
-        text = f"{work.node}: GRUB would boot {clean_line(left, 120)}. Clear next_entry in {grub.ENVIRONMENT}."
+    if left := max(found.next_entries, default=""):
+        text = f"{work.node}: GRUB would boot {clean_line(left, 120)}. Clear next_entry in each /boot*/grub/grubenv."
         raise NodeFailedError("bootloader-failed", text)
     if found.entry(target.system) is None:
         raise _no_entry(work, found, target)

@@ -12,7 +12,7 @@ from plasmatui.model.consequences import Reboot
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Case, Effect, Phase
 from plasmatui.model.words import RebootRule, Stage
-from plasmatui.nix import grub, trials
+from plasmatui.nix import trials
 from plasmatui.operations.members.passphrase import wait_for_system
 from plasmatui.operations.members.silence import SILENCE, has_ended, kernel_started
 from plasmatui.operations.power.boot import why_stopped
@@ -220,7 +220,8 @@ async def _check(work: NodeWork, change: Change) -> None:
     facts = await observe_nixos(work.node, work.site)
     if facts.booted not in (change.new.system, change.runs):
         evidence = (f"{facts.booted} instead of {change.new.system}",)
-        if (await read_loader(work, change.old.default)).environment.get(grub.NEXT_ENTRY):
+        left = (await read_loader(work, change.old.default)).next_entries
+        if left and all(left):  # on a mirror, only the GRUB that was started has cleared its own
             text = f"{work.node}: GRUB has not tried the new system. The machine may be booting from a copy of /boot"
             raise NodeFailedError("bootloader-failed", text, evidence)
         raise NodeFailedError("generation-drift", f"{work.node} did not boot the new system", evidence)

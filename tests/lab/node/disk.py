@@ -9,7 +9,7 @@ from pathlib import Path
 
 from tests.lab.node import luks
 from tests.lab.node.lab import ADDRESS, TOPLEVEL
-from tests.lab.node.machine import DEBIAN, DISK, OLD_DISK, TREE
+from tests.lab.node.machine import BOOT_DISKS, DEBIAN, DISK, OLD_DISK, TREE
 
 MIB = 1 << 20
 BOOT_MIB, ROOT_MIB = 300, 2600
@@ -19,11 +19,11 @@ def run(*words: str | Path) -> str:
     return subprocess.run(words, check=True, stdout=subprocess.PIPE, text=True).stdout.strip()
 
 
-def write_tree() -> None:
+def write_tree(*, mirror: bool = False) -> None:
     """The node's files, but for /usr."""
     run("nix", "build", "--out-link", "/lab/first-system", TOPLEVEL)
     system = Path("/lab/first-system").readlink()
-    for name in ("usr", "dev", "proc", "boot", "root", "var/lib", "var/tmp", "var/log/journal"):
+    for name in ("usr", "dev", "proc", "boot", "root", "var/lib", "var/tmp", "var/log/journal", *["boot-1"] * mirror):
         (TREE / name).mkdir(parents=True)
     run("nix", "copy", "--no-check-sigs", "--to", TREE, system)
     run("cp", "-a", *(DEBIAN / "root" / name for name in ("bin", "sbin", "lib", "lib64", "etc")), TREE)
@@ -61,8 +61,16 @@ def move_tree_to_disk(*, encrypted: bool = False) -> None:
     """With the partitions that the flake's disko script makes."""
     run("sgdisk", f"--new=1:1M:+{BOOT_MIB}M", "--typecode=1:ef00", f"--new=2:0:+{ROOT_MIB}M", DISK)
     run("mkfs.vfat", "-F32", "-s1", f"--offset={MIB // 512}", DISK, str(BOOT_MIB * 1024))
-    run("mcopy", "-s", "-i", f"{DISK}@@1M", *(TREE / "boot").iterdir(), "::")
-    shutil.rmtree(TREE / "boot")
+    if (TREE / "boot-1").exists():
+        for name, image in zip(("boot", "boot-1"), BOOT_DISKS, strict=True):
+            run("truncate", f"--size={BOOT_MIB + 2}M", image)
+            run("sgdisk", f"--new=1:1M:+{BOOT_MIB}M", "--typecode=1:ef00", image)
+            run("mkfs.vfat", "-F32", "-s1", "-n", name.upper(), f"--offset={MIB // 512}", image, str(BOOT_MIB * 1024))
+            run("mcopy", "-s", "-i", f"{image}@@1M", *(TREE / name).iterdir(), "::")
+            shutil.rmtree(TREE / name)
+    else:
+        run("mcopy", "-s", "-i", f"{DISK}@@1M", *(TREE / "boot").iterdir(), "::")
+        shutil.rmtree(TREE / "boot")
     shutil.copy(DEBIAN / "base.squashfs", TREE)
     if encrypted:
         run("sgdisk", f"--change-name=2:{luks.PARTITION}", DISK)

@@ -148,7 +148,7 @@ def main(directory: Path) -> None:
     daemons = [start_etcd("node02"), start_etcd("node03")]
     write_files(lab, setup)
     if not setup.blank:
-        disk.write_tree()
+        disk.write_tree(mirror=setup.mirror)
     if setup.qemu:
         disk.create_blank_disk()
         if not setup.blank:

@@ -62,6 +62,7 @@ class Setup:
         builtin: the inventory names the built-in boot servers, which a test starts if it needs them. The virtual
             machine has the network that plasmatui renders.
         luks: the file of `luks.build_initrd`. The root file system of that machine is then encrypted.
+        mirror: GRUB is on two further disks. The first disk stands in for the array that has the root file system.
         tied: the lab ends with the process that started it, however that ends.
     """
 
@@ -72,6 +73,7 @@ class Setup:
     entry_limit: int = 100
     builtin: bool = False
     luks: str = ""
+    mirror: bool = False
     tied: bool = True
     debian: str = str(DEBIAN)
     cgroups: list[str] = field(
@@ -180,6 +182,7 @@ class Lab:
         usual = {"loader": setup.loader, "entryLimit": str(setup.entry_limit)}
         usual |= {"network": "DHCP=ipv4"} if setup.qemu else {}
         usual |= {"networkUnit": provisioning_unit(load(self.inventory), "node01")} if setup.builtin else {}
+        usual |= {"mirror": "1"} if setup.mirror else {}
         usual |= luks.SETTINGS if setup.luks else {}
         file.write_text(json.dumps(usual | settings | {"version": str(number)}))
         return f"25.11.{number}"

@@ -18,6 +18,8 @@ from tests.lab.node import cgroups
 DEBIAN, TREE, DISK = Path("/lab/debian"), Path("/lab/tree"), Path("/lab/disk.img")
 """Inside the lab: the build, the container's root, the virtual machine's disk."""
 OLD_DISK = DISK.with_name("old-disk.img")
+BOOT_DISKS = DISK.with_name("boot-a.img"), DISK.with_name("boot-b.img")
+"""Those that exist boot in this order."""
 FIRMWARE, VARIABLES = Path("/usr/share/OVMF/OVMF_CODE_4M.fd"), Path("/usr/share/OVMF/OVMF_VARS_4M.fd")
 
 UUID = "5a17175a-c3c3-4e4e-4e4e-c3c35a17175a"
@@ -176,6 +178,13 @@ class VirtualMachine:
             old_disk += ",bootindex=8" if network_first else ""
             if not network_first:  # QEMU's order would replace the one in the firmware's own variables
                 disk = network = ""
+        boot_disks = " ".join(
+            f"-drive if=none,id=boot{index},format=raw,cache=unsafe,file={image} "
+            f"-device virtio-blk-pci,drive=boot{index},bootindex={index}"
+            for index, image in enumerate(filter(Path.exists, BOOT_DISKS))
+        )
+        if boot_disks:
+            disk = network = ""
         uefi = f"""
             -drive if=pflash,format=raw,readonly=on,file={FIRMWARE} -drive if=pflash,format=raw,file={self._variables}
             -fw_cfg name=opt/org.tianocore/IPv6PXESupport,string=n
@@ -192,7 +201,7 @@ class VirtualMachine:
             -monitor unix:{self._MONITOR},server=on,wait=off
             {uefi if self._uefi else "-machine graphics=off"} -device virtio-rng-pci
             {old_disk} -drive if=none,id=disk,format=raw,cache=unsafe,file={DISK}
-            -device virtio-blk-pci,drive=disk,serial=LAB1{disk} {" ".join(cards)}
+            -device virtio-blk-pci,drive=disk,serial=LAB1{disk} {boot_disks} {" ".join(cards)}
         """.split()
 
     def started(self, process: subprocess.Popen[bytes]) -> None:

@@ -1,6 +1,7 @@
 """Whether a node can boot once and return, from its loader's files. The menus have the form of install-grub.pl."""
 
 import json
+import subprocess
 
 import pytest
 
@@ -128,3 +129,25 @@ def test_environment_block_keeps_its_size_and_its_other_variables():
     assert grub.parse_environment(grub.choose_argv({"next_entry": "x"}, "")[-1]) == {}
     with pytest.raises(ValueError, match="no room"):
         grub.choose_argv({}, "x" * 1000)
+
+
+def test_choice_is_written_to_and_cleared_on_each_disk_of_a_mirror(tmp_path):
+    def run(argv):
+        argv = [word.replace("/boot", f"{tmp_path}/boot") for word in argv]
+        return subprocess.run(argv, capture_output=True, text=True, check=False)
+
+    def read():
+        return of_grub(menu(), run(grub.ENVIRONMENTS_ARGV).stdout)
+
+    empty = grub.choose_argv({}, "")[-1]
+    for name in ("boot", "boot-1"):
+        (tmp_path / name / "grub").mkdir(parents=True)
+        (tmp_path / name / "grub/grubenv").write_text(empty)
+    assert run(read().once_argv("a>b")).returncode == 0
+    assert read().next_entries == ("a>b", "a>b")
+    (tmp_path / "boot/grub/grubenv").write_text(empty)  # as the GRUB that was started does
+    assert read().next_entries == ("", "a>b")
+    assert run(read().once_argv("")).returncode == 0
+    assert read().next_entries == ("", "")
+    (tmp_path / "boot/grub/grubenv.new").mkdir()
+    assert run(read().once_argv("a>b")).returncode != 0

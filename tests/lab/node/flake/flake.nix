@@ -9,6 +9,7 @@
         version = "1";
         loader = "systemd-boot"; # or "grub"
         entryLimit = "100"; # its configurationLimit
+        mirror = ""; # "1": GRUB is on two further disks, as /boot and /boot-1
         initrdTag = "0"; # another one makes another initrd, which needs a reboot
         kernelParams = ""; # "root=/dev/vdb9" panics
         network = "Address=192.0.2.11/24"; # lines of [Network], systemd.network(5)
