@@ -26,8 +26,9 @@ _KEYS: Final = "deployment.keys.*.destDir"
 _LUKS, _KEY_FILES = "boot.initrd.luks.devices.*.device", "boot.initrd.luks.devices.*.keyFile"
 _CRYPTTAB, _CLEVIS = "boot.initrd.luks.devices.*.crypttabExtraOpts", "boot.initrd.clevis.enable"
 _LIMIT: Final = "boot.loader.systemd-boot.configurationLimit"
+_AUTO_UPGRADE: Final = "system.autoUpgrade.enable"
 
-OPTIONS: Final = (_PORTS, _KEYS, _LUKS, _KEY_FILES, _CRYPTTAB, _CLEVIS, _LIMIT)
+OPTIONS: Final = (_PORTS, _KEYS, _LUKS, _KEY_FILES, _CRYPTTAB, _CLEVIS, _LIMIT, _AUTO_UPGRADE)
 """The options of the new configuration that this module reads."""
 
 
@@ -93,6 +94,8 @@ def warnings(
         found.append(
             f"its sshd moves to port {ports[0]}, so the node would roll back by itself. Add --ssh-port {ports[0]}"
         )
+    if options.get(_AUTO_UPGRADE) is True:
+        found.append("system.autoUpgrade is on, so the node may later replace this system by itself, without a drain")
     if reboots is not Reboot.NO:
         found += reboot_warnings(options, unlocks=unlocks)
     return tuple(clean_line(text, 300) for text in found)

@@ -1,7 +1,9 @@
 import subprocess
 
+from plasmatui.model.consequences import Reboot
+from plasmatui.model.operation import UpdateOrder
 from plasmatui.nix import unit_changes
-from plasmatui.operations.update.consequences import reboot_warnings
+from plasmatui.operations.update.consequences import reboot_warnings, warnings
 
 ACTIVE = ("same", "changed", "dropin", "gone", "reloads", "stays", "getty@tty1", "transient")
 
@@ -46,3 +48,11 @@ def test_reboot_warns_of_volatile_keys_and_of_disks_that_nothing_unlocks():
     assert "deployment.keys (token)" in keys
     assert passphrase.endswith("passphrase of root")
     assert reboot_warnings({"deployment.keys.*.destDir": None}) == []
+
+
+def test_update_warns_of_a_node_that_upgrades_itself():
+    def found(enabled):
+        return warnings(UpdateOrder(), {"system.autoUpgrade.enable": enabled}, Reboot.NO, 22)
+
+    assert (found(False), found(None)) == ((), ())
+    assert "system.autoUpgrade is on" in found(True)[0]
