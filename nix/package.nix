@@ -12,7 +12,8 @@ python3Packages.buildPythonApplication {
   src = lib.cleanSource ../.;
 
   build-system = [ python3Packages.hatchling ];
-  dependencies = map (requirement: python3Packages.${nameOf requirement}) project.dependencies;
+  dependencies = map (requirement: python3Packages.${nameOf requirement})
+    (project.dependencies ++ project.optional-dependencies.matchbox);
 
   # pyproject.toml holds these two to one version, and nixpkgs has its own. Textual must be 8.2.5 or newer.
   pythonRelaxDeps = [ "textual" "uvicorn" ];

@@ -17,8 +17,8 @@ pytestmark = [pytest.mark.lab, pytest.mark.needs("nix-instantiate")]
 ROOT = Path(__file__).parents[2]
 
 IN_NIXPKGS = """
-    asyncssh click clustershell cryptography dnspython hatchling httptools httpx jinja2 msgspec prometheus-client pyghmi
-    pyyaml sniffio starlette textual uvicorn
+    asyncssh click clustershell cryptography dnspython grpcio hatchling httptools httpx jinja2 msgspec prometheus-client
+    protobuf pyghmi pyyaml sniffio starlette textual uvicorn
 """
 """Names in pkgs/top-level/python-packages.nix. Look there before you add one."""
 
