@@ -18,11 +18,11 @@ async def refresh_flake(
     from plasmatui.pxe.render.quoting import RefusedError
     from plasmatui.pxe.render.site import SiteError
 
+    if not await asyncio.to_thread(is_generated, site.inventory()):
+        return False, ""
     async with site.writing:
         inventory = (site.latest or site.inventory)()
         try:
-            if not await asyncio.to_thread(is_generated, inventory):
-                return False, ""
             generated = await asyncio.to_thread(generate_again, inventory, installed, wiping)
         except (SiteError, RefusedError, WriteError, OSError) as error:
             return False, f"The flake could not be generated again, and is used as it is: {error}"

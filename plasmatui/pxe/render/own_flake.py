@@ -38,6 +38,9 @@ def converted(text: str) -> str:
         if hashlib.sha256(code.encode(errors="replace")).hexdigest()[:16] in _UNEDITED:
             return text[: outputs.start()] + _IMPORT
     text = _replace_lists(text, r"inherit (import ./inventory.nix) \1;")
+    if "specialArgs" not in text:
+        system = "system = systemOf name;"
+        text = text.replace(system, f"{system}\n        specialArgs.inputs = self.inputs // {{ inherit self; }};")
     return text.replace("own ++ [ (./netboot", "[ (./netboot")
 
 

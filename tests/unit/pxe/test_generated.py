@@ -125,6 +125,7 @@ def test_edited_outputs_stay_and_learn_of_new_nodes(tmp_path):
     assert "keeps your edits" in generate(site)
     main = texts(site)["flake.nix"].decode()
     assert (mine in main, main.count("inherit (import ./inventory.nix)"), main.count("own ++")) == (True, 4, 1)
+    assert main.count("specialArgs.inputs") == 1
     assert generate_again(load(site)).changed == ()
 
 
