@@ -44,7 +44,7 @@ def texts(inventory, pattern="**/*"):
 
 
 def note_of_a_plan(inventory, monkeypatch, order=ProvisionOrder) -> str:
-    monkeypatch.setenv("PATH", "")  # without nix, the flake is not locked
+    monkeypatch.setenv("PATH", str(inventory.parent))  # without nix, the flake is not locked
     site = SimpleNamespace(inventory=lambda: load(inventory), latest=None, writing=asyncio.Lock(), progress=None)
     return asyncio.run(locked(order(), ("n1",), site))[1]
 
