@@ -61,25 +61,20 @@ def test_kernel_that_panics_ends_on_the_old_system_under_nested_menus_and_an_ent
 
 @ON_REQUEST
 @pytest.mark.vm(loader="grub", mirror=True)
-def test_mirror_goes_back_from_a_bad_kernel_and_boots_from_either_disk(vm: Node) -> None:
-    choices = "cat /boot/grub/grubenv /boot-1/grub/grubenv | grep -c next_entry=. || true"
+def test_mirror_goes_back_from_a_bad_kernel_and_boots_without_its_first_disk(vm: Node) -> None:
+    """The firmware prefers the disk of /boot-1, whose GRUB must find the choice, and leaves the one in /boot."""
+    first, second = BOOT_DISKS
+    swap = f"mv {first} /lab/aside; mv {second} {first}; mv /lab/aside {second}"
+    assert vm.lab.run("sh", "-ec", swap).returncode == 0
     vm.lab.next_system(kernelParams="root=/dev/vdb9")
     assert vm.update("--reboot", "instead", settle=SETTLE) == 1
     assert vm.lab.console.read_bytes().count(b"] Kernel panic - not syncing") == 1
-    assert (vm.booted(), vm.ssh(choices)) == (FIRST, "0")
-
-    # From now on the firmware prefers the disk of /boot-1.
-    first, second = BOOT_DISKS
-    assert (
-        vm.lab.run("sh", "-ec", f"mv {first} /lab/aside; mv {second} {first}; mv /lab/aside {second}").returncode == 0
-    )
-    new = vm.lab.next_system(initrdTag="1")
-    assert vm.update("--reboot", "instead", "--soak", "1", settle=SETTLE) == 0
-    assert (vm.booted(), vm.ssh(choices)) == (new, "0")
+    assert vm.booted() == FIRST
+    assert vm.ssh("cat /boot/grub/grubenv /boot-1/grub/grubenv | grep -c next_entry=. || true") == "0"
 
     assert vm.lab.run("rm", str(second)).returncode == 0
     assert vm.order("reboot") == 0
-    assert vm.booted() == new
+    assert vm.booted() == FIRST
     assert vm.ssh("findmnt --noheadings --types vfat --output TARGET") == "/boot-1"
 
 
