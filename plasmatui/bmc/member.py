@@ -170,7 +170,12 @@ class Member:
     # --- the breaker ---------------------------------------------------------------------------------------------
 
     def obstacle(self) -> BmcError | None:
-        """Return why the BMC cannot be used now, or None if a call is worth a try."""
+        """Return why the BMC cannot be used now, or None if a call is worth a try. A BMC that has only lost a session,
+        as after its restart, is: only the polls pause for it."""
+        error = self._standing()
+        return None if error is None or error.id == "bmc-reset" else error
+
+    def _standing(self) -> BmcError | None:
         if self._error is None or self.up:
             return None
         if self.state.status is BmcStatus.REFUSED:
@@ -189,7 +194,7 @@ class Member:
     def failed(self, error: BmcError, *, poll: bool = False) -> None:
         """Record that a call, a poll or its login failed. Errors that do not mean that the BMC is broken change
         nothing. An outage counts once."""
-        if self._closed or self.obstacle() is not None or not (poll or error.id in BROKEN):
+        if self._closed or self._standing() is not None or not (poll or error.id in BROKEN):
             return
         now = self._clock.mono()
         if self.up and now - self._up_since >= self._options.steady:
@@ -281,7 +286,7 @@ class Member:
     async def _round(self) -> None:
         if self.state.status is BmcStatus.REFUSED and self._clock.mono() >= self._retry_at:
             self._error = None
-        if self.obstacle() is not None or self._clock.mono() < self.paused_until:
+        if self._standing() is not None or self._clock.mono() < self.paused_until:
             return
         try:
             if self.up or await self._log_on():
