@@ -143,7 +143,7 @@ async def iam_login(context: Context) -> Found:
     clients, service = context.cluster(), context.inventory.services.get(_IAM)
     nodes = [node for node in clients.nodes_of(_IAM) if node in context.running]
     if service is None or not nodes:
-        return skipped("no node that runs iam is on")
+        return skipped("no node that runs iam is on" if _IAM in context.inventory.services_in_use else "")
     if not (context.inventory.token.given or service.token.given):
         return skipped("the inventory has no cluster.token")
 

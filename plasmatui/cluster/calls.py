@@ -12,22 +12,13 @@ _REMOVE: Final = {"etcd": "POST /v3/cluster/member/remove ", "consul": "DELETE /
 
 
 def running_services(inventory: Inventory) -> frozenset[str]:
-    """Return the services that some node runs. A profile that no node has counts for nothing."""
-    unused = set(inventory.profiles)
-    for node in inventory.nodes.values():
-        unused.discard(node.profile)
-        if not unused:  # this is asked for each node of an order
-            break
-    used = inventory.profiles.keys() - unused
-    return frozenset(name for profile in used for name in inventory.profiles[profile].services)
+    """Return the services that some node runs."""
+    return inventory.services_in_use
 
 
 def members_calls(inventory: Inventory, groups: Iterable[str] | None = None) -> tuple[str, ...]:
     """Return the requests that list the members of these raft groups, or of all that a node runs."""
-    if groups is None:
-        running = running_services(inventory)
-        groups = (name for name in inventory.raft_services if name in running)
-    kinds = (inventory.services[name].kind for name in groups)
+    kinds = (inventory.services[name].kind for name in (inventory.raft_services if groups is None else groups))
     return tuple(dict.fromkeys(_MEMBERS.get(kind, "GET /admin/cluster/members") for kind in kinds))
 
 

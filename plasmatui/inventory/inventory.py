@@ -476,17 +476,21 @@ class Inventory:
         profile = self.profiles.get(self.nodes[node].profile)
         return profile.install if profile is not None else None
 
+    @cached_property
+    def services_in_use(self) -> frozenset[str]:
+        """Return the services that some node runs. A profile that no node has, such as a built-in one, adds none."""
+        taken = {node.profile for node in self.nodes.values()}
+        return frozenset(name for each in self.profiles.values() if each.name in taken for name in each.services)
+
     @property
     def raft_services(self) -> tuple[str, ...]:
-        """Return the services whose members form raft groups."""
-        return tuple(name for name, service in self.services.items() if service.raft)
+        """Return the services whose members form raft groups, if some node runs them."""
+        return tuple(name for name, service in self.services.items() if service.raft and name in self.services_in_use)
 
     @property
     def uses_tls(self) -> bool:
-        """Whether a node runs a service with TLS. The built-in profiles count only if a node has one."""
-        taken = {node.profile for node in self.nodes.values()}
-        used = {name for profile in self.profiles.values() if profile.name in taken for name in profile.services}
-        return any(service.tls for name, service in self.services.items() if name in used)
+        """Whether a node runs a service with TLS."""
+        return any(service.tls for name, service in self.services.items() if name in self.services_in_use)
 
     @property
     def with_power(self) -> tuple[str, ...]:

@@ -274,7 +274,7 @@ def data_directory(text: str) -> str:
     parts = text.split("/")[1:]
     plain = re.fullmatch(r"(/[A-Za-z0-9_@.+:-]{1,100}){2,20}", text) is not None
     if not plain or any(part in (".", "..") for part in parts) or parts[0] in ("dev", "proc", "sys", "nix", "run"):
-        raise ValueError("a directory of the service's own such as /var/lib/chainfire")
+        raise ValueError("a directory of the service's own such as /var/lib/etcd")
     return text
 
 
@@ -288,5 +288,5 @@ def url_path(text: str) -> str:
 def unit_name(text: str) -> str:
     """The name of a systemd service unit (systemd.unit(5)), with its suffix."""
     if text != "none" and not re.fullmatch(r"[A-Za-z0-9:_.\\@-]{1,240}\.service", text):
-        raise ValueError("a systemd unit such as chainfire.service, or none")
+        raise ValueError("a systemd unit such as etcd.service, or none")
     return text

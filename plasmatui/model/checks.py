@@ -33,7 +33,7 @@ class CheckAnswer(msgspec.Struct, frozen=True, tag="check"):
 
     Attributes:
         id, group, what: as in `Check`.
-        reason: what was found, one clean line.
+        reason: what was found, one clean line. A check for a service that the site lacks is skipped without one.
         fix: what to do, a command if there is one; "" for nothing.
         nodes: nodes that failed the check.
     """
@@ -45,6 +45,11 @@ class CheckAnswer(msgspec.Struct, frozen=True, tag="check"):
     reason: str = ""
     fix: str = ""
     nodes: tuple[str, ...] = ()
+
+    @property
+    def applies(self) -> bool:
+        """Whether it is worth a line for this site."""
+        return self.state is not CheckState.SKIPPED or bool(self.reason)
 
 
 class AskChecks(msgspec.Struct, frozen=True, tag="checks"):

@@ -58,6 +58,7 @@ def count_parts(
 def answers_lines(glyph: Glyphs, answers: Sequence[CheckAnswer]) -> list[TextLine]:
     """Return all answers by group, problems first, then the number of each kind."""
     groups: dict[str, list[CheckAnswer]] = {}
+    answers = [answer for answer in answers if answer.applies] or answers
     for answer in sorted(answers, key=lambda each: WORST_FIRST.index(each.state)):
         groups.setdefault(answer.group, []).append(answer)
     lines: list[TextLine] = []

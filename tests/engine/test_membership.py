@@ -268,7 +268,7 @@ def test_who_can_join() -> None:
     problem = why_not_join(tuple(map(cluster.group, GROUPS)), "n4")
     assert problem is not None
     assert problem[0] == "quorum-lost"
-    assert why_not_join((), "n4") is not None
+    assert why_not_join((), "n4") is None
 
 
 # The guard itself

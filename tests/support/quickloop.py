@@ -12,11 +12,13 @@ import contextvars
 import math
 import selectors
 import socket
+import subprocess
 import threading
 import time
 from collections.abc import Callable, Coroutine
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager
+from types import SimpleNamespace
 from typing import Any, TypeVar
 
 import pytest
@@ -44,6 +46,8 @@ PATIENCE = 0.05
 
 TICK = 1e-5
 """Seconds that a turn of the loop takes: who asks for the time again and again sees it pass."""
+
+_REAL_TIME = SimpleNamespace(sleep=time.sleep)
 
 _ENDED: list[Any] = []
 """What ended lives had. It is kept, since what is collected would clean up."""
@@ -177,6 +181,7 @@ def simulate_time(patch: pytest.MonkeyPatch) -> None:
     for name in ("open", "flush"):
         patch.setattr(SqliteJournal, name, _awaited_really(getattr(SqliteJournal, name)))
     patch.setattr(SqliteJournal, "late", "")
+    patch.setattr(subprocess, "time", _REAL_TIME)  # its polling for a program's end would let minutes pass
     patch.setattr(boots, "SHARE", 1)  # it would pause for a multiple of the real time that its work took
     patch.setattr(Standstills, "_look", lambda _: None)  # it compares real clocks, on which a busy host is slow
 

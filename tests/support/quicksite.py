@@ -100,7 +100,8 @@ class QuickSite(Site):
 
     async def _start(self) -> None:
         if self._engines is None:
-            self._engines = Engines(self.rack.rack, self._loop, self._patch, protocols=self._protocols)
+            rack = self.rack.rack
+            self._engines = Engines(rack, self._loop, self._patch, protocols=self._protocols, inventory=self.inventory)
         await self._engines.start()
 
     def stand_still(self, seconds: float) -> None:

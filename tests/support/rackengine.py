@@ -411,10 +411,18 @@ class Programs:
 class Engines:
     """One engine after the other on the same rack and journal. With `protocols` they speak IPMI and Redfish."""
 
-    def __init__(self, rack: Rack, loop: QuickLoop, patch: pytest.MonkeyPatch, *, protocols: bool = False) -> None:
+    def __init__(
+        self,
+        rack: Rack,
+        loop: QuickLoop,
+        patch: pytest.MonkeyPatch,
+        *,
+        protocols: bool = False,
+        inventory: Path | None = None,
+    ) -> None:
         self._protocols = protocols
         self._bmcs: Bmcs | None = None
-        self.paths = engine_paths(rack.inventory_path)
+        self.paths = engine_paths(inventory or rack.inventory_path)
         make_directories(self.paths)
         self._rack = rack
         self._loop = loop

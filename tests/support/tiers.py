@@ -104,7 +104,7 @@ RETRIES = 3
 LONGEST = (
     *_files("lab", "cluster_ceph cluster_kubernetes cluster_slurm node_update node_rollback node_drain pxe_boots"),
     *_files("sim", "engine_killed_anywhere mistakes bad_days two_engines new_rack engine_killed change_system"),
-    *_files("sim", "provision way_back etcd update update_boots boot_watch voters_die"),
+    *_files("sim", "site_life provision way_back etcd update update_boots boot_watch voters_die"),
     *_files("pty", "survival terminals hostile_screen"),
     *_files("lab", "sushy_emulator pxe_servers"),
     *_files("ui", "system_orders operations"),

@@ -11,12 +11,13 @@ from plasmatui.operations.install import provision
 from plasmatui.operations.install.first_boot import join_note
 from plasmatui.operations.kind import does
 from plasmatui.operations.members.membership import CHECK_LIMIT, check_join, concerned, groups_now, why_not_join
+from plasmatui.operations.runner.roles import left_by
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.work import NodeWork
 
 
 def steps(order: AddOrder, node: str, site: Site) -> tuple[Step, ...]:
-    """Return the steps: check that the node can join, then provision it."""
+    """Return the steps: check that the node can join its raft groups, if it has any, then provision it."""
     check = Step(
         "check-join",
         "Check that each raft group has a leader, and no member with this name",
@@ -24,7 +25,8 @@ def steps(order: AddOrder, node: str, site: Site) -> tuple[Step, ...]:
         CHECK_LIMIT,
         phase=Phase.PREPARE,
     )
-    return (check, *provision.provision_steps(ProvisionOrder(order.uefi), node, site))
+    rest = provision.provision_steps(ProvisionOrder(order.uefi), node, site)
+    return (check, *rest) if left_by(node, site) else rest
 
 
 async def look(order: AddOrder, plans: tuple[NodePlan, ...], site: Site) -> tuple[Order, tuple[NodePlan, ...]]:
@@ -45,8 +47,8 @@ async def _look(plan: NodePlan, site: Site) -> NodePlan:
 @does(AddOrder, steps, powers=True, downloads=True, look=look, verb="wipe", vacant=True)
 async def add(work: NodeWork, order: AddOrder) -> None:
     """Add the node to the cluster."""
-    if work.history.was_begun("power-up"):
+    if work.is_planned("check-join") and work.history.was_begun("power-up"):
         work.done_before("check-join")
-    else:
+    elif work.is_planned("check-join"):
         await work.look("check-join", lambda: check_join(work))
     await provision.provision(work, ProvisionOrder(order.uefi))

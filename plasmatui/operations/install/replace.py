@@ -54,7 +54,7 @@ def steps(order: ReplaceOrder, node: str, site: Site) -> tuple[Step, ...]:
     )
     return (
         *provision.prepare_steps(node, site),
-        out,
+        *((out,) if site.inventory().raft_services else ()),
         *off_steps(node, site, soft=False),
         *leave_steps(node, site),
         *([amend_step("Write the new machine's addresses into the inventory")] if _changes(order) else []),
@@ -112,7 +112,8 @@ async def replace(work: NodeWork, order: ReplaceOrder) -> None:
         for id_ in ("see-out", "power-off", "see-off"):
             work.done_before(id_)
     else:
-        await work.look("see-out", lambda: see_out(work))
+        if work.is_planned("see-out"):
+            await work.look("see-out", lambda: see_out(work))
         await switch_off(work, soft=False)
     await leave_groups(work)
     if _changes(order):

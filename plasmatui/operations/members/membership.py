@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from plasmatui.operations.install.joining import left_by
 from plasmatui.operations.runner.endings import LEAVE, NodeFailedError
+from plasmatui.operations.runner.polling import Polls
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.work import NodeWork
 
@@ -33,8 +34,6 @@ def concerned(groups: tuple[RaftGroup, ...], node: str, site: Site) -> tuple[Raf
 
 def why_not_join(groups: tuple[RaftGroup, ...], node: str) -> tuple[str, str] | None:
     """Return why a node cannot join as a new member (error id and reason), or None. Pure."""
-    if not groups:
-        return "quorum-lost", f"{node}: no profile of the inventory runs a raft group that it could join"
     for group in groups:
         member = group.member(node)
         if member is not None:
@@ -73,16 +72,35 @@ def alive_in(groups: tuple[RaftGroup, ...], node: str) -> tuple[str, ...]:
     return tuple(name for name, member in found if member is not None and member.healthy)
 
 
+def why_not_leave(groups: tuple[RaftGroup, ...], node: str) -> str:
+    """Return why a node cannot be removed from these groups now, or "". Pure."""
+    for group in groups:
+        if not group.readable or (group.member(node) is not None and not group.leader):
+            return (
+                f"{node}: it cannot be removed from {group.name}, which has no leader that its members agree on. "
+                "Check the cluster with `plasmatui health`."
+            )
+    return ""
+
+
 async def see_out(work: NodeWork) -> None:
-    """Check that the groups report the node as lost. If a group calls it healthy, a person must confirm.
+    """Check that the groups can remove the node, and report it as lost. If a group calls it healthy, a person must
+    confirm.
 
     Raises:
+        NodeFailedError: "quorum-lost".
         NodeLeftError: the person declines.
     """
     from plasmatui.operations.runner.endings import NodeLeftError
 
     node = work.node
-    groups = await groups_now(work.site)
+    async for poll in Polls(1.0, CHECK_LIMIT / 2):  # the dead node may have been the leader
+        groups = await groups_now(work.site)
+        if not (why := why_not_leave(concerned(groups, node, work.site), node)):
+            break
+        if poll.last:
+            raise NodeFailedError("quorum-lost", f"{why} The machine was not switched off.")
+        work.progress(why)
     for group in groups:
         member = group.member(node)
         work.log(f"{group.name}: {node} is {'no member' if member is None else member.condition}")
@@ -90,7 +108,7 @@ async def see_out(work: NodeWork) -> None:
     if not alive:
         return
     answer = await work.ask(
-        f"{node} is a healthy member of {' and '.join(alive)}, and its VMs still run. `plasmatui reprovision` would "
+        f"{node} is a healthy member of {' and '.join(alive)}, and may still do work. `plasmatui reprovision` would "
         "drain it first",
         {REPLACE: "switch it off and replace it anyway", **LEAVE},
         destroying=(REPLACE,),

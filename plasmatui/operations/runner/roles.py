@@ -7,9 +7,7 @@ from plasmatui.operations.runner.site import Site
 
 def groups_in(site: Site) -> tuple[str, ...]:
     """Return the cluster's raft groups according to the inventory."""
-    inventory = site.inventory()
-    profiles = inventory.profiles.values()
-    return tuple(group for group in inventory.raft_services if any(group in profile.services for profile in profiles))
+    return site.inventory().raft_services
 
 
 def left_by(node: str, site: Site) -> tuple[str, ...]:

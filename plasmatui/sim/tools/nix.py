@@ -13,6 +13,8 @@ import shutil
 import sys
 from pathlib import Path
 
+import msgspec
+
 from plasmatui.sim.host.builds import (
     STORE,
     Build,
@@ -170,8 +172,8 @@ async def _eval(site: Site, options: Options, words: list[str], log: NixLog) -> 
 async def _metadata(site: Site, options: Options, words: list[str], log: NixLog) -> int:
     installable = await evaluated(site, words[0] if words else ".", log)
     directory = installable.directory.resolve()
-    data = (directory / "nodes.json").read_bytes()
-    modified = int((directory / "nodes.json").stat().st_mtime)
+    data = msgspec.json.encode(installable.flake)
+    modified = int(max(file.stat().st_mtime for file in directory.glob("*.*")))
     source = str(_stored(site, directory))
     values: dict[str, object] = {
         "description": installable.flake.description,

@@ -79,6 +79,8 @@ def _passes(checklist: Checklist, check: Check, words: list[str]) -> bool:
         text += " waiting"
     elif seen is not None:
         answer = seen.answer
+        if not answer.applies:
+            return False
         text += f" {answer.state} {answer.reason} {answer.fix} {' '.join(answer.nodes)}"
     text = text.lower()
     return all(word in text for word in words)
