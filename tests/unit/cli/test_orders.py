@@ -160,10 +160,19 @@ async def test_the_guard_is_overridden_by_the_name_of_the_cluster_alone(rack, cl
         await until(lambda: not world.rack.machines["node01"].powered)
 
 
+async def test_a_script_does_not_wait_at_a_question_that_no_plan_could_foresee(rack, cli) -> None:
+    async with rack(nodes=2, on=1, voters=1, speed=100) as world:
+        outcome = await cli("decommission node02 --erase --confirm node02")
+        assert (outcome.code, "answered stop" in outcome.err) == (1, True)
+        assert not any(disk.wipes for disk in world.rack.machines["node02"].disks)
+
+
 async def test_a_question_is_shown_and_a_retry_takes_the_phrase_until_the_wipe(rack, cli, monkeypatch) -> None:
     async with rack(nodes=1, speed=100) as world:
         path = world.rack.inventory_path
         path.write_text(re.sub(r"disks: \[.*\]", "disks: [/dev/nvme0n1]", path.read_text()))
+        outcome = await cli("provision node01 --confirm node01")
+        assert (outcome.code, "would stop to ask which disk is meant" in outcome.err) == (4, True)
         assert (await cli("provision node01 --confirm node01 --detach")).code == 0
         await until(lambda: world.operations[1].nodes[0].question)
         answers = "\n  plasmatui ops release 1 node01 wipe\n  plasmatui ops release 1 node01 stop\n"

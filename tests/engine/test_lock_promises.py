@@ -1,0 +1,181 @@
+"""What docs/team.md promises about locks and notes, row by row. The shared store is a script here."""
+
+import asyncio
+import time
+from types import SimpleNamespace
+
+import pytest
+
+from plasmatui.coordination.coordinator import Alone, CoordinationError
+from plasmatui.engine.ports import ProblemError
+from plasmatui.engine.state import marks
+from plasmatui.engine.state.reducer import reduce
+from plasmatui.journal.memory import Memory
+from plasmatui.model import wire
+from plasmatui.model.event import Event
+from plasmatui.model.node import NodeLock, NodeState
+from plasmatui.model.operation import DrainOrder, NodePlan, Origin, Pace, Plan
+from plasmatui.model.words import Role
+
+NODES = ("n1", "n2", "n3", "n4")
+
+
+def person(name, uid, role=Role.OPERATOR):
+    return SimpleNamespace(id=SimpleNamespace(user=name, origin=Origin(uid, login="")), role=role)
+
+
+ANNA, BEN, ADMIN = person("anna", 1), person("ben", 2), person("root", 0, Role.ADMIN)
+
+
+class Team(Alone):
+    """Stands for an engine's store, and for the store that it shares with other hosts."""
+
+    def __init__(self, memory=None, nodes=NODES):
+        self.nodes = self.states = {name: NodeState(name) for name in nodes}
+        self.facts, self.puts, self.queued = SimpleNamespace(), [], {}
+        self.facts.put, self.facts.tell, self.facts.is_queued = self._put, self.queued.__setitem__, self.queued.get
+        self.audited, self.refreshes, self.holder = [], 0, ""
+        self.memory = memory or Memory(SimpleNamespace(put_rows=lambda _: None))
+        self.marks = marks.MarkRequests(self, self.memory)
+        self.marks.coordinator = self
+
+    def tell(self, node, source, payload):
+        self.states[node] = reduce(self.states[node], Event(node, source, payload, time.time(), 0.0))
+
+    def audit(self, user, node, text, result, **_):
+        self.audited.append(f"{user} {text}: {result}")
+
+    async def _put(self, *_):
+        if isinstance(result := self.puts.pop(0) if self.puts else True, Exception):
+            raise result
+        return result
+
+    async def refresh(self):
+        self.refreshes += 1
+
+    async def give_up(self, node, refuse_older):
+        await refuse_older(7)
+        return self.holder
+
+    async def ask(self, who, request):
+        """Return the notes of the answer, or the id of the refusal."""
+        try:
+            return " ".join((await self.marks.handlers[type(request)](who, 0, request)).notes)
+        except ProblemError as error:
+            return error.problem.id
+
+
+@pytest.fixture
+async def team():
+    made = Team()
+    yield made
+    made.marks.close()
+
+
+LOCK, UNLOCK = wire.LockNodes(("n1",), "repair"), wire.UnlockNodes(("n1",))
+BREAK, SILENT = wire.UnlockNodes(("n1",), break_lock=True), CoordinationError("it is silent")
+
+
+@pytest.mark.parametrize(
+    ("who", "request_", "answer", "locker", "audited"),
+    [
+        (ANNA, UNLOCK, "", None, "anna unlock: done"),
+        (ANNA, LOCK, "", "anna", "anna lock: done"),
+        (BEN, UNLOCK, "locked", "anna", "ben an act on it: refused"),
+        (BEN, LOCK, "locked", "anna", "ben an act on it: refused"),
+        (ADMIN, BREAK, "", None, "root break the lock: done"),
+        (BEN, wire.UnlockNodes(("n2",)), "", "anna", ""),
+        (ANNA, wire.LockNodes(("n1",), " "), "refused", "anna", ""),
+        (ANNA, wire.LockNodes(("n1",), "x" * 501), "refused", "anna", ""),
+        (ANNA, wire.LockNodes(("n1",), "late", until=1.0), "refused", "anna", ""),
+    ],
+)
+async def test_who_changes_a_lock(team, who, request_, answer, locker, audited):
+    await team.ask(ANNA, LOCK)
+    team.audited.clear()
+    assert (await team.ask(who, request_), getattr(team.marks.lock_of("n1"), "who", None)) == (answer, locker)
+    assert [line[: len(audited)] for line in team.audited] == [audited] * bool(audited)
+
+
+@pytest.mark.parametrize(
+    ("lock", "origin", "is_own"),
+    [((1, "a"), (1, "a"), True), ((1, "a"), (1, "b"), False), ((1, None), (1, "b"), True), ((1, "a"), (2, "a"), False)],
+)
+def test_whose_lock_it_is(lock, origin, is_own):
+    assert marks.is_own(NodeLock("", lock[0], "", 0.0, 0.0, lock[1]), Origin(origin[0], login=origin[1])) == is_own
+
+
+@pytest.mark.parametrize(("who", "to_start"), [(ANNA, True), (BEN, False), (BEN, True), (ADMIN, False)])
+async def test_a_plan_names_the_locks_and_an_attempt_is_audited(team, who, to_start):
+    await team.ask(ANNA, wire.LockNodes(NODES, "repair", until=time.time() + 60))
+    team.audited.clear()
+    plan = team.marks.with_locks(Plan(DrainOrder(), tuple(map(NodePlan, NODES)), Pace(), "", 2), who, to_start=to_start)
+    shown, empty = (plan.own_locks, plan.locked) if who is ANNA else (plan.locked, plan.own_locks)
+    assert (shown.count(" until "), shown.endswith("repair and 1 more"), empty) == (3, True, "")
+    assert len(team.audited) == 4 * (who is BEN and to_start)
+    assert team.marks.against(("n1", "gone"), BEN.id.origin).endswith("repair")
+
+
+async def test_a_lock_ends_at_its_time_and_no_other_one_with_it(team):
+    await team.ask(ANNA, LOCK)
+    for node, seconds in (("n2", 60), ("n3", 120)):
+        await team.ask(ANNA, wire.LockNodes((node,), "repair", until=time.time() + seconds))
+    await asyncio.sleep(61)
+    assert [name for name, state in team.states.items() if state.lock] == ["n1", "n3"]
+    team.marks.close()
+    await asyncio.sleep(61)
+    assert (team.states["n3"].lock is not None, team.marks.lock_of("n3")) == (True, None), "its timer may be late"
+
+
+async def test_the_next_engine_has_the_locks_and_notes_of_the_nodes_that_it_knows(team):
+    for request in (wire.LockNodes(NODES, "repair"), UNLOCK, *(wire.PutNote(node, "loud") for node in NODES)):
+        await team.ask(ANNA, request)
+    following = Team(team.memory, NODES[:2])
+    following.marks.recall()
+    assert [(bool(state.lock), len(state.notes)) for state in following.states.values()] == [(False, 1), (True, 1)]
+
+
+@pytest.mark.parametrize(
+    ("problem", "puts", "answer", "locked"),
+    [
+        ("", [SILENT], "only on this host", True),
+        ("down", [False], "only on this host", True),
+        ("", [False], "locked", False),
+    ],
+)
+async def test_a_lock_does_not_depend_on_the_shared_store_and_reaches_it_later(team, problem, puts, answer, locked):
+    team.problem, team.puts = problem, puts
+    assert (answer in await team.ask(ANNA, LOCK), bool(team.marks.lock_of("n1"))) == (True, locked)
+    assert bool(team.refreshes) == (not problem)
+    for shared in (False, True):
+        if shared:
+            team.queued.clear()
+        team.marks.forget_shared()
+        following = Team(team.memory)
+        following.marks.share_again()
+        assert list(following.queued) == ["lock/n1"] * (locked and not shared)
+
+
+@pytest.mark.parametrize(("at_first", "answer"), [([], "refused"), ([SILENT], "")])
+async def test_a_lock_that_other_hosts_know_ends_only_with_the_shared_store(team, at_first, answer):
+    team.puts = [*at_first]
+    await team.ask(ANNA, LOCK)
+    team.problem, team.puts = "down", [SILENT]
+    assert (await team.ask(ANNA, UNLOCK), bool(team.marks.lock_of("n1"))) == (answer, bool(answer))
+
+
+@pytest.mark.parametrize(("request_", "holder", "taken"), [(BREAK, "host b", 1), (BREAK, "", 0), (UNLOCK, "host b", 0)])
+async def test_only_a_broken_lock_takes_a_node_from_a_dead_engine(team, request_, holder, taken):
+    fenced = []
+    team.holder, team.marks.refuse_older = holder, lambda *token: asyncio.sleep(0, fenced.append(token))
+    await team.ask(ADMIN, request_)
+    assert team.audited == ["root take the node from host b: done"] * taken
+    assert fenced == [("n1", 7)] * request_.break_lock
+
+
+async def test_notes_have_limits_and_survive_a_race_with_another_host(team):
+    team.puts = [False, SILENT]
+    for text in ("lost", " ", "x" * 501):
+        assert await team.ask(ANNA, wire.PutNote("n1", text)) == "refused"
+    assert [await team.ask(ANNA, wire.PutNote("n1", "loud")) for _ in range(21)] == [""] * 20 + ["refused"]
+    assert (await team.ask(BEN, wire.PutNote("n1", "", clear=True)), team.states["n1"].notes) == ("", ())
