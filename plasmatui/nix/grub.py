@@ -8,7 +8,7 @@ authorisation"); GRUB's `lib/envblk.c`.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
@@ -20,7 +20,7 @@ NEXT_ENTRY: Final = "next_entry"
 
 _MIRRORS: Final = "/boot-*/grub/grubenv /boot[0-9]/grub/grubenv"
 ENVIRONMENTS_ARGV: Final = ("sh", "-c", f"cat {ENVIRONMENT} {_MIRRORS}")
-"""Print the environment of each disk of `mirroredBoots`; see `parse_environments`. A GRUB reads and clears only its
+"""Print the environment of each disk of `mirroredBoots`; see `next_entries`. A GRUB reads and clears only its
 own, and the firmware may start any of them."""
 
 STORAGE_ARGV: Final = (
@@ -124,13 +124,9 @@ def parse_environment(block: str) -> dict[str, str]:
     return {name: re.sub(r"\\([\s\S])", r"\1", value) for name, value in found}
 
 
-def parse_environments(blocks: str) -> tuple[dict[str, str], ...]:
-    """Return the variables of each disk that GRUB can start from."""
-    return tuple(parse_environment(block) for block in blocks.split(_HEADER) if block)
-
-
-def next_entries(environments: Iterable[Mapping[str, str]]) -> tuple[str, ...]:
-    return tuple(each.get(NEXT_ENTRY, "") for each in environments)
+def next_entries(blocks: str) -> tuple[str, ...]:
+    """Return the choice for one boot on each disk, from the output of `ENVIRONMENTS_ARGV`."""
+    return tuple(parse_environment(block).get(NEXT_ENTRY, "") for block in blocks.split(_HEADER) if block)
 
 
 def choose_argv(environment: Mapping[str, str], entry: str, *, mirrored: bool = False) -> tuple[str, ...]:

@@ -81,8 +81,7 @@ def parse_loader(outputs: Sequence[bytes], system: str) -> Loader:
     files, mounts, text, block, storage = (each.decode(errors="replace") for each in outputs[1:])
     listed = tuple(entry for entry in bootentries.parse_list(outputs[0]) if entry.number)
     read_only = "its EFI variables are read-only" if re.search(r" efivarfs ro\b", mounts) else ""
-    environments = grub.parse_environments(block)
-    environment = environments[0] if environments else {}
+    environment = grub.parse_environment(block)
     menu = grub.parse_menu(text, environment)
     obstacle = ""
     if name := grub.unwritable(storage):
@@ -91,7 +90,7 @@ def parse_loader(outputs: Sequence[bytes], system: str) -> Loader:
         obstacle = "GRUB asks for a password before it boots another generation"
     loaders = (
         Loader(Kind.SYSTEMD_BOOT, listed or bootentries.parse_files(files), read_only),
-        Loader(Kind.GRUB, menu.entries, obstacle, environment, grub.next_entries(environments)),
+        Loader(Kind.GRUB, menu.entries, obstacle, environment, grub.next_entries(block)),
     )
     return max((Loader(), *loaders), key=lambda each: (each.entry(system) is not None, bool(each.entries)))
 

@@ -8,7 +8,6 @@ import contextlib
 from pathlib import Path
 
 from plasmatui.inventory.inventory import Inventory
-from plasmatui.model.system import LockedFlake
 from plasmatui.nix.hardware import MARK
 from plasmatui.operations.install.hardware import FILE
 from plasmatui.operations.runner.endings import NodeFailedError
@@ -36,8 +35,8 @@ async def add_hardware(work: NodeWork, *, written: bool) -> bool:
     copy = work.site.jobs / str(work.number) / work.node / "flake"
     reference = reference_to(copy, flake)
     source = copy if work.site.inventory().locked_flake == reference else Path(flake.path)
-    own = await asyncio.to_thread(_own_files, work.node, (work.site.latest or work.site.inventory)(), directory, flake)
-    files = await asyncio.to_thread(_differing, own, source / flake.directory)
+    inventory = (work.site.latest or work.site.inventory)()
+    files = await asyncio.to_thread(_newer_files, work.node, inventory, directory, source / flake.directory)
     if not files:
         return False
     names = " and ".join(files)
@@ -51,19 +50,14 @@ async def add_hardware(work: NodeWork, *, written: bool) -> bool:
     return True
 
 
-def _own_files(node: str, inventory: Inventory, directory: Path, flake: LockedFlake) -> dict[str, str]:
-    """Return our files of a node by path. Its configuration is for the disk layout that was confirmed."""
+def _newer_files(node: str, inventory: Inventory, directory: Path, locked: Path) -> dict[str, str]:
+    """Return our files of a node that differ in the locked flake. Its configuration is for the confirmed layout."""
     hardware, configuration = f"nodes/{node}/{FILE}", f"nodes/{node}/configuration.nix"
     files = {hardware: text} if (text := text_of(directory / hardware)).startswith(MARK) else {}
     if is_generated(inventory):
         with contextlib.suppress(SiteError, RefusedError, KeyError):  # then the locked one stays
-            confirmed = layouts_in(Path(flake.path, flake.directory), [node])
-            files[configuration] = files_of(inventory, confirmed)[configuration]
-    return files
-
-
-def _differing(files: dict[str, str], directory: Path) -> dict[str, str]:
-    return {path: text for path, text in files.items() if text != text_of(directory / path)}
+            files[configuration] = files_of(inventory, layouts_in(locked, [node]))[configuration]
+    return {path: text for path, text in files.items() if text != text_of(locked / path)}
 
 
 async def record_layout(work: NodeWork) -> None:

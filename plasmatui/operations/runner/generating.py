@@ -23,7 +23,6 @@ async def refresh_flake(
     async with site.writing:
         inventory = (site.latest or site.inventory)()
         try:
-            generated = await asyncio.to_thread(generate_again, inventory, installed, wiping)
+            return True, " ".join(await asyncio.to_thread(generate_again, inventory, installed, wiping))
         except (SiteError, RefusedError, WriteError, OSError) as error:
             return False, f"The flake could not be generated again, and is used as it is: {error}"
-    return True, " ".join(generated.notes)

@@ -89,7 +89,7 @@ async def _choose(work: NodeWork, change: Change, found: Loader) -> str:
         return str(error)
     release = release_argv(unit_of(work, old.default, "boot"))
     _, chosen, block = await run_batch(system(work), (release, choose, grub.ENVIRONMENTS_ARGV), limit=LIMIT)
-    stored = grub.next_entries(grub.parse_environments(block.out.decode(errors="replace")))
+    stored = grub.next_entries(block.out.decode(errors="replace"))
     if chosen.status != 0 or (found.kind is Kind.GRUB and set(stored) != {entry.id}):
         output = clean_line(chosen.err.decode(errors="replace").strip(), 200)
         return f"{found.kind.value} cannot select a system for one boot only{f' ({output})' if output else ''}"

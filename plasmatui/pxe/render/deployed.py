@@ -18,6 +18,8 @@ from plasmatui.pxe.render.quoting import GENERATED
 FIRST_RELEASE = "26.11"
 """Release for a flake whose channel names none. Newer systems accept an older `system.stateVersion`."""
 
+INPUTS = {"nixpkgs": f"github:NixOS/nixpkgs/nixos-{FIRST_RELEASE}", "disko": "github:nix-community/disko"}
+
 PLANNED = "# plasmatui-layout: planned\n"
 """Marks a node's `disko.nix` until the node is installed. Earlier versions wrote no mark, so all their nodes count as
 installed."""

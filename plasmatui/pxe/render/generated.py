@@ -6,7 +6,6 @@ import itertools
 import os
 import subprocess
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
@@ -26,14 +25,6 @@ REPLACED: Final = "flake.replaced"
 """Directory beside the flake with every text that was replaced, in case somebody had edited it."""
 
 GIT_TIMEOUT: Final = 60.0
-
-
-@dataclass(frozen=True)
-class Generated:
-    """The paths in the flake that were written or removed, and sentences for the user."""
-
-    changed: tuple[str, ...] = ()
-    notes: tuple[str, ...] = ()
 
 
 def place_of(inventory: Inventory) -> Path:
@@ -68,8 +59,9 @@ def files_to_install(inventory: Inventory, nodes: Collection[str]) -> dict[str, 
 
 def generate_again(
     inventory: Inventory, installed: Mapping[str, str] | None = None, wiping: Collection[str] = ()
-) -> Generated:
-    """Write the files that the inventory has outdated. Copy each of them first, and tell git of new ones.
+) -> list[str]:
+    """Write the files that the inventory has outdated. Copy each of them first, and tell git of new ones. Return
+    sentences for the user.
 
     Args:
         installed: the `disko.nix` of nodes that are known to be installed with it; "" for that of the inventory.
@@ -88,7 +80,7 @@ def generate_again(
         _copy(directory / path, top / REPLACED / path)
     files = [File("flake", "flake", path, text) for path, text in texts.items()]
     written = write(files, top, ("flake",), [f"flake/{path}" for path in ours])
-    changed = tuple(path.removeprefix("flake/") for path in (*written.changed, *written.removed))
+    changed = [path.removeprefix("flake/") for path in (*written.changed, *written.removed)]
     former = f"The former files are in {REPLACED}; your own settings belong in local.nix or modules/."
     notes = [f"The flake was generated again: {_some(changed)}. {former}"] if replaced else []
     if "flake.nix" in replaced:
@@ -102,7 +94,7 @@ def generate_again(
             notes.append(f"nix ignores files that git does not track: {_some(unseen)}. Run `git add` for them.")
     except OSError as error:
         notes.append(f"nix sees only files that git tracks, so run `git add` in {directory}: {error}")
-    return Generated(changed, tuple(notes))
+    return notes
 
 
 def _some(paths: Collection[str]) -> str:

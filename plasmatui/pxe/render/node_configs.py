@@ -6,7 +6,7 @@ Only data from the inventory is rendered. The site's own files are included if t
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from pathlib import Path
 
 from plasmatui.inventory import initrd
@@ -14,7 +14,7 @@ from plasmatui.inventory.catalogue import ARCHITECTURES, DEFAULT_SSH_PORT, SERVI
 from plasmatui.inventory.inventory import NO_UNIT, Inventory, Profile, Service, SshEntry
 from plasmatui.model.node import Node
 from plasmatui.pxe.render.arguments import consoles
-from plasmatui.pxe.render.deployed import PLANNED, Deployed, imports_of, look
+from plasmatui.pxe.render.deployed import INPUTS, PLANNED, Deployed, imports_of, look
 from plasmatui.pxe.render.earlier import DEFAULTS_LINE, SSH_UNLOCK, Kept, defaults_of, find_kept, static_address
 from plasmatui.pxe.render.fingerprints import SCRIPT as FINGERPRINTS
 from plasmatui.pxe.render.ipxe import RESCUE
@@ -66,7 +66,7 @@ def flake(
         "consoles": {profile: _image_consoles(inventory, profile) for profile in profiles},
     }
     files = {
-        "flake.nix": deployed.flake or (_TEMPLATES / "flake.nix").read_text("utf-8"),
+        "flake.nix": deployed.flake or fill(NIX, "flake.nix.j2", inputs=INPUTS),
         FLEET: fill(NIX, "fleet.nix.j2", header=marked),
         "inventory.nix": f"{marked}{to_nix(lists)}\n",
     }
@@ -90,7 +90,7 @@ def flake(
         NIX,
         "netboot/base.nix.j2",
         header=marked,
-        ports=_unless_default([usual, *(port for node in nodes for port in _ssh_ports(inventory, node))]),
+        ports=sorted({usual}.union(*(_ssh_ports(inventory, node) for node in nodes))),
         fingerprints=to_nix(FINGERPRINTS),
         release=deployed.release_of(""),
     )
@@ -122,12 +122,6 @@ def _ssh_ports(inventory: Inventory, node: Node) -> list[int]:
     own, usual = inventory.ssh_entries.get(node.name, SshEntry()), inventory.ssh.port or DEFAULT_SSH_PORT
     is_direct = own.address in ("", node.provisioning_ip, node.production_ip)
     return sorted({own.port or usual} if is_direct else {own.port or usual, usual})
-
-
-def _unless_default(ports: Iterable[int]) -> Quoted:
-    """Return ports of sshd for a Nix list, or nothing if NixOS has them by default."""
-    found = sorted(set(ports))
-    return Quoted("" if found == [DEFAULT_SSH_PORT] else " ".join(map(str, found)))
 
 
 def _unlocks_over_ssh(inventory: Inventory, node: Node, disko: str, kept: Kept) -> bool:
@@ -169,7 +163,7 @@ def _configuration(inventory: Inventory, site: Site, node: Node, disko: str, dep
         mirrored=layout == "raid1" or "mirrorBoot = true" in disko,
         user=user if user != "root" else "",
         sudo=sudo,
-        ports=_unless_default(_ssh_ports(inventory, node)),
+        ports=_ssh_ports(inventory, node),
         arm=arm,
         consoles=to_nix(list(consoles(serial)), 6),
         serial_unit=int(serial.device.removeprefix("ttyS")) if serial.device.startswith("ttyS") else 0,

@@ -35,7 +35,7 @@ def site(tmp_path):
 
 
 def generate(inventory):
-    return " ".join(generate_again(load(inventory)).notes)
+    return " ".join(generate_again(load(inventory)))
 
 
 def texts(inventory, pattern="**/*"):
@@ -115,7 +115,7 @@ def test_earlier_flake_is_converted_once_with_its_inputs_and_a_copy(tmp_path, ve
     assert (site.with_name(REPLACED) / "flake.nix").read_bytes() == before
     assert b'sops-nix.url = "x";' in texts(site)["flake.nix"]
     assert b"nix.gc" not in b"".join(texts(site).values())
-    assert generate_again(load(site)).changed == ()
+    assert generate(site) == ""
 
 
 def test_edited_outputs_stay_and_learn_of_new_nodes(tmp_path):
@@ -126,7 +126,7 @@ def test_edited_outputs_stay_and_learn_of_new_nodes(tmp_path):
     main = texts(site)["flake.nix"].decode()
     assert (mine in main, main.count("inherit (import ./inventory.nix)"), main.count("own ++")) == (True, 4, 1)
     assert main.count("specialArgs.inputs") == 1
-    assert generate_again(load(site)).changed == ()
+    assert generate(site) == ""
 
 
 @pytest.mark.parametrize(
