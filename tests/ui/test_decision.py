@@ -285,6 +285,8 @@ async def test_an_answer_that_destroys_data_needs_the_name(cockpit, meanings, ke
     record = OperationRecord(3, DecommissionOrder(True), "anna", "", NOW, OperationState.RUNNING, (asks,), Pace())
     async with cockpit(size=(80, 24)) as ui:
         ui.world.push(operations=(record,))
+        await ui.settle(ui.toasts)
+        assert set(ui.toasts()[0].partition("/dev")[2].partition(" ... ")[0].split()[1:]) <= set(DISK.split())
         await ui.press("Q", key)
         assert all(word in ui.text() for word in DISK.split())
         await ui.pilot.pause(1)

@@ -55,10 +55,11 @@ class HeldToasts:
 def shortened(text: str, width: int, more: str) -> str:
     """Return the text for a toast on a terminal of this width. If some is left out, it ends with `more`."""
     room = max(len(more) + 10, min(WIDEST, width - AROUND))
-    lines = [piece for line in text.splitlines() for piece in textwrap.wrap(line, room)]
+    lines = [piece for line in text.splitlines() for piece in textwrap.wrap(line, room, break_on_hyphens=False)]
     if len(lines) <= HIGHEST:
         return text
-    return "\n".join((*lines[: HIGHEST - 1], f"{lines[HIGHEST - 1][: room - len(more)].rstrip()}{more}"))
+    last = textwrap.wrap(lines[HIGHEST - 1], room - len(more), break_on_hyphens=False)[0]  # half a serial misleads
+    return "\n".join((*lines[: HIGHEST - 1], f"{last}{more}"))
 
 
 def too_many(shown: Notifications, height: int) -> list[Notification]:
