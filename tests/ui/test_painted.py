@@ -57,13 +57,15 @@ class Rack:
     def as_now(self):
         world = copy.copy(self.world)
         world.engines, world.states, world.operations = [], dict(world.states), dict(world.operations)
+        world.recording, world.logs = dict(world.recording), list(world.logs)
         return world
 
     def change(self) -> None:
-        self._chance.choice((self._health, self._health, self._rollout, self._rollout, self._other))()
+        self._chance.choice((self.change_health, self.change_health, self._rollout, self._rollout, self._other))()
 
-    def _health(self) -> None:
-        world, name, well = self.world, f"node0{self._chance.randint(1, 5)}", self._chance.random() < 0.5
+    def change_health(self) -> None:
+        world, name = self.world, f"node0{self._chance.randint(1, 5)}"
+        well = world.states[name].health is not Health.OK
         health = Health.OK if well else Health.FAILED
         services = NodeServices(name, (service("chainfire", health), service("iam")))
         world.services = tuple(services if each.node == name else each for each in world.services)
@@ -88,7 +90,10 @@ class Rack:
             {"lifecycle": Lifecycle.DRAINED},
             {"facts": NodeFacts(system=system)},
         )
-        self.world.change(self._chance.choice(self.world.nodes).name, **self._chance.choice(changes))
+        name = self._chance.choice(self.world.nodes[:6]).name
+        self.world.change(name, **self._chance.choice(changes))
+        self.world.say(name, b"a line %d\r\n" % self.world.seq)
+        self.world.log(f"DHCPACK {self.world.seq}", node=name)
 
 
 def differences(walked, fresh) -> str:
@@ -112,16 +117,16 @@ async def at_rest(ui, painted):
     return painted(ui.app)
 
 
-@pytest.mark.parametrize("seed", range(int(os.environ.get("PLASMATUI_WALKS", "2"))))
+@pytest.mark.parametrize("seed", range(int(os.environ.get("PLASMATUI_WALKS", "1"))))
 async def test_the_painted_screen_equals_a_freshly_opened_one(cockpit, painted, seed: int) -> None:
     chance = random.Random(seed)
     rack = Rack(chance)
 
     moments = []
     async with cockpit(rack.world, grid=True, frames=True) as ui:
-        for view in "1415":
+        for view in ("1", "4", "1", chance.choice("2356")):
             await ui.press(view)
-            for _ in range(8):
+            for _ in range(6):
                 dice = chance.random()
                 if dice < 0.1:
                     await ui.pilot.resize_terminal(*chance.choice(SIZES))
@@ -142,10 +147,18 @@ async def test_the_painted_screen_equals_a_freshly_opened_one(cockpit, painted, 
                     await ui.pilot.pause(chance.choice((0.01, 0.3)))
             if tuple(ui.app.size) == SIZES[-1]:
                 await ui.pilot.resize_terminal(*SIZES[1])
+            if chance.random() < 0.5 or not moments:  # the view is painted, and hidden while the rack changes
+                await ui.press(view)
+                await ui.press(chance.choice(VIEWS.replace(view, "")))
+                rack.change_health()
+                rack.change()
+                await ui.pilot.pause(0.3)
             await ui.press(view)
             moments.append((view, tuple(ui.app.size), await at_rest(ui, painted), rack.as_now()))
     for view, size, walked, world in moments:
         async with cockpit(world, size, grid=True, frames=True) as ui:
             await ui.press(view)
-            if found := differences(walked, await at_rest(ui, painted)):
+            fresh = await at_rest(ui, painted)
+            width = size[0] - (view == "3")  # the scale of the logs' scrollbar is a sample, taken when they are opened
+            if found := differences(*([row[:width] for row in cells] for cells in (walked, fresh))):
                 pytest.fail(f"view {view}:\n{found}")

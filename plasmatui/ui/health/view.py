@@ -136,8 +136,6 @@ class HealthView(FilteringView):
             self._lay_out()
         self._known = {name: self._cells_of(name) for name in running}
         self._arrange()
-        if not self._moved:  # no row was selected yet: use the worst one
-            self.grid.action_first()
         self._row = self.grid.cursor_key or ""
         self._pick(running.get(self._row))
 
@@ -156,6 +154,10 @@ class HealthView(FilteringView):
         apart = self._unfolded | ({here} if self._moved and len(self._selected()) == 1 else set())
         self._nodes_of = folding.folded(order, self._known, apart if self._crowded else self._known)
         self.grid.set_rows(Row(name, self._cells(name)) for name in self._nodes_of)
+        if not self._moved:  # no row was selected yet: use the worst one
+            self.grid.action_first()
+        for name in {here, self.grid.cursor_key or ""} & self._nodes_of.keys():  # the brackets go with the cursor
+            self.grid.update_cells(name, self._cells(name))
 
     def _selected(self) -> list[str]:
         """Return the nodes of the row under the cursor."""

@@ -181,6 +181,7 @@ class LogsView(View):
     def on_resize(self, _: events.Resize) -> None:
         self.look = changed(self.look, millis=self.size.width >= WIDE)
         self._fit()
+        self.call_after_refresh(self._draw_around)
 
     def _fit(self) -> None:
         """Show as many columns as fit, including the one that receives the keys."""
