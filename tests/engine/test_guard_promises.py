@@ -230,3 +230,14 @@ async def test_a_node_waits_for_its_turn_only_while_another_one_is_taken(cluster
     assert (await waiting, await cluster.guard.turn("v3")) == (True, False)
     cluster.voters = FIVE
     assert await cluster.guard.enter("v3", 2, override=False, absence=Absence.REJOINS) is None
+
+
+@pytest.mark.parametrize(
+    ("lasting", "busy", "ends"), [(True, "other", Ends.PERSON), (False, "other", Ends.TURN), (False, "", Ends.RECOVERY)]
+)
+async def test_what_ends_the_refusal_of_a_workload(cluster, lasting, busy, ends):
+    found = SimpleNamespace(lasting=lasting, text="ceph is degraded", services=("ceph",))
+    cluster.guard._workloads = SimpleNamespace(enter=lambda *_, **__: asyncio.sleep(0, found))
+    await cluster.arrange(busy=busy)
+    refusal = await cluster.guard.enter("plain", 2, override=False)
+    assert (refusal.ends, "add --override ceph" in refusal.text) == (ends, True)

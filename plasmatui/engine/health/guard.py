@@ -156,8 +156,6 @@ class QuorumGuard:
         """Judge voters that could each go alone, with those before them out."""
         from plasmatui.cluster.quorum import verdict
 
-        if not self._memory.under(SEEN):  # there is no cluster yet
-            return {}
         found: dict[str, Verdict] = {}
         out = frozenset(voters[:1])
         for node in voters[1:]:

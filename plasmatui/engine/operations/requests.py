@@ -278,7 +278,7 @@ class OperationRequests:
                 record = self._store.operations[number]
                 if body.summaries:
                     records[number] = summarized(record)
-                elif not record.state.ended or number not in records or not records[number].state.ended:
+                elif number not in records or not records[number].state.ended:
                     records[number] = record
         newest = sorted(records.values(), key=lambda record: record.number, reverse=True)
         return wire.Operations(tuple(newest[:limit]), self._store.pending)

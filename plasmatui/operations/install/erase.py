@@ -182,8 +182,8 @@ async def _tasks(work: NodeWork, confirmed: NodeDisks) -> tuple[tuple[Task, ...]
     names = [disk.name for disk in confirmed.disks]
     choice = choose(names, confirmed.disks, await read_disks(node, host), confirmed.seen)
     problems = [*choice.problems, *(f"{describe(disk)} is mounted" for disk in choice.named if disk.mounted)]
-    if problems or not choice.named:
-        raise NodeFailedError(FINDING, _refusal(node, problems or ["the inventory names none"]))
+    if problems:
+        raise NodeFailedError(FINDING, _refusal(node, problems))
     if choice.unsure:
         await _ask(work, "the inventory has disk names that may change at a reboot", choice.unsure)
     if choice.missing:

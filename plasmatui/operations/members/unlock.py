@@ -184,7 +184,6 @@ class Unlocker:
             return
         # A hook that found nothing to do before the prompt appeared has opened nothing, and gets a second turn.
         while True:
-            after_prompt = prompted.is_set()
             if why := await try_command(work, hook):
                 self._failed(place, f"{place}: {why}")
                 await asyncio.sleep(INTERVAL)
@@ -192,7 +191,7 @@ class Unlocker:
             self.failures.pop(place, None)
             work.log(f"{place} has succeeded")
             work.audit(shlex.join(words_for(hook, work.node, work.site.inventory())), before="", after="")
-            if after_prompt or prompted.is_set():
+            if prompted.is_set():
                 return
             await prompted.wait()
 

@@ -93,7 +93,7 @@ async def leave_to_disk(work: NodeWork) -> None:
     nothing if no boot service ever served this inventory here. Never fails."""
     inventory = work.site.inventory()
     macs = inventory.nodes[work.node].macs
-    for path in _state_files(inventory) if macs else ():
+    for path in _state_files(inventory):
         try:
             if await asyncio.to_thread(BootStates(path).set, macs, INSTALLED, f"operation {work.number}"):
                 work.log(f"the boot service was notified that {work.node} is {INSTALLED}")

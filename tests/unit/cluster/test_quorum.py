@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from plasmatui.cluster.quorum import Remark, merged, rest, verdict
+from plasmatui.cluster.quorum import Remark, merged, recovered, rest, verdict
 from plasmatui.cluster.raft import NOT_IN_INVENTORY, Member, RaftGroup
 
 NODES = ("node01", "node02", "node03")
@@ -289,4 +290,149 @@ def test_a_voter_that_the_inventory_does_not_have_is_named_with_what_to_do() -> 
         "chainfire: 2 of 3 voters healthy (node03 not in the inventory). Taking node02 out leaves 1, and quorum "
         "needs 2. node03 at node03:2380: this voter counts as lost, because only nodes of the inventory are asked. "
         "Add its machine to the inventory, or remove the member from chainfire if it is gone"
+    )
+
+
+def test_a_group_that_cannot_be_read_lets_only_a_way_back_pass() -> None:
+    silent, target = RaftGroup("chainfire", unknown={"node01": "no answer"}), frozenset({"node02"})
+    assert [verdict([silent], target, NONE, voters=VOTERS, restores=each).allowed for each in (False, True)] == [
+        False,
+        True,
+    ]
+    assert recovered([silent, RaftGroup("empty", asked=NODES)], NONE) == ()
+
+
+def test_a_voter_that_the_group_has_dropped_by_itself_counts_as_lost() -> None:
+    shrunk, target = replace(group(nodes=(*NODES, "node04")), missing=("node05", "node06")), frozenset({"node02"})
+    assert [verdict([replace(shrunk, shrinks=each)], target, NONE).allowed for each in (False, True)] == [True, False]
+
+
+def test_a_new_cluster_does_not_excuse_a_node_that_may_run_an_unknown_member() -> None:
+    members = (*group(nodes=NODES[:1]).members, Member("stranger", "", status="healthy"))
+    found = verdict([replace(group(), members=members)], frozenset({"node02"}), NONE, voters=VOTERS, bootstrapping=True)
+    assert not found.allowed
+
+
+FIVE = (*NODES, "node04", "node05")
+STRANGER = Member("old", "", "10.0.0.9:2380", NOT_IN_INVENTORY)
+
+
+@pytest.mark.parametrize(
+    ("seen", "target", "away", "reason", "risk", "warnings"),
+    [
+        (
+            group(nodes=FIVE),
+            "node02",
+            "",
+            "5 of 5 voters healthy. Taking node02 out leaves 4, and quorum needs 3",
+            "",
+            "",
+        ),
+        (
+            group(nodes=FIVE),
+            "node01",
+            "",
+            "leaves 4, and quorum needs 3",
+            "",
+            "node01 leads, so another leader will be elected",
+        ),
+        (replace(group(nodes=FIVE), leader=""), "node02", "", "needs 3", "", "no leader is known"),
+        (replace(group(nodes=FIVE), disagreement="it"), "node02", "", "needs 3", "", "its members disagree on it"),
+        (replace(group(nodes=FIVE), verified=False), "node02", "", "needs 3", "", "read over TLS without verification"),
+        (group(nodes=NODES[1::-1]), "node01", "", "needs 2", "can lose no more voters", ""),
+        (
+            group(),
+            "node02",
+            "node02 node03",
+            "(node03 in transition). Taking node02 out leaves 1, and quorum needs 2",
+            "can lose no more voters; an operation works on node03",
+            "",
+        ),
+        (
+            group(node03="down"),
+            "node02",
+            "node03",
+            "(node03 down). Taking node02 out leaves 1, and quorum needs 2",
+            "can lose no more voters; node03 down",
+            "",
+        ),
+        (
+            replace(group(node03="down"), drained=frozenset({"node03"})),
+            "node02",
+            "",
+            "(node03 is drained). Taking node02 out leaves 1, and quorum needs 2",
+            "can lose no more voters; node03 is drained",
+            "",
+        ),
+        (
+            group(node01="down", node03="down"),
+            "node02",
+            "",
+            "so it is already lost",
+            "has lost its majority; node01 down, node03 down",
+            "",
+        ),
+        (
+            replace(group(), members=(*group(nodes=FIVE).members, STRANGER)),
+            "node02",
+            "",
+            "needs 4",
+            "",
+            "one more lost voter breaks the majority",
+        ),
+        (
+            replace(group(), members=(*group().members, STRANGER)),
+            "node02",
+            "",
+            "if it is gone",
+            f"can lose no more voters; old {STRANGER.condition}",
+            "",
+        ),
+        (group(), "worker", "", "is concerned", "", ""),
+        (group(), "worker", "node01 node02", "is concerned", "", "its majority is lost: 1 of 3 voters healthy"),
+        (
+            group(nodes=("node01",)),
+            "node02",
+            "",
+            "is concerned",
+            "",
+            "node02 is a voter in the inventory, but the group does not list it",
+        ),
+        (
+            RaftGroup("chainfire"),
+            "node02",
+            "",
+            "node02 is a voter, so quorum may be lost",
+            "chainfire: its members cannot be read (there is nobody to ask)",
+            "",
+        ),
+        (RaftGroup("chainfire", asked=("node01",)), "worker", "", "is concerned", "", "node01 lists no voter"),
+    ],
+)
+def test_what_the_guard_says(seen, target, away, reason, risk, warnings) -> None:
+    found = verdict([seen], frozenset({target}), frozenset(away.split()), voters=VOTERS)
+    assert found.reason.endswith(reason)
+    assert (found.risk.removeprefix("chainfire "), found.allowed) == (risk, not risk)
+    assert [each.words for each in found.cautions] == [warnings] * bool(warnings)
+
+
+@pytest.mark.parametrize(
+    ("seen", "allowed", "reason"),
+    [
+        (group(nodes=FIVE), True, "leaves 4 voters, 4 of them healthy. 4 voters tolerate no more failures than 3"),
+        (group(nodes=FIVE[:4]), True, "leaves 3 voters, 3 of them healthy"),
+        (group(nodes=FIVE[:4], node03="down", node04="down"), False, "1 of them healthy, and quorum needs 2"),
+        (group(), False, "leaves 2 voters, so one failure would stop the group"),
+        (replace(group(nodes=FIVE), alarms=("it is full",)), False, "it is full"),
+        (group(nodes=("node01",)), True, "no voter of a raft group is concerned"),
+        (RaftGroup("chainfire"), False, "so quorum may be lost"),
+        (RaftGroup("chainfire", asked=NODES), False, "so quorum may be lost"),
+    ],
+)
+def test_what_the_guard_says_about_a_removal(seen, allowed, reason) -> None:
+    found = rest([seen], frozenset({"node02"}), NONE, voters=VOTERS)
+    assert (found.allowed, found.reason.endswith(reason), found.risk) == (
+        allowed,
+        True,
+        "" if allowed else found.reason,
     )

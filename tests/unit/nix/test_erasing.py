@@ -216,3 +216,22 @@ def test_a_job_whose_process_has_ended_is_not_waited_for(installer):
     (installer.directory / "setsid").chmod(0o755)
     installer.start()
     assert installer.result().state == "vanished"
+
+
+def test_each_ata_method_is_chosen_only_if_the_drive_has_it():
+    plain = identity().replace(b"supported: enhanced erase", b"2min for SECURITY ERASE UNIT")
+    assert ata_methods(plain) == ((Method.ATA_SECURITY,), "")
+    assert ata_methods(identity(frozen=True, features="CRYPTO_SCRAMBLE_EXT command\n"))[0] == (Method.ATA_CRYPTO,)
+    assert ata_methods(b"")[1] == "the drive has no command to erase itself"
+
+
+@pytest.mark.parametrize(
+    ("controller", "why"), [(b"{}", "has no command"), (b'{"sanicap": 1}', "other namespaces"), (b"", "no answer")]
+)
+def test_the_audit_says_why_an_nvme_drive_is_overwritten(controller, why):
+    assert why in nvme_methods(controller, b"", b"")[1]
+
+
+def test_a_confirmed_disk_that_is_gone_is_named_by_its_serial_number():
+    confirmed = system.Disk("/dev/sdx", model="Model", serial="GONE", size=1)
+    assert choose(["/dev/sdx"], [confirmed], ALL).problems == ("/dev/sdx (Model, serial GONE) is not in the machine",)

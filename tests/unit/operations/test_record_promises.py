@@ -16,7 +16,9 @@ from plasmatui.operations.power import netboot
 from plasmatui.operations.runner import records
 from plasmatui.paths import boot_states
 from plasmatui.pxe.installers.offers import Offer, Offers, Phase
-from plasmatui.pxe.service.once import BootStates
+from plasmatui.pxe.service.machines import InventorySource
+from plasmatui.pxe.service.once import INSTALLED, BootStates
+from plasmatui.pxe.service.pending import left_to_disk
 
 MAC = "52:54:00:00:00:01"
 
@@ -109,3 +111,12 @@ def test_a_node_with_an_answer_file_gets_no_nixos_installer():
     site = SimpleNamespace(inventory=lambda: SimpleNamespace(installer_of=lambda node: node != "nixos"))
     plans = netboot.without_installers((NodePlan("nixos"), NodePlan("other"), NodePlan("x", skipped="off")), site, "")
     assert [plan.error or plan.skipped for plan in plans] == ["", "refused", "off"]
+
+
+@pytest.mark.parametrize(("seconds", "gets_installer"), [(60, True), (-1, False)])
+def test_an_installed_node_gets_its_installer_only_while_an_offer_waits(work, tmp_path, seconds, gets_installer):
+    source = InventorySource(tmp_path / "inventory.yaml", tmp_path)
+    work.states.set([MAC], INSTALLED, "test")
+    work.offers.change("n1", lambda _: Offer("own", time.time() + seconds))
+    assert (left_to_disk(source, work.states, MAC) is None) == gets_installer
+    source.close()

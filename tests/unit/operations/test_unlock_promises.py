@@ -270,3 +270,11 @@ async def test_a_script_leaves_the_question_open_for_as_long_as_a_boot_may_take(
     held = NodeRecord("n1", OperationState.HELD, answers=("continue", "stop"), patient_until=time.time() + patience)
     await following._decline(SimpleNamespace(client=client), SimpleNamespace(number=1, nodes=(held,)))
     assert sent == answers
+
+
+async def test_a_wrong_key_of_ours_holds_no_node_whose_passphrase_was_typed(node):
+    node.status, node.up_at = initrd.REJECTED, 100
+    node.shows("Passphrase:")
+    asyncio.get_running_loop().call_later(10, node.shows)
+    await passphrase.wait_for_system(node, 200)
+    assert node.questions == []

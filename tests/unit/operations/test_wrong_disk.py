@@ -33,7 +33,7 @@ def two_disks(monkeypatch: pytest.MonkeyPatch) -> None:
 async def check(*, wipes: str = "/dev/sda", keeps: str = "", serial: str = "A", answer: str = "wipe") -> Any:
     """The inventory names /dev/sda. `serial` is what the user confirmed; "" if the machine was off then."""
 
-    async def ask(*_: Any) -> str:
+    async def ask(*_: Any, **__: Any) -> str:
         return answer
 
     devices = {"main": {"device": wipes}} | ({"data": {"device": keeps, "destroy": False}} if keeps else {})

@@ -278,3 +278,11 @@ def test_without_the_extra_the_flag_says_how_to_install_it_and_the_variable_warn
     printed = capfd.readouterr().err
     assert "MATCHBOX_RPC_ADDRESS is ignored" in printed
     assert "--address 'no address'" in printed, "it went on to HTTP"
+
+
+def test_only_a_regular_file_within_the_limit_is_read(site):
+    write(site.root / "data", {"generic/large": "", "generic/kept": ""})
+    os.truncate(site.root / "data/generic/large", (16 << 20) + 1)
+    os.mkfifo(site.root / "data/generic/pipe")
+    for name in ("large", "pipe"):
+        assert "is not a regular file of at most 16 MiB" in site.refusal("Generic/GenericGet", field(1, name))[1]

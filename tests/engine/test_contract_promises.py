@@ -1,0 +1,192 @@
+"""What docs/guards.md promises about a changed plan and a node's identity, row by row."""
+
+import asyncio
+import dataclasses
+import time
+
+import pytest
+
+from plasmatui.inventory.loader import load
+from plasmatui.model.facts import NodeFacts, SystemFacts, SystemKind, WorkloadFacts
+from plasmatui.model.identity import Contradiction
+from plasmatui.model.node import NodeLock, NodeState
+from plasmatui.model.operation import (
+    Basis,
+    DecommissionOrder,
+    DrainOrder,
+    IdentifyOrder,
+    NodePlan,
+    PowerOrder,
+    ProvisionOrder,
+    RebootOrder,
+    ReplaceOrder,
+    ReprovisionOrder,
+)
+from plasmatui.model.orders.own import OwnOrder
+from plasmatui.model.words import PowerAction
+from plasmatui.operations.runner import contract
+from plasmatui.operations.runner.contract import WIPED, Contract
+from plasmatui.operations.runner.ports import Depth, NoIdentities, ShortMemory
+from plasmatui.operations.runner.usage import Use
+
+INVENTORY = """version: 1
+cluster: {name: lab}
+bmc_defaults: {username: admin, password: {env: PATH}}
+actions: {note: {command: [echo], disruptive: false}, stop: {command: [echo]}}
+profiles: {worker: {services: [plasmavmc, chainfire]}}
+nodes: {n1: {profile: worker, bmc: 127.0.0.11, disks: [/dev/disk/by-id/a]}}
+"""
+OFF, LIGHT, NOTE, STOP = PowerOrder(PowerAction.OFF), IdentifyOrder(60), OwnOrder("note"), OwnOrder("stop")
+PROVISION, REPLACE, REBOOT = ProvisionOrder(), ReplaceOrder(), RebootOrder()
+
+
+class Machine(NoIdentities):
+    """All that the engine knows about n1."""
+
+    def __init__(self, site, patch):
+        self.bmc, self.uuid, self.driver, self.found = "one", "one", "ipmi", ()
+        self.system, self.vms, self.services, self.lock = "old", None, (), None
+        self.surveys, self.asked_for_use, self.memory = [], 0, ShortMemory()
+        self.site = dataclasses.replace(site, identities=self, state=self._state, memory=self.memory, latest=None)
+        patch.setattr(contract, "observe_use", self._use)
+
+    def _state(self, node):
+        paths = dict.fromkeys(("running", "base", "next"), self.system)
+        system = None if self.system is None else SystemFacts(at=0.0, kind=SystemKind.NIXOS, **paths)
+        workloads = (WorkloadFacts("plasmavmc", 0.0, count=self.vms, noun="VM"),)
+        return NodeState(node, lock=self.lock, facts=NodeFacts(system=system, workloads=workloads))
+
+    async def _use(self, nodes, _):
+        self.asked_for_use += len(nodes)
+        return dict.fromkeys(nodes, Use(self.services))
+
+    async def survey(self, nodes, depth, among):
+        self.surveys.append(depth)
+
+    def marks(self, node):
+        return self.bmc, self.uuid
+
+    def protocol(self, node):
+        return self.driver
+
+    def contradictions(self, node, system=""):
+        return tuple(Contradiction(key, f"it is {key}") for key in self.found)
+
+
+@pytest.fixture
+async def machine(start, tmp_path, monkeypatch):
+    (tmp_path / "inventory.yaml").write_text(INVENTORY)
+    running = await start(inventory=load(tmp_path / "inventory.yaml"))
+    return Machine(running.engine._runner._site, monkeypatch)
+
+
+def lock(until=0.0):
+    return NodeLock("olga", 7, "repair", 1.0, until)
+
+
+DIFFERENCES = (
+    (OFF, {}, {}, ""),
+    (OFF, {}, {"bmc": "two"}, "its BMC reports another machine"),
+    (OFF, {}, {"bmc": "two", "driver": "redfish"}, ""),
+    (OFF, {}, {"bmc": ""}, ""),
+    (OFF, {"uuid": ""}, {"uuid": "two"}, ""),
+    (OFF, {}, {"uuid": ""}, ""),
+    (STOP, {}, {"uuid": "two"}, "another machine answers at its address"),
+    (NOTE, {}, {"uuid": "two", "bmc": "two"}, ""),
+    (REPLACE, {}, {"uuid": "two", "bmc": "two"}, ""),
+    (OFF, {}, {"system": "new"}, ""),
+    (REBOOT, {}, {"system": "new"}, "its system has been changed"),
+    (REBOOT, {}, {"system": "meant"}, ""),
+    (REBOOT, {}, {"system": ""}, ""),
+    (REBOOT, {}, {"system": None}, ""),
+    (OFF, {"vms": 0}, {"vms": 2}, "it was idle, and now runs 2 VMs"),
+    (OFF, {"vms": 1}, {"vms": 2}, ""),
+    (OFF, {"vms": None}, {"vms": 2}, ""),
+    (LIGHT, {"vms": 0}, {"vms": 2}, ""),
+    (DrainOrder(), {"vms": 0}, {"vms": 2}, ""),
+    (REPLACE, {}, {"vms": 2}, "it was idle, and now runs 2 VMs"),
+    (REPLACE, {}, {"services": ("iam",)}, "it was idle, and now runs iam"),
+    (ReprovisionOrder(), {}, {"services": ("iam",)}, ""),
+    (PROVISION, {}, {"wiped": True}, "another operation has wiped or restored it"),
+    (OFF, {}, {"wiped": True}, ""),
+    (OFF, {}, {"lock": lock()}, "olga has locked it: repair"),
+    (OFF, {}, {"lock": lock(time.time() + 10**8)}, "olga has locked it: repair"),
+    (OFF, {}, {"lock": lock(2.0)}, ""),
+    (OFF, {"lock": lock()}, {}, ""),
+    (OFF, {"lock": lock()}, {"lock": None}, ""),
+)
+
+
+async def test_which_differences_count(machine):
+    usual = dict(vars(machine))
+    for row in DIFFERENCES:
+        order, at_first, later, text = row
+        vars(machine).update(usual | at_first)
+        planned, running = Contract(order, machine.site), Contract(order, machine.site)
+        await planned.observe(["n1"])
+        basis = planned.basis("n1")
+        vars(machine).update(later)
+        if "wiped" in later:
+            machine.memory[WIPED + "n1"] = order.brief().encode()
+        await running.observe(["n1"])
+        assert running.differences("n1", basis, "meant") == ((text,) if text else ()), row
+        assert running.differences("n1", Basis()) == (), "a plan of an older version says nothing"
+
+
+async def test_work_that_nobody_has_observed_is_unknown_to_a_wipe(machine):
+    machine.vms = 0
+    assert [Contract(order, machine.site).basis("n1").use for order in (OFF, REPLACE)] == ["idle", ""]
+
+
+async def test_a_node_that_has_left_the_inventory_has_changed(machine):
+    basis = Contract(PROVISION, machine.site).basis("n1")
+    empty = dataclasses.replace(machine.site.inventory(), nodes={})
+    for gone in ({"latest": lambda: empty}, {"inventory": lambda: empty}):
+        site = dataclasses.replace(machine.site, **gone)
+        assert Contract(PROVISION, site).differences("n1", basis) == ("its entry in the inventory has changed",)
+        assert contract.entry_is_outdated("n1", site) == ("latest" in gone)
+
+
+async def test_which_evidence_stops_which_order(machine):
+    for order, found, stops, by_bmc, may_accept in (
+        (OFF, "changed:bmc", True, True, True),
+        (OFF, "changed:ssh", True, False, True),
+        (OFF, "crossed:n2", True, True, False),
+        (NOTE, "differs:uuid", False, False, False),
+        (NOTE, "crossed:n2", False, True, False),
+        (REPLACE, "changed:bmc", False, False, False),
+        (REPLACE, "differs:uuid", False, False, False),
+        (REPLACE, "crossed:n2", True, True, False),
+    ):
+        machine.found, checked = (found,), Contract(order, machine.site)
+        problem, other = checked.objection("n1"), await checked.another_bmc("n1", 0.0)
+        assert (bool(problem), bool(other)) == (stops, by_bmc), (order, found)
+        assert ("plasmatui accept n1" in str(problem), checked.contradiction("n1")) == (may_accept, problem)
+
+
+async def test_how_closely_a_node_is_looked_at(machine):
+    for order, retry, depths, use in (
+        (NOTE, False, [], 0),
+        (OFF, True, [Depth.GLANCE], 0),
+        (STOP, False, [Depth.SSH], 0),
+        (IdentifyOrder(60), False, [Depth.BMC], 0),
+        (DecommissionOrder(), False, [Depth.SSH], 0),
+        (DecommissionOrder(), True, [Depth.SSH], 1),
+        (PROVISION, False, [Depth.FULL], 1),
+    ):
+        machine.surveys, machine.asked_for_use, checked = [], 0, Contract(order, machine.site, retry=retry)
+        for seconds in (0, 1, 10):
+            await asyncio.sleep(seconds)
+            await checked.observe(["n1"])
+        assert (machine.surveys, machine.asked_for_use) == (depths * 3, use * 2), (order, retry)
+        plan = checked.described(NodePlan("n1", checked.steps_of("n1")))
+        assert (plan.summary is None) == (order in (NOTE, LIGHT))
+
+
+async def test_only_an_installation_from_its_beginning_is_refused_a_node_in_use(machine):
+    machine.services = ("iam",)
+    for order, begun, refused in ((PROVISION, False, True), (PROVISION, True, False), (REPLACE, False, False)):
+        checked = Contract(order, machine.site)
+        assert checked.obstacle("n1") is None, "nothing is known yet"
+        await checked.observe(["n1"])
+        assert bool(checked.obstacle("n1", begun=begun)) == refused

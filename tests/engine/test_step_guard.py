@@ -1,0 +1,73 @@
+"""How long a step waits for the guard, and what it says meanwhile, row by row."""
+
+import asyncio
+from types import SimpleNamespace
+
+import pytest
+
+from plasmatui.operations.runner.guard import LONG, GuardCheck
+from plasmatui.operations.runner.ports import Ends, Refusal
+
+
+class Guard:
+    """Refuses until the second `until`. The operation is held for the first `holds` answers that allow the step."""
+
+    def __init__(self, ends=Ends.RECOVERY, until=0, holds=0, *, taken=False, must_finish=False):
+        self.now, self.said, self.left, self.asked = asyncio.get_running_loop().time, [], 0, 0
+        self._ends, self._until, self._holds, self._begin = ends, until, [True] * holds, self.now()
+        context = SimpleNamespace(
+            number=1, override=False, absence=None, overridden=(), held=lambda: self._holds and self._holds.pop()
+        )
+        callbacks = {"gate": lambda: asyncio.sleep(0), "must_finish": lambda: must_finish, "say": self.said.append}
+        self.check = GuardCheck("n1", self, context, taken=taken, **callbacks)
+
+    @property
+    def passed(self):
+        return round(self.now() - self._begin)
+
+    async def enter(self, *_, **__):
+        self.asked += 1
+        assert self.asked < 100
+        return Refusal("No.", self._ends, "risk") if self.passed < self._until else None
+
+    def leave(self, *_):
+        self.left += 1
+
+    async def turn(self, _):
+        return self._ends is Ends.TURN and await asyncio.sleep(1, True)
+
+    async def risk(self, _):
+        return "risk" if self.passed < self._until else ""
+
+
+@pytest.mark.parametrize(
+    ("ends", "taken", "patience", "seconds", "refusal", "says"),
+    [
+        (Ends.PERSON, False, 100, 0, "No.", ""),
+        (Ends.RECOVERY, False, 0, 0, "No.", ""),
+        (Ends.RECOVERY, False, 9, 10, "No. The step waited 10 s for this to change.", "waiting: risk"),
+        (Ends.RECOVERY, False, 100, 20, "", "waiting: risk"),
+        (Ends.TURN, False, 0, 19, "", "waits its turn: No."),
+        (Ends.TURN, True, 8.5, 9, "No. The step waited 9 s for this to change.", "waiting: risk"),
+    ],
+)
+async def test_how_long_a_refused_step_waits(ends, taken, patience, seconds, refusal, says):
+    guard = Guard(ends, 19, taken=taken)
+    assert (await guard.check.ask(patience), guard.passed) == (refusal, seconds)
+    assert (guard.said[0], guard.said[-1], guard.check.taken) == (says, "", taken or not refusal)
+
+
+@pytest.mark.parametrize(
+    ("options", "asked", "left"), [({}, 2, 1), ({"taken": True}, 2, 0), ({"must_finish": True}, 1, 0)]
+)
+async def test_the_guard_is_asked_again_if_the_operation_was_held_during_its_answer(options, asked, left):
+    guard = Guard(holds=1, **options)
+    assert (await guard.check.ask(0), guard.asked, guard.left) == ("", asked, left)
+
+
+@pytest.mark.parametrize(("limit", "taken", "said"), [(LONG, True, ["risk", ""]), (LONG, False, []), (1, True, [])])
+async def test_a_long_step_on_a_disturbed_node_reports_a_risk_once_and_its_end(limit, taken, said):
+    guard = Guard(until=12, taken=taken)
+    async with guard.check.watched(limit, guard.said.append):
+        await asyncio.sleep(30)
+    assert guard.said == said

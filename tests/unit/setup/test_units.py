@@ -1,0 +1,123 @@
+"""The step of `setup` that installs the units: what root runs and what the user reads, row by row."""
+
+import os
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+
+from plasmatui.cli.failure import Failure
+from plasmatui.cli.setup import services as step
+from plasmatui.model import wire
+from plasmatui.pxe.builtin.status import NOT_RUNNING, Fault, Mode, Status
+from plasmatui.setup import services
+from plasmatui.setup.firewall import Opening
+
+PXE = SimpleNamespace(interface="lan0", http_port=8080, http_only=False)
+READY, BROKEN = Status(Mode.PROXY, ready=True), Status(faults=(Fault("", "No link.", "Plug it in."),))
+UFW = Opening("ufw", "lan0", 8080, ("67",))
+NOT_READY, BY_HAND, PORTS = "are not ready", "while `plasmatui serve` runs", "The firewall ufw is active"
+SUMMARY, NO_SYSTEMD, MODULE = "lan0: proxyDHCP", "does not run systemd", "runs NixOS"
+
+
+@pytest.mark.parametrize(
+    ("facts", "works", "root", "texts"),
+    [
+        pytest.param({}, True, "enable", {SUMMARY}, id="systemd"),
+        pytest.param({"opening": UFW}, True, "ufw", {SUMMARY, PORTS}, id="a firewall"),
+        pytest.param({"status": BROKEN}, False, "enable", {NOT_READY}, id="the servers fail"),
+        pytest.param({"status": Status()}, False, "enable", {NOT_READY}, id="they never get ready"),
+        pytest.param({"current": True}, True, "", {SUMMARY}, id="they run already"),
+        pytest.param({"current": True, "packages": "apt\n"}, True, "enable", {SUMMARY}, id="packages need a restart"),
+        pytest.param({"wanted": False}, True, "", {BY_HAND}, id="no services"),
+        pytest.param({"wanted": False, "opening": UFW}, True, "", {BY_HAND, PORTS}, id="no services, a firewall"),
+        pytest.param({"wanted": False, "packages": "apt\n"}, True, "apt", {BY_HAND}, id="only packages"),
+        pytest.param({"systemd": False}, False, "", {BY_HAND, NO_SYSTEMD}, id="no systemd"),
+        pytest.param({"nixos": True}, True, "", {SUMMARY}, id="NixOS with the module"),
+        pytest.param({"nixos": True, "status": Status(faults=(NOT_RUNNING,))}, False, "", {MODULE}, id="NixOS without"),
+        pytest.param({"nixos": True, "wanted": False}, True, "", {BY_HAND}, id="NixOS, no services"),
+    ],
+)
+def test_what_root_runs_and_what_the_user_reads(tmp_path, monkeypatch, capsys, facts, works, root, texts):
+    usual = {"wanted": True, "systemd": True, "nixos": False, "current": False, "packages": "", "opening": None}
+    facts, scripts, slept = SimpleNamespace(**usual | {"status": READY} | facts), [], []
+    record = SimpleNamespace(opened=[], linger=False)
+    files = SimpleNamespace(inventory=tmp_path, environment=tmp_path, record=record, save=lambda: None)
+    for owner, name, value in (
+        (services, "UNITS", tmp_path),
+        (services, "SYSTEMD", tmp_path if facts.systemd else tmp_path / "none"),
+        (services.Services, "are_current", lambda _: facts.current),
+        (step.host, "serve_capabilities", lambda _: ("CAP",)),
+        (step.host, "port_is_taken", lambda *_: facts.status is READY),
+        (step.nixos, "is_nixos", lambda: facts.nixos),
+        (step.nixos, "module_lines", lambda *_: ""),
+        (step, "find_opening", lambda _: facts.opening),
+        (step, "read_status", lambda _: facts.status),
+        (step, "run_as_root", scripts.append),
+        (step, "stop_idle_engine", lambda _: None),
+        (step, "time", SimpleNamespace(monotonic=lambda: 10 * len(slept), sleep=slept.append)),
+    ):
+        monkeypatch.setattr(owner, name, value)
+    questions, inventory = SimpleNamespace(confirm=lambda *_, **__: True), SimpleNamespace(pxe=PXE)
+    assert step.start_services(None, inventory, files, questions, facts.packages, wanted=facts.wanted) is works
+    output = capsys.readouterr().err
+    assert {each for each in (NOT_READY, BY_HAND, PORTS, SUMMARY, NO_SYSTEMD, MODULE) if each in output} == texts
+    assert ("lan0: " in output, [root in each for each in scripts]) == (SUMMARY in texts, [True] * bool(root))
+    assert (len(slept), record.opened) == (7 * (facts.status == Status()), [UFW] * (root == "ufw"))
+
+
+@pytest.mark.parametrize(
+    ("engine", "stops"),
+    [("none", False), ("idle", True), ("of another version", True), ("busy", None)],
+)
+def test_only_an_engine_without_operations_is_stopped(monkeypatch, engine, stops):
+    stopped, status = [], OSError()
+    if engine in ("idle", "busy"):
+        fields = dict.fromkeys(wire.EngineStatus.__struct_fields__) | {"running": (7,) * (engine == "busy")}
+        status = wire.EngineStatus(**fields)
+    else:
+        status.__cause__ = FileNotFoundError() if engine == "none" else None
+    monkeypatch.setattr(step, "run_async", lambda result: result)
+    monkeypatch.setattr(step, "ask_status", lambda _: status)
+    monkeypatch.setattr(step, "stop_engine", lambda _, force: stopped.append(force))
+    if stops is None:
+        with pytest.raises(Failure, match="still running: 7"):
+            step.stop_idle_engine(None)
+    else:
+        step.stop_idle_engine(None)
+    assert stopped == [False] * bool(stops)
+
+
+@pytest.mark.parametrize(("name", "written"), [("anna", "anna"), ("anna@corp", "4242"), ("", "4242")])
+def test_a_user_whose_name_a_shell_would_misread_is_named_by_number(monkeypatch, name, written):
+    monkeypatch.setattr(services, "_name", lambda: name)
+    monkeypatch.setattr(os, "geteuid", lambda: 4242)
+    assert (services.user_name(), services.root_command("true")[0]) == (written, "sudo")
+    monkeypatch.setattr(os, "geteuid", lambda: 0)
+    assert services.root_command("true")[0] == "sh"
+
+
+@pytest.mark.parametrize(
+    ("logind", "lingers", "needed"), [(True, False, True), (True, True, False), (False, False, False)]
+)
+def test_lingering_is_asked_for_only_where_a_logout_would_end_jobs(tmp_path, monkeypatch, logind, lingers, needed):
+    monkeypatch.setattr(services, "_name", lambda: "anna")
+    monkeypatch.setattr(services, "_LOGIND", tmp_path if logind else tmp_path / "none")
+    monkeypatch.setattr(services, "_LINGERING", tmp_path)
+    (tmp_path / ("anna" if lingers else "ben")).touch()
+    assert services.needs_linger() is needed
+
+
+def test_a_unit_belongs_to_its_inventory_and_keeps_the_ports_that_it_still_needs(tmp_path, monkeypatch):
+    monkeypatch.setattr(services, "UNITS", tmp_path)
+    monkeypatch.setattr("plasmatui.setup.firewall._is_installed", lambda _: True)
+    inventory, old = tmp_path / "a b.yaml", Opening("ufw", "lan0", 8081, ())
+    units = services.Services(inventory, tmp_path, opening=UFW)
+    (tmp_path / services.ENGINE).write_text(units.texts[services.ENGINE])
+    assert (services.has_unit(inventory), services.has_unit(tmp_path)) == (True, False)
+    for linger in (False, True):
+        script = units.install_script(linger=linger, opened=(UFW, old))
+        assert (script, old.close_script() in script) == (units.install_script(linger=linger, opened=(old,)), True)
+        assert ("linger" in script, "linger" in units.removal_script(linger=linger)) == (linger, linger)
+    with pytest.raises(services.ServiceError, match="control character"):
+        services.Services(Path("/a\nExecStart=/b"), tmp_path)
