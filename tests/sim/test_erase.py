@@ -11,7 +11,7 @@ from plasmatui.model.operation import AddOrder, DecommissionOrder
 from plasmatui.model.retries import plan_of_retry
 from plasmatui.model.starting import retry_request
 from plasmatui.model.words import OperationState, PowerAction
-from tests.support.operator import Operator, told
+from tests.support.operator import Operator, step_of, told
 from tests.support.quicksite import quick_site
 
 pytestmark = pytest.mark.usefixtures("services_without_tls")
@@ -181,3 +181,15 @@ def test_a_late_retry_drains_a_node_that_is_in_service_again(rack):
     assert changes(step for step in done.steps if step.begin >= begin) == changes(changed.plan.nodes[0].steps)
     assert (done.steps[0].id, done.after) == ("see-state", "erased and retired")
     assert any(step.id.startswith("stop-") for step in changed.plan.nodes[0].steps)
+
+
+@pytest.mark.slow
+def test_a_new_order_finishes_an_erase_that_was_cancelled(rack):
+    number = rack.erasing()
+    rack.operator.ask(wire.CancelOperation(number))
+    cancelled = rack.ended(number, OperationState.CANCELLED)
+    assert ("erased only in part" in cancelled.message, rack.is_listed()) == (True, True)
+    number = rack.operator.start(ERASE, NODE)
+    rack.answer(number, "keep")
+    assert step_of(rack.ended(number, OperationState.DONE), "erase") is not None
+    assert rack.wipes() == (2, 0)

@@ -2,10 +2,13 @@
 
 import shlex
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
 from plasmatui.cli.main import run
+from plasmatui.cli.orders import order
+from plasmatui.client import EngineUnreachableError
 from plasmatui.paths import config_dir
 from plasmatui.paths.remote import Remote
 
@@ -72,3 +75,18 @@ def test_a_mistake_in_the_list_of_clusters_has_its_place_and_hides_no_other_line
     assert (done.code, "clusters:1: found 'room:/etc/inventory.yaml'" in done.out, ADDRESS in done.out) == (3, 1, 1)
     (config_dir() / "clusters").write_text(f"{ADDRESS}\n" * 101)
     assert "more than 100 engines" in cli("clusters").out
+
+
+@pytest.mark.parametrize(
+    ("remote", "text"), [(Remote("room"), "the connection to room was lost"), (None, "the engine has ended")]
+)
+async def test_a_lost_link_is_not_called_the_end_of_the_engine(monkeypatch, capsys, remote, text):
+    def lost(*_, **__):
+        raise EngineUnreachableError("gone")
+
+    for name in ("follow", "engine"):
+        monkeypatch.setattr(order, name, lost)
+    watcher = SimpleNamespace(client=SimpleNamespace(dismissed=False))
+    with pytest.raises(EngineUnreachableError):
+        await order.follow_on(SimpleNamespace(remote=remote), watcher, SimpleNamespace(number=1))
+    assert text in capsys.readouterr().err
