@@ -1,7 +1,7 @@
 """After any walk, what was painted on the terminal equals a screen that was just opened.
 
 The walk changes views and sizes and opens dialogs, while nodes fail and recover and operations run. The clock stands
-still. PLASMATUI_WALKS=N runs N walks.
+still. PLASMATUI_SCREENS=N runs N walks.
 """
 
 from __future__ import annotations
@@ -117,7 +117,7 @@ async def at_rest(ui, painted):
     return painted(ui.app)
 
 
-@pytest.mark.parametrize("seed", range(int(os.environ.get("PLASMATUI_WALKS", "1"))))
+@pytest.mark.parametrize("seed", range(int(os.environ.get("PLASMATUI_SCREENS", "1"))))
 async def test_the_painted_screen_equals_a_freshly_opened_one(cockpit, painted, seed: int) -> None:
     chance = random.Random(seed)
     rack = Rack(chance)
