@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from concurrent.futures import ThreadPoolExecutor
+
 import pytest
 from msgspec.structs import replace
 
@@ -26,7 +28,8 @@ def programs(tmp_path, monkeypatch):
 
     async def run_in_terminal(_, argv):
         started.append(argv)
-        return run([*argv[argv.index("-i") :], *extra]) if "--nix" not in argv else 0
+        with ThreadPoolExecutor() as pool:  # a command has an event loop of its own
+            return pool.submit(run, [*argv[argv.index("-i") :], *extra]).result() if "--nix" not in argv else 0
 
     extra = []
     monkeypatch.setattr("plasmatui.ui.terminal.programs.run_in_terminal", run_in_terminal)
