@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import re
 from collections.abc import Awaitable, Callable, Sequence
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 from plasmatui.model.command import CommandError, CommandFailedError, Completed, shown
 from plasmatui.text import last_lines
@@ -24,6 +24,8 @@ SYSTEMD_AWAY: Final = re.compile(
 )
 """What systemctl and systemd-run print while systemd executes itself again, as in many activations of NixOS."""
 
+_BEGIN, _FAILED = "--", "failed"
+
 
 class NoAnswerError(CommandError):
     """A program has failed without saying yes or no."""
@@ -36,6 +38,23 @@ class NoAnswerError(CommandError):
 def is_silent(ran: Completed) -> bool:
     """Whether a program has failed with neither a result nor a reason of its own."""
     return ran.status != 0 and not ran.out.strip() and (not ran.err.strip() or bool(SYSTEMD_AWAY.search(ran.err)))
+
+
+def has_gap(ran: Completed) -> bool:
+    """Whether a program, or a question of a `script`, has failed in silence. Some programs say no in this way, so it
+    is believed the second time."""
+    return is_silent(ran) or f"{_BEGIN}\n{_FAILED}\n".encode() in ran.err
+
+
+def script(*questions: str) -> tuple[str, ...]:
+    """Return a program that prints the answers to several questions, with a line `--` between them."""
+    marked = (f"echo {_BEGIN} >&2; {question} || echo {_FAILED} >&2" for question in questions)
+    return ("sh", "-c", "; echo --; ".join(marked))
+
+
+def errors_of(ran: Completed) -> str:
+    """Return what the questions of a `script` have printed as errors."""
+    return " ".join(line for line in ran.err.decode(errors="replace").splitlines() if line not in (_BEGIN, _FAILED))
 
 
 def is_unanswered(error: CommandError) -> bool:
@@ -60,14 +79,13 @@ async def until_answered(question: Callable[[], Awaitable[T]]) -> T:
     return await question()
 
 
-async def ask(
-    host: Host, argv: Sequence[str], *, limit: float, sudo: bool | None = None, check: bool = False
-) -> Completed:
-    """Same as `Host.run`, for a program that may run twice and never fails in silence."""
+async def ask(host: Host, argv: Sequence[str], *, limit: float, check: bool = False, **options: Any) -> Completed:
+    """Same as `Host.run`, for a program that may run twice."""
 
     async def question() -> Completed:
-        ran = await host.run(argv, limit=limit, sudo=sudo)
-        if is_silent(ran):
+        if has_gap(ran := await host.run(argv, limit=limit, **options)):
+            ran = await host.run(argv, limit=limit, **options)
+        if SYSTEMD_AWAY.search(ran.err):
             raise NoAnswerError(host.node, argv, ran)
         if check and ran.status != 0:
             raise CommandFailedError(host.node, argv, ran.status, last_lines(ran.out + ran.err))

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from plasmatui.base import sent
 from plasmatui.model.command import CommandError, CommandFailedError, Completed
-from plasmatui.remote.answers import NoAnswerError, is_silent, until_answered
+from plasmatui.remote.answers import NoAnswerError, has_gap, is_silent, until_answered
 from plasmatui.text import last_lines
 
 if TYPE_CHECKING:
@@ -39,7 +39,12 @@ async def ask_batch(
     host: Host, programs: Sequence[Sequence[str]], *, limit: float, sudo: bool | None = None
 ) -> list[Completed]:
     """Same as `run_batch`, for programs that may run twice: all are repeated while there is no answer."""
-    return await until_answered(lambda: run_batch(host, programs, limit=limit, sudo=sudo))
+
+    async def question() -> list[Completed]:
+        results = await run_batch(host, programs, limit=limit, sudo=sudo)
+        return await run_batch(host, programs, limit=limit, sudo=sudo) if any(map(has_gap, results)) else results
+
+    return await until_answered(question)
 
 
 async def run_batch(

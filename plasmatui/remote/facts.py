@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Final
 
 from plasmatui.model.command import CommandError, Completed
 from plasmatui.model.facts import Identity, SystemFacts, SystemKind
+from plasmatui.remote.answers import ask, errors_of, script
 from plasmatui.text import clean_line
 
 if TYPE_CHECKING:
@@ -36,18 +37,15 @@ _PATHS: Final = (
     *(f"{system}/{part}" for part in ("kernel", "initrd", "kernel-modules") for system in (_BOOTED, _PROFILE)),
 )
 _LINKS: Final = r"-type l -printf '%p\t%T@\t%l\n'"
-_SCRIPT: Final = "; echo --; ".join(
-    (
-        f"grep -sH . {' '.join(_FILES)}",
-        f"realpath --canonicalize-missing -- {' '.join(_PATHS)}",
-        f"find {_PROFILES} -maxdepth 2 {_LINKS}",
-        f"find {_PROFILE}/specialisation/ -maxdepth 1 {_LINKS}",
-        f"find {_BOOTED}/specialisation/ -maxdepth 1 {_LINKS}",
-        "nixos-version --json",
-    )
+_QUESTIONS: Final = (
+    f"grep -sH . {' '.join(_FILES)} | grep .",  # the first fails if any file is missing
+    f"realpath --canonicalize-missing -- {' '.join(_PATHS)}",
+    f"find {_PROFILES} -maxdepth 2 {_LINKS}",
+    f"find {_PROFILE}/specialisation/ -maxdepth 1 {_LINKS}",
+    f"find {_BOOTED}/specialisation/ -maxdepth 1 {_LINKS}",
+    "nixos-version --json",
 )
-FACTS_ARGV: Final = ("sh", "-c", _SCRIPT)
-_SECTIONS: Final = _SCRIPT.count("echo --") + 1
+FACTS_ARGV: Final = script(*_QUESTIONS)
 _MAC: Final = re.compile(r"[0-9a-f]{2}(:[0-9a-f]{2}){5}")
 
 _REFUSING: Final[weakref.WeakSet[Host]] = weakref.WeakSet()
@@ -65,7 +63,7 @@ async def read_facts(host: Host) -> tuple[Identity, SystemFacts]:
         CommandError: it cannot be reached, or its answer is not understood.
     """
     try:
-        ran = await host.run(FACTS_ARGV, limit=TIMEOUT, sudo=False if host in _REFUSING else None, most=MAX_BYTES)
+        ran = await ask(host, FACTS_ARGV, limit=TIMEOUT, sudo=False if host in _REFUSING else None, most=MAX_BYTES)
     except CommandError as error:
         if error.id != "sudo-refused":
             raise
@@ -78,7 +76,7 @@ def facts_of(node: str, ran: Completed) -> tuple[Identity, SystemFacts]:
     """The same from the result of `FACTS_ARGV`."""
     output = ran.out.decode(errors="replace")
     if (found := parse_facts(output, time.time())) is None:
-        shown = clean_line(ran.err.decode(errors="replace") or output, 120)
+        shown = clean_line(errors_of(ran) or output, 120)
         raise CommandError("command-failed", f"{node}: what it runs cannot be read: {shown or 'no output'}")
     return found
 
@@ -86,7 +84,7 @@ def facts_of(node: str, ran: Completed) -> tuple[Identity, SystemFacts]:
 def parse_facts(output: str, at: float) -> tuple[Identity, SystemFacts] | None:
     """Parse the output of `FACTS_ARGV`. Return None if a part is missing."""
     sections = [part.splitlines() for part in re.split(r"^--$\n?", output, flags=re.MULTILINE)]
-    if len(sections) != _SECTIONS:
+    if len(sections) != len(_QUESTIONS):
         return None
     files: dict[str, list[str]] = {}
     for line in sections[0]:

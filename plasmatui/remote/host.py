@@ -17,6 +17,7 @@ import asyncssh
 from plasmatui.base import sent
 from plasmatui.model.command import CommandError, CommandFailedError, Completed, shown
 from plasmatui.remote import files
+from plasmatui.remote.answers import until_answered
 from plasmatui.remote.channel import Collected, Output, Running
 from plasmatui.remote.failures import ConnectError, Why
 from plasmatui.remote.fence import OLD, SAID, guarded
@@ -98,7 +99,7 @@ class Host:
 
     async def wrapper(self, directory: Path, path: str, later_port: int | None = None) -> None:
         """Connect, and write an `ssh` for others that goes the same way (`write_wrapper`). Raises as `run`."""
-        await self.boot_id()
+        await until_answered(self.boot_id)
         assert self._route is not None
         self._opener.adopt_agent()
         await asyncio.to_thread(write_wrapper, directory, self._route, path, later_port)

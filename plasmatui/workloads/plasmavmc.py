@@ -22,6 +22,7 @@ from plasmatui.model.consequences import Work
 from plasmatui.model.facts import WorkloadFacts
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Effect, Phase
+from plasmatui.remote.answers import ask
 from plasmatui.workloads.preview import Preview
 from plasmatui.workloads.workload import Blocker, WorkloadError, shown_work, some
 
@@ -179,7 +180,7 @@ class PlasmaVmc:
 
     async def _ssh(self, node: str, argv: tuple[str, ...]) -> str | None:
         try:
-            return (await self._hosts().system(node).run(argv, limit=SSH_TIMEOUT)).out.decode(errors="replace")
+            return (await ask(self._hosts().system(node), argv, limit=SSH_TIMEOUT)).out.decode(errors="replace")
         except CommandError:
             return None
 

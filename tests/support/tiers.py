@@ -95,7 +95,7 @@ LEFT_OUT = (
             *_files("sim", "random_walk"),
         ),
     ),
-    Group("single tests that are marked as slow", ("slow",)),
+    Group("single tests that are marked as slow, or repeat one of this run in many ways", ("slow", "many")),
 )
 
 RETRIES = 3

@@ -38,6 +38,7 @@ from plasmatui.operations.runner.endings import NodeFailedError, failed
 from plasmatui.operations.runner.local_jobs import JobRun
 from plasmatui.operations.runner.ssh import installer
 from plasmatui.operations.runner.work import NodeWork
+from plasmatui.remote.answers import ask
 from plasmatui.text import LINE_LIMIT
 
 if TYPE_CHECKING:  # it imports cryptography, which is slow
@@ -164,13 +165,13 @@ class Calls:
         await self.work.act("reboot", call, seen=lambda: self._seen(run, Phase.REBOOT), stop=run.stop)
 
     async def _mounted(self) -> str:
-        ran = await installer(self.work).run(MOUNTED_ARGV, limit=LOOK_LIMIT)
+        ran = await ask(installer(self.work), MOUNTED_ARGV, limit=LOOK_LIMIT)
         return parse_mounted(ran.out.decode(errors="replace"))
 
     async def _reaches_caches(self) -> bool:
         """Whether the node reaches a binary cache. If not, caches are disabled: nix would wait for them at each path
         before it uses ours."""
-        ran = await installer(self.work).run(CACHES_ARGV, limit=LOOK_LIMIT)
+        ran = await ask(installer(self.work), CACHES_ARGV, limit=LOOK_LIMIT)
         return parse_caches(ran.out.decode(errors="replace"))
 
     async def _mount(self, run: JobRun) -> None:

@@ -23,6 +23,7 @@ from plasmatui.operations.runner.facts import observe_installer
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import installer, installer_host
 from plasmatui.operations.runner.work import NodeWork
+from plasmatui.remote.answers import ask
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
@@ -45,7 +46,7 @@ async def check_installer(work: NodeWork) -> None:
 
 
 async def _check_installer(node: str, host: Host, site: Site) -> None:
-    ran = await host.run(INSTALLER_ARGV, limit=LIMIT)
+    ran = await ask(host, INSTALLER_ARGV, limit=LIMIT)
     text = ran.out.decode(errors="replace")
     if not parse_installer(text):
         named = next((line for line in text.splitlines() if line.startswith("PRETTY_NAME")), "no os-release")
@@ -65,8 +66,8 @@ async def read_disks(node: str, host: Host) -> tuple[nix_disks.Disk, ...]:
         CommandError: it cannot be queried.
         NodeFailedError: the output of lsblk cannot be parsed.
     """
-    listed = await host.run(LSBLK_ARGV, limit=LIMIT)
-    links = await host.run(LINKS_ARGV, limit=LIMIT)
+    listed = await ask(host, LSBLK_ARGV, limit=LIMIT)
+    links = await ask(host, LINKS_ARGV, limit=LIMIT)
     try:
         return parse_disks(listed.out, links.out.decode(errors="replace"))
     except OutputError as error:

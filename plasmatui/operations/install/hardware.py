@@ -24,6 +24,7 @@ from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import installer
 from plasmatui.operations.runner.work import NodeWork
 from plasmatui.pxe.render.generated import tell_git
+from plasmatui.remote.answers import ask
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
@@ -47,8 +48,8 @@ class Seen(msgspec.Struct, frozen=True):
 
 async def look_at(node: str, host: Host, inventory: Inventory) -> Seen:
     """Read the machine's hardware. Raises CommandError."""
-    shown = await host.run(HARDWARE_ARGV, limit=LIMIT)
-    generated = await host.run(GENERATED_ARGV, limit=LIMIT)
+    shown = await ask(host, HARDWARE_ARGV, limit=LIMIT)
+    generated = await ask(host, GENERATED_ARGV, limit=LIMIT)
     place = await asyncio.to_thread(_place, node, inventory)
     return Seen(
         parse_hardware(shown.out.decode(errors="replace")), generated.out.decode("utf-8", errors="replace"), place

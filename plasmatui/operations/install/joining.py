@@ -23,6 +23,7 @@ from plasmatui.operations.runner.roles import services_of as services_of
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
+from plasmatui.remote.answers import ask
 
 if TYPE_CHECKING:
     from plasmatui.cluster.join import JoinProgress
@@ -139,7 +140,7 @@ async def _start_again(work: NodeWork, groups: tuple[str, ...]) -> None:
 
     host = system(work)
     for group in groups:
-        state = await host.run(("systemctl", "is-active", UNITS[group]), limit=READ_LIMIT)
+        state = await ask(host, ("systemctl", "is-active", UNITS[group]), limit=READ_LIMIT)
         if state.out.strip() == b"failed":
             work.log(f"{UNITS[group]} failed before; it is started again")
             await host.run(("systemctl", "restart", UNITS[group]), limit=READ_LIMIT)

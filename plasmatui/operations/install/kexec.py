@@ -29,6 +29,7 @@ from plasmatui.operations.runner.local_jobs import JobRun
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import installer, system
 from plasmatui.operations.runner.work import NodeWork
+from plasmatui.remote.answers import ask
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
@@ -133,7 +134,7 @@ async def _seen(work: NodeWork, run: JobRun) -> bool:
 
 async def _runs_installer(work: NodeWork) -> bool:
     try:
-        ran = await installer(work).run(INSTALLER_ARGV, limit=ASK_LIMIT)
+        ran = await ask(installer(work), INSTALLER_ARGV, limit=ASK_LIMIT)
     except CommandError:
         return False
     return parse_installer(ran.out.decode(errors="replace"))

@@ -12,6 +12,7 @@ from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
+from plasmatui.remote.answers import ask
 
 BACK_LIMIT = 1800.0
 """Seconds from the reboot to the new system's SSH. Memory tests and a first boot are slow."""
@@ -64,7 +65,7 @@ def _look_at_boot(work: NodeWork) -> None:
 
 async def _check(work: NodeWork, toplevel: str) -> None:
     try:
-        ran = await system(work).run(("readlink", "-f", "/run/current-system"), limit=ASK_LIMIT, check=True)
+        ran = await ask(system(work), ("readlink", "-f", "/run/current-system"), limit=ASK_LIMIT, check=True)
     except CommandError as error:
         raise NodeFailedError(error.id, error.message) from error
     found = ran.out.decode(errors="replace").strip()

@@ -24,6 +24,7 @@ from plasmatui.operations.runner.plans import is_off
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
+from plasmatui.remote.answers import ask
 from plasmatui.workloads.preview import with_drain
 
 if TYPE_CHECKING:
@@ -211,7 +212,7 @@ async def is_drained(node: str, site: Site) -> bool:
     if not units:
         return True
     try:
-        ran = await site.hosts().system(node).run(("systemctl", "is-active", "--", *units), limit=LOOK_LIMIT)
+        ran = await ask(site.hosts().system(node), ("systemctl", "is-active", "--", *units), limit=LOOK_LIMIT)
     except CommandError:
         return True
     return b"active" not in ran.out.split()
@@ -304,7 +305,7 @@ async def _systemctl(work: NodeWork, verb: str, step: ServiceStep) -> bool:
     """Stop or start a service's unit. Return False if the node has no such unit and the cluster does not depend on
     the service: its unit may have another name than the service."""
     try:
-        await system(work).run(("systemctl", verb, step.unit), limit=SYSTEMCTL_LIMIT, check=True)
+        await ask(system(work), ("systemctl", verb, step.unit), limit=SYSTEMCTL_LIMIT, check=True)
     except CommandFailedError as error:
         if error.status != NO_SUCH_UNIT or step.service == VMS or work.site.inventory().services[step.service].raft:
             raise

@@ -38,7 +38,7 @@ from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
 from plasmatui.operations.update.change import change_steps, change_system, pin_step, pinned
 from plasmatui.operations.update.method import Method, Purpose
-from plasmatui.operations.update.reboots import BACK_LIMIT, back_up, reboot, rebooted
+from plasmatui.operations.update.reboots import BACK_LIMIT, back_up, read_boot_id, reboot, rebooted
 from plasmatui.operations.update.rollback import remember_target, target_step
 
 SETTLE = 90
@@ -272,8 +272,8 @@ async def _reboot(work: NodeWork, now: Condition) -> Condition:
             await work.act("reboot", lambda: restart_by_bmc(work, signs))
         return await _see_result(work, Repair.REBOOT, "")
     async with in_maintenance(work, _METHOD, insist=False):
-        boot = await work.remember("read-boot", lambda: system(work).boot_id(), str)
-        await work.act("reboot", lambda: reboot(work), seen=lambda: rebooted(work, boot))
+        boot = await work.remember("read-boot", lambda: read_boot_id(work), str)
+        await work.act("reboot", lambda: reboot(work, boot), seen=lambda: rebooted(work, boot))
         now = await _see_result(work, Repair.REBOOT, boot)
     work.uncommit()
     return now

@@ -20,6 +20,7 @@ from plasmatui.operations.runner.limits import CYCLE_LIMIT
 from plasmatui.operations.runner.polling import Polls
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.work import NodeWork
+from plasmatui.remote.answers import until_answered
 
 SILENCE: Final = 900.0
 """Seconds without any sign after which a machine is no longer taken to be in its self-test. Servers with much memory
@@ -86,7 +87,7 @@ async def signs_of(node: str, site: Site) -> Signs:
     from plasmatui.remote.failures import ConnectError, Why
 
     try:
-        await site.hosts().system(node).boot_id()
+        await until_answered(site.hosts().system(node).boot_id)
     except CommandError as error:
         silent = (Why.REFUSED, Why.UNREACHABLE, Why.SILENT, Why.DROPPED)
         if error.lasting or (isinstance(error, ConnectError) and error.why not in silent):

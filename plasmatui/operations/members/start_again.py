@@ -13,6 +13,7 @@ from plasmatui.operations.runner.endings import NodeFailedError, NodeLeftError
 from plasmatui.operations.runner.polling import Polls
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
+from plasmatui.remote.answers import ask
 
 STEP = "start-again"
 SYSTEMCTL_LIMIT: Final = 60.0
@@ -86,8 +87,8 @@ async def _start(work: NodeWork, services: tuple[str, ...]) -> None:
     host, clients = system(work), work.site.cluster()
     steps = start_steps(services, work.site.inventory())
     for step in steps:
-        await host.run(("systemctl", "reset-failed", "--", step.unit), limit=SYSTEMCTL_LIMIT)
-        await host.run(("systemctl", "start", "--", step.unit), limit=SYSTEMCTL_LIMIT, check=True)
+        await ask(host, ("systemctl", "reset-failed", "--", step.unit), limit=SYSTEMCTL_LIMIT)
+        await ask(host, ("systemctl", "start", "--", step.unit), limit=SYSTEMCTL_LIMIT, check=True)
     checks = HealthChecks(clients)
     end = asyncio.get_running_loop().time() + WELL_LIMIT
     for step in steps:

@@ -19,6 +19,7 @@ from plasmatui.operations.runner.work import NodeWork
 from plasmatui.pxe.images.choice import login_fault
 from plasmatui.pxe.images.chosen import ChosenImage, find_image
 from plasmatui.pxe.images.store import Store, StoreError
+from plasmatui.remote.answers import ask
 
 
 def check_step(node: str) -> Step:
@@ -62,7 +63,7 @@ async def expected_init(work: NodeWork, name: str) -> str:
 
 async def check_running(work: NodeWork, name: str, init: str) -> None:
     """Fail if the machine runs another image. A boot service of an earlier version does not know of the choice."""
-    done = await installer(work).run(("cat", "/proc/cmdline"), limit=work.limit("check-image") * 0.9, check=True)
+    done = await ask(installer(work), ("cat", "/proc/cmdline"), limit=work.limit("check-image") * 0.9, check=True)
     if f"init={init}".encode() not in done.out.split():
         raise NodeFailedError(
             "other-image",

@@ -19,6 +19,7 @@ from plasmatui.operations.runner.polling import Polls
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
 from plasmatui.operations.update.generations import LIMIT
+from plasmatui.remote.answers import ask, has_gap, is_unanswered, until_answered
 from plasmatui.remote.batch import Guard, Required, run_batch
 from plasmatui.text import clean_line
 
@@ -26,6 +27,9 @@ INTERVAL: Final = 0.5
 
 WAIT: Final = 30
 """Seconds that one SSH command waits on the node for an activation's end."""
+
+START_TIMEOUT: Final = trials.ARM_DELAY / 3
+"""Seconds during which an activation is ordered again that has not reached the node."""
 
 BUSY_INTERVAL, BUSY_TIMEOUT = 5.0, 300.0
 """Seconds between and for attempts while another activation holds NixOS's lock, which does not wait by itself."""
@@ -58,7 +62,7 @@ async def activate(work: NodeWork, toplevel: str, action: str) -> Activation:
     Raises: as `activate_between`.
     """
     done = await activate_between(work, toplevel, action)
-    await system(work).run(release_argv(unit_of(work, toplevel, action)), limit=LIMIT)
+    await ask(system(work), release_argv(unit_of(work, toplevel, action)), limit=LIMIT)
     return done
 
 
@@ -100,14 +104,19 @@ async def start(
     same_bus = () if action == "boot" else (Guard(switching.same_bus_argv(toplevel)),)
     launch = (release_argv(unit), Guard(trials.activate_argv(unit, toplevel, action)))
     work.progress("switch-to-configuration runs")
-    try:
-        first = await _run(work, (*before, *same_bus, *launch, *_following(unit, after)))
-    except CommandError as error:
-        if error.id not in ("ssh-lost", "ssh-timeout"):
-            raise
-        if (done := await ended(work, unit, after, silence=silence)) is None:
-            raise
-        return done
+    known = work.site.state(work.node).facts.system
+    async for poll in Polls(INTERVAL, START_TIMEOUT):
+        try:
+            first = await _run(work, (*before, *same_bus, *launch, *_following(unit, after)))
+            break
+        except CommandError as error:
+            if error.id != "ssh-timeout" and not is_unanswered(error):
+                raise
+            if (done := await ended(work, unit, after, silence=silence)) is not None:
+                return done
+            # It was never started, unless a reboot has removed its unit, and the rollback timer with it.
+            if poll.last or known is None or await until_answered(system(work).boot_id) != known.boot_id:
+                raise
     results = first[len(before) + len(same_bus) :]
     if not results:
         return Activation(switching.OTHER_BUS)
@@ -137,7 +146,7 @@ async def ended(
     Raises:
         NodeFailedError: "ssh-lost" after `silence` seconds.
     """
-    heard = 0.0
+    heard, repeated = 0.0, False
     async for poll in Polls(INTERVAL):
         try:
             (_, shown, journal, *results), known = known or await _run(work, _following(unit, after)), ()
@@ -156,8 +165,9 @@ async def ended(
             heard = poll.elapsed
             work.progress("systemd does not answer; the activation may be restarting it")
             continue
-        if not state.running:
+        if not state.running and (repeated or not any(map(has_gap, (journal, *results)))):
             break
+        repeated = not state.running
         heard = poll.elapsed
         work.progress("switch-to-configuration runs")
     if state.code is None:
@@ -166,7 +176,7 @@ async def ended(
     for line in output.splitlines():
         work.log(clean_line(line))
     if state.code != 0:  # a failed unit would count against the node's health
-        await system(work).run(release_argv(unit), limit=LIMIT)
+        await ask(system(work), release_argv(unit), limit=LIMIT)
     return Activation(switching.read_outcome(state.code, output), state.code, output, results)
 
 

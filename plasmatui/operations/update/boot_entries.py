@@ -13,7 +13,8 @@ from plasmatui.operations.update.activation import Activation, Argvs, activate_b
 from plasmatui.operations.update.boot_state import NO_WAY_BACK, BootState, refusal
 from plasmatui.operations.update.generations import LIMIT
 from plasmatui.operations.update.method import Change, Target
-from plasmatui.remote.batch import Required, run_batch
+from plasmatui.remote.answers import ask
+from plasmatui.remote.batch import Required, ask_batch
 from plasmatui.text import clean_line
 
 NO_ONE_TIME_BOOT = "its boot loader has no one-time boot"
@@ -27,7 +28,7 @@ def profile_argv(target: Target) -> Required:
 
 async def read_loader(work: NodeWork, default: str, before: Argvs = ()) -> Loader:
     """Run programs, and return the boot loader then. `default`: a system that it has an entry for."""
-    results = await run_batch(system(work), (*before, *loader.ARGVS), limit=LIMIT)
+    results = await ask_batch(system(work), (*before, *loader.ARGVS), limit=LIMIT)
     return loader.parse_loader([each.out for each in results[len(before) :]], default)
 
 
@@ -88,7 +89,7 @@ async def _choose(work: NodeWork, change: Change, found: Loader) -> str:
     except ValueError as error:
         return str(error)
     release = release_argv(unit_of(work, old.default, "boot"))
-    _, chosen, block = await run_batch(system(work), (release, choose, grub.ENVIRONMENTS_ARGV), limit=LIMIT)
+    _, chosen, block = await ask_batch(system(work), (release, choose, grub.ENVIRONMENTS_ARGV), limit=LIMIT)
     stored = grub.next_entries(block.out.decode(errors="replace"))
     if chosen.status != 0 or (found.kind is Kind.GRUB and set(stored) != {entry.id}):
         output = clean_line(chosen.err.decode(errors="replace").strip(), 200)
@@ -111,7 +112,7 @@ async def make_default(work: NodeWork, target: Target, runs: str) -> None:
     """Make a system the profile's and the boot loader's default without activating it. Raises: as `verify_default`."""
     written = await _write_loader(work, target.system, (profile_argv(target), *undoing_choices(work)))
     await verify_default(work, written, target, runs)
-    await system(work).run(release_argv(unit_of(work, target.system, "boot")), limit=LIMIT)
+    await ask(system(work), release_argv(unit_of(work, target.system, "boot")), limit=LIMIT)
 
 
 async def verify_default(work: NodeWork, found: Loader, target: Target, runs: str) -> None:

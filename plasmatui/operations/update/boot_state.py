@@ -14,7 +14,7 @@ from plasmatui.nix.bootparts import BootParts
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.update.generations import LIMIT, nixos_facts, parse_history, systems_at
 from plasmatui.operations.update.method import OldSystem
-from plasmatui.remote.batch import run_batch
+from plasmatui.remote.batch import ask_batch
 from plasmatui.remote.facts import FACTS_ARGV
 
 if TYPE_CHECKING:
@@ -65,7 +65,7 @@ def parse_changes(results: Sequence[Completed], new: BootParts | None = None) ->
 
 async def read_changes(host: Host, toplevel: str) -> tuple[Change, ...]:
     """Return what a boot of a system on the node would change. Raises `CommandError`."""
-    return parse_changes(await run_batch(host, changes_argvs(toplevel), limit=LIMIT, sudo=False))
+    return parse_changes(await ask_batch(host, changes_argvs(toplevel), limit=LIMIT, sudo=False))
 
 
 async def read_boot_state(node: str, site: Site, new: str, parts: BootParts | None = None) -> BootState:
@@ -75,7 +75,7 @@ async def read_boot_state(node: str, site: Site, new: str, parts: BootParts | No
     """
     programs = (FACTS_ARGV, *history.ARGVS, *loader.ARGVS, *changes_argvs(new))
     host = site.hosts().system(node)
-    first, *results = await run_batch(host, programs, limit=LIMIT)
+    first, *results = await ask_batch(host, programs, limit=LIMIT)
     facts, middle = nixos_facts(node, site, first), len(history.ARGVS) + len(loader.ARGVS)
     if facts.specialisation and parts is None:  # the one of that name is kept, and may have another kernel
         (runs,) = await systems_at(host, [f"{new}/specialisation/{facts.specialisation}"])

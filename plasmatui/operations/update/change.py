@@ -44,7 +44,8 @@ from plasmatui.operations.update.initrd_key import initrd_key_steps, send_initrd
 from plasmatui.operations.update.method import NO_HELP, Change, Method, OldSystem, Purpose, Target
 from plasmatui.operations.update.reboots import boot_new, only_if, reboot_steps
 from plasmatui.operations.update.trial import disarm, not_live, trial_steps, try_new
-from plasmatui.remote.batch import Required, run_batch
+from plasmatui.remote.answers import ask
+from plasmatui.remote.batch import Required, ask_batch
 
 _DISTURBING = ("arm", "boot-once", "switch")
 
@@ -153,7 +154,7 @@ async def pinned(work: NodeWork, target: Target) -> AsyncIterator[None]:
     """Keep the target from the node's garbage collector during the enclosed steps, which may wait for days."""
 
     async def pin() -> None:
-        await system(work).run(history.pin_argv(target.system, "new"), limit=LIMIT, check=True)
+        await ask(system(work), history.pin_argv(target.system, "new"), limit=LIMIT, check=True)
 
     if work.history.was_done("pin") or not has_begun(work):  # else version 0.2.0 began it, and it may not answer now
         await work.act("pin", pin)
@@ -168,7 +169,7 @@ async def pinned(work: NodeWork, target: Target) -> AsyncIterator[None]:
 async def _unpin(work: NodeWork) -> None:
     if system(work).connected or not work.committed:  # a node that was lost would only make the order wait
         with work.uncancelled(), contextlib.suppress(CommandError):
-            await system(work).run(history.UNPIN_ARGV, limit=LIMIT)
+            await ask(system(work), history.UNPIN_ARGV, limit=LIMIT)
             work.audit(f"ssh {work.node} {shown(history.UNPIN_ARGV)}", before="", after="")
 
 
@@ -303,7 +304,7 @@ async def _start_services(work: NodeWork) -> None:
     sample = await sample_of(work.node, work.site)
     if units := [unit for name, unit in sample.services.items() if sample.unit_state(name) in ("inactive", "failed")]:
         programs = (("systemctl", "reset-failed", "--", *units), ("systemctl", "start", "--no-block", "--", *units))
-        await run_batch(system(work), programs, limit=LIMIT)
+        await ask_batch(system(work), programs, limit=LIMIT)
 
 
 async def _after_failure(work: NodeWork, change: Change, error: NodeFailedError) -> NodeFailedError:
@@ -339,7 +340,7 @@ async def _leave_unchanged(work: NodeWork, change: Change, error: NodeFailedErro
         if work.history.begun("arm"):
             await disarm(work)
         if work.history.begun("boot-once") or work.history.begun("switch"):
-            await system(work).run(profile_argv(Target(old.default, old.number)), limit=LIMIT, check=True)
+            await ask(system(work), profile_argv(Target(old.default, old.number)), limit=LIMIT, check=True)
     except (CommandError, NodeFailedError) as failure:
         work.log(failure.message)
     state = "nothing was changed on it"
@@ -364,7 +365,7 @@ async def _delete_old(work: NodeWork, change: Change, keep: int) -> None:
     keep -= all(each.system != change.new.system for each in own)  # the next step adds it as a generation
     never = (change.old.default, change.new.system, facts.base, facts.booted, facts.profile)
     if old := [each.number for each in own[keep:] if each.system not in never]:
-        await host.run(generations.delete_argv(old), limit=LIMIT, check=True)
+        await ask(host, generations.delete_argv(old), limit=LIMIT, check=True)
         work.log(f"deleted generations {', '.join(map(str, old))}")
 
 

@@ -17,6 +17,7 @@ from plasmatui.operations.runner.site import Site
 from plasmatui.operations.update.boot_state import NO_WAY_BACK, BootState, refusal
 from plasmatui.operations.update.generations import LIMIT
 from plasmatui.operations.update.method import Method
+from plasmatui.remote.answers import ask
 from plasmatui.text import clean_line
 
 MAX_NAMED: Final = 8
@@ -72,7 +73,7 @@ async def with_restarts(plan: NodePlan, method: Method, toplevel: str, site: Sit
         return replace(plan, consequences=replace(plan.consequences, restarts=()))
     if not (new := await asyncio.to_thread(unit_changes.read_units, toplevel)):
         return plan
-    ran = await site.hosts().system(plan.node).run(unit_changes.RUNNING_ARGV, limit=LIMIT, sudo=False)
+    ran = await ask(site.hosts().system(plan.node), unit_changes.RUNNING_ARGV, limit=LIMIT, sudo=False)
     found = unit_changes.unit_changes(ran.out.decode(errors="replace"), new)
     names = {verb: [unit.removesuffix(".service") for unit in units] for verb, units in found.items()}
     return replace(

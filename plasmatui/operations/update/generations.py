@@ -18,7 +18,8 @@ from plasmatui.operations.runner.facts import observe_system
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
-from plasmatui.remote.batch import run_batch
+from plasmatui.remote.answers import ask
+from plasmatui.remote.batch import ask_batch
 from plasmatui.remote.facts import facts_of, parse_links, read_facts, system_of
 
 if TYPE_CHECKING:
@@ -54,7 +55,7 @@ def _nixos(node: str, facts: SystemFacts) -> SystemFacts:
 
 async def read_history(host: Host) -> tuple[Entry, ...]:
     """Return the generations of all system profiles with their marks. Raises `CommandError`."""
-    return parse_history(host.node, await run_batch(host, history.ARGVS, limit=LIMIT, sudo=False))
+    return parse_history(host.node, await ask_batch(host, history.ARGVS, limit=LIMIT, sudo=False))
 
 
 def parse_history(node: str, results: Sequence[Completed]) -> tuple[Entry, ...]:
@@ -71,7 +72,7 @@ async def systems_at(host: Host, paths: list[str]) -> list[str]:
     """Return the system that each path leads to, "" where there is none. Raises `CommandError`."""
     if not paths:
         return []
-    ran = await host.run(history.inits_argv(paths), limit=LIMIT, sudo=False, check=True)
+    ran = await ask(host, history.inits_argv(paths), limit=LIMIT, sudo=False, check=True)
     lines = ran.out.decode(errors="replace").splitlines()
     if len(lines) != len(paths):
         raise CommandError("command-failed", f"{host.node}: realpath printed {len(lines)} lines for {len(paths)} paths")
@@ -82,7 +83,7 @@ async def mark(work: NodeWork, marks: Mapping[str, Mark], before: Sequence[Seque
     """Run programs, and mark systems on the node. A full disk must not fail a change that has worked, so a mark that
     fails is only logged."""
     programs = (*before, *(history.mark_argv(path, word) for path, word in marks.items()))
-    results = await run_batch(system(work), programs, limit=LIMIT) if programs else []
+    results = await ask_batch(system(work), programs, limit=LIMIT) if programs else []
     for (path, word), ran in zip(marks.items(), results[len(before) :], strict=True):
         if ran.status != 0:
             work.log(f"{path} could not be marked as {word} in {history.MARKS}")
@@ -97,11 +98,11 @@ async def read_generations(node: str, host: Host) -> tuple[Generation, ...]:
     """
     facts = _nixos(node, (await read_facts(host))[1])
     try:
-        listed = await host.run(generations.LIST_ARGV, limit=LIMIT, sudo=False)
+        listed = await ask(host, generations.LIST_ARGV, limit=LIMIT, sudo=False)
         if listed.status == 0:
             found = generations.parse_list(listed.out)
         else:  # a system without nixos-rebuild
-            links = await host.run(generations.LINKS_ARGV, limit=LIMIT, sudo=False, check=True)
+            links = await ask(host, generations.LINKS_ARGV, limit=LIMIT, sudo=False, check=True)
             found = generations.parse_links(links.out.decode(errors="replace"))
     except OutputError as error:
         raise NodeFailedError("generation-drift", f"{node}: its generations cannot be read: {error}") from error

@@ -32,7 +32,7 @@ from plasmatui.operations.update.boot_entries import make_default
 from plasmatui.operations.update.boot_state import NO_WAY_BACK, read_changes
 from plasmatui.operations.update.generations import LIMIT, mark, observe_nixos
 from plasmatui.operations.update.method import NO_HELP, Change, Method, Purpose, Target
-from plasmatui.operations.update.reboots import BACK_LIMIT, back_up, reboot, rebooted
+from plasmatui.operations.update.reboots import BACK_LIMIT, back_up, read_boot_id, reboot, rebooted
 from plasmatui.operations.update.trial import disarm, silence
 
 PATIENCE = 60.0
@@ -161,7 +161,7 @@ async def go_back(work: NodeWork, change: Change, why: NodeFailedError | None) -
             await _reach(work, change.method)
         await work.act("go-back", lambda: _restore(work, change, rejected=rejected), restores=True)
         if boot := await work.remember("check-back", lambda: _boot_to_end(work, change), str):
-            await work.act("reboot-back", lambda: reboot(work), seen=lambda: rebooted(work, boot), restores=True)
+            await work.act("reboot-back", lambda: reboot(work, boot), seen=lambda: rebooted(work, boot), restores=True)
             await work.look("wait-old", lambda: back_up(work, boot, "reboot-back"))
         work.log(await work.look("see-back", lambda: _see_back(work, change)))
     except NodeFailedError as error:
@@ -228,7 +228,7 @@ async def _boot_to_end(work: NodeWork, change: Change) -> str:
     needed = facts.running != change.old.running or (
         new_kernel and await read_changes(system(work), change.old.running)
     )
-    return await system(work).boot_id() if needed else ""
+    return await read_boot_id(work) if needed else ""
 
 
 async def _see_back(work: NodeWork, change: Change) -> str:

@@ -18,6 +18,7 @@ from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
 from plasmatui.operations.update.generations import LIMIT
+from plasmatui.remote.answers import ask, until_answered
 
 _STEP = "initrd-key"
 
@@ -50,5 +51,5 @@ async def _send(work: NodeWork) -> None:
     except SecretsError as error:
         raise NodeFailedError("secrets", f"{work.node}: {'; '.join(error.problems)}", error.problems) from error
     host = system(work)
-    await host.run(("mkdir", "-p", "-m", "700", posixpath.dirname(initrd.HOST_KEY_PATH)), limit=LIMIT, check=True)
-    await host.put(key, initrd.HOST_KEY_PATH, mode=0o600, limit=LIMIT)
+    await ask(host, ("mkdir", "-p", "-m", "700", posixpath.dirname(initrd.HOST_KEY_PATH)), limit=LIMIT, check=True)
+    await until_answered(lambda: host.put(key, initrd.HOST_KEY_PATH, mode=0o600, limit=LIMIT))

@@ -30,7 +30,8 @@ from plasmatui.operations.runner.work import NodeWork
 from plasmatui.operations.update.boot_state import changes_argvs, parse_changes, read_boot_state
 from plasmatui.operations.update.consequences import OPTIONS, warnings, with_consequences, with_restarts
 from plasmatui.operations.update.method import Method
-from plasmatui.remote.batch import run_batch
+from plasmatui.remote.answers import ask
+from plasmatui.remote.batch import ask_batch
 
 READ_LIMIT: Final = 120.0
 
@@ -59,7 +60,7 @@ async def see_changes(
         host, boot_changes = system(work), None
         try:
             programs = (closure_argv("nix", PROFILE), closure_argv("nix", toplevel), *changes_argvs(toplevel))
-            old, new, *parts = await run_batch(host, programs, limit=READ_LIMIT)
+            old, new, *parts = await ask_batch(host, programs, limit=READ_LIMIT)
             boot_changes = parse_changes(parts)
             found = _compare(old.out, new.out)
         except (CommandError, OutputError) as error:
@@ -163,7 +164,7 @@ class _Preview:
 
     async def _with_packages(self, plan: NodePlan, new: str) -> NodePlan:
         host = self._site.hosts().system(plan.node)
-        old = await host.run(closure_argv("nix", PROFILE), limit=READ_LIMIT, check=True)
+        old = await ask(host, closure_argv("nix", PROFILE), limit=READ_LIMIT, check=True)
         found = _compare(old.out, await self._here(closure_argv(self._nix(), new)))
         key = frozenset((each.name, each.old, each.new) for each in found.packages)
         more = [f"and {left} more"] if (left := len(found.packages) - MOST_TOLD) > 0 else []

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 
 import msgspec
 
@@ -26,12 +27,19 @@ from plasmatui.operations.update.boot_state import BootState, read_boot_state
 from plasmatui.operations.update.generations import LIMIT, observe_nixos
 from plasmatui.operations.update.method import Change, Method
 from plasmatui.operations.update.trial import not_live
+from plasmatui.remote.answers import is_unanswered, until_answered
+from plasmatui.remote.batch import Guard, Required, run_batch
 
 BACK_LIMIT = 1800.0
 """Seconds from the reboot to SSH. Servers test their memory for minutes."""
 
 GRACE = 15.0
 """Seconds that a boot which the console shows as ended gets to continue without help."""
+
+INHIBIT_DELAY = 6.0
+"""Seconds after which an ordered reboot has begun: programs may delay it by five (logind.conf, InhibitDelayMaxSec)."""
+
+_REBOOT = Required(("systemctl", "reboot"))
 
 NOT_NEEDED = "nothing that a reboot changes"
 
@@ -138,7 +146,7 @@ async def boot_new(work: NodeWork, change: Change) -> bool:
         await boot_once(work, change, state or await read_boot_state(work.node, work.site, change.runs))
 
     async def read_boot() -> str:
-        return (state.facts.boot_id if state is not None else "") or await system(work).boot_id()
+        return (state.facts.boot_id if state is not None else "") or await read_boot_id(work)
 
     if not (await work.remember("check-reboot", check, Need)).reboots:
         for id_ in ("boot-once", "read-boot", "reboot", "wait-system", "check-system"):
@@ -146,30 +154,48 @@ async def boot_new(work: NodeWork, change: Change) -> bool:
         return False
     await work.act("boot-once", choose)
     before = await work.remember("read-boot", read_boot, str)
-    await work.act("reboot", lambda: reboot(work), seen=lambda: rebooted(work, before))
+    await work.act("reboot", lambda: reboot(work, before), seen=lambda: rebooted(work, before))
     await work.look("wait-system", lambda: back_up(work, before, "reboot"))
     await work.look("check-system", lambda: _check(work, change))
     work.site.boots.stage(work.node, Stage.DISK_BOOT, "done", "the new system answers on SSH")
     return True
 
 
-async def reboot(work: NodeWork) -> None:
-    """Order the reboot. A new boot id shows later that it happened."""
+async def read_boot_id(work: NodeWork) -> str:
+    """Return the id of the node's present boot. Raises `CommandError`."""
+    return await until_answered(system(work).boot_id)
+
+
+async def reboot(work: NodeWork, boot: str = "") -> None:
+    """Order the end of the boot with the id `boot`. A new id shows later that it happened."""
     work.commit()
     remember_boot(work)
     work.site.boots.stage(work.node, Stage.REBOOT, "running", "systemctl reboot")
     try:
-        await system(work).run(("systemctl", "reboot"), limit=LIMIT, check=True)
+        await run_batch(system(work), (_REBOOT,), limit=LIMIT)
     except CommandError as error:
-        if error.id not in ("ssh-lost", "ssh-timeout"):
+        if error.id != "ssh-timeout" and not is_unanswered(error):
             raise
         work.log(f"{error.message}; the reboot may be the cause")
+        if boot and error.id != "ssh-timeout":
+            await _reboot_if_unheard(work, boot)
+
+
+async def _reboot_if_unheard(work: NodeWork, boot: str) -> None:
+    """Order the reboot again if the same boot goes on, and has not begun to shut down."""
+    from plasmatui.remote.host import BOOT_ID, SHORT
+
+    await asyncio.sleep(INHIBIT_DELAY)
+    goes_on = Guard(("sh", "-c", "systemctl is-system-running | grep -qvx stopping"))
+    with contextlib.suppress(CommandError, TimeoutError):  # a node that shuts down does not answer
+        async with asyncio.timeout(SHORT):
+            await run_batch(system(work), (Guard(("grep", "-qx", boot, BOOT_ID)), goes_on, _REBOOT), limit=LIMIT)
 
 
 async def rebooted(work: NodeWork, before: str) -> bool:
     """Whether a reboot that was ordered before the engine restarted is in progress or done."""
     try:
-        return await system(work).boot_id() != before
+        return await read_boot_id(work) != before
     except CommandError:
         return True
 

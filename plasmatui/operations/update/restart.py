@@ -31,11 +31,10 @@ from plasmatui.operations.runner.rolling import (
     with_turns,
 )
 from plasmatui.operations.runner.site import Site
-from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
 from plasmatui.operations.update.boot_state import read_changes
 from plasmatui.operations.update.generations import LIMIT, mark
-from plasmatui.operations.update.reboots import BACK_LIMIT, back_up, reboot, rebooted
+from plasmatui.operations.update.reboots import BACK_LIMIT, back_up, read_boot_id, reboot, rebooted
 
 
 def steps(order: RebootOrder, node: str, site: Site) -> tuple[Step, ...]:
@@ -107,9 +106,9 @@ async def restart(work: NodeWork, order: RebootOrder) -> None:
 
 
 async def _reboot(work: NodeWork, order: RebootOrder, before: NodeHealth, soak: int) -> None:
-    boot = await work.remember("read-boot", lambda: system(work).boot_id(), str)
+    boot = await work.remember("read-boot", lambda: read_boot_id(work), str)
     try:
-        await work.act("reboot", lambda: reboot(work), seen=lambda: rebooted(work, boot))
+        await work.act("reboot", lambda: reboot(work, boot), seen=lambda: rebooted(work, boot))
         await work.look("wait-system", lambda: back_up(work, boot, "reboot"))
         await work.look("check-system", lambda: _check(work))
         work.site.boots.stage(work.node, Stage.DISK_BOOT, "done", "the system answers on SSH")

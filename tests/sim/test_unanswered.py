@@ -1,0 +1,94 @@
+"""Each question of an order goes unanswered once. The order must end as it does undisturbed, and never act twice."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import itertools
+import re
+
+import pytest
+
+from plasmatui.model.operation import DrainOrder, ProvisionOrder, RebootOrder, RollbackOrder, UndrainOrder, UpdateOrder
+from plasmatui.model.words import OperationState
+from plasmatui.nix import history
+from tests.support.operator import Operator, told
+from tests.support.quicksite import quick_site
+from tests.support.unanswered import Unanswered
+from tests.support.updates import release, system_of
+
+pytestmark = pytest.mark.usefixtures("services_without_tls")
+
+QUICK = {"settle": 30, "soak": 1}
+DAYS = itertools.count(1)
+NODE = "node04"
+
+
+def update(site):
+    release(site, day := next(DAYS), f"6.18.{day}")
+    return UpdateOrder(**QUICK)
+
+
+def rollback(site):
+    release(site, next(DAYS), system_of(site, NODE).booted.kernel)
+    Operator(site).run(UpdateOrder(**QUICK), NODE)
+    return RollbackOrder(**QUICK)
+
+
+def reboot(_):
+    return RebootOrder(**QUICK)
+
+
+def drain(site):
+    Operator(site).run(UndrainOrder(), NODE)
+    return DrainOrder()
+
+
+def provision(_):
+    return ProvisionOrder()
+
+
+def sites(*, blank):
+    """Yield a site for each order: a new one if the node must be blank."""
+    while True:
+        with quick_site(nodes=4 if blank else 5, on=3 if blank else 5, speed=30.0, seed=6) as site:
+            site.engine()
+            site.consoles_open(4)
+            site.do(asyncio.sleep(5))  # until the services answer
+            yield from itertools.repeat(site, 1 if blank else 1000)
+
+
+def ending(site, prepare, unanswered, question):
+    """Give the order. Return all that a user, and the node, can tell of its end."""
+    operator, order = Operator(site), prepare(site)
+    unanswered.begin(site, question)
+    plan = operator.plan(order, NODE)
+    record = operator.wait(operator.begin(plan), "its end", lambda each: each.state.ended or each.nodes[0].question)
+    assert record.state is OperationState.DONE, f"{question}: {told(record)}"
+    (row,), system, seen = record.nodes, system_of(site, NODE), (list(unanswered.asked), unanswered.waiting is None)
+    marks = {file.data.decode() for _, file in system.files.walk(history.MARKS) if file.is_link}
+    found = {
+        "plan": (plan.nodes[0].consequences.reboots, plan.nodes[0].consequences.way_back),
+        "result": re.sub(r"\d+", "N", f"{row.after}; {row.message}"),
+        "steps": [(step.id, step.result) for step in row.steps],
+        "acts": unanswered.acts,
+        "boots what it runs": system.generations[system.default].build == system.current,
+        "marks": marks - {"good"},
+        "units": {unit.name for unit in system.units.all() if unit.transient or system.units.is_active(unit.name)},
+    }
+    unanswered.begin(None, None)
+    return found, *seen
+
+
+@pytest.mark.parametrize(
+    "prepare", [drain, *(pytest.param(each, marks=pytest.mark.many) for each in (reboot, update, rollback, provision))]
+)
+def test_order_ends_as_it_does_undisturbed(prepare, monkeypatch):
+    unanswered, met = Unanswered(NODE, monkeypatch), 0
+    with contextlib.closing(sites(blank=prepare is provision)) as site:
+        usual, questions, _ = ending(next(site), prepare, unanswered, None)
+        for question in questions:
+            found, _, was_asked = ending(next(site), prepare, unanswered, question)
+            assert found == usual, question
+            met += was_asked
+    assert met >= len(questions) / 2, "a plan may use what the engine knows, and ask less"
