@@ -203,6 +203,7 @@ class Policy:
         nix_options: arguments for every nix that evaluates or builds a node's configuration.
         syslog: gets the engine's audit and findings, and the journal of generated nodes; None for no server.
         phase_times: phases of operations, each with the seconds that it is expected to take until it is measured.
+        ignore_units: patterns of systemd units whose failure the health gate accepts.
     """
 
     parallel: int = 16
@@ -220,6 +221,7 @@ class Policy:
     nix_options: tuple[str, ...] = ()
     syslog: LogServer | None = None
     phase_times: tuple[tuple[str, float], ...] = ()
+    ignore_units: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)

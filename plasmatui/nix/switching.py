@@ -40,6 +40,7 @@ class Outcome(msgspec.Struct, frozen=True):
 
     Attributes:
         units: those of the system that have failed, or whose job has.
+        unstarted: those of them of which only a job has failed. systemd does not show that afterwards.
         other_causes: the lines about failures that belong to no such unit, such as those of a user's units.
     """
 
@@ -47,6 +48,7 @@ class Outcome(msgspec.Struct, frozen=True):
     message: str = ""
     units: tuple[str, ...] = ()
     other_causes: tuple[str, ...] = ()
+    unstarted: tuple[str, ...] = ()
 
     def is_excused(self, failed_before: Collection[str]) -> bool:
         """Whether `UNITS_FAILED` has only causes that were there before. Without a named cause it has not."""
@@ -96,13 +98,15 @@ def read_outcome(code: int, output: str) -> Outcome:
         return Outcome(Result.NEEDS_REBOOT, f"{NOT_LIVE}: it has a different init")
     if code != 4:
         return Outcome(Result.FAILED)
-    named = (
-        name.strip() for failed, job in _UNITS.findall(output) for name in (failed.split(",") if failed else [job])
-    )
+    found = _UNITS.findall(output)
+    named = (name.strip() for failed, job in found for name in (failed.split(",") if failed else [job]))
     units = tuple(dict.fromkeys(clean_line(name, 120) for name in named if name))
+    listed = {name.strip() for failed, _ in found for name in failed.split(",")}
+    unstarted = tuple(name for name in units if name not in listed)
     others = tuple(dict.fromkeys(clean_line(line, 200) for line in _OTHER.findall(output)))
     causes = ", ".join((*units, *others)[:12]) or "it names none"
-    return Outcome(Result.UNITS_FAILED, f"the system is activated, but parts of it failed: {causes}", units, others)
+    message = f"the system is activated, but parts of it failed: {causes}"
+    return Outcome(Result.UNITS_FAILED, message, units, others, unstarted)
 
 
 _BROKER: Final = "etc/systemd/system/dbus-broker.service"

@@ -59,7 +59,7 @@ def errors_of(ran: Completed) -> str:
 
 def is_unanswered(error: CommandError) -> bool:
     """Whether an error leaves open what the node would have answered."""
-    silent = isinstance(error, CommandFailedError) and not error.lines
+    silent = isinstance(error, CommandFailedError) and is_silent(Completed(1, err="\n".join(error.lines).encode()))
     return silent or isinstance(error, NoAnswerError) or error.id == "ssh-lost"
 
 

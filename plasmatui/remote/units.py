@@ -17,18 +17,20 @@ if TYPE_CHECKING:
 
 FAILED_ARGV: Final = ("systemctl", "list-units", "--state=failed", "--output=json", "--no-pager")
 
-_PROPERTIES: Final = "Id,Names,LoadState,ActiveState,SubState,Result,NRestarts"
+_PROPERTIES: Final = "Id,Names,LoadState,ActiveState,SubState,Result,NRestarts,InvocationID"
 _SUFFIX: Final = re.compile(r"\.(service|socket|target|mount|timer|path|slice|scope)$")
 
 
 @dataclass(frozen=True)
 class Unit:
-    """A unit that systemd has loaded. `restarts`: how often systemd has restarted it by itself."""
+    """A unit that systemd has loaded. `restarts`: how often systemd has restarted it by itself. `run`: an id
+    that changes at each start."""
 
     active: str
     sub: str = ""
     result: str = "success"
     restarts: int = 0
+    run: str = ""
 
     @property
     def waits_to_restart(self) -> bool:
@@ -106,6 +108,7 @@ def parse_units(output: bytes) -> Units:
             values.get("SubState", ""),
             values.get("Result", "success"),
             int(restarts) if restarts.isdecimal() else 0,
+            clean_line(values.get("InvocationID", ""), 32),
         )
         loaded |= {clean_line(name, 120): unit for name in f"{values.get('Id', '')} {values.get('Names', '')}".split()}
     return Units(state.strip() in (b"initializing", b"starting"), parse_failed(failed), loaded)

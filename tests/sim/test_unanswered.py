@@ -22,6 +22,7 @@ pytestmark = pytest.mark.usefixtures("services_without_tls")
 QUICK = {"settle": 30, "soak": 1}
 DAYS = itertools.count(1)
 NODE = "node04"
+MANY = (pytest.mark.many, pytest.mark.timeout(1200))
 
 
 def update(site):
@@ -29,9 +30,7 @@ def update(site):
     return UpdateOrder(**QUICK)
 
 
-def rollback(site):
-    release(site, next(DAYS), system_of(site, NODE).booted.kernel)
-    Operator(site).run(UpdateOrder(**QUICK), NODE)
+def rollback(_):
     return RollbackOrder(**QUICK)
 
 
@@ -48,14 +47,15 @@ def provision(_):
     return ProvisionOrder()
 
 
-def sites(*, blank):
-    """Yield a site for each order: a new one if the node must be blank."""
+def sites(prepare):
+    """Yield a site for each order: a new one if the order cannot be repeated, or many generations slow it down."""
+    blank = prepare is provision
     while True:
-        with quick_site(nodes=4 if blank else 5, on=3 if blank else 5, speed=30.0, seed=6) as site:
+        with quick_site(nodes=4 if blank else 5, on=3 if blank else 5, speed=60.0, seed=6) as site:
             site.engine()
             site.consoles_open(4)
             site.do(asyncio.sleep(5))  # until the services answer
-            yield from itertools.repeat(site, 1 if blank else 1000)
+            yield from itertools.repeat(site, 1 if prepare in (provision, rollback) else 10)
 
 
 def ending(site, prepare, unanswered, question):
@@ -81,11 +81,11 @@ def ending(site, prepare, unanswered, question):
 
 
 @pytest.mark.parametrize(
-    "prepare", [drain, *(pytest.param(each, marks=pytest.mark.many) for each in (reboot, update, rollback, provision))]
+    "prepare", [drain, *(pytest.param(each, marks=MANY) for each in (reboot, update, rollback, provision))]
 )
 def test_order_ends_as_it_does_undisturbed(prepare, monkeypatch):
     unanswered, met = Unanswered(NODE, monkeypatch), 0
-    with contextlib.closing(sites(blank=prepare is provision)) as site:
+    with contextlib.closing(sites(prepare)) as site:
         usual, questions, _ = ending(next(site), prepare, unanswered, None)
         for question in questions:
             found, _, was_asked = ending(next(site), prepare, unanswered, question)

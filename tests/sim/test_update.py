@@ -136,7 +136,7 @@ def test_a_unit_that_had_failed_before_does_not_count(rack: Site, operator: Oper
     record = operator.run(order, name)
     rack.rack.clear(name)
     assert record.state is DONE, told(record)
-    assert step_of(record.nodes[0], "test").message == "failed as before: smartd.service"
+    assert step_of(record.nodes[0], "test").message == "left to the health gate: smartd.service"
     assert system.current is not None
     assert system.current.version == version
 

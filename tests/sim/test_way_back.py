@@ -9,8 +9,9 @@ from plasmatui.model import wire
 from plasmatui.model.consequences import Change, Reboot, WayBack
 from plasmatui.model.operation import RollbackOrder, UpdateOrder
 from plasmatui.model.system import Mark
-from plasmatui.model.words import OperationState
+from plasmatui.model.words import OperationState, RebootRule
 from plasmatui.nix import history
+from plasmatui.operations.members.gate import SOAK
 from plasmatui.sim import toyflake
 from plasmatui.sim.host import ssh_session
 from plasmatui.sim.tools import nix
@@ -148,6 +149,53 @@ def test_node_is_not_rebooted_if_the_loader_drops_the_old_system(rack, node):
     rack.rack.clear(node)
     new_system(rack, node)
     assert update(rack, node).state is DONE
+
+
+@pytest.mark.parametrize("options", [{}, {"reboot": RebootRule.NEVER}, {"next_boot": True}])
+def test_node_goes_back_from_a_kernel_that_does_not_fit_and_takes_the_next_update(rack, node, options):
+    system = system_of(rack, node)
+    was, generations = system.current, set(system.generations)
+    rack.rack.fault(node, f"boot-small={len({each.build.kernel for each in system.generations.values()})}")
+    new_system(rack, node, kernel=True)
+    (part,) = update(rack, node, **options).nodes
+    assert (part.state, system.current, set(system.generations)) == (FAILED, was, generations)
+    assert "the boot partition" in part.message
+    assert "nix-collect-garbage" in part.remedy
+    assert "failed:" not in part.message
+    new_system(rack, node)
+    assert update(rack, node).state is DONE
+
+
+def test_failed_unit_is_waited_for_and_can_be_ignored(rack, node, monkeypatch):
+    monkeypatch.setattr("plasmatui.sim.host.commands.nixos._FAILED_UNIT", unit := "acme-web.service")
+    system, operator = system_of(rack, node), Operator(rack)
+
+    def start(**options):
+        new_system(rack, node)
+        rack.rack.fault(node, "switch-fails=4")
+        number = operator.start(UpdateOrder(**QUICK | options), node)
+        operator.wait(number, "the gate", lambda record: step_of(record.nodes[0], "see-health") is not None)
+        return number
+
+    (part,) = operator.ended(start()).nodes
+    assert f"--ignore-unit {unit}" in part.message
+    assert "policy.ignore_units" in part.message
+    system.units.reset_failed(unit)
+    assert operator.ended(start(ignore_units=("acme-*",))).state is DONE
+    system.units.reset_failed(unit)
+
+    number = start()
+    rack.do(asyncio.sleep(3))
+    rack.rack.clear(node)
+    system.units.reset_failed(unit)
+    assert operator.ended(number).state is DONE
+
+
+def test_restart_before_the_update_does_not_make_a_node_wait(rack, node):
+    system_of(rack, node).units["sshd.service"].restarts = 1
+    new_system(rack, node)
+    gate = step_of(update(rack, node, settle=300).nodes[0], "see-health")
+    assert gate.end - gate.begin < SOAK / 2
 
 
 def test_unit_that_does_not_start_fails_the_update_although_no_unit_has_failed(rack, node):

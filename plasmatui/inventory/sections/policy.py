@@ -29,6 +29,7 @@ _POLICY_KEYS = (
     "nix_options",
     "syslog",
     "phase_times",
+    "ignore_units",
 )
 _SHARED_KEYS = ("etcd", "ca", "certificate", "key", "username", "password")
 
@@ -53,6 +54,7 @@ def read_policy(top: Section, source: Source) -> Policy:
         nix_options=tuple(found for found, _ in section.each("nix_options", text)),
         syslog=section.get("syslog", fields.as_text(_log_server), None),
         phase_times=_phase_times(section, source),
+        ignore_units=tuple(found for found, _ in section.each("ignore_units", text)),
     )
 
 

@@ -17,10 +17,19 @@ rules:
       - No space left on device.*(?:/boot|/efi\b|/EFI/|loader/entries)
       - (?:/boot|/efi\b|/EFI/|loader/entries).*No space left on device
     cause: the boot partition is full
-    remedy: >-
+    remedy: &free-boot-partition >-
       Delete old generations on the node (`nix-collect-garbage --delete-older-than 14d`) or their kernels on the boot
       partition, and keep fewer: `configurationLimit` of the boot loader. For good, enlarge the boot partition.
     example: '[Errno 28] No space left on device: ''/nix/store/x/initrd'' -> ''/boot/efi/nixos/x.efi'''
+
+  - id: bootloader-failed
+    match: No space left on device
+    near: Failed to install boot ?loader
+    cause: the boot partition is full
+    remedy: *free-boot-partition
+    example: |-
+      OSError: [Errno 28] No space left on device
+      Failed to install bootloader
 
   - id: bootloader-failed
     match: do not know how to make this configuration bootable

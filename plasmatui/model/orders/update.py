@@ -39,6 +39,10 @@ Confirm = Annotated[
         "SECONDS", least=10, most=3600,
     ),
 ]  # fmt: skip
+IgnoreUnits = Annotated[
+    tuple[str, ...],
+    Option("--ignore-unit", "Accept that this unit fails; * is a wildcard. Can be repeated.", "UNIT"),
+]
 AnyTime = Annotated[bool, Option("--any-time", "Do not wait for a maintenance window.")]
 WithoutWayBack = Annotated[
     bool,
@@ -101,6 +105,7 @@ class UpdateOrder(BaseOrder, frozen=True, tag="update"):
             title="new packages", keys="p", choices={False: "no", True: "yes: renew the lock"},
         ),
     ] = False  # fmt: skip
+    ignore_units: IgnoreUnits = ()
 
     def wrong(self) -> str:
         if self.next_boot and self.reboot in (RebootRule.ALWAYS, RebootRule.INSTEAD):
@@ -129,6 +134,7 @@ class RebootOrder(BaseOrder, frozen=True, tag="reboot"):
     soak: Soak = 0
     busy: tuple[str, ...] = ()
     """Nodes with pods or jobs, which come after the empty ones, filled in by the plan."""
+    ignore_units: IgnoreUnits = ()
 
     def turns(self, copies: int) -> str:
         """See `BaseOrder.turns`."""
@@ -194,6 +200,7 @@ class RollbackOrder(BaseOrder, frozen=True, tag="rollback"):
     canary: bool = True
     """False for `--parallel N`, which takes N nodes at once from the start."""
     without_way_back: WithoutWayBack = False
+    ignore_units: IgnoreUnits = ()
 
     def turns(self, copies: int) -> str:
         """See `BaseOrder.turns`."""

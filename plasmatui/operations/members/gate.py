@@ -16,7 +16,17 @@ from plasmatui.model.command import CommandError
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Case, Phase
 from plasmatui.operations.members.own import health_hooks, healthy
-from plasmatui.operations.members.verdict import NodeHealth, Problem, Sample, ailments, baseline, problems, restarted
+from plasmatui.operations.members.verdict import (
+    NodeHealth,
+    Problem,
+    Sample,
+    ailments,
+    baseline,
+    how_to_ignore,
+    problems,
+    restarted,
+    runs_after_restart,
+)
 from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import system
@@ -100,8 +110,9 @@ async def sample_of(node: str, site: Site, units: Units | None = None) -> Sample
     return Sample(node, services, {each.service: each for each in health}, groups, read)
 
 
-async def remember_health(work: NodeWork) -> NodeHealth:
-    """Record the node's health before it is disturbed. A restarted engine reads it back."""
+async def remember_health(work: NodeWork, ignored: tuple[str, ...] = ()) -> NodeHealth:
+    """Record the node's health before it is disturbed. A restarted engine reads it back. `ignored`: the order's
+    patterns of units, besides the inventory's."""
 
     async def read() -> NodeHealth | str:
         samples = [await sample_of(work.node, work.site)]
@@ -113,7 +124,8 @@ async def remember_health(work: NodeWork) -> NodeHealth:
         return msgspec.structs.replace(baseline(samples), checks=("passed",) if checked else ())
 
     found = await work.remember("see-before", read, NodeHealth | str)
-    return _from_text(found) if isinstance(found, str) else found
+    health = _from_text(found) if isinstance(found, str) else found
+    return msgspec.structs.replace(health, ignored=(*work.site.inventory().policy.ignore_units, *ignored))
 
 
 def _from_text(text: str) -> NodeHealth:
@@ -132,14 +144,19 @@ class _Restarts:
 
     def __init__(self, before: NodeHealth) -> None:
         self.seen = False
-        self._ignored = set(before.failed)
+        self._before = before
+        self._jobs: set[str] = set()  # they are meant to end and to run again
         self._last: Units | None = None
 
+    def _counts(self, name: str) -> bool:
+        return name not in self._jobs and not self._before.excuses(name)
+
     def since_last(self, units: Units) -> list[Problem]:
-        self._ignored |= {name for name, unit in units.loaded.items() if unit.waits_to_restart and not unit.crashed}
+        self._jobs |= {name for name, unit in units.loaded.items() if unit.waits_to_restart and not unit.crashed}
         last, self._last = self._last, units
-        self.seen |= any(unit.restarts and name not in self._ignored for name, unit in units.loaded.items())
-        names = [name for name in restarted(last, units) if name not in self._ignored] if last is not None else []
+        runs = runs_after_restart(units).items()
+        self.seen |= any(self._counts(name) and run not in self._before.restarted for name, run in runs)
+        names = [name for name in restarted(last, units) if self._counts(name)] if last is not None else []
         return [Problem("activation-failed", f"unit {name} restarts in a loop", name) for name in names]
 
 
@@ -176,7 +193,7 @@ async def wait_healthy(work: NodeWork, before: NodeHealth, settle: int, soak: in
         except CommandError as error:
             found = [Problem(error.id, error.message)]
         else:
-            if passed >= STEADY and set(sample.units.failed) - set(before.failed):
+            if passed >= STEADY and not all(map(before.excuses, sample.units.failed)):
                 deadline = 0.0  # it did not stay healthy, and systemd has given up
             settled = sample.units if _are_settled(sample, before) and not restarts.seen else None
         passed = 0 if found else passed + 1
@@ -201,7 +218,9 @@ async def wait_healthy(work: NodeWork, before: NodeHealth, settle: int, soak: in
 def _are_settled(sample: Sample, before: NodeHealth) -> bool:
     """Whether nothing is to be waited for among the units."""
     units = sample.units
-    wrong = {*units.failed, *(name for name, unit in units.loaded.items() if unit.crashed)} - set(before.failed)
+    wrong = not all(
+        map(before.excuses, (*units.failed, *(name for name, unit in units.loaded.items() if unit.crashed)))
+    )
     return not (units.booting or wrong) and all(sample.unit_state(name) in ("", "active") for name in sample.services)
 
 
@@ -223,6 +242,7 @@ async def _failure(work: NodeWork, found: list[Problem]) -> NodeFailedError:
     if subject := next((each.subject for each in found if each.subject), ""):
         service = work.site.inventory().services.get(subject)
         unit = service.unit_name if service is not None else subject
+        summary += f". {how_to_ignore(unit)}" if service is None else ""
         argv = ("journalctl", f"--unit={unit}", "--lines=3", "--output=cat", "--no-pager")
         with contextlib.suppress(CommandError):
             output = (await system(work).run(argv, limit=QUERY_TIMEOUT)).out.decode(errors="replace")

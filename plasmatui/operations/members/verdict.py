@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import fnmatch
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, NamedTuple
@@ -47,6 +48,8 @@ class NodeHealth(msgspec.Struct, frozen=True):
         unwell: services that ran but were not healthy. unseen: unhealthy services that had no unit on the node.
         boot: "unfinished" if a job of its last boot had never ended.
         works: "yes" if it had no `ailments`.
+        ignored: patterns of the units whose failure the user accepts.
+        restarted: the units that systemd had restarted, as `runs_after_restart` names them.
     """
 
     services: tuple[str, ...] = ()
@@ -58,6 +61,13 @@ class NodeHealth(msgspec.Struct, frozen=True):
     unseen: tuple[str, ...] = ()
     boot: tuple[str, ...] = ()
     works: tuple[str, ...] = ()
+    ignored: tuple[str, ...] = ()
+    restarted: tuple[str, ...] = ()
+
+    def excuses(self, unit: str) -> bool:
+        """Whether a failure of this unit does not count. A pattern for services needs no suffix."""
+        names = (unit, unit.removesuffix(".service"))
+        return unit in self.failed or any(fnmatch.fnmatchcase(name, each) for each in self.ignored for name in names)
 
     def __str__(self) -> str:
         parts = (("healthy", self.services), ("not healthy", (*self.unwell, *self.unseen)), ("failed", self.failed))
@@ -88,7 +98,18 @@ def baseline(samples: Sequence[Sample]) -> NodeHealth:
         unseen=tuple(name for name in others if not last.unit_state(name)),
         boot=("unfinished",) if last.units.booting else (),
         works=() if ailments(last) else ("yes",),
+        restarted=tuple(runs_after_restart(last.units).values()),
     )
+
+
+def runs_after_restart(units: Units) -> dict[str, str]:
+    """Return a name for the present run of each unit that systemd has restarted. Its counter alone may be weeks old."""
+    return {name: f"{name} {unit.restarts} {unit.run}" for name, unit in units.loaded.items() if unit.restarts}
+
+
+def how_to_ignore(unit: str) -> str:
+    """Return the advice for a unit that fails the health gate."""
+    return f"To accept that, give --ignore-unit {unit}, or list it in policy.ignore_units"
 
 
 def restarted(earlier: Units, now: Units) -> tuple[str, ...]:
@@ -104,10 +125,10 @@ def regressions(sample: Sample, before: NodeHealth) -> list[Problem]:
     """Return what was healthy and no longer is, worst first."""
     found = [_unhealthy(sample, name) for name in before.services if not sample.answers(name)]
     for name in sample.units.failed:
-        if name not in before.failed:
+        if not before.excuses(name):
             found.append(Problem("activation-failed", f"unit {name} has failed", name))
     for name, unit in sample.units.loaded.items():
-        if unit.crashed and name not in before.failed:
+        if unit.crashed and not before.excuses(name):
             found.append(Problem("activation-failed", f"unit {name} crashed, and systemd restarts it", name))
     for group in sample.groups:
         if group.name in before.groups:

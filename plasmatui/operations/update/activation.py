@@ -14,6 +14,7 @@ from plasmatui.nix.generations import parse_unit, release_argv, unit_argv
 from plasmatui.nix.rules.rule import Place
 from plasmatui.nix.switching import Outcome, Result
 from plasmatui.nix.tools import OutputError
+from plasmatui.operations.members.verdict import NodeHealth, how_to_ignore
 from plasmatui.operations.runner.endings import NodeFailedError, failed
 from plasmatui.operations.runner.polling import Polls
 from plasmatui.operations.runner.ssh import system
@@ -21,6 +22,7 @@ from plasmatui.operations.runner.work import NodeWork
 from plasmatui.operations.update.generations import LIMIT
 from plasmatui.remote.answers import ask, has_gap, is_unanswered, until_answered
 from plasmatui.remote.batch import Guard, Required, run_batch
+from plasmatui.remote.units import Units, read_units
 from plasmatui.text import clean_line
 
 INTERVAL: Final = 0.5
@@ -180,14 +182,23 @@ async def ended(
     return Activation(switching.read_outcome(state.code, output), state.code, output, results)
 
 
-async def require_success(work: NodeWork, done: Activation, failed_before: Collection[str] = ()) -> None:
-    """Accept an activation that has worked, that needs a reboot, or whose only failures are of units that had failed
-    before.
+async def require_activated(work: NodeWork, done: Activation, before: NodeHealth) -> None:
+    """Same as `require_success`, for an activation that the health gate follows: that waits for failed units to
+    recover. It cannot see a start job that has failed, so such a unit must run by now."""
+    outcome = done.outcome
+    unstarted = [name for name in outcome.unstarted if not before.excuses(name)]
+    units = await read_units(system(work), unstarted, LIMIT) if unstarted else Units()
+    stopped = {name for name in unstarted if (unit := units.get(name)) is None or unit.active == "inactive"}
+    await require_success(work, done, set(outcome.units) - stopped)
+
+
+async def require_success(work: NodeWork, done: Activation, excused: Collection[str] = ()) -> None:
+    """Accept an activation that has worked, that needs a reboot, or whose only failures are of these units.
 
     Raises: as `activate_between`.
     """
     outcome = done.outcome
-    if outcome.result in (Result.DONE, Result.NEEDS_REBOOT) or outcome.is_excused(failed_before):
+    if outcome.result in (Result.DONE, Result.NEEDS_REBOOT) or outcome.is_excused(excused):
         return
     failure = await asyncio.to_thread(explain, done.code, done.output, Place.SWITCH)
     if outcome.result in (Result.BUSY, Result.REFUSED):
@@ -198,4 +209,6 @@ async def require_success(work: NodeWork, done: Activation, failed_before: Colle
     text = f"{work.node}: {outcome.message}"
     if not any(unit in failure.message for unit in outcome.units):  # an earlier cause, such as a missing secret
         text += f"; before that {failure.message}"
+    if not outcome.other_causes and (left := [name for name in outcome.units if name not in excused]):
+        text += f". {how_to_ignore(left[0])}"
     raise NodeFailedError("activation-failed", text, failure.evidence, failure.remedy)

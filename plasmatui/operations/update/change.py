@@ -194,9 +194,14 @@ async def change_system(
         try:
             await _make_permanent(work, change, live=False)
         except NodeFailedError as error:
-            raise await _leave_unchanged(work, change, error) if error.id == NOT_BEGUN else error from None
+            if error.id == NOT_BEGUN:
+                raise await _leave_unchanged(work, change, error) from None
+            with contextlib.suppress(CommandError, NodeFailedError):  # the first error says more
+                await restore_loader(work, change, error.id)
+            raise
         return
-    change = Change(method, start.old, target, start.runs, await remember_health(work), start.boot_changes)
+    before = await remember_health(work, method.ignore_units)
+    change = Change(method, start.old, target, start.runs, before, start.boot_changes)
     async with in_maintenance(work, method, method.lifecycle, insist=method.purpose is Purpose.CHANGE):
         if work.history.was_begun("check-why"):
             raise await go_back(work, change, None)
@@ -383,7 +388,7 @@ async def _switch(work: NodeWork, change: Change, *, live: bool) -> None:
         before = ()
         units.append(unit_of(work, new.system, "boot"))
     done = await activate_between(work, change.runs, "switch", before, loader.ARGVS)
-    await require_success(work, done, change.before.failed)
+    await require_success(work, done, tuple(filter(change.before.excuses, done.outcome.units)))
     await verify_default(work, loader_after(done, new.system), new, change.runs)
     marks = {}
     if change.before.works or not ailments(await sample_of(work.node, work.site)):

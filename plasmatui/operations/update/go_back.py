@@ -10,7 +10,7 @@ from plasmatui.model.step import Case, Effect
 from plasmatui.model.system import Mark
 from plasmatui.model.words import PowerAction, StepResult
 from plasmatui.nix import trials
-from plasmatui.nix.generations import PROFILE
+from plasmatui.nix.generations import PROFILE, delete_argv
 from plasmatui.operations.members.gate import gate_step, wait_healthy
 from plasmatui.operations.members.silence import (
     RESTART_TIMEOUT,
@@ -28,16 +28,19 @@ from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
 from plasmatui.operations.update.activation import NOT_BEGUN, activate
-from plasmatui.operations.update.boot_entries import make_default
+from plasmatui.operations.update.boot_entries import make_default, profile_argv
 from plasmatui.operations.update.boot_state import NO_WAY_BACK, read_changes
-from plasmatui.operations.update.generations import LIMIT, mark, observe_nixos
+from plasmatui.operations.update.generations import LIMIT, mark, observe_nixos, read_history
 from plasmatui.operations.update.method import NO_HELP, Change, Method, Purpose, Target
 from plasmatui.operations.update.reboots import BACK_LIMIT, back_up, read_boot_id, reboot, rebooted
 from plasmatui.operations.update.trial import disarm, silence
+from plasmatui.remote.batch import Required, ask_batch
 
 PATIENCE = 60.0
 """Seconds to wait for SSH of a node that lives and has no rollback timer. A restart of the network may need a new
 lease, and DHCP clients repeat their request after 4, 8, 16 and 32 s (RFC 2131, 4.1)."""
+
+LOADER_FAILED = "bootloader-failed"
 
 ONLY = "the new system is unhealthy"
 
@@ -47,7 +50,7 @@ _NOT_THE_SYSTEMS_FAULT = (
     "journal",
     "inventory",
     "sudo-refused",
-    "bootloader-failed",
+    LOADER_FAILED,
     "internal",
     NOT_BEGUN,
     NO_WAY_BACK,
@@ -83,7 +86,7 @@ def back_steps(method: Method, node: str, site: Site) -> tuple[Step, ...]:
         Step(
             "go-back",
             "Activate the old system, make it the boot default, and mark the new system as rejected",
-            f"{ssh}nix-env -p {PROFILE} --switch-generation OLD; {ssh}OLD/bin/switch-to-configuration test",
+            f"{ssh}OLD/bin/switch-to-configuration test; {ssh}nix-env -p {PROFILE} --switch-generation OLD",
             2.0 * trials.TRIAL_LIMIT,
             precondition=ONLY,
             proof="it runs, and boots next",
@@ -159,7 +162,7 @@ async def go_back(work: NodeWork, change: Change, why: NodeFailedError | None) -
     try:
         if not work.history.was_begun("reboot-back"):
             await _reach(work, change.method)
-        await work.act("go-back", lambda: _restore(work, change, rejected=rejected), restores=True)
+        await work.act("go-back", lambda: _restore(work, change, id_, rejected=rejected), restores=True)
         if boot := await work.remember("check-back", lambda: _boot_to_end(work, change), str):
             await work.act("reboot-back", lambda: reboot(work, boot), seen=lambda: rebooted(work, boot), restores=True)
             await work.look("wait-old", lambda: back_up(work, boot, "reboot-back"))
@@ -202,22 +205,46 @@ async def _cycled(work: NodeWork) -> bool:
     return boot_after(work, "power-cycle") is not None
 
 
-async def _restore(work: NodeWork, change: Change, *, rejected: bool) -> None:
-    """Undo what was changed. The old system is activated even if the node already runs it, because a failed
-    activation may have left services stopped."""
+async def _restore(work: NodeWork, change: Change, cause: str, *, rejected: bool) -> None:
+    """Undo what was changed. The old system is activated first, since that needs no free space. That is done even if
+    the node already runs it, because a failed activation may have left services stopped."""
     old = change.old
     await disarm(work)
     if rejected and change.new.system != old.default:
         await mark(work, {change.new.system: Mark.REJECTED})
-    await restore_loader(work, change)
-    await activate(work, old.running, "test")
+    try:
+        await activate(work, old.running, "test")
+    except NodeFailedError:
+        await restore_loader(work, change, cause)  # so that a reboot still leads back
+        raise
+    await restore_loader(work, change, cause)
 
 
-async def restore_loader(work: NodeWork, change: Change) -> None:
-    """Make the old system the profile's and the boot default again, if either was touched."""
-    old = change.old
-    if work.history.begun("boot-once") or work.history.begun("switch"):
-        await make_default(work, Target(old.default, old.number), old.running)
+async def restore_loader(work: NodeWork, change: Change, cause: str = "") -> None:
+    """Make the old system the profile's and the boot default again, if either was touched. `cause`: the id of the
+    change's error."""
+    if not (work.history.begun("boot-once") or work.history.begun("switch")):
+        return
+    old = Target(change.old.default, change.old.number)
+    if cause == LOADER_FAILED:
+        await _delete_added(work, change, old)
+    try:
+        await make_default(work, old, change.old.running)
+    except NodeFailedError as error:
+        if error.id == NOT_BEGUN or not await _delete_added(work, change, old):
+            raise
+        await make_default(work, old, change.old.running)
+
+
+async def _delete_added(work: NodeWork, change: Change, old: Target) -> bool:
+    """Delete the generation that the change has added; return whether there was one. Each write of the boot loader
+    copies the kernels of all generations, so one that does not fit would let all later writes fail."""
+    host = system(work)
+    own = [each for each in await read_history(host) if not each.profile and not change.new.number]
+    if added := [each.number for each in own if each.system == change.new.system and each.number > old.number]:
+        await ask_batch(host, (profile_argv(old), Required(delete_argv(added))), limit=LIMIT)
+        work.log(f"deleted generation {added[-1]}, which has got no boot entry")
+    return bool(added)
 
 
 async def _boot_to_end(work: NodeWork, change: Change) -> str:

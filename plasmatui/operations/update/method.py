@@ -44,6 +44,7 @@ class Method:
         confirm: seconds after which a node that is not reached goes back by itself.
         lifecycle: what the node shows meanwhile.
         without_way_back: a person allows a reboot from which the node cannot return by itself.
+        ignore_units: patterns of units whose failure a person accepts.
     """
 
     reboot: RebootRule
@@ -56,6 +57,7 @@ class Method:
     purpose: Purpose = Purpose.CHANGE
     lifecycle: Lifecycle = Lifecycle.UPDATING
     without_way_back: bool = False
+    ignore_units: tuple[str, ...] = ()
 
     def reboots(self, changes: Sequence[consequences.Change] | None, *, live: bool = True) -> Reboot:
         """Return whether the node reboots. Plan, warnings and operation all ask this.

@@ -21,14 +21,14 @@ from plasmatui.operations.power.boot_after import boot_after, remember_boot
 from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
-from plasmatui.operations.update.activation import activate, require_success
+from plasmatui.operations.update.activation import activate, require_activated
 from plasmatui.operations.update.boot_entries import boot_once, read_loader
 from plasmatui.operations.update.boot_state import BootState, read_boot_state
 from plasmatui.operations.update.generations import LIMIT, observe_nixos
 from plasmatui.operations.update.method import Change, Method
 from plasmatui.operations.update.trial import not_live
 from plasmatui.remote.answers import is_unanswered, until_answered
-from plasmatui.remote.batch import Guard, Required, run_batch
+from plasmatui.remote.batch import Guard, run_batch
 
 BACK_LIMIT = 1800.0
 """Seconds from the reboot to SSH. Servers test their memory for minutes."""
@@ -39,7 +39,7 @@ GRACE = 15.0
 INHIBIT_DELAY = 6.0
 """Seconds after which an ordered reboot has begun: programs may delay it by five (logind.conf, InhibitDelayMaxSec)."""
 
-_REBOOT = Required(("systemctl", "reboot"))
+_REBOOT = ("systemctl", "reboot")
 
 NOT_NEEDED = "nothing that a reboot changes"
 
@@ -172,7 +172,7 @@ async def reboot(work: NodeWork, boot: str = "") -> None:
     remember_boot(work)
     work.site.boots.stage(work.node, Stage.REBOOT, "running", "systemctl reboot")
     try:
-        await run_batch(system(work), (_REBOOT,), limit=LIMIT)
+        await system(work).run(_REBOOT, limit=LIMIT, check=True)
     except CommandError as error:
         if error.id != "ssh-timeout" and not is_unanswered(error):
             raise
@@ -252,4 +252,4 @@ async def _check(work: NodeWork, change: Change) -> None:
             raise NodeFailedError("bootloader-failed", text, evidence)
         raise NodeFailedError("generation-drift", f"{work.node} did not boot the new system", evidence)
     if facts.running != change.runs:
-        await require_success(work, await activate(work, change.runs, "test"), change.before.failed)
+        await require_activated(work, await activate(work, change.runs, "test"), change.before)

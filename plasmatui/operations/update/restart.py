@@ -92,7 +92,7 @@ async def restart(work: NodeWork, order: RebootOrder) -> None:
     await wait_turn(work, order, "nothing was changed on it", had_turn=had_turn)
     if work.history.was_begun("reboot"):
         work.commit()
-    before = await remember_health(work)
+    before = await remember_health(work, order.ignore_units)
     # Only nodes that others follow are watched for long: this system has run before.
     soak = order.soak or (0 if work.turns.is_last(work.node) else soak_of(0, order.settle))
     try:

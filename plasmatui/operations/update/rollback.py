@@ -64,6 +64,7 @@ def _method(order: RollbackOrder, node: str, *, soaks: bool = True) -> Method:
         purpose=Purpose.RESCUE if unhealthy else Purpose.CHANGE,
         lifecycle=Lifecycle.ROLLING_BACK,
         without_way_back=order.without_way_back,
+        ignore_units=order.ignore_units,
     )
 
 

@@ -16,7 +16,7 @@ from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.polling import Polls
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
-from plasmatui.operations.update.activation import Activation, ended, require_success, start
+from plasmatui.operations.update.activation import Activation, ended, require_activated, start
 from plasmatui.operations.update.generations import LIMIT, nixos_facts
 from plasmatui.operations.update.method import Change, Method
 from plasmatui.remote.answers import is_silent
@@ -122,7 +122,7 @@ async def _try_once(work: NodeWork, change: Change, begin: float) -> None:
     await work.act("test", lambda: _test(work, change, outcomes, begin), seen=lambda: _tested(work, change, outcomes))
     for outcome in outcomes:
         why = outcome.message if outcome.result is Result.NEEDS_REBOOT else ""
-        work.keep("test", why, message=f"failed as before: {', '.join(outcome.units)}" if outcome.units else why)
+        work.keep("test", why, message=f"left to the health gate: {', '.join(outcome.units)}" if outcome.units else why)
     if not_live(work):
         work.skip("see-ssh", "it runs its old system")
     elif work.history.was_done("disarm"):  # it may be rebooting
@@ -174,12 +174,12 @@ async def _tested(work: NodeWork, change: Change, outcomes: list[Outcome]) -> bo
 
 
 async def _judge(work: NodeWork, change: Change, done: Activation | None, outcomes: list[Outcome]) -> None:
-    """Add the outcome of a trial to `outcomes`. Raises: as `require_success`.
+    """Add the outcome of a trial to `outcomes`. Raises: as `require_activated`.
 
     A trial does not wait for another tool's activation: after that, the timer would lead back to the wrong system.
     """
     if done is not None:
-        await require_success(work, done, change.before.failed)
+        await require_activated(work, done, change.before)
         outcomes.append(done.outcome)
 
 

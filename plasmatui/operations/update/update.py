@@ -33,6 +33,7 @@ def _method(order: UpdateOrder, *, canary: bool = True) -> Method:
     return Method(
         *(order.reboot, order.drain, order.settle, order.confirm, soak, order.next_boot, order.any_time),
         without_way_back=order.without_way_back,
+        ignore_units=order.ignore_units,
     )
 
 

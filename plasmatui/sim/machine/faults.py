@@ -94,6 +94,7 @@ CATALOGUE: dict[str, FaultKind] = {
         FaultKind("first-boot-timeout", "the services of a freshly installed node never come up"),
         FaultKind("mirror-degraded", "a disk of the system's mirror failed"),
         FaultKind("boot-full", "there is no space for a boot entry; an update reports it, but does not fail"),
+        FaultKind("boot-small", "/boot has room for few kernels, and writing more fails; how many", 1.0),
         FaultKind("switch-fails", "an activation fails; its exit code: 1, 2, 4 or 100", 4.0),
         FaultKind("switch-locked", "another tool's activation holds the lock"),
         FaultKind("start-job-fails", "an activation leaves a unit inactive: something that it needs is missing"),

@@ -158,6 +158,9 @@ class _Switch:
         if action == "check":
             return 0
         if action in ("switch", "boot"):
+            if not self._kernels_fit():
+                self._say("OSError: [Errno 28] No space left on device")
+                return self._call.fail("Failed to install bootloader")
             await self._boot_loader()
         if action == "boot":
             return 0
@@ -191,6 +194,11 @@ class _Switch:
     def _say(self, *lines: str) -> None:
         for line in lines:
             self._call.complain(line.encode() + b"\n")
+
+    def _kernels_fit(self) -> bool:
+        """NixOS copies the kernel of every generation, whichever is to be the default (systemd-boot-builder.py)."""
+        faults, kernels = self._call.host.faults, {each.build.kernel for each in self._system.generations.values()}
+        return "boot-small" not in faults or len(kernels) <= faults.number("boot-small")
 
     async def _boot_loader(self) -> None:
         if not self._call.host.identity.uefi:

@@ -181,7 +181,7 @@ def _properties(unit: Unit | None, name: str) -> dict[str, str]:
         "ExecMainCode": "1" if ended else "0", "ExecMainStatus": str(unit.code), "MainPID": str(unit.pid),
         "Type": "oneshot" if unit.oneshot else "simple", "NRestarts": str(unit.restarts),
         "UnitFileState": "transient" if unit.transient else "enabled" if unit.enabled else "disabled",
-        "CanReload": "yes" if unit.reloads else "no",
+        "CanReload": "yes" if unit.reloads else "no", "InvocationID": f"{int(unit.since * 1e6):032x}",
         "ActiveEnterTimestamp": since if unit.state is UnitState.ACTIVE else "", "StateChangeTimestamp": since,
     }  # fmt: skip
 
