@@ -20,10 +20,11 @@ MARKS: Final = "/nix/var/plasmatui"
 
 _LINKS: Final = (f"{PROFILES}/system-*-link", f"{PROFILES}/system-profiles/*-link")
 _INITS: Final = " ".join(f"{pattern}/init" for pattern in _LINKS)
+_PRINT_BOTH: Final = rf'test -n "$real" && printf "%s\n" {_INITS} "$real"'
 
 ARGVS: Final = (
     ("find", PROFILES, MARKS, "-maxdepth", "2", "-type", "l", "-printf", r"%p\t%T@\t%l\n"),
-    ("sh", "-c", rf"printf '%s\n' {_INITS}; realpath --canonicalize-missing -- {_INITS}"),
+    ("sh", "-c", f"real=$(realpath --canonicalize-missing -- {_INITS}); {_PRINT_BOTH}"),
 )
 """Print the links of profiles and marks; then the `init` of each generation, and after them their real paths."""
 
