@@ -189,7 +189,7 @@ def unit_log_argv(unit: str) -> tuple[str, ...]:
 
 def release_argv(unit: str) -> tuple[str, ...]:
     """Remove the unit of an activation, unless that still runs. It fails if systemd does not answer."""
-    script = f'{_MAY_RUN} || systemctl stop "$1"; systemctl reset-failed "$1"; test -n "$state"'
+    script = f'{_MAY_RUN} || systemctl stop "$1" && systemctl reset-failed "$1" && test -n "$state"'
     return ("sh", "-c", script, "sh", _unit(unit))
 
 

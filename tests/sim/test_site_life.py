@@ -70,6 +70,8 @@ def test_whole_life(site):
     assert b.system is not None
     assert b.system is not old
 
+    site.order("sshkeys rotate -y")
+    site.order("set-bmc-password a -y")
     folder = site.inventory.parent
     site.become("colleague")
     shutil.copytree(folder, site.inventory.parent)
@@ -96,7 +98,8 @@ def test_every_order_works_or_says_what_the_site_lacks(site, tmp_path):
     install(site, a=a)
     install(site, "add", b=b)
     (site.flake / "nodes/a/local.nix").write_text("{ }")
-    done = {"boot", "install", "add", "provision", "rollback", "replace", "reprovision"}  # also in `test_whole_life`
+    done = {"boot", "install", "add"}
+    done |= {"provision", "rollback", "replace", "reprovision", "sshkeys-rotate", "set-bmc-password"}  # the whole life
     for word, line in {
         "update": "update a -y --soak 1 --reboot always",
         "reboot": "reboot a -y",
@@ -110,8 +113,6 @@ def test_every_order_works_or_says_what_the_site_lacks(site, tmp_path):
         "power": "power off b -y",
         "recover": "recover b -y",
         "decommission": "decommission b --erase --confirm b",
-        "sshkeys-rotate": "sshkeys rotate -y",
-        "set-bmc-password": "set-bmc-password a -y",
         "restart-bmc": "restart-bmc a -y",
     }.items():
         site.order(line)

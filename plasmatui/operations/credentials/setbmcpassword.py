@@ -28,7 +28,7 @@ from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.limits import ASK_LIMIT
 from plasmatui.operations.runner.site import Change, Site
 from plasmatui.operations.runner.work import NodeWork
-from plasmatui.paths import UnsafeDirectoryError, make_private
+from plasmatui.paths import UnsafeDirectoryError, make_private, portable
 
 LENGTH = 16
 """The most that every IPMI BMC stores (IPMI 2.0, section 22.30)."""
@@ -82,9 +82,9 @@ def steps(order: SetBmcPasswordOrder, node: str, site: Site) -> tuple[Step, ...]
     )
 
 
-def _naming(node: str, file: str) -> Change:
+def _naming(node: str, file: str, site: Site) -> Change:
     def change(editor: Editor) -> None:
-        editor.set_bmc_setting(node, "password", {"file": file})
+        editor.set_bmc_setting(node, "password", {"file": portable(Path(file), site.inventory().path.parent)})
 
     return change
 
@@ -116,7 +116,9 @@ async def look(
             )
             found.append(NodePlan(node, skipped=why, error="refused"))
         else:
-            found.append(await previewed(plan, _naming(node, f"{_directory(order, site)}/{node}-OPERATION"), site))
+            found.append(
+                await previewed(plan, _naming(node, f"{_directory(order, site)}/{node}-OPERATION", site), site)
+            )
     return order, tuple(found)
 
 
@@ -201,7 +203,7 @@ async def _change(work: NodeWork, file: str) -> None:
 
 async def _adopt(work: NodeWork, file: str) -> None:
     try:
-        await amend(work, _naming(work.node, file))
+        await amend(work, _naming(work.node, file, work.site))
     except NodeFailedError as error:
         raise NodeFailedError(error.id, f"{error.message}. The BMC has the password in {file}") from error
     work.site.memory.put(_UNPROVEN + work.node, b"")
