@@ -90,9 +90,7 @@ def test_a_node_that_cannot_be_reached_keeps_everything_as_it_is(rack: Site, ope
     assert isinstance(again, wire.OperationReply)
     rotated(rack, operator, operator.ended(again.operation.number), old)
     after = rack.inventory.read_text()
-    assert after == before.decode().replace(f'key: "{old}"', f'key: "./ssh/{Path(order.new).name}"'), (
-        "nothing else of it is changed"
-    )
+    assert after == before.decode().replace(f'key: "{old}"', f"key: {order.new}"), "nothing else of it is changed"
 
 
 def under_way(step: str):  # type: ignore[no-untyped-def]

@@ -30,7 +30,6 @@ from plasmatui.operations.runner.endings import NodeFailedError, NodeLeftError
 from plasmatui.operations.runner.polling import Polls
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.work import NodeWork
-from plasmatui.paths import portable
 
 PACE = 0.5
 SWITCH, STOP = "switch", "stop"
@@ -227,11 +226,11 @@ async def _switch(work: NodeWork, order: SshKeysRotateOrder) -> None:
 
 
 def _written(work: NodeWork, path: str) -> str:
-    """Return the path written like the old one: with ~ if that has one. One in the site's folder is relative."""
+    """Return the path written like the old one: with ~ if that has one."""
     home = Path.home()
     if work.site.inventory().ssh.key.startswith("~") and Path(path).is_relative_to(home):
         return f"~/{Path(path).relative_to(home)}"
-    return portable(Path(path), work.site.inventory().path.parent)
+    return path
 
 
 async def _see_outside(work: NodeWork, order: SshKeysRotateOrder) -> None:

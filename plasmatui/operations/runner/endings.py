@@ -18,8 +18,9 @@ LAST_PRINTED = 40
 """Lines of a step's output that may say why it did not finish."""
 
 AGAIN, DONE, STOP = "again", "done", "stop"
-LEAVE = {STOP: "leave the node as it is"}
 """Possible answers when it is unknown whether an interrupted step took effect."""
+
+LEAVE = {STOP: "leave the node as it is"}
 
 
 class NodeFailedError(Exception):
