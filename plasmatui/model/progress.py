@@ -32,9 +32,6 @@ OVERDUE: Final = 0.05
 GRACE: Final = 5.0
 """Seconds beyond its expected time after which a phase is overdue. Times left are rounded to as many."""
 
-ALMOST: Final = 0.99
-"""Most progress of what has not ended."""
-
 
 class Overdue(msgspec.Struct, frozen=True):
     """A running phase that has taken longer than expected. `usual`: 0 if it was never measured."""
@@ -45,21 +42,13 @@ class Overdue(msgspec.Struct, frozen=True):
     usual: float
 
     def __str__(self) -> str:
-        usual = f"usually {_exact(self.usual)}" if self.usual else "longer than expected"
-        return f"{self.phase}, {_exact(self.seconds)} ({usual})"
-
-
-def _exact(seconds: float) -> str:
-    return units.duration(seconds) if seconds >= 60 else units.age(max(1.0, seconds))
+        usual = f"usually {units.duration(self.usual)}" if self.usual else "longer than expected"
+        return f"{self.phase}, {units.duration(self.seconds)} ({usual})"
 
 
 class Estimate(msgspec.Struct, frozen=True):
-    """Attributes:
-    total, left: seconds that something takes in all, and that are left.
-    guessed: most of what is left rests on `DEFAULTS`.
-    fraction: what has finished, from 0 to 1; None if there are no phases to tell it by. The clock does not move it.
-    overdue: the phase that is latest. While there is one, `left` says nothing.
-    """
+    """Seconds that something takes in all, and that are left. `guessed`: most of what is left rests on `DEFAULTS`.
+    `fraction`: what has finished, from 0 to 1, None without phases. While a phase is `overdue`, `left` says nothing."""
 
     total: float = 0.0
     left: float = 0.0
@@ -131,7 +120,7 @@ def _finished(nodes: Sequence[NodeRecord]) -> float | None:
             ended += weight * (node.state.ended or phase.state in (PhaseState.DONE, PhaseState.FAILED))
     if not whole:
         return None
-    return 1.0 if all(node.state.ended for node in nodes) else min(ALMOST, ended / whole)
+    return 1.0 if all(node.state.ended for node in nodes) else min(0.99, ended / whole)
 
 
 def expected(node: NodePlan) -> NodeRecord:

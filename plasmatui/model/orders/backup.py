@@ -57,9 +57,6 @@ class BackupOrder(BaseOrder, frozen=True, tag="backup"):
         return "One node at a time, leaders last"
 
 
-_REPLACES = "The backup replaces the present data of the services. The old data stays on the disk."
-
-
 @order(RESTORE, level=3, role=Role.ADMIN, paced=False, letter="r", choice="restore: the others live")
 class RestoreOrder(BaseOrder, frozen=True, tag="restore"):
     """Replace the nodes' data with the backup in DIR.
@@ -72,7 +69,7 @@ class RestoreOrder(BaseOrder, frozen=True, tag="restore"):
     services: Services = ()
 
     def danger(self) -> str:
-        return _REPLACES
+        return "The backup replaces the present data of its services. The old data stays on the disk."
 
 
 @order(RESTORE, level=3, role=Role.ADMIN, paced=False, letter="c", choice="recover the cluster: all is lost")
@@ -87,4 +84,4 @@ class RecoverClusterOrder(BaseOrder, frozen=True, tag="recover-cluster"):
     backup: Place = ""
 
     def danger(self) -> str:
-        return _REPLACES
+        return "The backup replaces the present data of all voters, so whatever was written since is lost."

@@ -640,12 +640,9 @@ class NodeWork:
         destroying: tuple[str, ...] = (),
         undisturbed: bool = False,
     ) -> str:
-        """Hold the node until a person gives one of `answers`. The wait does not count against the step's time limit.
-
-        Args:
-            answers: each with what it does: "erase them".
-            destroying: the answers that destroy data. The screen takes them only with the node's name.
-            undisturbed: nothing was done to the node yet, so a cancel counts as `STOP` even after `commit`.
+        """Hold the node until a person gives one of `answers`, each with what it does: "erase them". The screen takes
+        the `destroying` ones only with the node's name. The wait does not count against the step's time limit.
+        `undisturbed`: nothing was done to the node yet, so a cancel counts as `STOP` even after `commit`.
 
         Raises:
             NodeLeftError: the operation was cancelled instead.

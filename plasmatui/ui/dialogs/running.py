@@ -64,12 +64,9 @@ class AnswerDialog(Confirm[wire.ReleaseOperation]):
 
     def _lines(self) -> list[TextLine]:
         node, chosen = self._node, self.answer.chosen
-        style = "bold role-error" if chosen >= 0 and node.answers[chosen] in node.destroying else "bold"
-        answers: list[Row] = [
-            [(text, style) if index == chosen else (text, "role-muted")]
-            for index, text in enumerate(line.plain.strip() for line in self.answer.lines())
-            if chosen >= 0
-        ]
+        style = "bold role-error" if node.answers[chosen] in node.destroying else "bold"
+        listed = enumerate(self.answer.lines() if chosen >= 0 else ())
+        answers: list[Row] = [[(line.plain.strip(), style if at == chosen else "role-muted")] for at, line in listed]
         steps = [f"{step.text}: {step.message or step.result}" for step in node.steps[-3:] if step.result]
         command = self.context.cli("ops", "release", str(self._number), node.node, "ANSWER")
         return labelled(
