@@ -327,6 +327,14 @@ async def test_the_summary_covers_every_node_and_every_service_of_an_update(cock
         assert "operation 7 update  runs; this node: ✓ done" in ui.text()
 
 
+async def test_an_overdue_phase_fits_into_80_columns(cockpit) -> None:
+    async with cockpit(fleet(4), (80, 24)) as ui:
+        ui.context.clock = lambda: NOW + 700
+        ui.world.push(operations=(operation(7, UpdateOrder(), in_waves(["node001"], UPDATE, 1, 114, usual=1.0)),))
+        await ui.settle(lambda: "node001: reboot, 12m00s (usually 2m10s)" in ui.text())
+        assert " left" not in ui.text()
+
+
 async def test_marks_end_when_their_order_starts(cockpit) -> None:
     async with cockpit(fleet(4)) as ui:
         await ui.press("space", "space")

@@ -246,11 +246,11 @@ def _step_lines(context: Context, step: StepRecord) -> list[TextLine]:
 def _head(context: Context, record: OperationRecord, node: NodeRecord) -> list[Part]:
     sign, role = glyphs.OPERATION[node.state]
     length = units.duration((record.end or context.clock()) - record.begin)
-    goes_on = node.state.ended and not record.state.ended
+    whole = str(record.state) if record.state.ended else "runs"
     return [
         (f" operation {record.number} ", "bold"),
         (f"{order_text(record)}  ", ""),
-        ("runs; this node: " * goes_on, "role-busy"),
+        (f"{whole}; this node: " * (node.state.ended and node.state is not record.state), ""),
         (f"{context.glyphs[sign]} {node.state}", f"bold role-{role}"),
         (f"  {length}, by {record.by} at {units.moment(record.begin, context.clock())}", "role-muted"),
     ]

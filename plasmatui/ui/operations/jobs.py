@@ -30,6 +30,7 @@ from plasmatui.ui.nodes.remedies import failed_operation_to_retry, failed_work
 JOBS_SHOWN = 2
 CELLS = 10
 """Width of a progress bar in cells."""
+WIDE = 100
 STEP_LEAST = 14
 """Fewest cells for a step."""
 
@@ -53,7 +54,8 @@ def job_lines(context: Context, width: int) -> list[tuple[list[Part], list[Part]
         if time and found.overdue is not None:
             step = next(running_step(node) for node in record.nodes if node.node == found.overdue.node)
             end = gives_up(step, context.clock()) if step is not None else ""
-            lines.append(([*left, (f"{time}  {end}", "role-warning")], _right(context, record, "", more)))
+            left.append((f"{time}  {end}".rstrip() if width >= WIDE else time, "role-warning"))
+            lines.append((left, _right(context, record, "", more) if more > 0 or width >= WIDE else []))
             continue
         right = _right(context, record, time, more)
         room = width - sum(len(text) for text, _ in (*left, *right))
