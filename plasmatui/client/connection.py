@@ -12,6 +12,7 @@ import getpass
 import itertools
 import os
 import pwd
+import re
 import struct
 from collections.abc import AsyncIterator, Callable
 from pathlib import Path
@@ -81,6 +82,11 @@ def hello_of(kind: str, read_only: bool) -> wire.Hello:
     )
 
 
+def _nix_path() -> str:
+    """Return NIX_PATH for an engine on this host, which has another working directory."""
+    return re.sub(r"(?<![^:=])\.", lambda _: f"{os.getcwd()}/.", os.environ.get("NIX_PATH", ""))
+
+
 class EngineClient:
     """A connection to an engine. `closed` is the reason that `on_lost` gets when the stream simply ends.
 
@@ -134,7 +140,7 @@ class EngineClient:
         except OSError as error:
             raise EngineUnreachableError(f"no engine answers on {socket}: {error.strerror or error}") from error
         try:
-            writer.write(wire.encode(hello_of(kind, read_only)))
+            writer.write(wire.encode(msgspec.structs.replace(hello_of(kind, read_only), nix_path=_nix_path())))
             async with asyncio.timeout(HANDSHAKE_LIMIT):
                 answer = wire.HELLO_ANSWER.decode(await read_frame(reader))
         except TimeoutError as error:

@@ -390,6 +390,7 @@ class Inventory:
         ca: file with the CA of the cluster's services, "" for the system's CAs.
         token: bearer token for IAM; not set if `token.given` is False.
         flake: flake reference for nix, empty for none. locked_flake: what an operation builds from in its place.
+        nix_path: the NIX_PATH of an operation; empty for that of this process.
         builders: additional build machines, in the form of nix's setting `builders`.
         tools: directory that is searched before PATH for nix and similar programs; empty for none.
         secrets: directory with one subdirectory per node, whose files an installation copies; empty for none.
@@ -433,6 +434,7 @@ class Inventory:
     data_disks: dict[str, dict[str, str]] = field(default_factory=dict)
     builders: tuple[str, ...] = ()
     locked_flake: str = field(default="", kw_only=True)
+    nix_path: str = field(default="", kw_only=True)
     configurations: dict[str, ConfigurationEntry] = field(default_factory=dict)
     install: Install = field(default_factory=Install)
     booting: dict[str, Booting] = field(default_factory=dict)

@@ -90,6 +90,7 @@ class LockedFlake(msgspec.Struct, frozen=True):
         path: its copy in the store. directory: where flake.nix lies in that, "" for the top.
         generated: plasmatui has written it. packages_date: of its locked nixpkgs, in Unix seconds; 0: not known.
         renewal: None unless the order renews the lock.
+        unlocked: the inputs that its lock does not name. They can still change.
     """
 
     reference: str
@@ -100,6 +101,7 @@ class LockedFlake(msgspec.Struct, frozen=True):
     generated: bool = False
     packages_date: int = 0
     renewal: Renewal | None = None
+    unlocked: tuple[str, ...] = ()
 
     def __str__(self) -> str:
         state = "with uncommitted changes" if self.dirty else "" if self.revision else "not under version control"
@@ -108,6 +110,9 @@ class LockedFlake(msgspec.Struct, frozen=True):
 
 Flake = LockedFlake | msgspec.UnsetType
 """Type of the field `flake` of an order that builds. The plan fills it in."""
+
+NixPath = str | msgspec.UnsetType
+"""Type of its field `nix_path`: the NIX_PATH of the client that gave the order. The engine fills it in."""
 
 
 def flake_of(order: object) -> LockedFlake | None:

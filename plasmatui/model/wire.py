@@ -34,6 +34,7 @@ class Hello(msgspec.Struct, frozen=True, tag="hello"):
     read_only: bool = False
     address: str = ""
     login: str = ""
+    nix_path: str = ""
 
 
 class Welcome(msgspec.Struct, frozen=True, tag="welcome"):

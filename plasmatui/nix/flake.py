@@ -208,7 +208,8 @@ def parse_built(output: bytes) -> Built:
 
 
 def metadata_argv(nix: str, flake: str) -> tuple[str, ...]:
-    return (nix, *FEATURES, "flake", "metadata", "--json", flake)
+    """With lazy trees, Determinate Nix's default, a flake has no copy in the store. Others ignore that setting."""
+    return (nix, *FEATURES, "flake", "metadata", "--json", flake, "--option", "lazy-trees", "false")
 
 
 class Metadata(msgspec.Struct, frozen=True):
@@ -245,6 +246,8 @@ def parse_locked(output: bytes) -> LockedFlake:
     """Return the flake that `metadata_argv` describes as a reference that cannot change: its commit, so that systems
     still know their revision, or else its copy in the store. Raises OutputError."""
     found, state = decode(output, _Described, "the metadata of a flake"), parse_metadata(output)
+    if not state.path.startswith("/"):
+        raise OutputError("the path of the flake's copy in the store", output)
     locked = found.locked
     directory = str(locked.get("dir") or "")
     if locked.get("rev") and not state.dirty and found.url:
@@ -252,8 +255,6 @@ def parse_locked(output: bytes) -> LockedFlake:
         lost = "".join(f"&{name}=1" for name in _SWITCHES if locked.get(name) and f"{name}=" not in found.url)
         url = found.url + (lost if "?" in found.url else lost.replace("&", "?", 1))
         return LockedFlake(url, state.revision, False, state.path, directory)
-    if not state.path.startswith("/"):
-        raise OutputError("the path of the flake's copy in the store", output)
     query = {name: locked[name] for name in ("dir", "lastModified", "narHash") if locked.get(name)}
     reference = f"path:{state.path}?{urlencode(query, safe='/', quote_via=quote)}".removesuffix("?")
     dirty = state.dirty or locked.get("type") in ("git", "hg")  # nix before 2.17 only leaves the revision out

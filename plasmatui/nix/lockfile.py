@@ -33,6 +33,10 @@ class _Lock(msgspec.Struct):
     root: str
 
 
+class _Metadata(msgspec.Struct):
+    locks: msgspec.Raw = msgspec.Raw()
+
+
 def stored(flake: LockedFlake) -> Path:
     """Return the lock file in the store's copy of a flake."""
     return Path(flake.path, flake.directory, NAME)
@@ -71,6 +75,13 @@ def pins(lock: bytes) -> dict[str, Pin]:
                 seen.add(target)
                 queue.append((f"{name}/{child}".removeprefix("/"), target))
     return found
+
+
+def unlocked(flake: LockedFlake, metadata: bytes) -> tuple[str, ...]:
+    """Return the inputs that `nix flake metadata` has used and the flake's lock does not name. Nix writes no lock for
+    a local input with uncommitted changes, and reads it again at each evaluation. Raises OutputError, OSError."""
+    used = bytes(decode(metadata, _Metadata, "the metadata of a flake").locks)
+    return tuple(each.name for each in changes(read(stored(flake)), used) if each.new.revision)
 
 
 def changes(old: bytes, new: bytes) -> tuple[InputChange, ...]:

@@ -48,6 +48,8 @@ def nix_environment(inventory: Inventory, environ: Mapping[str, str] | None = No
     builders, and a larger heap if the user has set none and memory allows."""
     given = os.environ if environ is None else environ
     found = {**given, "PATH": tool_path(inventory, given)}
+    if inventory.nix_path:
+        found["NIX_PATH"] = inventory.nix_path
     if has_room_for_heap(free_memory()):
         found.setdefault("GC_INITIAL_HEAP_SIZE", str(HEAP))
     if inventory.builders:

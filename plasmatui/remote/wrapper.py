@@ -49,6 +49,8 @@ def write_wrapper(directory: Path, route: Route, path: str, later_port: int | No
     _write(known_hosts, keys)
     # A ProxyCommand that starts ssh must get the real one.
     _write(directory / "ssh", ["#!/bin/sh", f"PATH={shlex.quote(elsewhere)}", f'exec {shlex.join(argv)} "$@"'], 0o700)
+    if git := shutil.which("git", path=elsewhere):  # and so must the git that fetches a flake's private inputs
+        _write(directory / "git", ["#!/bin/sh", f'PATH={shlex.quote(elsewhere)} exec {shlex.quote(git)} "$@"'], 0o700)
 
 
 def _options(route: Route, known_hosts: Path) -> list[tuple[str, str]]:

@@ -1,5 +1,6 @@
 """Real nix renews the lock in a copy of the flake, and the flake's own lock stays until it is written."""
 
+import asyncio
 import dataclasses
 import subprocess
 from types import SimpleNamespace
@@ -45,7 +46,13 @@ def site(tmp_path, monkeypatch, request):
     inventory = load(tmp_path / "inventory.yaml")
     memory = SimpleNamespace(put=lambda *_: None)
     return SimpleNamespace(
-        inventory=lambda: inventory, progress=None, memory=memory, generated=request.param == "generated"
+        inventory=lambda: inventory,
+        progress=None,
+        memory=memory,
+        generated=request.param == "generated",
+        jobs=tmp_path / "jobs",
+        writing=asyncio.Lock(),
+        evaluated={},
     )
 
 

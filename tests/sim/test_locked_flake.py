@@ -18,8 +18,10 @@ from plasmatui.model import wire
 from plasmatui.model.operation import ProvisionOrder, ReprovisionOrder, UpdateOrder
 from plasmatui.model.system import LockedFlake
 from plasmatui.model.words import OperationState
+from plasmatui.nix import programs
 from plasmatui.nix.flake import parse_locked
-from plasmatui.operations.install import install
+from plasmatui.nix.tools import OutputError
+from plasmatui.operations.install import install, nix_calls
 from plasmatui.operations.runner import locking
 from plasmatui.pxe.render.generated import generate_again
 from plasmatui.sim import toyflake
@@ -95,6 +97,9 @@ def test_renewed_lock_is_written_only_when_a_node_runs_the_new_system(rack, monk
     assert "New lock: nixpkgs none -> abcdef0" in plan.nodes[0].notes
     assert carry_out(rack, plan).state is OperationState.FAILED
     assert not lock.exists()
+    with monkeypatch.context() as same:  # an input that this node does not use
+        same.setattr("plasmatui.operations.update.update._ends_unchanged", lambda *_: True)
+        assert (operator.run(order, "node03").state, lock.exists()) == (DONE, False)
     record = operator.run(order, "node03")
     assert record.state is DONE, told(record)
     assert system_of(rack, "node03").current.version == "25.11.20260101.abcdef0"
@@ -198,3 +203,59 @@ def test_system_that_a_node_builds_is_not_copied(rack):
     assert "--store ssh-ng://" in steps["build"].command
     assert "copy" not in steps
     assert "not known" not in steps["see-changes"].message
+
+
+def test_flake_without_a_copy_in_the_store_is_refused(tmp_path):
+    with pytest.raises(OutputError, match="copy in the store"):
+        parse_locked(json.dumps({"url": "git+file:///f?rev=a1", "revision": "a1", "locked": {"rev": "a1"}}).encode())
+    with pytest.raises(FileNotFoundError, match="no copy"):  # a lock that an earlier version has stored
+        locking.copy_flake(LockedFlake("git+file:///f?rev=a1"), Path(), tmp_path / "copy", {})
+
+
+@pytest.fixture
+def evaluations(monkeypatch):
+    """The NIX_PATH of each evaluation."""
+    found, run_local = [], nix_calls.run_local
+
+    async def run(argv, env, *more):
+        found.extend([env.get("NIX_PATH")] if "eval" in argv else [])
+        return await run_local(argv, env, *more)
+
+    monkeypatch.setattr(nix_calls, "run_local", run)
+    return found
+
+
+def test_input_that_the_lock_does_not_name_is_evaluated_for_each_plan(rack, monkeypatch, evaluations):
+    operator, run_local = Operator(rack), programs.run_local
+    for _ in range(2):
+        operator.plan(UpdateOrder(), "node02")
+    assert len(evaluations) == 1
+    nodes = {"root": {"inputs": {"mods": "mods"}}, "mods": {"locked": {"narHash": "sha256-abc", "dirtyRev": "a-dirty"}}}
+
+    async def with_dirty_input(argv, *more):  # as nix 2.26 answers
+        ran = await run_local(argv, *more)
+        locks = {"locks": {"root": "root", "nodes": nodes}}
+        return programs.Ran(0, json.dumps(json.loads(ran.out) | locks).encode()) if "metadata" in argv else ran
+
+    monkeypatch.setattr(programs, "run_local", with_dirty_input)
+    plan = operator.plan(UpdateOrder(next_boot=True), "node02")
+    assert "flake.lock does not name the input mods" in " ".join(plan.notes)
+    assert (carry_out(rack, plan).state, len(evaluations)) == (DONE, 2)
+
+
+def test_operation_keeps_the_nix_path_of_the_client_that_planned_it(rack, monkeypatch, evaluations):
+    rack.inventory.write_text(rack.inventory.read_text().replace("policy: {", "policy: {nix_options: [--impure], "))
+    monkeypatch.setenv("NIX_PATH", "nixpkgs=./pin:other=https://example.org/a.tar.gz")
+    plan = Operator(rack).plan(UpdateOrder(next_boot=True), "node02")
+    monkeypatch.setenv("NIX_PATH", "nixpkgs=/another")
+    assert carry_out(rack, plan).state is DONE
+    assert evaluations == [f"nixpkgs={Path.cwd()}/./pin:other=https://example.org/a.tar.gz"] * 2
+
+
+def test_another_user_cannot_choose_the_nix_path(rack, monkeypatch):
+    rack.inventory.write_text(rack.inventory.read_text().replace("policy: {", "policy: {nix_options: [--impure], "))
+    monkeypatch.setenv("NIX_PATH", "nixpkgs=/engine")
+    monkeypatch.setattr("plasmatui.engine.server.session._may_choose_code", lambda _: False)
+    plan = Operator(rack).plan(order := UpdateOrder(next_boot=True, nix_path="nixpkgs=/own"), "node02")
+    assert "Nix uses the engine's NIX_PATH: nixpkgs=/engine." in plan.notes
+    assert not Operator(rack).ask(wire.StartOrder(order, ("node02",), unattended=True)).operation.order.nix_path

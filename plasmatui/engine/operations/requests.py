@@ -22,7 +22,7 @@ from plasmatui.model.operation import NodeRecord, OperationRecord, Order, Pace, 
 from plasmatui.model.retries import failed_nodes, order_again, order_of_retry, plan_of_retry
 from plasmatui.model.rows import summarized
 from plasmatui.model.system import flake_of
-from plasmatui.operations.runner.locking import with_flake
+from plasmatui.operations.runner.locking import with_flake, with_nix_path
 from plasmatui.operations.runner.runner import Runner, StoppingError, UnknownOperationError
 
 MAX_RECORDS = 10_000
@@ -105,9 +105,8 @@ class OperationRequests:
             nodes = self._known(body.nodes)
             await self._marks.refresh()
             shown = None if body.unattended else progress
-            return await self._runner.plan(
-                body.order, nodes, body.pace, body.choice, shown, retry=body.retry, output=output
-            )
+            order = with_nix_path(body.order, session.nix_path)
+            return await self._runner.plan(order, nodes, body.pace, body.choice, shown, retry=body.retry, output=output)
 
         def show(text: str) -> None:
             session.item(number, wire.PlanProgress(text))
@@ -126,9 +125,10 @@ class OperationRequests:
         override = self._overridden(body)
         await self._marks.refresh()
         self._marks.refuse(session, nodes, break_lock=body.break_lock)
-        if changed := await self._changed(session, body, body.order, nodes, body.pace):
+        order = with_nix_path(body.order, session.nix_path, planned=body.order)
+        if changed := await self._changed(session, body, order, nodes, body.pace):
             return changed
-        order = await self._runner.with_lock(body.order, nodes)
+        order = await self._runner.with_lock(order, nodes)
         number = await self._runner.next_number()
         try:
             record = self._runner.start(
@@ -244,7 +244,7 @@ class OperationRequests:
         await self._marks.refresh()
         self._marks.refuse(session, nodes, break_lock=body.break_lock)
         order = with_flake(order, flake_of(body.planned))  # the flake may have been mended since the first try
-        order = order_of_retry(order, body.planned, body.bases or {})
+        order = with_nix_path(order_of_retry(order, body.planned, body.bases or {}), session.nix_path, body.planned)
         if changed := await self._changed(session, body, order, nodes, record.pace, failed):
             plan = plan_of_retry(changed.plan, {node.node: node for node in failed}, record.number)
             return msgspec.structs.replace(changed, plan=plan)

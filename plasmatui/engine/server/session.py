@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import functools
 import logging
+import os
 import time
 from collections.abc import Callable
 from typing import Protocol
@@ -42,12 +43,17 @@ class Handler(Protocol):
         """Start the shutdown of the engine. Return why it cannot stop, "" on success."""
 
 
+def _may_choose_code(peer: Peer) -> bool:
+    return peer.uid in (0, os.getuid())
+
+
 class Session:
     """A connected client after its handshake.
 
     Attributes:
         id: its number, user and terminal, as others see it.
         peer: identity from the kernel. role: its role.
+        nix_path: its NIX_PATH. None for another user, who may not choose the code that the engine evaluates.
         place: the view it has open, as reported by the client.
         unsubscribe: ends its change sets, if it receives them.
     """
@@ -73,6 +79,7 @@ class Session:
         origin = Origin(peer.uid, client + (login_suffix(login) if login else ""), login)
         self.id = ClientId(number, standing.user or _name(hello.user), terminal, origin)
         self.read_only = hello.read_only
+        self.nix_path = hello.nix_path if _may_choose_code(peer) else None
         self.since = time.time()
         self.outbound = outbound
         self.unsubscribe: Callable[[], None] | None = None

@@ -56,6 +56,7 @@ rules:
     cause: '{path} is not known to git, and a flake holds only what is: git add {path}'
     remedy: &flake-holds-only >-
       A flake holds only what git knows: `git add {path}` in the flake's directory. A commit is not needed.
+      If the file is in a submodule, write `flake: git+file:///DIRECTORY?submodules=1` in the inventory instead.
     example: 'error: Path ''nodes/node05.nix'' in the repository "/lab/g" is not tracked by Git.'
 
   - id: install-flake-missing

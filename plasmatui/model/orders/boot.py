@@ -5,7 +5,7 @@ from typing import Annotated
 import msgspec
 
 from plasmatui.model.order import Act, BaseOrder, Option, order
-from plasmatui.model.system import Disk, Flake
+from plasmatui.model.system import Disk, Flake, NixPath
 from plasmatui.model.words import Role
 
 Firmware = Annotated[
@@ -85,6 +85,7 @@ class InstallOrder(BaseOrder, frozen=True, tag="install"):
         Option("--kexec", "Start the installer from the Linux that runs now. Needs neither BMC nor network boot."),
     ] = False
     flake: Flake = msgspec.UNSET
+    nix_path: NixPath = msgspec.UNSET
 
 
 @order(INSTALL, level=3, role=Role.ADMIN, letter="p", choice="boot, install and join")
@@ -97,6 +98,7 @@ class ProvisionOrder(BaseOrder, frozen=True, tag="provision"):
     uefi: Firmware = None
     image: Image = ""
     flake: Flake = msgspec.UNSET
+    nix_path: NixPath = msgspec.UNSET
 
 
 @order(INSTALL, level=3, role=Role.ADMIN, letter="d", choice="add to running cluster")
@@ -109,3 +111,4 @@ class AddOrder(BaseOrder, frozen=True, tag="add"):
 
     uefi: Firmware = None
     flake: Flake = msgspec.UNSET
+    nix_path: NixPath = msgspec.UNSET

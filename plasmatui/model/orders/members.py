@@ -6,7 +6,7 @@ import msgspec
 
 from plasmatui.model.order import Act, BaseOrder, Option, order
 from plasmatui.model.orders.boot import Firmware, NodeDisks
-from plasmatui.model.system import Flake
+from plasmatui.model.system import Flake, NixPath
 from plasmatui.model.words import Role
 
 REPLACE = Act(
@@ -39,6 +39,7 @@ class ReplaceOrder(BaseOrder, frozen=True, tag="replace"):
     mac: Annotated[str, Option("--mac", "The new machine's MAC. It is written into the inventory.", "MAC")] = ""
     bmc: Annotated[str, Option("--bmc", "The new machine's BMC. It is written into the inventory.", "ADDRESS")] = ""
     flake: Flake = msgspec.UNSET
+    nix_path: NixPath = msgspec.UNSET
 
 
 @order(REPLACE, level=3, role=Role.ADMIN, work="provision", letter="p", choice="wipe and reinstall")
@@ -50,6 +51,7 @@ class ReprovisionOrder(BaseOrder, frozen=True, tag="reprovision"):
 
     uefi: Firmware = None
     flake: Flake = msgspec.UNSET
+    nix_path: NixPath = msgspec.UNSET
 
 
 @order(REPLACE, level=3, role=Role.ADMIN, letter="d", choice="remove from cluster, with or without erasing")

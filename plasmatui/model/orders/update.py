@@ -5,7 +5,7 @@ from typing import Annotated
 import msgspec
 
 from plasmatui.model.order import BaseOrder, Option, order
-from plasmatui.model.system import Flake
+from plasmatui.model.system import Flake, NixPath
 from plasmatui.model.words import RebootRule
 
 _BATCH = (
@@ -106,6 +106,7 @@ class UpdateOrder(BaseOrder, frozen=True, tag="update"):
         ),
     ] = False  # fmt: skip
     ignore_units: IgnoreUnits = ()
+    nix_path: NixPath = msgspec.UNSET
 
     def wrong(self) -> str:
         if self.next_boot and self.reboot in (RebootRule.ALWAYS, RebootRule.INSTEAD):

@@ -13,7 +13,7 @@ from plasmatui.operations.install.hardware import FILE
 from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.generating import refresh_flake
 from plasmatui.operations.runner.local_jobs import last_argv
-from plasmatui.operations.runner.locking import copy_flake, reference_to, with_source
+from plasmatui.operations.runner.locking import as_checkout, copy_flake, reference_to, with_source
 from plasmatui.operations.runner.work import NodeWork
 from plasmatui.pxe.render.deployed import layouts_in, text_of
 from plasmatui.pxe.render.generated import files_of, is_generated
@@ -33,8 +33,7 @@ async def add_hardware(work: NodeWork, *, written: bool) -> bool:
     if flake is None or directory is None:
         return written
     copy = work.site.jobs / str(work.number) / work.node / "flake"
-    reference = reference_to(copy, flake)
-    source = copy if work.site.inventory().locked_flake == reference else Path(flake.path)
+    source = copy if work.site.inventory().locked_flake == reference_to(copy, flake) else Path(flake.path)
     inventory = (work.site.latest or work.site.inventory)()
     files = await asyncio.to_thread(_newer_files, work.node, inventory, directory, source / flake.directory)
     if not files:
@@ -42,11 +41,13 @@ async def add_hardware(work: NodeWork, *, written: bool) -> bool:
     names = " and ".join(files)
     try:
         await asyncio.to_thread(copy_flake, flake, source, copy, files)
+        await as_checkout(copy, flake, inventory)
     except OSError as error:
         text = f"{work.node}: the locked flake cannot be copied to add {names}: {error}. Nothing was wiped."
         raise NodeFailedError("install-failed", text) from error
     work.log(f"builds from the locked flake, with {names} as it was written")
-    work.site = with_source(work.site, reference)
+    work.site = with_source(work.site, reference := reference_to(copy, flake))
+    work.site.evaluated.pop(reference, None)  # the copy may have been evaluated before this change
     return True
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import dataclasses
 import hashlib
 import os
@@ -29,8 +30,16 @@ another source than the inventory does."""
 
 _KEY_FIELDS: Final = ("reference", "revision", "dirty", "path", "directory")
 
+_COMPLETE: Final = ".git/plasmatui"
+"""The file that marks a finished checkout."""
+
 TIMEOUT: Final = 600.0
 """Seconds for copying the flake to the store, and for fetching inputs that its lock file lacks."""
+
+
+_NOT_LOCKED: Final = (
+    "The flake is not locked, so nodes that are built later would get any edit that you make during the operation: "
+)
 
 
 async def locked(order: Order, nodes: tuple[str, ...], site: Site) -> tuple[Order, str]:
@@ -42,7 +51,6 @@ async def locked(order: Order, nodes: tuple[str, ...], site: Site) -> tuple[Orde
     others = all(node in inventory.nodes and inventory.installer_of(node) for node in nodes)
     if nodes and others and not isinstance(order, UpdateOrder):
         return with_flake(order, None), ""  # their own installers build nothing
-    from plasmatui.nix.tools import OutputError
     from plasmatui.pxe.render.deployed import layouts_in
 
     if isinstance(order, UpdateOrder):  # its nodes are installed, whoever has done that
@@ -50,6 +58,7 @@ async def locked(order: Order, nodes: tuple[str, ...], site: Site) -> tuple[Orde
         is_ours, generated = await refresh_flake(site, installed=installed)
     else:
         is_ours, generated = await refresh_flake(site, wiping=nodes)
+    generated = f"{generated} {_nix_path_note(order, nodes, inventory)}".strip()
     try:
         found = await _lock(site)
         if isinstance(order, UpdateOrder):
@@ -57,15 +66,41 @@ async def locked(order: Order, nodes: tuple[str, ...], site: Site) -> tuple[Orde
             found = await _renewed(found, site) if order.renew_lock else found
         elif is_ours:
             found = await _with_new_layouts(found, nodes, site)
-    except (CommandError, OutputError, OSError, ValueError) as error:
+        found = await _kept_as_checkout(found, site)
+    except (CommandError, OSError, ValueError) as error:
         why = str(error) or f"timed out after {TIMEOUT:g} s"
-        note = (
-            "The flake is not locked, so nodes that are built later would get any edit that you make during the "
-            f"operation: {why}"
-        )
-        return with_flake(order, None), f"{generated} {note}".strip()
+        return with_flake(order, None), f"{generated} {_NOT_LOCKED}{why}".strip()
+    if found.unlocked:
+        site.evaluated.pop(found.reference, None)  # so an evaluation lasts only from a plan to its operation
+        generated = f"{generated} {_NOT_LOCKED}{_unlocked_text(found)}".strip()
     site.memory.put(_key(found, site), b"1")
     return with_flake(order, found), generated
+
+
+def _unlocked_text(flake: LockedFlake) -> str:
+    return f"flake.lock does not name the input {', '.join(flake.unlocked)}. Commit the changes in that input."
+
+
+def _nix_path_note(order: Order, nodes: tuple[str, ...], inventory: Inventory) -> str:
+    """Return a note if an evaluation may search a NIX_PATH that is not the caller's."""
+    from plasmatui.nix import flake
+
+    own, files = os.environ.get("NIX_PATH"), (inventory.configurations.get(node) for node in nodes)
+    impure = "--impure" in inventory.policy.nix_options or any(each and each.file for each in files)
+    if not own or _nix_path_of(order) or not (impure or flake.default_file(inventory)):
+        return ""
+    return f"Nix uses the engine's NIX_PATH: {own}."
+
+
+def _nix_path_of(order: Order | None) -> str:
+    path = getattr(order, "nix_path", None)
+    return path if isinstance(path, str) else ""
+
+
+def with_nix_path(order: Order, given: str | None, planned: Order | None = None) -> Order:
+    """Return an order with the NIX_PATH of its plan, or else the client's. `given` is None if it may name none."""
+    path = "" if given is None else _nix_path_of(planned) or given
+    return msgspec.structs.replace(order, nix_path=path or msgspec.UNSET) if hasattr(order, "nix_path") else order
 
 
 def with_flake(order: Order, flake: LockedFlake | None) -> Order:
@@ -81,18 +116,18 @@ def is_foreign(order: Order, site: Site) -> bool:
 
 def building_from(site: Site, order: Order) -> Site:
     """Return the site for an order: everything that is evaluated or built through it uses the order's lock."""
-    flake = flake_of(order)
-    return site if flake is None else with_source(site, flake.reference)
+    flake, nix_path = flake_of(order), _nix_path_of(order)
+    return with_source(site, flake.reference if flake else "", nix_path) if flake or nix_path else site
 
 
-def with_source(site: Site, reference: str) -> Site:
+def with_source(site: Site, reference: str, nix_path: str = "") -> Site:
     """Return a site that builds from a flake reference."""
     made: list[Inventory] = []  # the engine's inventory, and its copy
 
     def inventory() -> Inventory:
         now = site.inventory()
         if not made or made[0] is not now:
-            made[:] = now, dataclasses.replace(now, locked_flake=reference)
+            made[:] = now, dataclasses.replace(now, locked_flake=reference, nix_path=nix_path or now.nix_path)
         return made[1]
 
     return dataclasses.replace(site, inventory=inventory)
@@ -107,7 +142,7 @@ def _key(flake: LockedFlake, site: Site) -> str:
 
 async def _metadata(reference: str, inventory: Inventory, *options: str) -> LockedFlake:
     """Let nix copy a flake to the store, and complete its lock file. Raises ValueError with nix's reason."""
-    from plasmatui.nix import flake, programs
+    from plasmatui.nix import flake, lockfile, programs
     from plasmatui.nix.failures import explain
     from plasmatui.nix.tools import find_tool, nix_environment
 
@@ -116,7 +151,8 @@ async def _metadata(reference: str, inventory: Inventory, *options: str) -> Lock
     ran = await programs.run_local(argv, nix_environment(inventory), messages.extend)
     if ran.code != 0:
         raise ValueError(explain(ran.code, bytes(messages)).message)
-    return flake.parse_locked(ran.out)
+    found = flake.parse_locked(ran.out)
+    return msgspec.structs.replace(found, unlocked=await asyncio.to_thread(lockfile.unlocked, found, ran.out))
 
 
 async def _lock(site: Site) -> LockedFlake:
@@ -135,6 +171,40 @@ async def _lock(site: Site) -> LockedFlake:
             revision = (await programs.run_local(head, os.environ, lambda _: None)).out.decode(errors="replace").strip()
             found = msgspec.structs.replace(found, revision=revision if revision.isalnum() else "")
     return found
+
+
+async def _kept_as_checkout(flake: LockedFlake, site: Site) -> LockedFlake:
+    """Return a flake with uncommitted changes as a checkout of the engine's own, which nobody edits."""
+    from plasmatui.nix import checkouts
+
+    if not (flake.dirty and flake.revision):
+        return flake
+    kept = site.jobs / "checkouts" / f"{flake.revision[:12]}-{Path(flake.path).name}"
+    async with site.writing, asyncio.timeout(TIMEOUT):
+        if not (kept / _COMPLETE).exists():
+            await asyncio.to_thread(copy_flake, flake, Path(flake.path), kept, {})
+            if not await as_checkout(kept, flake, site.inventory()):
+                await asyncio.to_thread(shutil.rmtree, kept)
+                return flake
+        kept.touch()
+        await asyncio.to_thread(checkouts.prune, kept.parent)
+    return msgspec.structs.replace(flake, reference=reference_to(kept, flake))
+
+
+async def as_checkout(copy: Path, flake: LockedFlake, inventory: Inventory) -> bool:
+    """Let a copy of a flake in git know its revision, as `self.dirtyRev`. Return whether nix accepts that."""
+    from plasmatui.nix import checkouts
+
+    original = inventory.flake_directory
+    if not flake.revision or original is None:
+        return False
+    with contextlib.suppress(ValueError):
+        if await checkouts.make(copy, original, flake.revision):
+            await _metadata(reference_to(copy, flake, "git+file://"), inventory)
+            (copy / _COMPLETE).touch()
+            return True
+    shutil.rmtree(copy / ".git", ignore_errors=True)
+    return False
 
 
 def _described(flake: LockedFlake) -> LockedFlake:
@@ -172,6 +242,8 @@ async def _renewed(flake: LockedFlake, site: Site) -> LockedFlake:
         old = lockfile.read(lockfile.stored(flake))
         # Without --refresh, nix trusts what it fetched within an hour.
         new = await _lock_copy(partial(_without_lock, flake), inventory, "--refresh")
+        if new.unlocked:
+            raise ValueError(_unlocked_text(new))
         changes = lockfile.changes(old, lockfile.read(lockfile.stored(new)))
     except (OSError, ValueError) as error:
         return msgspec.structs.replace(flake, renewal=Renewal(problem=str(error) or f"timed out after {TIMEOUT:g} s"))
@@ -207,6 +279,8 @@ def _without_lock(flake: LockedFlake, target: Path) -> str:
 
 def copy_flake(flake: LockedFlake, source: Path, target: Path, files: Mapping[str, str | None]) -> str:
     """Make `target` the same as `source`, but for some files of the flake; None removes one. Return a reference."""
+    if not source.is_absolute():  # an empty path would be the working directory
+        raise FileNotFoundError("nix has named no copy of the flake in its store")
     if source != target:
         shutil.rmtree(target, ignore_errors=True)
         shutil.copytree(source, target, symlinks=True)
@@ -221,5 +295,6 @@ def copy_flake(flake: LockedFlake, source: Path, target: Path, files: Mapping[st
     return reference_to(target, flake)
 
 
-def reference_to(copy: Path, flake: LockedFlake) -> str:
-    return f"path:{quote(str(copy))}" + (f"?dir={quote(flake.directory)}" if flake.directory else "")
+def reference_to(copy: Path, flake: LockedFlake, scheme: str = "") -> str:
+    scheme = scheme or ("git+file://" if (copy / _COMPLETE).exists() else "path:")
+    return f"{scheme}{quote(str(copy))}" + (f"?dir={quote(flake.directory)}" if flake.directory else "")

@@ -72,13 +72,13 @@ def _pin_text(pin: Pin) -> str:
     return (pin.revision[:7] or "none") + (f" ({units.date(pin.date)})" if pin.date else "")
 
 
-async def keep_lock(work: NodeWork) -> None:
+async def keep_lock(work: NodeWork, *, changed: bool) -> None:
     """Run the step of `lock_steps`. The node has its system by now, so a lock that cannot be written only warns."""
     flake = work.flake
     if not work.is_planned(STEP) or flake is None or (renewal := flake.renewal) is None:
         return
-    if not renewal.changes:
-        work.skip(STEP, "the lock is up to date")
+    if not (renewal.changes and changed):
+        work.skip(STEP, "this node has not tried the new lock" if renewal.changes else "the lock is up to date")
         return
 
     async def write() -> None:

@@ -91,11 +91,11 @@ async def update(work: NodeWork, order: UpdateOrder) -> None:
     """Update the node to its new system, or leave it as it was."""
     if why := not_renewed(order):
         raise NodeFailedError("build-failed", f"{work.node}: {why}")
-    await _update(work, order)
-    await keep_lock(work)
+    await keep_lock(work, changed=await _update(work, order))
 
 
-async def _update(work: NodeWork, order: UpdateOrder) -> None:
+async def _update(work: NodeWork, order: UpdateOrder) -> bool:
+    """Return whether the node was changed."""
     if order.ssh_port:
         system(work).other_port = order.ssh_port
     old = await work.remember("read-system", lambda: _read(work), OldSystem)
@@ -117,13 +117,13 @@ async def _update(work: NodeWork, order: UpdateOrder) -> None:
         await see_changes(work, order, _method(order), target.system, options)
         # A node with nothing to change ends before the turns begin, so that it is not chosen as the canary.
         if old.default == target.system and _ends_unchanged(work, order, await _state(work, target), target):
-            return
+            return False
         left = "its new system is built and copied, but nothing else was changed on it"
         if not order.next_boot:
             await wait_turn(work, order, left, had_turn=has_begun(work))
         state = await _state(work, target)
         if _ends_unchanged(work, order, state, target):  # somebody has switched it while it waited
-            return
+            return False
         await change_system(work, _method(order, canary=is_canary(work)), target, state, entry_limit(options or {}))
         if order.reboot is RebootRule.NEVER and not_live(work):
             work.turns.spare(work.node)  # the new system has not run, so the next node is the canary
@@ -132,6 +132,7 @@ async def _update(work: NodeWork, order: UpdateOrder) -> None:
             message=f"its sshd listens on port {order.ssh_port}. Set that port in the inventory or in your SSH "
             "configuration"
         )
+    return True
 
 
 async def _read(work: NodeWork) -> OldSystem:

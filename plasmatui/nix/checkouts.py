@@ -1,0 +1,36 @@
+"""Copies of a flake as git checkouts with uncommitted changes. Only from such a checkout does a flake learn its
+`dirtyRev`: nix accepts it in no reference."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import time
+from pathlib import Path
+from typing import Final
+
+from plasmatui.base import process
+
+TIMEOUT: Final = 120.0
+
+KEPT: Final = 14 * 86400.0
+"""Seconds for which a checkout stays after its last plan: twice as long as a node may wait for its turn."""
+
+# The clone borrows the original's objects, and --intent-to-add neither stores a file nor runs a filter on it.
+_SCRIPT: Final = """set -e; unset $(git rev-parse --local-env-vars)
+top=$(git -C "$1" rev-parse --show-toplevel); cd "$2"; rm -rf .git
+git clone --quiet --bare --shared --template= "$top" .git; git config core.bare false; echo "$3" > .git/HEAD
+git add --force --intent-to-add ."""
+
+
+async def make(copy: Path, original: Path, revision: str) -> bool:
+    """Make `copy` a checkout of the repository around `original`, at `revision`. Return whether that worked."""
+    argv = ("sh", "-c", _SCRIPT, "sh", str(original), str(copy), revision)
+    return (await process.run(argv, timeout=TIMEOUT, env=os.environ)).code == 0
+
+
+def prune(directory: Path) -> None:
+    """Remove the checkouts that no plan has used for a long time."""
+    for each in directory.iterdir():
+        if each.stat().st_mtime < time.time() - KEPT:
+            shutil.rmtree(each, ignore_errors=True)
