@@ -138,8 +138,6 @@ def test_hung_up_terminal(lab: Site) -> None:
 @pytest.mark.parametrize("lab", [FLOOD], indirect=True, ids=["flood"])
 def test_stalled_terminal(lab: Site) -> None:
     screen = begin(lab)
-    screen.see("8 marked")
-    screen.escape("8 marked")
     screen.send(b"gc")
     screen.see("the quick brown fox")
     memory = resident_mb(screen.pid)

@@ -110,11 +110,11 @@ async def test_monkey(cockpit, private_directories, monkeypatch) -> None:
 
 async def test_paging_a_menu_that_has_no_room(cockpit) -> None:
     async with cockpit() as ui:
+        await ui.press("o")
         size = Size(30, 8)
         ui.app._driver._size = size
         ui.app.post_message(events.Resize(size, size))
         await ui.pilot.pause(0.5)
-        await ui.press("o")
         menu = ui.dialog.query_one("OptionList")
         assert not menu.scrollable_content_region
         assert not await ui.app.run_action("page_up", menu)

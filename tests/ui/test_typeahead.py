@@ -70,3 +70,14 @@ async def test_no_key_acts_behind_terminal_too_small(cockpit) -> None:
         assert not ui.app.is_leaving
         await at_once(ui, "escape")
         assert ui.dialog is ui.main
+
+
+async def test_a_y_that_was_typed_before_the_plan_confirms_nothing(rack_cockpit) -> None:
+    async with rack_cockpit(nodes=4, on=0) as ui:
+        early = events.Key("y", "y")
+        await ui.pilot.pause(0.1)
+        await ui.plan("P", "o")
+        ui.app.post_message(early)
+        await ui.pilot.pause(1)
+        assert ui.act == "power"
+        await ui.start("y")

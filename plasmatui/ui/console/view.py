@@ -37,7 +37,7 @@ class ConsolesView(View):
     def __init__(self, *, id: str | None = None) -> None:  # noqa: A002 - Textual's word
         super().__init__(id=id)
         self.layout_size = 4
-        self.zoomed = False
+        self.zoomed = self._empty = False
         self.first = 0
         self.focused_tile = 0
         self._picked: tuple[str, ...] = ()
@@ -153,7 +153,7 @@ class ConsolesView(View):
 
     def update_view(self, dirt: Dirt) -> None:
         if Topic.NODES in dirt.topics:
-            self._arrange() if self.tile.node or self._picked else self.begin_at_cursor()  # the engine has started
+            self.begin_at_cursor() if self._empty else self._arrange()  # the engine has started
         for tile in self.tiles:
             if tile.node in dirt.names:
                 tile.retitle()
@@ -170,7 +170,7 @@ class ConsolesView(View):
         names, size = self.names(), self.size_now
         if self.first >= len(names):
             self.first = max(0, (len(names) - 1) // size * size)
-        page = names[self.first : self.first + size]
+        page, self._empty = names[self.first : self.first + size], not names
         self.focused_tile = max(0, min(self.focused_tile, len(page) - 1))
         area = self.query_one("#tiles")
         for layout in LAYOUTS:

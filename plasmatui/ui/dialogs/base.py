@@ -57,6 +57,7 @@ class Dialog(PacedScreen[Answer], ModalScreen[Answer]):
     def __init__(self, title: str) -> None:
         super().__init__()
         self._title = clean_line(title, 200)
+        self._typed_at = 0.0
 
     @property
     def context(self) -> Context:
@@ -107,11 +108,13 @@ class Dialog(PacedScreen[Answer], ModalScreen[Answer]):
             return
         if isinstance(self.focused, Input) and event.key not in self.INPUT_KEYS:
             return
+        self._typed_at = event.time
         if await self.pressed(typed(event.key, event.character)):
             event.stop()
             event.prevent_default()
 
     async def press(self, key: str) -> None:
+        self._typed_at = monotonic()
         await self.pressed(key)
 
     async def _open_outside(self, action: str) -> None:

@@ -220,7 +220,7 @@ class OrderDialog(Confirm[Outcome]):
 
     async def pressed(self, key: str) -> bool:
         self._keyed_at = monotonic()
-        if self._too_early(key):
+        if self._too_early(key) or (key == "y" and self._typed_at < self._shown_at):  # typed before the plan was there
             return True
         if self.option_pressed(key):
             self._changed()
