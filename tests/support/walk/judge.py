@@ -44,7 +44,8 @@ class Judge:
         self.found, self.plans, self._lifecycles = {}, {}, {}
         self._confirmed, self._orders, self._met = None, Counter(), defaultdict(set)
         before(patch, cli_order, "confirm", lambda plan, _: setattr(self, "_confirmed", plan))
-        before(patch, Runner, "_launch", lambda _, record: self.plans.setdefault(record.number, self._confirmed))
+        begin = Runner._begin
+        patch.setattr(Runner, "_begin", lambda *arguments, **options: self._begun(begin(*arguments, **options)))
         before(patch, NodeWork, "run", self._work_begins)
         before(patch, NodeWork, "_perform", lambda work, record, _: self._step_begins(work, record))
         before(patch, NodeWork, "skip", lambda work, id_, *_: self._met[work.number, work.node].add(id_))
@@ -66,6 +67,14 @@ class Judge:
             self.fail(f"{type(error).__name__} in the {where[:60]}", "".join(traceback.format_exception(error))[-1800:])
         else:
             self.fail(f"error: {where[:60]}")
+
+    def _begun(self, record):
+        """A number is given again if the engine was killed before its journal had the operation."""
+        self.plans[record.number] = self._confirmed
+        for row in record.nodes:
+            self._met.pop((record.number, row.node), None)
+            self._lifecycles.pop((record.number, row.node), None)
+        return record
 
     def _work_begins(self, work, _):
         self._lifecycles.setdefault((work.number, work.node), work.site.state(work.node).lifecycle)
