@@ -150,4 +150,7 @@ async def _call(
 
 
 def _target(drive: Json, action: str) -> str:
-    return parse.text(drive, "Actions", action, "target", limit=300)
+    """An iLO 4 has only its maker's actions, and refuses a change of `Inserted` (community.general, issue 4595)."""
+    own = action.replace("#", "#HpiLO").removesuffix("Media") + "VirtualMedia"
+    places = (("Actions", action), ("Oem", "Hp", "Actions", own))
+    return next(filter(None, (parse.text(drive, *place, "target", limit=300) for place in places)), "")

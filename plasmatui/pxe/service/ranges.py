@@ -8,7 +8,8 @@ from dataclasses import dataclass
 from email.utils import parsedate_to_datetime
 from typing import Final
 
-_RANGE: Final = re.compile(r"bytes\s*=\s*(\d{0,19})\s*-\s*(\d{0,19})\s*", re.ASCII | re.IGNORECASE)
+_RANGE: Final = re.compile(r"bytes\s*=\s*(\d{0,640})\s*-\s*(\d{0,640})\s*", re.ASCII | re.IGNORECASE)
+"""HPE's iLO pads its numbers to 20 digits. Python converts 640 digits with any setting of its limit."""
 
 
 @dataclass(frozen=True)

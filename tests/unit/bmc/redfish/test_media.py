@@ -159,3 +159,14 @@ async def test_dell_s_job_fails_the_order_unless_the_device_was_set_already(stub
     task["Messages"] = [{"Message": "Unable to apply some configuration changes."}]
     with pytest.raises(BmcError, match="Unable to apply"):
         await make().set_boot_device(FROM_ISO)
+
+
+async def test_an_ilo_4_inserts_and_ejects_with_its_maker_s_actions(stub: Stub, make: Make) -> None:
+    targets = {verb: f"{MEDIA}/2/Actions/Oem/Hp/{verb}" for verb in ("Insert", "Eject")}
+    actions = {f"#HpiLOVirtualMedia.{verb}VirtualMedia": {"target": target} for verb, target in targets.items()}
+    drives(stub, actions=False, Cd={"Inserted": True, "Image": ISO, "Oem": {"Hp": {"Actions": actions}}})
+    for target in targets.values():
+        stub.on("POST", target, Reply(204))
+    await make().set_boot_device(FROM_ISO)
+    assert [asked.body for asked in stub.seen("POST", targets["Insert"])] == [{"Image": ISO}]
+    assert len(stub.seen("POST", targets["Eject"])) == 1

@@ -70,7 +70,7 @@ def test_no_range_raises(text: str) -> None:
         ({"range": "bytes=0-1,3-4"}, 200),
         ({"range": "bytes=-"}, 200),
         ({"range": "lines=0-1"}, 200),
-        ({"range": "bytes=0-99999999999999999999999999"}, 200),
+        ({"range": "bytes=0-99999999999999999999999999"}, 206),
         ({"if-none-match": '"abc"'}, 304),
         ({"if-none-match": '"x", W/"abc"'}, 304),
         ({"if-none-match": "*"}, 304),
