@@ -71,10 +71,12 @@ def entry_commands(now: BootEntries, partitions: Sequence[SystemPartition], arch
 
 def wanted_order(now: BootEntries, partitions: Sequence[SystemPartition]) -> tuple[str, ...]:
     """Return the order with the partitions' entries before all disks. Network cards that are first stay first: a
-    machine without a BMC reaches its installer only that way."""
+    machine without a BMC reaches its installer only that way. Numbers without an entry are dropped, since efibootmgr
+    refuses an order that has one."""
     ours = [number for partition in partitions for number in now.of(partition)]
-    others = [number for number in now.order if number not in ours]
-    is_network = [bool(_NETWORK.search(now.entries.get(number, ""))) for number in now.order]
+    alive = [number for number in now.order if number in now.entries]
+    others = [number for number in alive if number not in ours]
+    is_network = [bool(_NETWORK.search(now.entries[number])) for number in alive]
     leading = is_network.index(False) if False in is_network else len(others)
     return (*others[:leading], *ours, *others[leading:])
 
