@@ -115,7 +115,8 @@ def _directory_tables(archives: io.BufferedReader[_Pieces]) -> Iterator[bytes]:
         except ValueError:
             return
         name, done = archives.read(min(name_size, CHUNK) + -(110 + name_size) % 4).rstrip(b"\0"), 0
-        if name.endswith(b"nix-store.squashfs") and size >= _SUPERBLOCK.size:
+        # In a published initrd, the first name is a link to a file of the store that has the second.
+        if name.endswith((b"nix-store.squashfs", b"-squashfs.img")) and size >= _SUPERBLOCK.size:
             magic, compression, begin, end = _SUPERBLOCK.unpack(archives.read(_SUPERBLOCK.size).ljust(_SUPERBLOCK.size))
             done = _SUPERBLOCK.size
             is_inside = done <= begin < end <= min(size, begin + _LARGEST_TABLE)

@@ -206,7 +206,9 @@ def real_initrd(directory: Path, toplevel: str) -> bytes:
     (directory / "store" / Path(toplevel).name).mkdir(parents=True)
     (directory / "store/data").write_bytes(random.Random(1).randbytes(3 << 20))
     subprocess.run(["mksquashfs", "store", "image", "-comp", "zstd", "-quiet"], cwd=directory, check=True)
-    archives = cpio({"init": b"12345"}) + bytes(512), cpio({"nix-store.squashfs": (directory / "image").read_bytes()})
+    image = f"nix/store/{'c' * 32}-squashfs.img"
+    store = {"nix-store.squashfs": f"/{image}".encode(), image: (directory / "image").read_bytes()}
+    archives = cpio({"init": b"12345"}) + bytes(512), cpio(store)
     return b"".join(subprocess.check_output(["zstd"], input=archive) for archive in archives)
 
 
