@@ -28,6 +28,7 @@ _NO_LOGIN: Final = {"UserName": "none", "Password": "none"}
 
 async def insert(http: RedfishHttp, system: parse.System, url: str, where: str, only: str = "") -> None:
     """Insert an image into the first drive that accepts it. An image that is already in the drive is ejected first.
+    A file of the same name that a person has attached stays, and nothing is inserted.
 
     Args:
         only: the id of the drive to use, if the BMC has that one.
@@ -38,6 +39,8 @@ async def insert(http: RedfishHttp, system: parse.System, url: str, where: str, 
     drives = await _drives(http, system)
     if not drives:
         raise BmcError("unsupported", f"{where}: it offers no virtual CD")
+    if any(_is_attached(drive) and _file(_image(drive)) == _file(url) for _, drive in drives):
+        return
     drives = [each for each in drives if only and parse.text(each[1], "Id") == only] or drives
     # An earlier copy is replaced, because the firmware may prefer it to a new one in another drive.
     drives = [each for each in drives if _taken(each[1]) and _image(each[1]) == url] or drives
@@ -56,10 +59,10 @@ async def insert(http: RedfishHttp, system: parse.System, url: str, where: str, 
 
 
 async def eject(http: RedfishHttp, system: parse.System, url: str = "") -> None:
-    """Eject the images from all virtual CD drives. With `url`, leave those that the BMC shows to be other ones."""
-    name = url.rpartition("/")[2]  # some BMCs report only the file's name, or a copy of their own
+    """Eject the images from all virtual CD drives. With `url`, leave those that the BMC shows to be other ones, or
+    a person's."""
     for path, drive in await _drives(http, system):
-        if _taken(drive) and (not url or _image(drive).rpartition("/")[2] in ("", name)):
+        if _taken(drive) and (not url or (_file(_image(drive)) in ("", _file(url)) and not _is_attached(drive))):
             await _call(http, path, drive, _EJECT, {"Image": None, "Inserted": False})
 
 
@@ -70,6 +73,16 @@ async def has_image(http: RedfishHttp, system: parse.System) -> bool:
 
 def _image(drive: Json) -> str:
     return parse.text(drive, "Image", limit=2000) or parse.text(drive, "ImageName", limit=2000)
+
+
+def _file(image: str) -> str:
+    """Some BMCs report only the file's name, or a copy of their own."""
+    return image.replace("\\", "/").rpartition("/")[2]
+
+
+def _is_attached(drive: Json) -> bool:
+    """Whether a person has attached a file in the BMC's web console."""
+    return _taken(drive) and parse.text(drive, "ConnectedVia") == "Applet" and "://" not in _image(drive)
 
 
 async def _drives(http: RedfishHttp, system: parse.System) -> list[tuple[str, Json]]:

@@ -170,3 +170,11 @@ async def test_an_ilo_4_inserts_and_ejects_with_its_maker_s_actions(stub: Stub, 
     await make().set_boot_device(FROM_ISO)
     assert [asked.body for asked in stub.seen("POST", targets["Insert"])] == [{"Image": ISO}]
     assert len(stub.seen("POST", targets["Eject"])) == 1
+
+
+async def test_an_iso_that_a_person_attached_is_booted_and_stays(stub: Stub, make: Make) -> None:
+    drives(stub, Cd={"Inserted": True, "ImageName": "installer.iso", "ConnectedVia": "Applet"})
+    await make().set_boot_device(FROM_ISO)
+    assert stub.system["Boot"][TARGET] == "Cd"
+    await make().set_boot_device(BootDevice(Device.NONE, image=ISO))
+    assert not any(stub.seen("POST", f"{MEDIA}/Cd/Actions/{verb}Media") for verb in ("Insert", "Eject"))
