@@ -124,6 +124,8 @@ def serve(
     output unless a file is named.
     """
     settings = context.obj if isinstance(context.obj, Settings) else Settings()
+    if images is None and data is not None and (data / "assets").is_dir():  # matchbox's examples boot from there
+        images = data / "assets"
     context.obj = Store(settings, data, images, once)
     if context.invoked_subcommand is not None:
         return DONE

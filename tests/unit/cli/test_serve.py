@@ -151,3 +151,12 @@ def test_the_program_serves_until_it_is_told_to_end(store: Path) -> None:
         assert '"GET /assets/k HTTP/1.1" 200 6 "-" "Python-urllib' in process.stdout.readline()
         process.send_signal(signal.SIGTERM)
         assert process.wait(20) == 0
+
+
+def test_assets_of_a_data_directory_are_served_without_an_option(cli, store, monkeypatch) -> None:
+    served = []
+    monkeypatch.setattr("plasmatui.cli.images.serve._serve", lambda store, *_: served.append(store.images) or 0)
+    (store / "data/assets").mkdir()
+    cli("serve", "--data-path", str(store / "data"))
+    cli("serve", "--data-path", str(store / "data"), "--assets-path", str(store / "images"))
+    assert served == [store / "data/assets", store / "images"]
