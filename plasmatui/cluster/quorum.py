@@ -185,7 +185,8 @@ def _judge(
     reason = _reason(group, targets, away, before, left, needed, _named(targets))
     cautions = _about(group, *_warnings(group, targets))
     if not allowed and bootstrapping and not any(member.healthy for member in hit) and not targets & unplaced:
-        told = f"{_named(targets)} has not joined yet, because the cluster is still being formed"
+        verb = "have" if len(targets) > 1 else "has"
+        told = f"{_named(targets)} {verb} not joined yet, because the cluster is still being formed"
         return Verdict(True, group.name, left, counted, needed, _about(group, told), cautions)
     if allowed and left == needed:
         cautions += _about(group, "one more lost voter breaks the majority")

@@ -11,7 +11,7 @@ from plasmatui.model.operation import BootDeviceOrder, BootOrder, NodePlan, Plan
 from plasmatui.model.orders.own import OwnOrder
 from plasmatui.model.progress import estimate_of_plan
 from plasmatui.model.system import flake_of
-from plasmatui.model.words import Power, without_node
+from plasmatui.model.words import without_node
 from plasmatui.report import decision
 from plasmatui.report.decision import Row
 from plasmatui.report.glyphs import Glyphs
@@ -122,10 +122,7 @@ def _effects(glyph: Glyphs, plan: Plan, taking: list[NodePlan]) -> list[Row]:
 
 def _quorum(glyph: Glyphs, plan: Plan, taking: list[NodePlan]) -> list[Row]:
     """Say that quorum is safe only if a voter is concerned, and nothing is refused."""
-    votes = any(
-        node.summary is not None and node.summary.votes and node.summary.power is not Power.OFF for node in taking
-    )
-    if not votes or plan.refused or plan.verdict.refused:
+    if not decision.has_voter(taking) or plan.refused or plan.verdict.refused:
         return []
     leaders = [node.node for node in taking if node.node in getattr(plan.order, "leaders", ())]
     if not leaders:

@@ -47,6 +47,7 @@ def decision_lines(glyph: Glyphs, plan: Plan, now: Now | None = None) -> list[Te
     left_out = [(node.node, without_node(node.skipped, node.node)) for node in plan.nodes if node.skipped]
     notes = [(node.node, without_node(note, node.node)) for node in taking for note in node.notes]
     flake, guarded = flake_of(plan.order), any(step.disruptive for node in taking for step in node.steps)
+    remarks: list[Row] = [[(note, "")] for note in plan.notes if not (guarded and note in plan.judged)]
 
     who = {
         "Node" if alone else "Nodes": [
@@ -67,9 +68,9 @@ def decision_lines(glyph: Glyphs, plan: Plan, now: Now | None = None) -> list[Te
         "Edits": [[("the inventory file", "")]] if any(node.diff for node in plan.nodes) else [],
         "Way back": way_back_rows(taking, whole=True),
         "Takes": _takes(plan, taking),
-        "Quorum": _quorum(glyph, plan, guarded=guarded),
+        "Quorum": _quorum(glyph, plan, taking) if guarded else [],
         "Locked": [[(text, "bold role-warning")] for text in (plan.own_locks and f"by you: {plan.own_locks}",) if text],
-        "Notes": [*_shared(notes, "role-warning", count), *([] if guarded else [[(note, "")] for note in plan.notes])],
+        "Notes": [*_shared(notes, "role-warning", count), *remarks],
     }
     running = [(name, "; ".join(each.running)) for name, each in summaries if each.power is not Power.OFF]
     where: dict[str, list[Row]] = {
@@ -329,17 +330,18 @@ def _many_disks(taking: list[NodePlan]) -> Row:
     ]
 
 
-def _quorum(glyph: Glyphs, plan: Plan, *, guarded: bool) -> list[Row]:
+def _quorum(glyph: Glyphs, plan: Plan, taking: list[NodePlan]) -> list[Row]:
     """It is safe only if no node would be refused. The refusal of the whole plan stands in the place of the
     question."""
-    if not guarded:
-        return []
-    rows: list[Row] = [[(note, "")] for note in plan.notes]
+    rows: list[Row] = [[(note, "")] for note in plan.judged]
     if plan.refused or plan.verdict.refused:
         return [*refused_rows(glyph, plan), *rows]
-    if not rows and all(node.summary and node.summary.power is Power.OFF for node in plan.nodes):
-        return []
-    return [[safe(glyph)], *rows]
+    return [[safe(glyph)], *rows] if rows or has_voter(taking) else []
+
+
+def has_voter(taking: list[NodePlan]) -> bool:
+    """Return whether one of the nodes votes and is not off."""
+    return any(node.summary and node.summary.votes and node.summary.power is not Power.OFF for node in taking)
 
 
 def safe(glyph: Glyphs) -> Part:
