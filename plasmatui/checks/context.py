@@ -98,5 +98,4 @@ class Context:
         state = self.states.get(node.name)
         if state is None or state.power.value is Power.OFF:
             return False
-        in_installer = state.stage is not None and state.stage.outcome == "installer-up"
-        return (state.power.value is Power.ON and not in_installer) or self.installed(node.name)
+        return (state.power.value is Power.ON and not state.runs_installer) or self.installed(node.name)

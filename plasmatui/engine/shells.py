@@ -41,8 +41,7 @@ class ShellRequests:
     async def _ask(self, session: Session, _: int, body: wire.AskShell) -> wire.ReplyBody:
         if body.node not in self._store.nodes:
             raise ProblemError("unknown-node", f"the inventory has no node {clean_line(body.node, 64)}")
-        stage = self._store.states[body.node].stage
-        installer = stage is not None and stage.outcome == "installer-up"
+        installer = self._store.states[body.node].booted_installer
         await asyncio.to_thread(importlib.import_module, "plasmatui.remote.hosts")
         guest = session.id.origin.uid not in (-1, 0, os.getuid())
         try:

@@ -3,7 +3,7 @@
 import msgspec
 
 from plasmatui.model.bmc import BootDevice
-from plasmatui.model.facts import NodeFacts
+from plasmatui.model.facts import NodeFacts, SystemKind
 from plasmatui.model.words import BmcStatus, ConsoleStatus, Health, Lifecycle, Power, Severity, Stage
 
 
@@ -179,6 +179,20 @@ class NodeState(msgspec.Struct, frozen=True):
     notes: tuple[NodeNote, ...] = ()
     facts: NodeFacts = NodeFacts()
     last_event_kind: str = ""  # `Event.kind` of `last_event`
+
+    @property
+    def booted_installer(self) -> bool:
+        """Whether its last boot has ended in an installer. It may have been switched off since."""
+        return self.stage is not None and self.stage.outcome == "installer-up"
+
+    @property
+    def runs_installer(self) -> bool:
+        """Whether it runs an installer now. If no boot was watched, the last login tells."""
+        if self.power.value is Power.OFF:
+            return False
+        if self.stage is not None:
+            return self.booted_installer
+        return self.facts.system is not None and self.facts.system.kind is SystemKind.INSTALLER
 
     @property
     def is_drained(self) -> bool:

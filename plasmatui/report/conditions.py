@@ -178,7 +178,7 @@ def _resting(state: NodeState) -> Condition:
         return Condition.HEALTHY
     if state.power.value is Power.UNKNOWN:
         return Condition.UNKNOWN
-    return Condition.READY if runs_installer(state) else Condition.ON
+    return Condition.READY if state.runs_installer else Condition.ON
 
 
 def runs_installer(state: NodeState) -> bool:

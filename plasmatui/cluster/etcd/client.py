@@ -392,16 +392,3 @@ def _cause(error: Exception, limit: float | None) -> str:
 
 
 # --- the gateway's forms --------------------------------------------------------------------------------------
-
-
-def client_tls(ca: str, certificate: str = "", key: str = "") -> ssl.SSLContext:
-    """Return a TLS context that trusts `ca` and presents a client certificate.
-
-    Raises:
-        OSError, ssl.SSLError: a file cannot be read or used.
-    """
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.load_verify_locations(cafile=ca)
-    if certificate:
-        context.load_cert_chain(certificate, key or None)
-    return context

@@ -61,9 +61,8 @@ def is_out(state: NodeState, operations: Rows) -> bool:
 
 def has_come_up(state: NodeState, health: Health) -> bool:
     """Return whether a node that an installation has left behind is now in service. An installer may run services."""
-    installer = state.stage is not None and state.stage.outcome == "installer-up"
     waits = state.lifecycle in (Lifecycle.INSTALLED, Lifecycle.READY) and not state.operation
-    return waits and health is Health.OK and not installer
+    return waits and health is Health.OK and not state.booted_installer
 
 
 def silence_is_wrong(state: NodeState, answered: float | None, now: float = 0.0) -> bool:

@@ -53,7 +53,7 @@ class UndeclaredMembers:
 
 def _installing(state: NodeState) -> bool:
     """Return whether the machine runs an installer or is being installed."""
-    return state.lifecycle in _WIPED or (state.stage is not None and state.stage.outcome == "installer-up")
+    return state.lifecycle in _WIPED or state.booted_installer
 
 
 def _nothing_boots(state: NodeState) -> bool:

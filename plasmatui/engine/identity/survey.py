@@ -269,8 +269,7 @@ class Survey:
     def _answered(self, node: str) -> bool:
         """Whether the node's system or its installer has answered at its address."""
         route, _, answered = self._logins.get(node, ("", 0.0, False))
-        stage = self._store.states[node].stage
-        return (answered and route == self._route(node)) or (stage is not None and stage.outcome == "installer-up")
+        return (answered and route == self._route(node)) or self._store.states[node].booted_installer
 
     def _is_off(self, node: str) -> bool:
         state = self._store.states.get(node)

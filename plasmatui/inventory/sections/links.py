@@ -8,7 +8,6 @@ from plasmatui.inventory.inventory import Bond, Links
 from plasmatui.inventory.sections.bmcs import count_addresses
 from plasmatui.inventory.text.tree import Mapping, Sequence
 
-LINK_KEYS = ("bond", "vlans")
 BOND_KEYS = ("mode", "cards")
 MODES = (
     "802.3ad", "active-backup", "balance-rr", "balance-xor", "broadcast", "balance-tlb", "balance-alb",

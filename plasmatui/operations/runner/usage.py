@@ -126,7 +126,7 @@ def in_use(node: str, use: Use, site: Site, *, takes_over: bool = False) -> str:
     """Return why a node must not be installed over, or "". `takes_over`: the order is made for a running system."""
     state, off = site.state(node), _is_off(node, site)
     use = known_use(node, site, use)
-    system, booted = state.facts.system, state.stage is not None and state.stage.outcome == "installer-up"
+    system, booted = state.facts.system, state.booted_installer
     ready = not off and any(each.ready for each in state.facts.workloads)
     if (use.services or ready) and not _runs_installer(state):
         return "; ".join(use.running) or "its cluster calls it ready"
@@ -146,8 +146,9 @@ def in_use(node: str, use: Use, site: Site, *, takes_over: bool = False) -> str:
 def _runs_installer(state: NodeState) -> bool:
     """An installer may run a service itself, and a cluster takes a while to miss a node."""
     system, installer = state.facts.system, state.facts.identity("installer")
-    booted = state.stage is not None and state.stage.outcome == "installer-up"
-    return booted and installer is not None and installer.at > (system.at if system is not None else 0.0)
+    return (
+        state.booted_installer and installer is not None and installer.at > (system.at if system else 0.0)
+    )
 
 
 def times_served(node: str, memory: Memory) -> int:
@@ -188,7 +189,7 @@ def summarize(plan: NodePlan, use: Use, site: Site, absence: Absence) -> Summary
     state = site.state(plan.node)
     ssh, off = state.facts.identity("ssh"), _is_off(plan.node, site)
     system = state.facts.system if ssh is not None and ssh.at else None  # otherwise it was read at another address
-    installer = not off and state.stage is not None and state.stage.outcome == "installer-up"
+    installer = not off and state.booted_installer
     fresh = not off and system is not None and system.at >= state.power.since - RECENT
     name = "its installer" if installer else system.name if fresh and system is not None else ""
     running = (*use.running, *filter(None, [name]))

@@ -30,7 +30,7 @@ class OperationActions:
     def __init__(self, main: Host, bell: Bell) -> None:
         self._bell = bell
         self._main = main
-        self.plans = PendingPlans(main, self, bell)
+        self.plans = PendingPlans(main, self.start, self.cancel, bell)
         self._running: set[int] = set()
         self.followed: set[int] = set()
         """Operations whose end `look` reports."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 from time import monotonic
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING
 
 from plasmatui.model import wire
 from plasmatui.model.operation import OperationRecord
@@ -20,18 +20,16 @@ if TYPE_CHECKING:
     from plasmatui.ui.terminal.bell import Bell
 
 
-class Operations(Protocol):
-    """What starts and cancels operations."""
-
-    def start(self, outcome: Outcome | None) -> None: ...
-
-    def cancel(self, record: OperationRecord, nodes: tuple[str, ...], /) -> None: ...
-
-
 class PendingPlans:
-    def __init__(self, main: Host, operations: Operations, bell: Bell) -> None:
+    def __init__(
+        self,
+        main: Host,
+        start: Callable[[Outcome | None], None],
+        cancel: Callable[[OperationRecord, tuple[str, ...]], None],
+        bell: Bell,
+    ) -> None:
         self._main = main
-        self._operations = operations
+        self._start_operation, self._cancel_operation = start, cancel
         self._bell = bell
         self._told: set[tuple[int, float]] = set()
         self._awaited = (0, 0)  # the plan whose dialog has closed last, and the user's inputs until then
@@ -66,7 +64,7 @@ class PendingPlans:
         if record is not None and not record.state.ended:
             only = tuple(filter(None, nodes))
             entries.insert(
-                0, (f"operation {record.number}: {order_text(record)}", lambda: self._operations.cancel(record, only))
+                0, (f"operation {record.number}: {order_text(record)}", lambda: self._cancel_operation(record, only))
             )
         self._choose("What do you want to cancel?", entries)
 
@@ -118,7 +116,7 @@ class PendingPlans:
         def answered(outcome: Outcome | None) -> None:
             if outcome is not None and dialog.is_prepared:
                 self._drop(pending)
-            self._operations.start(outcome)
+            self._start_operation(outcome)
 
         context, request = self._main.context, pending.request
         record = await context.link.load_operation(pending.retry_of) if pending.retry_of else None

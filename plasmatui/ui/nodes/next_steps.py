@@ -9,7 +9,7 @@ from plasmatui.model.facts import SystemKind
 from plasmatui.model.operation import InstallOrder, ProvisionOrder, ReplaceOrder, ReprovisionOrder
 from plasmatui.model.order import BaseOrder
 from plasmatui.model.words import Health, Lifecycle, Power
-from plasmatui.report.conditions import Condition, Work, condition_of, runs_installer
+from plasmatui.report.conditions import Condition, Work, condition_of
 from plasmatui.report.operation import asks
 from plasmatui.ui.context import Context
 from plasmatui.ui.nodes.remedies import to_fix, way_out
@@ -55,7 +55,7 @@ def _steps(context: Context, name: str, work: Work | None) -> list[Step]:
         steps = [("reprovision", "replace"), *([] if state.power.value is Power.OFF else [_ROLLBACK]), _POWER]
     elif condition is Condition.HELD and work is not None and not asks(work.node):
         steps = [("answer", "release"), _CANCEL]
-    elif condition is Condition.WARNING and runs_installer(state):
+    elif condition is Condition.WARNING and state.runs_installer:
         steps = [*_STEPS[Condition.READY]]
     elif _REBOOT in steps and state.facts.system is not None and state.facts.system.reboot_needed:
         steps.insert(0, _REBOOT)
@@ -73,7 +73,7 @@ def fitting_installation(context: Context, nodes: Sequence[str]) -> BaseOrder:
 
 def _installation(context: Context, name: str) -> BaseOrder:
     state = context.store.state(name)
-    if runs_installer(state):
+    if state.runs_installer:
         return InstallOrder()
     if state.lifecycle not in _SERVED and state.health is Health.UNKNOWN:
         return ProvisionOrder()

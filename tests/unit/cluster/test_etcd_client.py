@@ -4,18 +4,26 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
+import ssl
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
 from plasmatui.certs.shown import shown_certificate
-from plasmatui.cluster.etcd.client import EtcdClient, EtcdError, client_tls
+from plasmatui.cluster.etcd.client import EtcdClient, EtcdError
 from plasmatui.cluster.etcd.encoding import below, decoded, encoded
 from tests.support.etcd import EtcdServers, etcd_servers
 from tests.unit.cluster.stub import Issuer
 
 pytestmark = pytest.mark.needs("etcd")
+
+
+def client_tls(ca, certificate=""):
+    context = ssl.create_default_context(cafile=ca)
+    if certificate:
+        context.load_cert_chain(certificate)
+    return context
 
 
 @pytest.fixture(scope="module")
