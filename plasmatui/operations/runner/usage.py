@@ -146,9 +146,7 @@ def in_use(node: str, use: Use, site: Site, *, takes_over: bool = False) -> str:
 def _runs_installer(state: NodeState) -> bool:
     """An installer may run a service itself, and a cluster takes a while to miss a node."""
     system, installer = state.facts.system, state.facts.identity("installer")
-    return (
-        state.booted_installer and installer is not None and installer.at > (system.at if system else 0.0)
-    )
+    return state.booted_installer and installer is not None and installer.at > (system.at if system else 0.0)
 
 
 def times_served(node: str, memory: Memory) -> int:
