@@ -79,7 +79,8 @@ fi
 ln -s "$kernel/bzImage" kernel
 ln -s "$initrd/initrd" initrd
 echo "${bootDevice:-/dev/vda1} /boot vfat umask=0077 0 0" >etc/fstab
-[ -z "$mirror" ] || printf 'LABEL=%s /%s vfat umask=0077,nofail 0 0\n' BOOT boot BOOT-1 boot-1 >etc/fstab
+# 90 seconds are systemd's default, which the lab lengthens. A boot counts as finished only after this wait.
+[ -z "$mirror" ] || printf 'LABEL=%s /%s vfat umask=0077,nofail,x-systemd.device-timeout=90 0 0\n' BOOT boot BOOT-1 boot-1 >etc/fstab
 [ -z "$appHealthy" ] || echo ok >www/health
 [ -z "$realSwitch" ] || . "$realSwitchSetup"
 [ -z "$withoutServices" ] || exit 0
