@@ -8,19 +8,20 @@ import contextlib
 import math
 import time
 from collections import defaultdict
-from collections.abc import Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, Protocol
 
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.text.splice import EditError, Value
 from plasmatui.model.facts import Identity
 from plasmatui.model.identity import marks_of
+from plasmatui.model.node import NodeState
+from plasmatui.operations.runner.ports import Identities
 from plasmatui.pxe.installers.arrivals import Arrival
 
 if TYPE_CHECKING:
     from plasmatui.inventory.text.edit import Editor
-    from plasmatui.operations.runner.site import Site
 
 MAX_AGE: Final = 0.5
 """Seconds for which one reading of the arrivals serves all nodes."""
@@ -29,6 +30,21 @@ ACTIVE: Final = 5.0
 PAUSE_PER_NODE: Final = 0.05
 MAX_PAUSE: Final = 8.0
 """Seconds between two edits. Each takes time in proportion to the inventory, and so does the pause after it."""
+
+
+class Site(Protocol):
+    """What is needed of the site, which itself holds the `Cards`."""
+
+    @property
+    def inventory(self) -> Callable[[], Inventory]: ...
+    @property
+    def latest(self) -> Callable[[], Inventory] | None: ...
+    @property
+    def amend(self) -> Callable[[Callable[[Editor], None]], Awaitable[object]]: ...
+    @property
+    def state(self) -> Callable[[str], NodeState]: ...
+    @property
+    def identities(self) -> Identities: ...
 
 
 @dataclass(frozen=True)
