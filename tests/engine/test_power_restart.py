@@ -46,6 +46,7 @@ class Work:
         self.ended: list[str] = []
         told = SimpleNamespace(current=lambda _: None, cycled=lambda node, _: self.ended.append(node))
         self.site = SimpleNamespace(boots=told)
+        self.history = SimpleNamespace(note_clock=lambda: None)
 
     def controller(self) -> Bmc:
         return self.bmc

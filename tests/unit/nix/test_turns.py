@@ -31,7 +31,8 @@ async def test_cores_and_memory_limit_evaluations(cores, gigabytes, at_once):
 def test_nix_gets_a_larger_heap_if_memory_allows_and_the_user_has_set_none(monkeypatch, gigabytes, own, heap):
     monkeypatch.setattr(tools, "free_memory", lambda: gigabytes << 30)
     given = {"GC_INITIAL_HEAP_SIZE": own} if own else {}
-    assert tools.nix_environment(SimpleNamespace(tools="", builders=()), given).get("GC_INITIAL_HEAP_SIZE") == heap
+    inventory = SimpleNamespace(tools="", builders=(), nix_path="")
+    assert tools.nix_environment(inventory, given).get("GC_INITIAL_HEAP_SIZE") == heap
 
 
 async def test_cancelled_evaluations_give_their_turns_back():

@@ -55,4 +55,5 @@ async def test_the_health_before_an_update_is_read_back_as_a_value_and_from_the_
     async def remember(id_, read, kind):
         return msgspec.json.decode(msgspec.json.encode(stored), type=kind)
 
-    assert await remember_health(SimpleNamespace(remember=remember)) == BEFORE
+    site = SimpleNamespace(inventory=lambda: SimpleNamespace(policy=SimpleNamespace(ignore_units=())))
+    assert await remember_health(SimpleNamespace(remember=remember, site=site)) == BEFORE
