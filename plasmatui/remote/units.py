@@ -82,7 +82,8 @@ async def read_units(host: Host, wanted: Iterable[str], limit: float) -> Units:
     async def question() -> Units:
         ran = await host.run(argv, limit=limit)
         # A missing part would read as "no unit has failed".
-        missing = not ran.err.strip() and not all(part.strip() for part in _parts(ran.out)[1:])
+        _, failed, shown = (part.strip() for part in _parts(ran.out))
+        missing = not ran.err.strip() and not (failed and (shown or ran.status == 0))
         if missing or SYSTEMD_AWAY.search(ran.err):
             raise NoAnswerError(host.node, ("systemctl",), ran)
         return parse_units(ran.out)
