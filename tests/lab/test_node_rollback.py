@@ -59,10 +59,10 @@ def test_update_is_finished_by_the_next_engine_after_the_node_went_back(containe
     new = container.lab.next_system(extraService=f"Type=oneshot\nRemainAfterExit=yes\n{waiting}")
     operation = start_update(container, "--confirm-ssh", "15")
     engine = container.json("engine", "status")["engine"]["pid"]
-    container.lab.wait_for(lambda: container.running() == new, "the activation")
+    container.lab.wait_for(lambda: container.has_switched_to(new), "the activation")
     assert container.lab.run("sh", "-c", f"kill -KILL {engine}").returncode == 0
-    container.ssh("touch /run/go-on")
-    container.lab.wait_for(lambda: container.running() == FIRST, "the node's own timer")
+    container.lab.wait_for(lambda: container.succeeds("touch /run/go-on"), "the node's sshd")
+    container.lab.wait_for(lambda: container.has_switched_to(FIRST), "the node's own timer")
     container.wait_until_healthy()
     assert container.plasmatui("ops", "follow", operation) == 0
     container.assert_runs(new)

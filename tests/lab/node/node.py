@@ -78,6 +78,10 @@ class Node:
     def running(self) -> str:
         return self.ssh("cat /run/current-system/nixos-version")
 
+    def has_switched_to(self, version: str) -> bool:
+        """For a wait during a switch, which restarts sshd."""
+        return self.succeeds(f"grep -qxF {version} /run/current-system/nixos-version")
+
     def booted(self) -> str:
         return self.ssh("cat /run/booted-system/nixos-version")
 
