@@ -5,13 +5,10 @@ from __future__ import annotations
 import asyncio
 import re
 from collections.abc import Awaitable, Callable, Sequence
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import Final, TypeVar
 
 from plasmatui.model.command import CommandError, CommandFailedError, Completed, shown
 from plasmatui.text import last_lines
-
-if TYPE_CHECKING:
-    from plasmatui.remote.host import Host
 
 T = TypeVar("T")
 
@@ -77,18 +74,3 @@ async def until_answered(question: Callable[[], Awaitable[T]]) -> T:
                 raise
         await asyncio.sleep(pause)
     return await question()
-
-
-async def ask(host: Host, argv: Sequence[str], *, limit: float, check: bool = False, **options: Any) -> Completed:
-    """Same as `Host.run`, for a program that may run twice."""
-
-    async def question() -> Completed:
-        if has_gap(ran := await host.run(argv, limit=limit, **options)):
-            ran = await host.run(argv, limit=limit, **options)
-        if SYSTEMD_AWAY.search(ran.err):
-            raise NoAnswerError(host.node, argv, ran)
-        if check and ran.status != 0:
-            raise CommandFailedError(host.node, argv, ran.status, last_lines(ran.out + ran.err))
-        return ran
-
-    return await until_answered(question)

@@ -10,7 +10,8 @@ from typing import TYPE_CHECKING, Final
 
 from plasmatui.model.command import CommandError, Completed
 from plasmatui.model.facts import Identity, SystemFacts, SystemKind
-from plasmatui.remote.answers import ask, errors_of, script
+from plasmatui.remote.answers import errors_of, script
+from plasmatui.remote.asking import ask
 from plasmatui.text import clean_line
 
 if TYPE_CHECKING:

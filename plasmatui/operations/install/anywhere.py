@@ -38,7 +38,7 @@ from plasmatui.operations.runner.endings import NodeFailedError, failed
 from plasmatui.operations.runner.local_jobs import JobRun
 from plasmatui.operations.runner.ssh import installer
 from plasmatui.operations.runner.work import NodeWork
-from plasmatui.remote.answers import ask
+from plasmatui.remote.asking import ask
 from plasmatui.text import LINE_LIMIT
 
 if TYPE_CHECKING:  # it imports cryptography, which is slow

@@ -23,7 +23,7 @@ from plasmatui.operations.runner.facts import observe_installer
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import installer, installer_host
 from plasmatui.operations.runner.work import NodeWork
-from plasmatui.remote.answers import ask
+from plasmatui.remote.asking import ask
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host

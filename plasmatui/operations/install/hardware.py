@@ -24,7 +24,7 @@ from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import installer
 from plasmatui.operations.runner.work import NodeWork
 from plasmatui.pxe.render.generated import tell_git
-from plasmatui.remote.answers import ask
+from plasmatui.remote.asking import ask
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host

@@ -23,7 +23,7 @@ from plasmatui.operations.runner.roles import services_of as services_of
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
-from plasmatui.remote.answers import ask
+from plasmatui.remote.asking import ask
 
 if TYPE_CHECKING:
     from plasmatui.cluster.join import JoinProgress

@@ -29,7 +29,7 @@ from plasmatui.operations.runner.local_jobs import JobRun
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import installer, system
 from plasmatui.operations.runner.work import NodeWork
-from plasmatui.remote.answers import ask
+from plasmatui.remote.asking import ask
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host

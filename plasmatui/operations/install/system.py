@@ -12,7 +12,7 @@ from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
-from plasmatui.remote.answers import ask
+from plasmatui.remote.asking import ask
 
 BACK_LIMIT = 1800.0
 """Seconds from the reboot to the new system's SSH. Memory tests and a first boot are slow."""

@@ -24,7 +24,7 @@ from plasmatui.operations.runner.plans import is_off
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
-from plasmatui.remote.answers import ask
+from plasmatui.remote.asking import ask
 from plasmatui.workloads.preview import with_drain
 
 if TYPE_CHECKING:

@@ -13,7 +13,7 @@ from plasmatui.operations.runner.endings import NodeFailedError, NodeLeftError
 from plasmatui.operations.runner.polling import Polls
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
-from plasmatui.remote.answers import ask
+from plasmatui.remote.asking import ask
 
 STEP = "start-again"
 SYSTEMCTL_LIMIT: Final = 60.0

@@ -19,7 +19,7 @@ from plasmatui.operations.runner.work import NodeWork
 from plasmatui.pxe.images.choice import login_fault
 from plasmatui.pxe.images.chosen import ChosenImage, find_image
 from plasmatui.pxe.images.store import Store, StoreError
-from plasmatui.remote.answers import ask
+from plasmatui.remote.asking import ask
 
 
 def check_step(node: str) -> Step:

@@ -20,7 +20,8 @@ from plasmatui.operations.runner.polling import Polls
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
 from plasmatui.operations.update.generations import LIMIT
-from plasmatui.remote.answers import ask, has_gap, is_unanswered, until_answered
+from plasmatui.remote.answers import has_gap, is_unanswered, until_answered
+from plasmatui.remote.asking import ask
 from plasmatui.remote.batch import Guard, Required, run_batch
 from plasmatui.remote.units import Units, read_units
 from plasmatui.text import clean_line

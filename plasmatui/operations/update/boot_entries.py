@@ -13,7 +13,7 @@ from plasmatui.operations.update.activation import Activation, Argvs, activate_b
 from plasmatui.operations.update.boot_state import NO_WAY_BACK, BootState, refusal
 from plasmatui.operations.update.generations import LIMIT
 from plasmatui.operations.update.method import Change, Target
-from plasmatui.remote.answers import ask
+from plasmatui.remote.asking import ask
 from plasmatui.remote.batch import Required, ask_batch
 from plasmatui.text import clean_line
 

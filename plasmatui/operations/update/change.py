@@ -44,7 +44,7 @@ from plasmatui.operations.update.initrd_key import initrd_key_steps, send_initrd
 from plasmatui.operations.update.method import NO_HELP, Change, Method, OldSystem, Purpose, Target
 from plasmatui.operations.update.reboots import boot_new, only_if, reboot_steps
 from plasmatui.operations.update.trial import disarm, not_live, trial_steps, try_new
-from plasmatui.remote.answers import ask
+from plasmatui.remote.asking import ask
 from plasmatui.remote.batch import Required, ask_batch
 
 _DISTURBING = ("arm", "boot-once", "switch")

@@ -17,7 +17,7 @@ from plasmatui.operations.runner.site import Site
 from plasmatui.operations.update.boot_state import NO_WAY_BACK, BootState, refusal
 from plasmatui.operations.update.generations import LIMIT
 from plasmatui.operations.update.method import Method
-from plasmatui.remote.answers import ask
+from plasmatui.remote.asking import ask
 from plasmatui.text import clean_line
 
 MAX_NAMED: Final = 8

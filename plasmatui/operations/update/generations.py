@@ -18,7 +18,7 @@ from plasmatui.operations.runner.facts import observe_system
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
-from plasmatui.remote.answers import ask
+from plasmatui.remote.asking import ask
 from plasmatui.remote.batch import ask_batch
 from plasmatui.remote.facts import facts_of, parse_links, read_facts, system_of
 

@@ -18,7 +18,8 @@ from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
 from plasmatui.operations.update.generations import LIMIT
-from plasmatui.remote.answers import ask, until_answered
+from plasmatui.remote.answers import until_answered
+from plasmatui.remote.asking import ask
 
 _STEP = "initrd-key"
 

@@ -30,7 +30,7 @@ from plasmatui.operations.runner.work import NodeWork
 from plasmatui.operations.update.boot_state import changes_argvs, parse_changes, read_boot_state
 from plasmatui.operations.update.consequences import OPTIONS, warnings, with_consequences, with_restarts
 from plasmatui.operations.update.method import Method
-from plasmatui.remote.answers import ask
+from plasmatui.remote.asking import ask
 from plasmatui.remote.batch import ask_batch
 
 READ_LIMIT: Final = 120.0
