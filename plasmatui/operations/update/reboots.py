@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import time
 
 import msgspec
 
@@ -185,9 +186,15 @@ async def _reboot_if_unheard(work: NodeWork, boot: str) -> None:
     """Order the reboot again if the same boot goes on, and has not begun to shut down."""
     from plasmatui.remote.host import BOOT_ID, SHORT
 
-    await asyncio.sleep(INHIBIT_DELAY)
     goes_on = Guard(("sh", "-c", "systemctl is-system-running | grep -qvx stopping"))
     with contextlib.suppress(CommandError, TimeoutError):  # a node that shuts down does not answer
+        # Its disk may have to be unlocked, so the wait for its boot must begin as soon as it is gone.
+        end = time.monotonic() + INHIBIT_DELAY
+        while time.monotonic() < end:
+            async with asyncio.timeout(INHIBIT_DELAY):
+                if await system(work).boot_id() != boot:
+                    return
+            await asyncio.sleep(0.5)
         async with asyncio.timeout(SHORT):
             await run_batch(system(work), (Guard(("grep", "-qx", boot, BOOT_ID)), goes_on, _REBOOT), limit=LIMIT)
 
