@@ -1,6 +1,6 @@
 """Which tests `tests/run` takes. A test is in the default run unless a mark or a path below leaves it out.
 
-The default run has five minutes on two processors for what protects machines: every order on the simulated rack, the
+The default run has four minutes on two processors for what protects machines: every order on the simulated rack, the
 guards, survival of a killed engine, the dialogs, and the code that sends something to a machine.
 """
 
@@ -27,14 +27,12 @@ def _files(folder: str, names: str) -> tuple[Path, ...]:
     return tuple(TESTS / folder / f"test_{name}.py" for name in names.split())
 
 
-THIRD_PARTY = Group(
-    "real third-party programs, pyghmi and QEMU",
-    ("lab", "vm", "needs"),
-    (TESTS / "lab", *_files("unit/bmc", "pyghmi_driver")),
-)
-
 LEFT_OUT = (
-    THIRD_PARTY,
+    Group(
+        "real third-party programs, pyghmi and QEMU",
+        ("lab", "vm", "needs"),
+        (TESTS / "lab", *_files("unit/bmc", "pyghmi_driver")),
+    ),
     Group("the screen in a real terminal", ("pty",), (TESTS / "pty",)),
     Group(
         "the simulated rack with the engine as a process, in real time",
@@ -98,10 +96,8 @@ LEFT_OUT = (
     Group("single tests that are marked as slow, or repeat one of this run in many ways", ("slow", "many")),
 )
 
-RETRIES = 3
-"""Most tests of third-party programs that may run a second time. More failures are no accident."""
-
 LONGEST = (
+    *_files("sim", "unanswered"),
     *_files("lab", "cluster_ceph cluster_kubernetes cluster_slurm node_update node_rollback node_drain pxe_boots"),
     *_files("sim", "engine_killed_anywhere mistakes bad_days two_engines new_rack engine_killed change_system"),
     *_files("sim", "site_life provision way_back etcd update update_boots boot_watch voters_die"),
@@ -122,12 +118,7 @@ def _belongs(item: pytest.Item, group: Group) -> bool:
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption(
-        "--tier",
-        choices=("default", "rest", "retry"),
-        help="default: the tests of `tests/run`; rest: all others; "
-        "retry (with --last-failed): fail unless only a few tests of third-party programs are to run",
-    )
+    parser.addoption("--tier", choices=("default", "rest"), help="default: the tests of `tests/run`; rest: all others")
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
@@ -137,7 +128,7 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    if config.option.tier in ("default", "rest"):
+    if config.option.tier:
         tiers: dict[str, list[pytest.Item]] = {"default": [], "rest": []}
         for item in items:
             tiers["rest" if any(_belongs(item, group) for group in LEFT_OUT) else "default"].append(item)
@@ -145,14 +136,6 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         config.hook.pytest_deselected(items=tiers.popitem()[1])
     index = {path: number for number, path in enumerate(LONGEST)}
     items.sort(key=lambda item: index.get(item.path, len(index)))
-
-
-def pytest_collection_finish(session: pytest.Session) -> None:
-    items = session.items
-    if session.config.option.tier == "retry" and not (
-        0 < len(items) <= RETRIES and all(_belongs(item, THIRD_PARTY) for item in items)
-    ):
-        pytest.exit(f"no second run: that is only for at most {RETRIES} tests of third-party programs", returncode=1)
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: pytest.Config) -> None:

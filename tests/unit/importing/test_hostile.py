@@ -60,7 +60,6 @@ def test_refused_with_a_reason(data: bytes, said: str, tmp_path: Path, monkeypat
     form_of(Path("x"))  # raises nothing
 
 
-@pytest.mark.filterwarnings("ignore:Duplicate name")
 @pytest.mark.parametrize("line", ["192.0.2.1 node1{}x", "{}x", "node1,02:00:00:00:00:01{}x"])
 def test_a_line_with_a_million_blanks(line: str, tmp_path: Path) -> None:
     """Time that grows with their square would be half an hour."""
@@ -68,6 +67,7 @@ def test_a_line_with_a_million_blanks(line: str, tmp_path: Path) -> None:
     form_of(tmp_path / "x")
 
 
+@pytest.mark.filterwarnings("ignore:Duplicate name")
 def test_a_workbook_that_unpacks_to_too_much(tmp_path: Path) -> None:
     (tmp_path / "x").write_bytes(bomb())
     with pytest.raises(UnreadableError, match="unpacks to more than 64 MiB"):

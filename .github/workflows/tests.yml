@@ -1,0 +1,37 @@
+name: tests
+
+on:
+  push:
+  pull_request:
+
+permissions:
+  contents: read
+
+jobs:
+  stage:
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        stage: [readme, lint, lowest, rest, vm]
+    container:
+      image: buildpack-deps:bookworm
+      # The lab makes namespaces and control groups, and its daemons need an init that reaps them.
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@v5
+      # The checkout belongs to the runner's user, and the tests run as root.
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - if: matrix.stage == 'rest'
+        uses: mamba-org/setup-micromamba@v2
+      - run: .ci/run ${{ matrix.stage }}
+
+  nixos:
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v5
+      # This action also gives nix access to KVM.
+      - uses: cachix/install-nix-action@v31
+      - run: nix flake check --print-build-logs
