@@ -77,10 +77,16 @@ def median(values: Iterable[float]) -> float:
     return ordered[len(ordered) // 2] if ordered else 0.0
 
 
-def estimate(nodes: Sequence[NodeRecord], now: float, pace: Pace = Pace()) -> Estimate:  # noqa: B008 - frozen
+def estimate(
+    nodes: Sequence[NodeRecord],
+    now: float,
+    pace: Pace = Pace(),  # noqa: B008 - frozen
+    others: Mapping[Phase, float] | None = None,
+) -> Estimate:
     """Return the times of nodes that work at this pace, or in waves. A phase is expected to take what it took on the
-    nodes that have passed it, else its usual time at this site, else its default."""
-    measured, needless = _measured(nodes), _needless(nodes)
+    nodes that have passed it, else its usual time at this site, else its default. `others`: the `times_of` the
+    operation's other nodes."""
+    measured, needless = {**(others or {}), **times_of(nodes)}, _needless(nodes)
     totals, stated, lefts = _Schedule(pace), _Schedule(pace), _Schedule(pace)
     known = guessed = 0.0
     late: list[Overdue] = []
@@ -136,7 +142,7 @@ def estimate_of_plan(plan: Plan) -> Estimate:
     return estimate([expected(node) for node in plan.nodes if not node.skipped], 0.0, plan.pace)
 
 
-def _measured(nodes: Sequence[NodeRecord]) -> Mapping[Phase, float]:
+def times_of(nodes: Sequence[NodeRecord]) -> Mapping[Phase, float]:
     """Return what the phases took. A node that had nothing to change says nothing about those that have."""
     times: dict[Phase, list[float]] = {}
     for node in filter(_worked, nodes):

@@ -20,6 +20,8 @@ from plasmatui.model.operation import (
     ReplaceOrder,
     ReprovisionOrder,
 )
+from plasmatui.model.progress import times_of
+from plasmatui.model.step import Phase
 from plasmatui.model.words import Health, Lifecycle, OperationState, Power, Severity, Stage
 from plasmatui.report import glyphs
 from plasmatui.report.operation import is_queued, order_words
@@ -82,6 +84,7 @@ class Work(msgspec.Struct, frozen=True):
     Attributes:
         number, held, begin: fields of the operation.
         order: the order in a few words. installs, boots: its kind.
+        times: while the node runs, what its phases have taken on the operation's nodes.
     """
 
     number: int
@@ -91,6 +94,7 @@ class Work(msgspec.Struct, frozen=True):
     installs: bool = False
     boots: bool = False
     begin: float = 0.0
+    times: Mapping[Phase, float] | None = None
 
 
 def works(operations: Mapping[int, OperationRecord]) -> dict[str, Work]:
@@ -102,6 +106,7 @@ def works(operations: Mapping[int, OperationRecord]) -> dict[str, Work]:
             known = found.get(node.node)
             if known is None or known[1].state.ended or node.state in (OperationState.RUNNING, OperationState.HELD):
                 found[node.node] = (record, node)
+    times = {record.number: times_of(record.nodes) for record in operations.values() if not record.state.ended}
     return {
         name: Work(
             record.number,
@@ -111,6 +116,7 @@ def works(operations: Mapping[int, OperationRecord]) -> dict[str, Work]:
             isinstance(record.order, _INSTALLS),
             isinstance(record.order, BootOrder),
             record.begin,
+            times.get(record.number) if node.state is OperationState.RUNNING else None,
         )
         for name, (record, node) in found.items()
         if node.state not in (OperationState.DONE, OperationState.CANCELLED)

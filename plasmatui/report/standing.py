@@ -172,7 +172,7 @@ def _running(condition: Condition, state: NodeState, now: float, work: Work | No
 def _times(stage: StageState | None, now: float, work: Work | None) -> tuple[float, str, float | None, Overdue | None]:
     """Return the seconds so far, what follows them in words, the progress, and the phase that is overdue."""
     if work is not None and work.node.phases:
-        found = estimate((work.node,), now)
+        found = estimate((work.node,), now, others=work.times)
         progress = _passed(stage) if work.boots and stage is not None else found.fraction
         if not (found.guessed and work.boots and stage is not None and stage.whole):
             known = found.left >= 1 and not found.guessed and found.overdue is None

@@ -5,11 +5,15 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from plasmatui.model.operation import InstallOrder, NodeRecord, Pace
+from plasmatui.model.node import NodeState
+from plasmatui.model.operation import InstallOrder, NodeRecord, Pace, UpdateOrder
 from plasmatui.model.progress import DEFAULTS, estimate
 from plasmatui.model.step import Phase
 from plasmatui.model.words import StepResult
+from plasmatui.report.conditions import works
+from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.pipeline import time_left
+from plasmatui.report.standing import standing
 from tests.ui.fake import NOW
 from tests.ui.pipelines import INSTALL, UPDATE, in_waves, operation, row, with_phases
 
@@ -71,6 +75,14 @@ def test_a_node_with_nothing_to_change_is_no_measurement() -> None:
 def test_no_reboot_is_expected_if_the_canary_needed_none() -> None:
     waiting = row("n2", UPDATE, NOW - 54, wave=2, usual=1.0)
     assert estimate([done_without("n1", Phase.REBOOT), waiting], NOW).left == 216 - 130
+
+
+def test_a_node_s_card_is_overdue_when_its_operation_is() -> None:
+    record = operation(7, UpdateOrder(), [done_without("n1"), row("n2", UPDATE, NOW - 54 - 60, wave=2)])
+    work, later = works({7: record})["n2"], NOW + 150
+    assert time_left(record, later)[1] == "n2: reboot, 2m50s (usually 2m10s)"
+    card = standing(NodeState("n2", operation=7), Glyphs(), later, work)
+    assert card.detail.text.startswith("reboot, 2m50s (usually 2m10s)")
 
 
 def test_waves_take_what_the_canary_took() -> None:
