@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import contextlib
 import itertools
 import os
 import re
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import replace
 from functools import partial
+from ipaddress import ip_interface
 from pathlib import Path
 from typing import Final
 
@@ -23,6 +25,7 @@ from plasmatui.importing.forms import machines_of_files
 from plasmatui.importing.join import domain_of, join
 from plasmatui.importing.machine import Machine, Notes, UnreadableError
 from plasmatui.importing.tools.nixfiles import flake_at
+from plasmatui.importing.words import is_title
 from plasmatui.importing.write import PASSWORD, Login, References
 from plasmatui.inventory import values
 from plasmatui.inventory.inventory import Inventory
@@ -35,6 +38,8 @@ from plasmatui.setup.virtual import is_libvirt_uri
 
 _ADDRESS: Final = re.compile(r"[\w+]+://[^\s,;]+|[\w\[:][\w.:/\[\]-]*[\w\]]")
 """A line that is meant to be one address. Lists for `import` have several words in some line, or a key's colon."""
+_DOTTED: Final = re.compile(r"\w\.\w|\w:[\w:/]")
+_AROUND: Final = " \t,;\"'“”‘’"  # quotes, and the empty cells that a spreadsheet saves
 
 _NO_LOGIN: Final = Login()
 
@@ -51,7 +56,9 @@ def ask_machines(
         if is_libvirt_uri(text):
             return partial(ask_domains, text, list_domains(text), answers, questions, site.nodes if site else None)
         if not (os.path.lexists(path := os.path.expanduser(text)) or flake_at(path)):
-            places = _places(text.replace(",", " ").split(), answers, "; and there is no such file")
+            places = _places(words := text.replace(",", " ").split(), answers, "; and there is no such file")
+            for word in (word for word in words if (host := _without_prefix(word)) != word):
+                note(f"warning: {word} is searched as a whole network. For this BMC alone, write {host}.")
         elif not (places := _listed_places(path, answers)):
             return partial(_with_logins, _import(path), answers, questions, login)
         if site and _all_known(places, site, answers):  # a script that is run again asks no BMC
@@ -146,15 +153,33 @@ def _listed_places(path: str, answers: Answers) -> tuple[Place, ...]:
         text = read_source(Path(path)).text
     except UnreadableError:
         return ()
-    lines = {number: word for number, line in enumerate(text.splitlines(), 1) if (word := line.split("#")[0].strip())}
-    if not lines or not all(map(_ADDRESS.fullmatch, lines.values())):
+    cells = enumerate((line.split("#")[0].strip().strip(_AROUND) for line in text.splitlines()), 1)
+    lines = {number: _without_prefix(word) for number, word in cells if word}
+    titles = list(itertools.takewhile(lambda number: _is_title(lines[number]), lines))
+    lines = dict(itertools.islice(lines.items(), len(titles), None))
+    only_names = titles and not any(map(_DOTTED.search, lines.values()))  # perhaps a table of machines
+    if not lines or only_names or not all(map(_ADDRESS.fullmatch, lines.values())):
         return ()
+    for number in titles:  # without its text, which may be a login
+        note(clean(f"{path}:{number}: this line is taken for a title"))
     for number, word in itertools.islice(lines.items(), MOST):
         try:
             read_places((word,))
         except NetworkError as error:
             raise ValueError(f"{path}:{number}: {error}") from None
     return _places(list(lines.values()), answers)
+
+
+def _is_title(line: str) -> bool:
+    return not _DOTTED.search(line) and (is_title(line.replace("BMCs", "BMC")) or not _ADDRESS.fullmatch(line))
+
+
+def _without_prefix(word: str) -> str:
+    """Return the host of `10.0.10.51/24`, which is how address registers write one. Other words stay as they are."""
+    with contextlib.suppress(ValueError):
+        if (host := ip_interface(word)).ip != host.network.network_address:
+            return str(host.ip)
+    return word
 
 
 def _all_known(places: Sequence[Place], site: Inventory, answers: Answers) -> bool:

@@ -68,6 +68,32 @@ def test_a_plain_file_of_addresses_is_searched_and_those_that_are_silent_are_nam
     assert "left out: 198.51.100.9\n" in host.output
 
 
+@pytest.mark.parametrize(
+    "text",
+    [
+        "198.51.100.51/24\n",
+        "BMCs\n198.51.100.51\n",
+        'Rack 1, as of today;;\n\n"IP address";;\n"198.51.100.51";;\n',
+        "'https://198.51.100.51',\n",
+    ],
+)
+def test_such_a_file_may_have_titles_quotes_and_prefix_lengths(host, text):
+    Path("bmcs").write_text(text)
+    assert host.setup(*OPTIONS, "--machines", "bmcs") == 0
+    assert [bmc.address for bmc in load(host.inventory).bmcs.values()] == ["198.51.100.51"]
+
+
+def test_a_host_name_in_the_first_line_is_no_title(host):
+    Path("bmcs").write_text("bmc.lan:0\n198.51.100.51\n")
+    assert host.setup(*OPTIONS, "--machines", "bmcs") == 2
+    assert "bmcs:1: " in host.output
+
+
+def test_a_typed_address_with_a_prefix_length_is_said_to_mean_its_network(host):
+    assert host.setup(*OPTIONS, "--machines", "198.51.100.51/24") == 0
+    assert "198.51.100.51/24 is searched as a whole network" in host.output
+
+
 def test_a_wrong_line_of_such_a_file_is_named(host):
     Path("bmcs").write_text("198.51.100.51\n\n198.51.100.520\n")
     assert host.setup(*OPTIONS, "--machines", "bmcs") == 2
