@@ -40,6 +40,8 @@ _DEPLOYMENT: Final = tuple(
     f"deployment.{name}" for name in ("targetHost", "targetUser", "targetPort", "tags", "sshOptions", "buildOnTarget")
 )
 _CLAN: Final = "clan.core.networking.targetHost"
+_CLANS: Final = (("clan", "inventory", "machines"), ("clanInternals", "inventoryClass", "inventory", "machines"))
+"""A flake need not export the first. Both win over `_CLAN` (clan-core, `get_host` in clan_lib/machines/machines.py)."""
 _ADDRESSES: Final = (
     "networking.interfaces.*.ipv4.addresses.*.address",
     "systemd.network.networks.*.address",
@@ -124,7 +126,8 @@ class _Reader:
         names = await self._names()
         # What colmena deploys is the hive's node, whatever else has its name.
         places = {name: self._at(*holder, name) for holder in (_CONFIGURATIONS, _HIVE) for name in names[holder]}
-        read = await asyncio.gather(*(self._host(name, at) for name, at in places.items()))
+        clan = await self._clan_targets(next((holder for holder in _CLANS if names[holder]), ()))
+        read = await asyncio.gather(*(self._host(name, at, _text(clan.get(name))) for name, at in places.items()))
         hosts = {host.name: host for host in read if host is not None}
         failed = places.keys() - hosts.keys()
         old = [name for name in (() if names[_HIVE] else names[_OLD_HIVE]) if name not in (*_NOT_IN_HIVE, *failed)]
@@ -136,7 +139,7 @@ class _Reader:
             self._notes.ask(str(self._at(*_OLD_HIVE)), f"so far only colmena can build {fold(unbuilt)}; {advice}")
         await asyncio.gather(*(self._add_deploy(name, hosts) for name in names[_DEPLOY] if name not in failed))
         opener = Opener(Ssh())
-        return [await self._machine(host, opener) for host in hosts.values()]
+        return [await self._machine(host, opener) for host in hosts.values() if await self._is_node(host, opener)]
 
     async def machines_of_hive(self, at: Location, file: str) -> list[Machine]:
         self._progress(f"evaluating {file}")
@@ -159,7 +162,8 @@ class _Reader:
         """Return the names in each output that may have machines."""
         self._progress(f"evaluating {self._source}")
         finder = Finder(str(find_tool("nix", self._inventory)), nix_environment(self._inventory))
-        names = {each: await finder.names(self._at(*each)) for each in (_CONFIGURATIONS, _HIVE, _OLD_HIVE, _DEPLOY)}
+        holders = (_CONFIGURATIONS, _HIVE, _OLD_HIVE, _DEPLOY, *_CLANS)
+        names = {each: await finder.names(self._at(*each)) for each in holders}
         if not any(names.values()):
             found = next(iter(finder.errors.values()), "it has no nixosConfigurations, colmenaHive or deploy.nodes")
             raise CommandError("command-failed", found)
@@ -191,18 +195,31 @@ class _Reader:
             self._notes.ask(str(at), f"it does not evaluate, and is left out: {_reason(error)}")
         return None
 
-    async def _host(self, name: str, at: Location) -> _Host | None:
+    async def _clan_targets(self, holder: tuple[str, ...]) -> dict[str, Any]:
+        option = "*.deploy.targetHost"
+        found = await self._read(self._at(*holder), (option,), "(machines: machines)") if holder else None
+        return dict(found[option]) if found else {}
+
+    async def _is_node(self, host: _Host, opener: Opener) -> bool:
+        """A container is a node if a tool deploys to it, or ssh knows it. Any other is updated with its host."""
+        is_container = host.options.get("boot.isContainer") is True
+        if is_container and not host.ssh.get("address") and not await _is_known_to_ssh(host.name, opener):
+            self._notes.set_aside(host.name, str(host.at), "it is a container without an address")
+            return False
+        return True
+
+    async def _host(self, name: str, at: Location, clan_target: str) -> _Host | None:
         if name.startswith(PREFIX):
             self._notes.set_aside(name, str(at), "it is a netboot image")
             return None
         options = await self._read(at, _SYSTEM, "(system: system.config)")
         if options is None:
             return None
-        if options["boot.isContainer"] is True or options["system.nixos.variant_id"] == "installer":
-            self._notes.set_aside(name, str(at), "it is a container or an installer")
+        if options["system.nixos.variant_id"] == "installer":
+            self._notes.set_aside(name, str(at), "it is an installer")
             return None
         host = _Host(name, at, options)
-        if clan := _text(options[_CLAN]):
+        if clan := clan_target or _text(options[_CLAN]):
             user, address, port = split_host(clan.partition("?")[0], "root")
             host.ssh = {"address": address, "user": user, "port": port}
         self._add_deployment(host, options)

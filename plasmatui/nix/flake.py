@@ -46,8 +46,8 @@ def reference(inventory: Inventory) -> str:
     if not inventory.flake:
         raise ValueError("the inventory names no flake: add `flake: /srv/provisioning`")
     uri = inventory.flake.partition("#")[0]
-    directory = inventory.flake_directory
-    return str(directory) if directory is not None and uri.startswith((".", "~")) else uri
+    path, mark, query = uri.partition("?")
+    return f"{inventory.flake_directory}{mark}{query}" if path.startswith((".", "~")) else uri
 
 
 @dataclass(frozen=True)

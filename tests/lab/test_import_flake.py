@@ -163,6 +163,56 @@ def test_deploy_rs_nodes(imported):
     assert "left out: -A" in notes
 
 
+def test_container_is_a_node_if_something_deploys_to_it(imported):
+    _, nodes, notes = imported(
+        """nixosConfigurations = let container = system { boot.isContainer = true; }; in {
+          inner = container; known = container; pushed = container;
+        };
+        colmenaHive.nodes.mail = system { boot.isContainer = true; deployment.targetHost = "mail.example.org"; };
+        deploy.nodes.pushed.hostname = "192.0.2.1";"""
+    )
+    assert sorted(nodes) == ["known", "mail", "pushed"]
+    assert "a container without an address" in notes
+
+
+@pytest.mark.parametrize("output", ["clan", "clanInternals.inventoryClass"])
+def test_clan_inventory_wins_over_the_option(imported, output):
+    _, nodes, _ = imported(
+        """nixosConfigurations = builtins.mapAttrs (_: host: system { clan.core.networking.targetHost = host; }) {
+          a = "old.example.org"; b = "b.example.org";
+        };"""
+        + output
+        + """.inventory.machines = {
+          a.deploy.targetHost = "ops@a.example.org:2222"; b.deploy.targetHost = null;
+          mac.deploy.targetHost = "mac.example.org";
+        };"""
+    )
+    assert nodes == {
+        "a": {"ssh": {"address": "a.example.org", "port": 2222, "user": "ops"}},
+        "b": {"ssh": {"address": "b.example.org", "user": "root"}},
+    }
+
+
+@pytest.mark.needs("git")
+def test_directory_with_submodules(imported, tmp_path):
+    def git(directory, *words):
+        subprocess.run(["git", "-C", tmp_path / directory, *words], check=True, capture_output=True)
+
+    (tmp_path / ".gitconfig").write_text("[user]\nname = a\nemail = a@example.org\n[protocol]\nallow = always\n")
+    outputs = "nixosConfigurations.a = system (import ./hosts/a.nix);"
+    write_flake(tmp_path / "f", f"let system = config: {{ inherit config; }}; in {{ {outputs} }}")
+    (tmp_path / "hosts").mkdir()
+    (tmp_path / "hosts/a.nix").write_text("{ }")
+    for directory in ("hosts", "f"):
+        git(directory, "init")
+        if directory == "f":
+            git("f", "submodule", "add", tmp_path / "hosts")
+        git(directory, "add", ".")
+        git(directory, "commit", "-m", "first")
+    assert imported(outputs, name="f?submodules=1")[:2] == (0, {"a": {}})
+    assert load(tmp_path / "inventory.yaml").flake.endswith("/f?submodules=1")
+
+
 def test_flake_joins_a_list_of_bmcs_and_fills_an_inventory(imported, tmp_path):
     outputs = 'colmenaHive.nodes.n1 = system { deployment.tags = [ "db" ]; };'
     (tmp_path / "rack.csv").write_text("name,bmc\nn1,192.0.2.50\n")

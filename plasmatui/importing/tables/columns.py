@@ -107,6 +107,10 @@ def roles_of(columns: Sequence[Column], block: Block, notes: Notes, *, named: bo
     _settle_bmc(found, rows, notes, place, decided="bmc" in chosen)
     _settle_name(found, columns)
     _settle_login(found, chosen, notes, place, ordered=not named)
+    for role in ("ip", "provisioning_ip", "production_ip") if named else ():
+        # Each row is one machine here, so an address that many have is a setting of their group.
+        if kept := [column for column in found.get(role, ()) if len(set(column.cells)) * 2 > len(column.cells)]:
+            found[role] = kept
     _settle_addresses(found, notes, place)
     if own := found.pop("management_mac", None):  # belongs to the BMC, unless the table has another column for it
         found.setdefault("mac" if "bmc_mac" in found and "mac" not in found else "bmc_mac", []).extend(own)

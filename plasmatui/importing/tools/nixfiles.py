@@ -23,7 +23,10 @@ _ASSIGNMENT_ENDS: Final = re.compile(r";\s*+\}")
 def flake_at(place: str) -> str:
     """Return the reference if an argument names a flake, or a directory with a `default.nix`; else ""."""
     if not os.path.lexists(place):
-        return place.partition("#")[0] if _REFERENCE.match(place) else ""
+        if _REFERENCE.match(place):
+            return place.partition("#")[0]
+        path, _, query = place.partition("#")[0].partition("?")  # such as `.?submodules=1`
+        return f"{directory}?{query}" if query and (directory := flake_at(path)) else ""
     if os.path.basename(place) == "flake.nix":
         return os.path.dirname(os.path.abspath(place))
     has_entry = any(os.path.isfile(os.path.join(place, name)) for name in ("flake.nix", "default.nix"))

@@ -122,6 +122,7 @@ def test_the_inventory_names_where_tools_are(tmp_path: Path) -> None:
         ("/srv/f", "/srv/f", "/srv/f"),
         ("/srv/f#x", "/srv/f", "/srv/f"),
         ("./f", "HERE/f", "HERE/f"),
+        ("./f?submodules=1#x", "HERE/f?submodules=1", "HERE/f"),
         ("path:/srv/f", "path:/srv/f", "/srv/f"),
         ("git+file:///srv/f?ref=main", "git+file:///srv/f?ref=main", "/srv/f"),
         ("github:owner/repo", "github:owner/repo", None),
