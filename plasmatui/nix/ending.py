@@ -41,13 +41,20 @@ _RUN: Final = re.compile(r"^Activating profile `")
 _UNDOES: Final = re.compile(r"De-activating due to error")
 _NOT_UNDONE: Final = re.compile(r"(?i)error de-activating")
 """deploy-rs begins with a node, returns to its old generation, and fails at that (src/bin/activate.rs)."""
-_SWITCHED: Final = re.compile(r"while switching to the new configuration|Failed to install bootloader")
+_SWITCHED: Final = re.compile(
+    r"while switching to the new configuration|Failed to install bootloader|^Activation failed"
+    r"|/bin/switch-to-configuration.*returned non-zero"
+)
+_BUILD: Final = re.compile(
+    r"(?:builder for|Cannot build|build of) '|\.nix:\d|while evaluating|… while |^(?:Evaluation|Build) failed"
+    r"|^Failed to (?:build|evaluate)|^building the system configuration"
+)
 _DISKO: Final = re.compile(
     r"^\++ (?:sgdisk|wipefs|parted|partprobe|mkfs|mkswap|zpool|zfs|cryptsetup|mdadm|pvcreate|vgcreate|lvcreate|btrfs"
     r"|mount |disko_devices_dir|device=/dev/)"
 )
 _BOOT_LOADER: Final = re.compile(r"File \"/nix/store/[^\"]*systemd-boot|/bin/bootctl'|install-grub\.(?:pl|sh)")
-_COPY: Final = re.compile(r"^copying \d+ paths?|^Pushing system closure|^Copying profile |^copying closure")
+_COPY: Final = re.compile(r"^copying (?:\d+ paths?|closure)|^(?:Pushing|Failed to push) system |^Copying profile ")
 _COPY_TO: Final = re.compile(r"^copying path '[^']+' to 'ssh")
 _TRACE: Final = re.compile(r"^\++ ")
 _CLEANUP: Final = re.compile(r"^\+ (?:rm -rf|umount /tmp/|umount -R|cleanup|exit |set )")
@@ -139,6 +146,7 @@ class Ending:
         lines: the whole output. begin: start of its last phase. telling: indices of lines after it that may say why.
         command: index of the last command that a script traced, None for none.
         went_back: the program then returned to the old system. `lines` end before that.
+        assumed: nothing shows the place.
     """
 
     lines: Sequence[str]
@@ -147,6 +155,7 @@ class Ending:
     telling: tuple[int, ...]
     command: int | None = None
     went_back: bool = False
+    assumed: bool = False
 
     @property
     def gave_up(self) -> bool:
@@ -214,6 +223,12 @@ def read(lines: Sequence[str], where: Stage | Place | None) -> Ending:
         telling = tuple(at for at in _telling(lines, begin) if command is None or at > command)
         return Ending(lines, begin, place, telling, command)
     return Ending(lines, begin, place, _telling(lines, begin))
+
+
+def read_foreign(lines: Sequence[str], stage: Stage | None) -> Ending:
+    """As `read`, for an output that need not come from nix on this host."""
+    end = read(lines, stage)
+    return replace(end, assumed=end.place is Place.HOST and not any(map(_BUILD.search, end.lines[end.begin :])))
 
 
 def _undone_at(lines: Sequence[str]) -> int | None:

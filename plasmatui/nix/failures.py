@@ -37,6 +37,7 @@ _LOG: Final = 40
 _FOLLOWED: Final = 16
 """Number of lines after the main one that are searched for more evidence."""
 _READ_ON: Final = "Correct what its lines report; `journalctl -b` on the node has more."
+_READ_AROUND: Final = "Read the lines shown here and those around them."
 _KILLED: Final = (137, -9)
 
 _PLACES: Final = {
@@ -111,7 +112,7 @@ def _explain(end: Ending, code: int | None, stage: Stage | Place | None) -> Fail
 def find(lines: Sequence[str], stage: Stage | None) -> Failure | None:
     """Explain why an output without a known exit code ended. Return None if it may still continue, or was
     successful."""
-    end = ending.read(lines, stage)
+    end = ending.read_foreign(lines, stage)
     found = _by_rules(end)
     if found is not None:
         return _after_going_back(end, found)
@@ -148,7 +149,7 @@ def find_unfinished(lines: Sequence[str], stage: Stage | None) -> Failure | None
         "cause-unknown",
         f"The output ends here, and no rule knows why. {sentence}",
         tuple(lines[at] for at in places),
-        f"{check} {OTHERWISE}" if check else "Read the lines shown here and those around them.",
+        f"{check} {OTHERWISE}" if check else _READ_AROUND,
         places,
     )
 
@@ -175,11 +176,15 @@ def lines_of(output: bytes | str) -> list[str]:
 
 def _part(end: Ending) -> tuple[str, str]:
     """Return the finding for a failure that no rule explains, and the step that failed."""
-    return ("bootloader-failed", "installing the boot loader") if end.in_boot_loader else _PLACES[end.place]
+    if end.in_boot_loader:
+        return "bootloader-failed", "installing the boot loader"
+    return ("cause-unknown", "the run") if end.assumed else _PLACES[end.place]
 
 
 def _remedy(end: Ending, finding: str) -> str:
     """Return what to do about a failure that no rule explains; "" for the catalogue's remedy."""
+    if finding == "cause-unknown":
+        return _READ_AROUND
     written = finding == "install-failed" and end.place in (Place.DISKS, Place.INSTALL)
     return f"{FINDINGS[finding].remedy} The node's disk may be half written." if written else ""
 
@@ -232,6 +237,8 @@ def _first_match(end: Ending, rules: Sequence[Rule], lines: Sequence[int]) -> Fa
                 continue
             if rule.retried and end.overcome(at):
                 continue
+            if end.assumed and rule.places and rule.id == "build-failed" and not end.lines[at].startswith("error:"):
+                continue  # a full disk, say, stops a build only if nix reports it
             root = _root(end, at, rule)
             return _failure(end, at, rule, found) if root is None else root
     return None
@@ -253,7 +260,7 @@ def _root(end: Ending, at: int, rule: Rule) -> Failure | None:
 
 def _failure(end: Ending, at: int, rule: Rule, found: re.Match[str]) -> Failure:
     groups = {name: value or "" for name, value in found.groupdict().items()}
-    groups["what"] = _PLACES[end.place][1]
+    groups["what"] = _part(end)[1]
     here = "this host" if end.place in (Place.HOST, Place.LOGIN, Place.COPY) else "the node"
     fetcher = "the node" if end.place is Place.COPY else here  # the node itself fetches paths from binary caches
     message, remedy = (

@@ -13,9 +13,9 @@ from typing import Final
 from plasmatui.nix.printed import STAMP, plain
 
 FLEETS: Final = ("colmena", "deploy-rs")
-_LABEL: Final = re.compile(r"^ *((?=[\w.-]*[A-Za-z])[\w.-]+) (?:\||[✅❌] \d+s) ")
-_REPEATED: Final = re.compile(r"^\[ERROR\] (?P<names>.+) - Last \d+ lines of logs:$")
-_TOTAL: Final = re.compile(r"^\[ERROR\] Failed to complete requested operation")
+_LABEL: Final = re.compile(r"^ *((?=[\w.-]*[A-Za-z])[\w.-]+) (?:\||[✅❌] \d+[smh]) ")
+_REPEATED: Final = re.compile(r"^\[?ERROR\]? (?P<names>.+) - Last \d+ lines of logs:$")
+_TOTAL: Final = re.compile(r"^\[?ERROR\]? Failed to complete requested operation")
 _NAMED: Final = re.compile(r"for node `(?P<names>[^`]+)`|[Nn]ode (?P<failed>[\w.-]+) failed, rolled back")
 _KINDS: Final = (
     ("nixos-anywhere", re.compile(r"^### .+ ###$")),
@@ -23,7 +23,7 @@ _KINDS: Final = (
     (
         "colmena",
         re.compile(
-            r"^\[INFO \] (?:Enumerating nodes|Using \w+:|Selected \d+ out of)"
+            rf"^(?:\[INFO \]| ?INFO) (?:Enumerating nodes|Using \w+:|Selected \d+ out of)|{_REPEATED.pattern}"
             r"|^ *[\w.-]+ \| (?:Activat|Pushing system|copying path|error: )"
         ),
     ),

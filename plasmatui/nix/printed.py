@@ -37,8 +37,10 @@ _BEFORE: Final = re.compile(
     r"(?:[\w-]+\.{2,}> |[\w.-]+> (?=[●×] |  +(?:Loaded|Active|Process|Main PID): )"
     r"|\[(?!ERROR\]|DEBUG\])[A-Za-z][\w-]*\] (?!\[))?"
     r"(?:[^\[]{1,8}\[(?:deploy|activate|wait|revoke)\] \[\w+\] )?"
-    r"(?: *(?=[\w.-]*[A-Za-z])[\w.-]+ (?:\||#) )?"
-    r"(?:\[(?:ERROR|WARN |INFO |DEBUG)\] (?: *(?:stdout|stderr|message|failure)\) )?)?"
+    r"(?: *(?=[\w.-]*[A-Za-z])[\w.-]+ (?:\||#|[✅❌] \d+[smh]) )?"
+    # After 0.4, colmena dropped the brackets. A bare ERROR of another program stays, since it marks the line.
+    r"(?:(?:\[(?:ERROR|WARN |INFO |DEBUG)\]| INFO| WARN|ERROR(?= +\w+\)| Failed to | Operation failed| -----)) "
+    r"(?: *(?:(?:stdout|stderr|message|failure)\) ?|created\)|state\) \w+))?)?"
 )
 _QUOTES: Final = str.maketrans("‘’", "''")
 _DRV: Final = re.compile(r"/nix/store/[\w.+?=-]+\.drv")

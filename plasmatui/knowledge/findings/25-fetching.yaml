@@ -255,8 +255,7 @@ findings:
           - '[Hh]ash mismatch(?!, wanted)'
           - sha\d+ (?:mismatch|verification failed)
           - Media check failed
-          - 'gzip: (?:invalid magic|crc error)'
-          - unexpected end of (?:file|archive)
+          - 'gzip: crc error'
         cause: >-
           A file is damaged, or is not the one that was expected: {line}
         remedy: >-

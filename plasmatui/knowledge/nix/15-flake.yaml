@@ -53,15 +53,14 @@ rules:
   - id: install-flake-missing
     match: '[Pp]ath [''\"](?P<path>[^''\"]+)[''\"] .*is not tracked by Git'
     follow: git -C
-    cause: '{path} is not known to git, and a flake holds only what is: git add {path}'
+    cause: '{path} is not known to git, and a flake holds only what is: git add {path}; a submodule needs FLAKE?submodules=1'
     remedy: &flake-holds-only >-
       A flake holds only what git knows: `git add {path}` in the flake's directory. A commit is not needed.
-      If the file is in a submodule, write `flake: git+file:///DIRECTORY?submodules=1` in the inventory instead.
     example: 'error: Path ''nodes/node05.nix'' in the repository "/lab/g" is not tracked by Git.'
 
   - id: install-flake-missing
     match: (?:path|file|getting status of|opening file) ['\"]/nix/store/[^'\"/]*(?:-source)?/(?P<path>[^'\"]+)['\"]:? (?:does not exist|No such file)
-    cause: '{path} is not in the flake; where it is there as a file: git add {path}'
+    cause: '{path} is not in the flake; where it is there as a file: git add {path}; a submodule needs FLAKE?submodules=1'
     remedy: *flake-holds-only
     example: 'error: path ''/nix/store/6c0p-source/nodes/node05.nix'' does not exist'
 

@@ -42,6 +42,7 @@ rules:
 
   - id: install-no-space
     match: No space left on device|database or disk is full
+    places: [root-build, disks, copy, files, install, reboot]
     cause: 'the new disk is full during this: {what}'
     remedy: 'Check it on the node: `df -h /mnt`. Then enlarge the partition of / or /nix in the disko layout.'
     example: 'error: writing to file: No space left on device'

@@ -67,6 +67,30 @@ def test_what_was_overcome_is_no_failure(lines: tuple[str, ...], stage: Stage) -
     assert find(lines, stage) is None
 
 
+@pytest.mark.parametrize(
+    ("text", "finding"),
+    [
+        ("running udev...\n/nix/store/0-extra-utils/bin/unlock: error: the token is unknown", "cause-unknown"),
+        ("running udev...\ncp: error: write failed: No space left on device", "cause-unknown"),
+        ("building the system configuration...\nCommand '['/nix/store/0-a/bin/switch-to-configuration']' returned "
+         "non-zero exit status 1.\nerror: the unit is odd", "activation-failed"),
+        ("a | Build failed: odd\na | error: the store is odd", "build-failed"),
+        ("ERROR Failed to push system closure to a - Last 2 lines of logs:\nERROR  created)\n"
+         "ERROR   stderr) error: the store is odd", "install-copy-failed"),
+        ("a ❌ 2s Activation failed: odd\nERROR   stderr) error: the store is odd", "activation-failed"),
+    ],
+)  # fmt: skip
+def test_a_foreign_output_gets_only_the_step_that_it_shows(text: str, finding: str) -> None:
+    failure = find(lines_of(text), None)
+    assert failure is not None
+    assert failure.id == finding
+    assert text.rpartition(": ")[2] in failure.message
+
+
+def test_a_file_of_a_submodule_gets_its_own_advice() -> None:
+    assert "?submodules=1" in explain(1, "error: path '/nix/store/0-source/hosts/a.nix' does not exist").message
+
+
 def test_a_boot_loader_that_failed_without_an_end() -> None:
     lines = (INSTALL, "grub-install: error: cannot find EFI directory.", "installation finished!", "### Done! ###")
     failure = find_ignored(lines)
@@ -93,7 +117,8 @@ def test_endings_of_real_programs(head: list[str], text: str) -> None:
     assert failure.id == head[1]
     assert head[2] in "\n".join((failure.message, *failure.evidence))
     assert head[3] == "-" or head[3] in failure.remedy
-    assert explain(1, text, stage).id == failure.id
+    # Of its own runs without a stage, plasmatui knows that they are builds.
+    assert explain(1, text, stage).id == ("build-failed" if failure.id == "cause-unknown" else failure.id)
 
 
 @pytest.mark.parametrize(

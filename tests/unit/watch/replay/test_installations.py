@@ -114,6 +114,9 @@ COLMENA_TERMINAL = (
     "[ERROR] Failed to complete requested operation - Last 1 lines of logs:",
     "[ERROR]  failure) Child process exited with error code: 4",
 )
+COLMENA_WITHOUT_BRACKETS = tuple(
+    line.replace("[ERROR]", "ERROR").replace("[INFO ]", " INFO").replace("61s", "2m") for line in COLMENA_TERMINAL
+)
 DEPLOY_RS = (
     "🚀 ℹ️ [deploy] [INFO] Activating profile `system` for node `a`",
     "🚀 ℹ️ [deploy] [INFO] Deployment confirmed.",
@@ -124,7 +127,8 @@ DEPLOY_RS = (
 
 
 @pytest.mark.parametrize(
-    ("format_", "lines"), [("colmena", COLMENA), ("colmena", COLMENA_TERMINAL), ("deploy-rs", DEPLOY_RS)]
+    ("format_", "lines"),
+    [*(("colmena", each) for each in (COLMENA, COLMENA_TERMINAL, COLMENA_WITHOUT_BRACKETS)), ("deploy-rs", DEPLOY_RS)],
 )
 def test_of_many_nodes_the_one_that_failed(tmp_path: Path, format_: str, lines: tuple[str, ...]) -> None:
     boots = replay_all(bundle(tmp_path, *lines, node="", nodes=("a", "b", "c"), tty=False, format_=format_), print)

@@ -36,6 +36,16 @@ SYSTEMS = {
         "http-unreachable",
         "cannot fetch",
     ),
+    "gzip gets nothing from a failed download": (
+        "curl: (7) Failed to connect to 10.0.0.1 port 80\ngzip: stdin: unexpected end of file\n(initramfs) ",
+        "http-unreachable",
+        "cannot fetch",
+    ),
+    "busybox's gzip gets an error page": (
+        "wget: server returned error: HTTP/1.1 404 Not Found\ngzip: invalid magic\n(initramfs) ",
+        "http-unreachable",
+        "does not have a file",
+    ),
     "casper, a damaged image": (
         "Can not mount /dev/loop1 (/cdrom/casper/filesystem.squashfs) on //filesystem.squashfs\n(initramfs) ",
         "initrd-truncated",
