@@ -67,6 +67,18 @@ def name_servers() -> tuple[IPv4Address, ...]:
     return ()
 
 
+def hardware_macs() -> tuple[str, ...]:
+    """Return the MACs that this host's physical cards were made with. Other MACs may be those of its guests."""
+    found = []
+    for card in (each.parent for each in _DEVICES.glob("*/device")):
+        with contextlib.suppress(OSError):
+            if (bonded := card / "bonding_slave/perm_hwaddr").exists():
+                found.append(bonded.read_text().strip())
+            elif (card / "addr_assign_type").read_text().strip() == "0":  # NET_ADDR_PERM
+                found.append((card / "address").read_text().strip())
+    return tuple(found)
+
+
 def is_empty_bridge(name: str) -> bool:
     """Whether a card is a bridge without ports. That of virtual machines has no carrier while they are all off."""
     try:

@@ -15,6 +15,7 @@ class Identity(msgspec.Struct, frozen=True):
         source: "bmc", "ssh" or "dhcp". at: Unix seconds of the reading.
         uuid: the SMBIOS system UUID, in lower case. macs: in lower case, with colons.
         protocol: by which a BMC was asked, "redfish" or "ipmi". Some give another UUID by each.
+        own_host: the system had the engine's boot id, so both ran on one kernel.
     """
 
     source: str
@@ -25,6 +26,7 @@ class Identity(msgspec.Struct, frozen=True):
     hostname: str = ""
     model: str = ""
     protocol: str = ""
+    own_host: bool = False
 
 
 class SystemKind(StrEnum):

@@ -233,6 +233,13 @@ def agreeing(own: Evidence, rack: Rack) -> str:
     return next((source for source in _HOSTS if _agrees(own, source, rack)), "")
 
 
+def is_own_host(own: Evidence, rack: Rack, here: Identity) -> bool:
+    """Whether a node is the machine `here`: its system said so when it last answered, or it has a network card of that
+    machine, or its BMC reports that machine's UUID."""
+    ssh, uuid = own.reading("ssh"), marks_of(here).get("uuid", "")
+    return bool(ssh and ssh.own_host) or not set(here.macs).isdisjoint(own.node.macs) or rack.only("bmc", uuid) is own
+
+
 def learned(own: Evidence, rack: Rack) -> Accepted:
     """Return what to remember of a node without contradictions."""
     readings = (own.reading(source) or own.earlier(source) for source in REMEMBERED)

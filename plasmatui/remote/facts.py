@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Final
 
 from plasmatui.model.command import CommandError, Completed
 from plasmatui.model.facts import Identity, SystemFacts, SystemKind
+from plasmatui.paths import lock
 from plasmatui.remote.answers import errors_of, script
 from plasmatui.remote.asking import ask
 from plasmatui.text import clean_line
@@ -101,6 +102,7 @@ def parse_facts(output: str, at: float) -> tuple[Identity, SystemFacts] | None:
         macs=tuple(sorted(macs - {"00:00:00:00:00:00"})),
         hostname=first.get(_HOSTNAME, ""),
         model=first.get(f"{_DMI}/product_name", ""),
+        own_host=first.get(_BOOT_ID) == lock.boot_id(),
     )
     release = {key: value.strip("\"'") for key, _, value in (line.partition("=") for line in files.get(_RELEASE, ()))}
     name, boot_id = release.get("PRETTY_NAME") or release.get("ID", ""), first.get(_BOOT_ID, "")

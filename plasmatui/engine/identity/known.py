@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import dataclasses
 import time
 from collections.abc import Callable
+from pathlib import Path
 from typing import Final
 
 import msgspec
 
+from plasmatui.base.cards import hardware_macs
 from plasmatui.engine.health.raised import Raised
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory, SshEntry
@@ -37,6 +40,14 @@ MAX_MACS: Final = 16
 _decode = msgspec.msgpack.Decoder(Accepted).decode
 
 
+def this_machine() -> Identity:
+    """Return what the engine can read of its own host. Only root may read the UUID."""
+    uuid = ""
+    with contextlib.suppress(OSError):
+        uuid = Path("/sys/class/dmi/id/product_uuid").read_text().strip()
+    return Identity("local", 0.0, uuid, macs=hardware_macs())
+
+
 class KnownMachines:
     """See the module. An engine that never learns an identity builds nothing."""
 
@@ -45,6 +56,7 @@ class KnownMachines:
         self._inventory = inventory
         self._memory = memory
         self._raised = Raised(store, "identity")
+        self.here = this_machine()
         self._rack: Rack | None = None
         self._alive: dict[str, tuple[str, float]] = {}  # what answered, and since when the BMC has said off
         self._silent: dict[str, float] = {}  # nothing answered, and since when the BMC has said on

@@ -159,6 +159,10 @@ class Survey:
     def contradictions(self, node: str, system: str = "") -> tuple[Contradiction, ...]:
         return self._known.contradictions(node, system)
 
+    def is_own_host(self, node: str) -> bool:
+        rack = self._known.rack
+        return node in rack.nodes and identity.is_own_host(rack.nodes[node], rack, self._known.here)
+
     def describe(self, node: str) -> tuple[str, str]:
         return identity.machine_and_proof(node, self._known.rack) if node in self._store.nodes else ("", "")
 

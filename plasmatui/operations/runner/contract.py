@@ -15,13 +15,14 @@ import msgspec
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.identity import FINDING, NEW_HARDWARE
 from plasmatui.model.node import NodeLock, NodeState
-from plasmatui.model.operation import Basis, NodePlan, NodeRecord, Order, ServiceHistory, Step, StepRecord
+from plasmatui.model.operation import Basis, NodePlan, NodeRecord, Order, RecoverOrder, ServiceHistory, Step, StepRecord
 from plasmatui.model.retries import kept_steps
 from plasmatui.model.starting import TO_BMCS
 from plasmatui.model.step import Effect
 from plasmatui.model.wire import Problem
 from plasmatui.operations.kinds import kind_of
 from plasmatui.operations.runner.locking import building_from
+from plasmatui.operations.runner.own_host import ends_system, own_host_refusal
 from plasmatui.operations.runner.ports import Depth, Machines
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.usage import Use, drains, in_use, known_use, observe_use, service_history, summarize
@@ -87,7 +88,8 @@ class Contract:
         self._uses |= {node: (time.monotonic(), use) for node, use in uses.items()}
 
     def contradiction(self, node: str, system: str = "") -> Problem | None:
-        """Return why the order might reach another machine than the one that was meant, or None."""
+        """Return why the order might reach another machine than the one that was meant, or would end the engine's
+        own host. Otherwise return None."""
         return _about(node, self._contradiction(node, system))
 
     def _contradiction(self, node: str, system: str) -> Problem | None:
@@ -95,14 +97,21 @@ class Contract:
             return None
         found = self._site.identities.contradictions(node, system)
         first = next((each for each in found if not (self._kind.replaces and each.kind in NEW_HARDWARE)), None)
-        if first is None:
-            return None
+        if first is None:  # a step that the order may not need is refused when it is reached
+            certain = () if isinstance(self.order, RecoverOrder) else self.steps_of(node)
+            return self.own_host(node, [step for step in certain if step.case is None])
         accept = (
             ""
             if any(each.proven for each in found)
             else f". If this is the right machine, run `plasmatui accept {node}`"
         )
         return Problem(FINDING, f"{first.text}. Correct the inventory{accept}")
+
+    def own_host(self, node: str, steps: Collection[Step]) -> Problem | None:
+        """Return why these steps must not be done to a node, if it is the engine's own host."""
+        if not (any(map(ends_system, steps)) and self._site.identities.is_own_host(node)):
+            return None
+        return Problem("refused", own_host_refusal(node, self.order, reboot=not (self.to_bmc or self._destroys(node))))
 
     async def another_bmc(self, node: str, since: float) -> Problem | None:
         """Ask the node's BMC which machine it has. Return why that is not the node's, or None.

@@ -187,6 +187,9 @@ class Identities(Protocol):
     def contradictions(self, node: str, system: str = "") -> tuple[Contradiction, ...]:
         """See `identity.contradictions`."""
 
+    def is_own_host(self, node: str) -> bool:
+        """See `identity.is_own_host`."""
+
     def describe(self, node: str) -> tuple[str, str]:
         """See `identity.machine_and_proof`."""
 
@@ -214,6 +217,9 @@ class NoIdentities:
 
     def contradictions(self, node: str, system: str = "") -> tuple[Contradiction, ...]:
         return ()
+
+    def is_own_host(self, node: str) -> bool:
+        return False
 
     def describe(self, node: str) -> tuple[str, str]:
         return "", ""

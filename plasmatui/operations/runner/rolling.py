@@ -59,8 +59,10 @@ class Rolling(Protocol):
 def waves_of(order: UpdateOrder | RebootOrder | RollbackOrder, nodes: tuple[str, ...], site: Site) -> Waves:
     """Group nodes into waves; see `rollout.waves`. Nodes that a rollback found unhealthy go first: their voters
     together with one other, since a group may need several back before any is healthy, and then the rest at once.
-    Empty nodes do not wait for busy ones."""
+    Empty nodes do not wait for busy ones. The engine's own host goes last: its change may restart the engine."""
     known = site.inventory().nodes
+    last = tuple(filter(site.identities.is_own_host, nodes))
+    nodes = tuple(node for node in nodes if node not in last)
     voters = {node for node in nodes if node in known and known[node].voter}
     ill = [node for node in nodes if isinstance(order, RollbackOrder) and node in order.unhealthy]
     later = tuple(node for node in ill if node not in voters)[1:]
@@ -69,7 +71,7 @@ def waves_of(order: UpdateOrder | RebootOrder | RollbackOrder, nodes: tuple[str,
     canary = not isinstance(order, RollbackOrder) or order.canary
     profiles = {node: known[node].profile for node in others if node in known}
     rest = waves(others, voters, order.leaders, order.batch, canary=canary, profiles=profiles)
-    return (*filter(None, (first, later)), *rest)
+    return (*filter(None, (first, later)), *rest, *((node,) for node in last))
 
 
 def is_canary(work: NodeWork) -> bool:

@@ -224,6 +224,7 @@ class NodeWork:
             checked = self._circumstances()
             switches = step in self._switching and not self._has_begun(self._switching)
             await self.check_records()
+            self.spare_own_host(id_)
             if self._context.contract.to_bmc and not self._has_begun(self._steps.values()):
                 with self._cancellable():
                     await self._check.before_bmc()
@@ -298,6 +299,15 @@ class NodeWork:
         """
         if (problem := self._context.contract.contradiction(self.node, self._check.system)) is not None:
             raise NodeFailedError(problem.id, problem.message)
+
+    def spare_own_host(self, id_: str) -> None:
+        """Refuse a step that would end the engine's own host. No override helps, and no way back is exempt.
+
+        Raises:
+            NodeFailedError: "refused".
+        """
+        if (problem := self._context.contract.own_host(self.node, (self._steps[id_],))) is not None:
+            raise NodeFailedError(problem.id, f"{self.node}: {problem.message}")
 
     async def check_plan(self) -> None:
         """Compare a node that is not disturbed yet with the plan. Steps do this by themselves.

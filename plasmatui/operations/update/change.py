@@ -221,7 +221,7 @@ async def _remember_start(
     """Read what the node runs at its turn, not before: somebody may have changed it while it waited.
 
     Raises:
-        NodeFailedError: `NO_WAY_BACK`, "generation-drift".
+        NodeFailedError: `NO_WAY_BACK`, "generation-drift", "refused".
     """
     begun_by_version_020 = work.committed and not work.history.was_done("read-running")
     if begun_by_version_020 and (first := work.recall("read-system", OldSystem)) is not None:
@@ -235,8 +235,9 @@ async def _remember_start(
         if not old.default:
             text = f"{work.node}: its system profile points to no system, so it could not be rolled back"
             raise NodeFailedError("generation-drift", text)
-        needs_way_back = method.reboots(state.changes) is Reboot.YES and not method.may_go_without_way_back
-        if needs_way_back and (why := state.no_way_back(old, entry_limit)):
+        if reboots := method.reboots(state.changes) is Reboot.YES:
+            work.spare_own_host("reboot")
+        if reboots and not method.may_go_without_way_back and (why := state.no_way_back(old, entry_limit)):
             raise NodeFailedError(NO_WAY_BACK, f"{work.node} was not changed: {refusal(why)}")
         return Start(old, state.runs, state.changes)
 

@@ -10,9 +10,10 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from plasmatui.model.consequences import Reboot, WayBack
-from plasmatui.model.operation import NodePlan, UpdateOrder
+from plasmatui.model.operation import NodePlan, Order, UpdateOrder
 from plasmatui.model.words import RebootRule
 from plasmatui.nix import unit_changes
+from plasmatui.operations.runner.own_host import own_host_refusal
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.update.boot_state import NO_WAY_BACK, BootState, refusal
 from plasmatui.operations.update.generations import LIMIT
@@ -65,6 +66,13 @@ def with_consequences(
 def entry_limit(options: Mapping[str, Any]) -> int | None:
     """Return systemd-boot's `configurationLimit`, if a configuration has one."""
     return limit if isinstance(limit := options.get(_LIMIT), int) else None
+
+
+def without_own_host(plan: NodePlan, order: Order, site: Site) -> NodePlan:
+    """Leave a node out if it has to reboot, and is the engine's own host."""
+    if plan.consequences.reboots is Reboot.YES and site.identities.is_own_host(plan.node):
+        return NodePlan(plan.node, skipped=f"{plan.node}: {own_host_refusal(plan.node, order)}", error="refused")
+    return plan
 
 
 async def with_restarts(plan: NodePlan, method: Method, toplevel: str, site: Site) -> NodePlan:

@@ -28,7 +28,13 @@ from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
 from plasmatui.operations.update.boot_state import changes_argvs, parse_changes, read_boot_state
-from plasmatui.operations.update.consequences import OPTIONS, warnings, with_consequences, with_restarts
+from plasmatui.operations.update.consequences import (
+    OPTIONS,
+    warnings,
+    with_consequences,
+    with_restarts,
+    without_own_host,
+)
 from plasmatui.operations.update.method import Method
 from plasmatui.remote.asking import ask
 from plasmatui.remote.batch import ask_batch
@@ -156,7 +162,7 @@ class _Preview:
         listing, parameters = [await self._here(argv) for argv in bootparts.store_argvs(self._nix(), new)]
         parts = bootparts.parse_store(listing, parameters)
         state = await read_boot_state(plan.node, self._site, new, parts)
-        plan = with_consequences(plan, self._method, state, options)
+        plan = without_own_host(with_consequences(plan, self._method, state, options), self._order, self._site)
         if self._method.leaves_alone(state.facts, state.changes, new):
             self.details.setdefault(("nothing to change: it already runs the flake's system",), set()).add(plan.node)
             return replace(plan, consequences=replace(plan.consequences, restarts=(), packages=0, unchanged=True))

@@ -27,7 +27,7 @@ from plasmatui.operations.runner.work import NodeWork
 from plasmatui.operations.update.activation import ended
 from plasmatui.operations.update.boot_state import read_boot_state
 from plasmatui.operations.update.change import change_steps, change_system, has_begun, pin_step, pinned
-from plasmatui.operations.update.consequences import with_consequences
+from plasmatui.operations.update.consequences import with_consequences, without_own_host
 from plasmatui.operations.update.generations import LIMIT, observe_nixos, read_history
 from plasmatui.operations.update.method import Method, Purpose, Target
 from plasmatui.operations.update.reboots import BACK_LIMIT
@@ -134,7 +134,7 @@ async def _look(
     details = plan.details if doubtful else (*plan.details, chosen)
     plan = msgspec.structs.replace(plan, notes=(*plan.notes, *notes), details=details)
     method = _method(msgspec.structs.replace(order, unhealthy=(node,) if wrong else ()), node)
-    return with_consequences(plan, method, state), target, bool(wrong)
+    return without_own_host(with_consequences(plan, method, state), order, site), target, bool(wrong)
 
 
 async def _choose(node: str, site: Site, number: int, stored: RollbackTarget | None) -> tuple[SystemFacts, Entry]:

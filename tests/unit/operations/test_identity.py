@@ -8,6 +8,7 @@ import uuid
 
 import pytest
 
+from plasmatui.base import cards
 from plasmatui.model import identity
 from plasmatui.model.facts import Identity, NodeFacts, SystemFacts, SystemKind
 from plasmatui.model.identity import Evidence, Rack, contradictions
@@ -172,3 +173,38 @@ def test_each_protocol_of_a_bmc_has_its_own_identity():
     assert "changed" in kinds(after(fallback, by("redfish", B)))
     assert "changed" in kinds(after(fallback, by("ipmi", C)))
     assert "changed" in kinds(after(by("redfish", A), by("ipmi", B, address="another BMC")))
+
+
+OWN = {"uuid": A, "own_host": True}
+
+
+@pytest.mark.parametrize(
+    ("nodes", "is_own"),
+    [
+        ([node("n1", ssh=OWN)], True),
+        ([after(node("n1", ssh=OWN), node("n1"))], True),
+        ([after(node("n1", ssh=OWN), node("n1", ssh=A))], False),
+        ([node("n1", mac=MAC1)], True),
+        ([node("n1", bmc=C)], True),
+        ([node("n1", bmc=C), node("n2", bmc=C)], False),
+        ([node("n1", mac=MAC2, bmc=A, ssh={"macs": (MAC1,)})], False),
+        ([node("n1")], False),
+    ],
+)
+def test_own_host_is_known_by_its_last_answer_its_card_or_its_bmc(nodes, is_own):
+    assert identity.is_own_host(nodes[0], rack(*nodes), Identity("local", 0.0, C, macs=(MAC1,))) is is_own
+
+
+def test_cards_of_guests_are_not_those_of_this_host(tmp_path, monkeypatch):
+    files = {
+        "eno1": {"device": "", "addr_assign_type": "0", "address": MAC1},
+        "eno2": {"device": "", "addr_assign_type": "3", "address": MAC1, "bonding_slave/perm_hwaddr": MAC2},
+        "passed": {"device": "", "addr_assign_type": "3", "address": "52:54:00:00:00:03"},
+        "macvtap0": {"addr_assign_type": "0", "address": "52:54:00:00:00:04"},
+    }
+    for card, contents in files.items():
+        (tmp_path / card / "bonding_slave").mkdir(parents=True)
+        for name, text in contents.items():
+            (tmp_path / card / name).write_text(f"{text}\n")
+    monkeypatch.setattr(cards, "_DEVICES", tmp_path)
+    assert sorted(cards.hardware_macs()) == [MAC1, MAC2]
