@@ -214,7 +214,6 @@ class BootFacts:
         self._loader_file = ""
         self._exchange_of_round = -1
         self._answered = 0
-        self.http_script: Mark | None = None
         self.fetched = 0  # progress according to servers' logs: 1 script, 2 kernel, 3 initrd
         self.fetched_wall: float | None = None
         self.fetched_order = 0

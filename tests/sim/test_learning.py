@@ -25,7 +25,7 @@ from plasmatui.model.facts import Identity
 from plasmatui.model.identity import marks_of
 from plasmatui.model.operation import BootOrder, PowerOrder, RebootOrder
 from plasmatui.model.words import OperationState, PowerAction
-from plasmatui.operations.power import cards
+from plasmatui.operations.power import cards, learning
 from plasmatui.operations.power.learning import Verdict, whose
 from plasmatui.paths import boot_states
 from plasmatui.pxe.builtin import status
@@ -198,7 +198,7 @@ def test_a_card_is_taken_only_if_the_evidence_names_one_node(bmcs, shown_by, ask
         identities=SimpleNamespace(marks=lambda node: (marks[node], "")),
         state=lambda node: SimpleNamespace(facts=SimpleNamespace(identity=lambda _: console.get(node))),
     )
-    (evidence,) = cards.evidence_for([Arrival(STRANGER, 0.0, uuid=asked)], site).values()
+    (evidence,) = learning.evidence_for([Arrival(STRANGER, 0.0, uuid=asked)], site).values()
     assert whose(evidence, "a") is verdict
 
 
@@ -276,7 +276,7 @@ def test_a_machine_without_bmc_is_switched_on_and_confirmed_by_a_person() -> Non
 
 def test_a_machine_that_waits_for_an_answer_is_in_no_loop() -> None:
     with started({"node01": BLANK}) as lab, pytest.MonkeyPatch.context() as patch:
-        patch.setattr(cards, "evidence_for", lambda each, _: dict.fromkeys(each, cards.Evidence(frozenset(), "")))
+        patch.setattr(learning, "evidence_for", lambda each, _: dict.fromkeys(each, cards.Evidence(frozenset(), "")))
         lab.question(lab.operator.start(BootOrder(), "node01"))
         lab.site.do(asyncio.sleep(100))
         log = lab.inside(lambda: Path(load(lab.site.inventory).pxe.directory, "http.log").read_text())

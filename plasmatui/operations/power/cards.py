@@ -5,19 +5,15 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import importlib
 import math
 import time
-from collections import defaultdict
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Final, Protocol
+from typing import TYPE_CHECKING, Final
 
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.text.splice import EditError, Value
-from plasmatui.model.facts import Identity
-from plasmatui.model.identity import marks_of
-from plasmatui.model.node import NodeState
-from plasmatui.operations.runner.ports import Identities
 from plasmatui.pxe.installers.arrivals import Arrival
 
 if TYPE_CHECKING:
@@ -31,20 +27,7 @@ PAUSE_PER_NODE: Final = 0.05
 MAX_PAUSE: Final = 8.0
 """Seconds between two edits. Each takes time in proportion to the inventory, and so does the pause after it."""
 
-
-class Site(Protocol):
-    """What is needed of the site, which itself holds the `Cards`."""
-
-    @property
-    def inventory(self) -> Callable[[], Inventory]: ...
-    @property
-    def latest(self) -> Callable[[], Inventory] | None: ...
-    @property
-    def amend(self) -> Callable[[Callable[[Editor], None]], Awaitable[object]]: ...
-    @property
-    def state(self) -> Callable[[str], NodeState]: ...
-    @property
-    def identities(self) -> Identities: ...
+_Amend = Callable[[Callable[["Editor"], None]], Awaitable[object]]
 
 
 @dataclass(frozen=True)
@@ -87,22 +70,11 @@ class Cards:
         self._writing: set[str] = set()
         self._lock = asyncio.Lock()
 
-    def read(
-        self,
-        site: Site,
-        node: str,
-        arrivals_of: Callable[[Inventory], tuple[Arrival, ...]],
-        is_open: Callable[[Arrival, Inventory], bool],
-    ) -> Reading:
+    def read(self, node: str, inventory: Inventory, read_again: Callable[[Inventory], Reading]) -> Reading:
         """Return the arrivals for a node that looks for its card."""
-        now, inventory = time.monotonic(), (site.latest or site.inventory)()
-        self._polled[node] = now
+        now = self._polled[node] = time.monotonic()
         if now - self._read_at >= MAX_AGE or inventory is not self._read_with:
-            arrivals = arrivals_of(inventory)
-            waiting = [each for each in arrivals if is_open(each, inventory)]
-            self._reading = Reading(
-                {each.mac: each for each in arrivals}, evidence_for(waiting, site) if waiting else {}
-            )
+            self._reading = read_again(inventory)
             self._read_at, self._read_with = now, inventory
         return self._reading
 
@@ -110,7 +82,7 @@ class Cards:
         """Whether an order boots a node now, and so deals with its card."""
         return node in self._writing or time.monotonic() - self._polled.get(node, -math.inf) < ACTIVE
 
-    async def write(self, site: Site, node: str, mac: str, address: str) -> bool:
+    async def write(self, node: str, mac: str, address: str, inventory: Callable[[], Inventory], amend: _Amend) -> bool:
         """Write a card into the inventory, in one edit with those that other nodes bring meanwhile.
 
         Return False if the edit failed. Any of its nodes may be the cause.
@@ -120,20 +92,20 @@ class Cards:
         try:
             async with self._lock:
                 if self._unwritten.get(node) is card:
-                    await self._write_all(site)
+                    await self._write_all(inventory, amend)
         finally:
             self._unwritten.pop(node, None)
             self._writing.discard(node)
             self._polled[node] = time.monotonic()
         return card.written
 
-    async def _write_all(self, site: Site) -> None:
-        pause = min(MAX_PAUSE, PAUSE_PER_NODE * len(site.inventory().nodes))
+    async def _write_all(self, inventory: Callable[[], Inventory], amend: _Amend) -> None:
+        pause = min(MAX_PAUSE, PAUSE_PER_NODE * len(inventory().nodes))
         await asyncio.sleep(max(0.0, self._edited_at + pause - time.monotonic()))
         cards, self._unwritten = self._unwritten, {}
-        inventory = site.inventory()
+        before = inventory()
         with contextlib.suppress(EditError):
-            await site.amend(lambda editor: _edit(editor, inventory, cards))
+            await amend(lambda editor: _edit(editor, before, cards))
             for card in cards.values():
                 card.written = True
         self._edited_at = time.monotonic()
@@ -152,25 +124,8 @@ def _edit(editor: Editor, inventory: Inventory, cards: Mapping[str, _Card]) -> N
         editor.fill_nodes(blank)
 
 
-def evidence_for(arrivals: list[Arrival], site: Site) -> dict[Arrival, Evidence]:
-    """Return what BMCs and consoles say about these cards."""
-    by_uuid: dict[str, list[str]] = defaultdict(list)
-    by_console: dict[str, list[str]] = defaultdict(list)
-    for name in site.inventory().nodes:
-        by_uuid[site.identities.marks(name)[0]].append(name)
-        shown = site.state(name).facts.identity("console")
-        for mac in shown.macs if shown is not None else ():
-            by_console[mac].append(name)
-    found = {}
-    for arrival in arrivals:
-        uuid = marks_of(Identity("dhcp", 0.0, arrival.uuid)).get("uuid", "")
-        boards = by_uuid[uuid] if uuid and len(by_uuid[uuid]) == 1 else []  # a UUID of several boards proves nothing
-        consoles = by_console[arrival.mac]
-        facts = [
-            *(f"the BMC of {name} reports the UUID of this machine" for name in boards),
-            *(f"the console of {name} has shown this MAC" for name in consoles),
-        ]
-        found[arrival] = Evidence(
-            frozenset((*boards, *consoles)), ", ".join(facts) or "no BMC or console confirms which node it is"
-        )
-    return found
+def __getattr__(name: str) -> object:
+    """Keep the old paths of two names whose modules import this one."""
+    if name not in ("Site", "evidence_for"):
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+    return getattr(importlib.import_module("plasmatui.operations.power.learning"), name)

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import time
+from collections import defaultdict
 from collections.abc import Iterable
 from enum import Enum, auto
 from ipaddress import IPv4Address
@@ -17,10 +18,13 @@ from typing import Final
 from plasmatui.inventory.cards import cards_after_boot
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.text.edit import EditError
+from plasmatui.model.facts import Identity
+from plasmatui.model.identity import marks_of
 from plasmatui.operations.power import netboot
 from plasmatui.operations.power.cards import Evidence, Reading
 from plasmatui.operations.runner.endings import LEAVE, STOP, NodeLeftError
 from plasmatui.operations.runner.polling import Polls
+from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.work import NodeWork
 from plasmatui.pxe.builtin.observed import without_sightings
 from plasmatui.pxe.builtin.status import Mode, last_status
@@ -46,6 +50,30 @@ def whose(evidence: Evidence, node: str) -> Verdict:
     if node in evidence.owners:
         return Verdict.OURS if len(evidence.owners) == 1 else Verdict.CONTRADICTED
     return Verdict.OTHER if evidence.owners else Verdict.UNKNOWN
+
+
+def evidence_for(arrivals: list[Arrival], site: Site) -> dict[Arrival, Evidence]:
+    """Return what BMCs and consoles say about these cards."""
+    by_uuid: dict[str, list[str]] = defaultdict(list)
+    by_console: dict[str, list[str]] = defaultdict(list)
+    for name in site.inventory().nodes:
+        by_uuid[site.identities.marks(name)[0]].append(name)
+        shown = site.state(name).facts.identity("console")
+        for mac in shown.macs if shown is not None else ():
+            by_console[mac].append(name)
+    found = {}
+    for arrival in arrivals:
+        uuid = marks_of(Identity("dhcp", 0.0, arrival.uuid)).get("uuid", "")
+        boards = by_uuid[uuid] if uuid and len(by_uuid[uuid]) == 1 else []  # a UUID of several boards proves nothing
+        consoles = by_console[arrival.mac]
+        facts = [
+            *(f"the BMC of {name} reports the UUID of this machine" for name in boards),
+            *(f"the console of {name} has shown this MAC" for name in consoles),
+        ]
+        found[arrival] = Evidence(
+            frozenset((*boards, *consoles)), ", ".join(facts) or "no BMC or console confirms which node it is"
+        )
+    return found
 
 
 def _is_open(arrival: Arrival, inventory: Inventory) -> bool:
@@ -108,7 +136,12 @@ class Learner:
         return self._site.inventory().nodes[self._work.node].macs
 
     def _reading(self) -> Reading:
-        return self._site.cards.read(self._site, self._work.node, netboot.arrivals_of, _is_open)
+        return self._site.cards.read(self._work.node, (self._site.latest or self._site.inventory)(), self._read_again)
+
+    def _read_again(self, inventory: Inventory) -> Reading:
+        arrivals = netboot.arrivals_of(inventory)
+        waiting = [each for each in arrivals if _is_open(each, inventory)]
+        return Reading({each.mac: each for each in arrivals}, evidence_for(waiting, self._site) if waiting else {})
 
     def _of_this_boot(self, arrivals: Iterable[Arrival]) -> list[Arrival]:
         return [each for each in arrivals if each.at >= self._since]
@@ -180,7 +213,9 @@ class Learner:
         lines = [f"mac: [{', '.join(map(repr, macs))}]"] if macs != before.macs else []
         lines += [f"provisioning_ip: {address}"] if address else []
         with work.uncancelled():  # or the file would be written, and not read again
-            is_written = await self._site.cards.write(self._site, work.node, arrival.mac, address)
+            is_written = await work.site.cards.write(
+                work.node, arrival.mac, address, work.site.inventory, work.site.amend
+            )
         if not is_written:
             await self._write_alone(arrival.mac, address, " and ".join(lines))
         was = ", ".join(filter(None, (*before.macs, before.provisioning_ip))) or "no MAC, no address"

@@ -76,7 +76,6 @@ class Hits(msgspec.Struct, frozen=True):
     total: int
     ticks: tuple[int, ...]
     first_seq: int
-    last_seq: int
 
 
 @dataclass
@@ -236,7 +235,7 @@ class LineStore:
                     parts[min(ticks - 1, (block.seq(index) - first) * ticks // span)] += 1
                 low = high
                 await pace.breathe()
-        return Hits(total, tuple(parts), first, last)
+        return Hits(total, tuple(parts), first)
 
     def _keep(
         self, ring: _Ring, lines: Sequence[LogLine], times: Sequence[float | None], arrived: float, block_bytes: int
