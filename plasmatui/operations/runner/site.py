@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import os
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -33,8 +34,8 @@ if TYPE_CHECKING:  # imported when first used: asyncssh and httpx take a fifth o
     from plasmatui.workloads.registry import Workloads
 
 
-BUILDS = 2
-"""Number of systems that are built at the same time. Each nix runs as many jobs as its own settings allow."""
+BUILDS = max(2, len(os.sched_getaffinity(0)) // 2)
+"""Number of systems that are built at the same time. Most of the build of a system needs only one core."""
 
 Change = Callable[["Editor"], None]
 """A change of the inventory, applied with an editor to the current file. Raises `EditError`."""
