@@ -6,18 +6,18 @@ Evaluated on this host, in one call. NixOS: nixos/modules/services/networking/ss
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Any, Final
+from typing import Annotated, Any, Final
 
 import msgspec
 
 from plasmatui.inventory.catalogue import SERVICES
-from plasmatui.nix import keyplaces
+from plasmatui.nix import derivations, keyplaces
 from plasmatui.nix import networks as nix_networks
 from plasmatui.nix.disks import layout
 from plasmatui.nix.disks.diskscript import asks, keys_in
 from plasmatui.nix.disks.layout import Layout
 from plasmatui.nix.evaluation import options_function
-from plasmatui.nix.flake import Location, apply_argv
+from plasmatui.nix.flake import JSON_LOG, Location, apply_argv, installed_parts
 from plasmatui.nix.networks import Networks
 from plasmatui.nix.tools import OutputError
 
@@ -59,6 +59,11 @@ in {
   networks = known null (NETWORKS config);
   reads = if config ? sops || config ? age then [ ] else b.concatMap read [ NAMES ];
 }"""
+# nix prints attributes in the order of their names, so the layout's error comes before that of a missing script.
+_SYSTEM: Final = f""" // {{
+  to_build = {derivations.listed(installed_parts(wipe=True))};
+  toplevel = config.system.build.toplevel.outPath;
+}}"""
 
 
 class Configuration(msgspec.Struct, frozen=True):
@@ -73,6 +78,8 @@ class Configuration(msgspec.Struct, frozen=True):
         loader: "systemd-boot", "grub" for both kinds of firmware, "grub-efi", "grub-bios"; "" for others.
         options: the values of `keyplaces.OPTIONS`.
         networks: None if it may set up any network card.
+        to_build, toplevel: the derivations of the system and of disko's script, and the system's path, if they were
+            asked for.
     """
 
     layout: Layout
@@ -85,6 +92,8 @@ class Configuration(msgspec.Struct, frozen=True):
     loader: str = ""
     options: dict[str, Any] = {}
     networks: Networks | None = None
+    to_build: tuple[derivations.Derivation, ...] = ()
+    toplevel: Annotated[str, msgspec.Meta(pattern=r"^/\S+$")] = ""
 
     def lets_in(self, user: str) -> str | None:
         """Return the keys that may log in as a user, in the form of authorized_keys; None if they come from another
@@ -117,13 +126,18 @@ class Configuration(msgspec.Struct, frozen=True):
         return tuple(path.removeprefix(SECRETS_AT) for path in found)
 
 
-def configuration_argv(nix: str, at: Location, services: Iterable[str]) -> tuple[str, ...]:
+def configuration_argv(nix: str, at: Location, services: Iterable[str], *, system: bool = False) -> tuple[str, ...]:
     """Evaluate the configuration. Of `services`, only the platform's own have their settings read: in a module of
-    NixOS with the same name, `settings` may be a renamed option, and reading that aborts the evaluation."""
+    NixOS with the same name, `settings` may be a renamed option, and reading that aborts the evaluation.
+
+    Args:
+        system: evaluate the whole system too, so that its build needs no evaluation of its own.
+    """
     names = " ".join(f'"{name}"' for name in services if name in SERVICES)
     apply = _APPLY.replace("LAYOUT", layout.APPLY).replace("NAMES", names)
     apply = apply.replace("OPTIONS", options_function(keyplaces.OPTIONS))
-    return apply_argv(nix, at, apply.replace("NETWORKS", nix_networks.APPLY))
+    apply = apply.replace("NETWORKS", nix_networks.APPLY)
+    return (*apply_argv(nix, at, apply + _SYSTEM), *JSON_LOG) if system else apply_argv(nix, at, apply)
 
 
 def parse_configuration(output: bytes) -> Configuration:

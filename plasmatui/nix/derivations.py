@@ -18,18 +18,24 @@ from plasmatui.nix.flake import FEATURES, JSON_LOG, Location
 SYSTEM = ("toplevel",)
 """Attributes of `system.build`."""
 
+Derivation = Annotated[str, msgspec.Meta(pattern=r'^/[^"\\$\s]+\.drv$')]
+
 
 class Evaluated(msgspec.Struct, frozen=True):
     """Paths of derivations in this host's store, and options by name as `evaluation.options_function` reads them."""
 
-    derivations: tuple[Annotated[str, msgspec.Meta(pattern=r'^/[^"\\$\s]+\.drv$')], ...]
+    derivations: tuple[Derivation, ...]
     options: dict[str, Any]
+
+
+def listed(parts: Sequence[str]) -> str:
+    """Return a Nix list of the derivations of attributes of `config.system.build`."""
+    return f"[ {' '.join(f'config.system.build.{part}.drvPath' for part in parts)} ]"
 
 
 def evaluate_argv(nix: str, at: Location, parts: Sequence[str], options: Iterable[str]) -> tuple[str, ...]:
     """Print `Evaluated`. `parts` are attributes of `system.build`."""
-    derivations = " ".join(f"config.system.build.{part}.drvPath" for part in parts)
-    function = f"config: {{ derivations = [ {derivations} ]; options = ({options_function(options)}) config; }}"
+    function = f"config: {{ derivations = {listed(parts)}; options = ({options_function(options)}) config; }}"
     return (*flake.apply_argv(nix, at, function), *JSON_LOG)
 
 

@@ -157,7 +157,7 @@ def inventory_file(tmp_path: Path) -> Path:
 
 @pytest.fixture
 async def rig(inventory_file: Path, cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Rig]:
-    async def read_configuration(*_: object) -> Configuration:
+    async def read_configuration(*_: object, **__: object) -> Configuration:
         return Configuration(Layout())
 
     monkeypatch.setattr(needs, "read_configuration", read_configuration)

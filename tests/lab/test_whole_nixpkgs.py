@@ -264,14 +264,17 @@ def test_rendered_pxe_server(evaluate, tmp_path, dhcp, tftp):
 def test_rendered_node_with_services_of_every_kind(evaluate, tmp_path, layout):
     text = inventory(OTHER_SERVICES).replace("{disk_layout:", f"{{services: {EVERY_SERVICE}, disk_layout:")
     rendered(tmp_path, text)
-    query = configuration_argv("nix", Location("", ()), EVERY_SERVICE)[-1]
+    argv = configuration_argv("nix", Location("", ()), EVERY_SERVICE, system=True)
+    query = argv[argv.index("--apply") + 1]
     found = evaluate(f"""let it = rendered.{layout}; in {{
         drv = system it; script = it.config.system.build.diskoScript.drvPath; read = ({query}) it.config;
         enabled = with it.config.services; [ etcd.enable consul.enable nginx.enable ceph.enable tor.enable ];
     }}""")
     assert f"-nixos-system-{layout}-" in found["drv"]
     assert not any(found["enabled"])
-    assert parse_configuration(json.dumps(found["read"]).encode()).loader == "grub"
+    read = parse_configuration(json.dumps(found["read"]).encode())
+    assert (read.loader, read.to_build) == ("grub", (found["drv"], found["script"]))
+    assert f"-nixos-system-{layout}-" in read.toplevel
 
 
 @pytest.mark.parametrize("profile", [*IMAGES, "p-single"])

@@ -24,6 +24,7 @@ from plasmatui.nix.anywhere import (
     parse_mounted,
     phase_argv,
 )
+from plasmatui.nix.configuration import Configuration
 from plasmatui.nix.failures import Failure, explain, find_ignored, lines_of
 from plasmatui.nix.flake import Built
 from plasmatui.nix.job import Ending
@@ -32,6 +33,7 @@ from plasmatui.nix.progress import AnywhereProgress
 from plasmatui.operations.install.closures import pinned_ssh
 from plasmatui.operations.install.first_boot import fitted
 from plasmatui.operations.install.flake import Tools, build
+from plasmatui.operations.install.nix_calls import Nix
 from plasmatui.operations.install.system_copy import SystemCopy
 from plasmatui.operations.power.boot_after import remember_boot
 from plasmatui.operations.runner.endings import NodeFailedError, failed
@@ -65,6 +67,8 @@ _STAGES = {
     Phase.REBOOT: Stage.REBOOT,
 }
 """The stage in which a call starts, before it prints one."""
+
+_DOWNLOADS = (Stage.HTTP_KERNEL, Stage.HTTP_INITRD)
 
 
 def call_steps(node: str) -> tuple[Step, ...]:
@@ -120,6 +124,7 @@ class Calls:
     tools: Tools
     built: Built
     source: Source
+    configuration: Configuration
 
     def __post_init__(self) -> None:
         log = self.work.site.jobs / str(self.work.number) / self.work.node / "copy.json"
@@ -168,14 +173,18 @@ class Calls:
         ran = await ask(installer(self.work), MOUNTED_ARGV, limit=LOOK_LIMIT)
         return parse_mounted(ran.out.decode(errors="replace"))
 
-    async def _reaches_caches(self) -> bool:
-        """Whether the node reaches a binary cache. If not, caches are disabled: nix would wait for them at each path
-        before it uses ours."""
-        ran = await ask(installer(self.work), CACHES_ARGV, limit=LOOK_LIMIT)
+    async def _uses_caches(self) -> bool:
+        """Whether the node fetches from binary caches. A node that booted from our servers is near this host, which
+        has the whole system. For caches that a node does not reach, nix would wait at each path before it uses ours."""
+        host, boot = installer(self.work), self.work.site.boots.current(self.work.node)
+        served = boot is not None and any(span.stage in _DOWNLOADS and not span.inferred for span in boot.stages)
+        if served and not host.target.jump and not self.built.from_flake:
+            return False
+        ran = await ask(host, CACHES_ARGV, limit=LOOK_LIMIT)
         return parse_caches(ran.out.decode(errors="replace"))
 
     async def _mount(self, run: JobRun) -> None:
-        script = (await build(self.work, wipe=False)).script
+        script = (await build(Nix.of(self.work), self.configuration, wipe=False)).script
         await self._call(run, Phase.MOUNT, mount=script)
 
     def _run(self, phase: Phase) -> JobRun:
@@ -232,7 +241,7 @@ class Calls:
             port=host.target.port,
             key=_expanded(host.target.key),
             keys=self.source.keys,
-            substitute=phase is Phase.REBOOT or await self._reaches_caches(),
+            substitute=phase is Phase.REBOOT or await self._uses_caches(),
             json_log=str(self._copy.log) if phase is Phase.INSTALL and self.tools.json_log else "",
             from_flake=self.built.from_flake,
         )

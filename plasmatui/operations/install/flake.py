@@ -23,8 +23,8 @@ from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.work import NodeWork
 
-EVAL_LIMIT = 600.0
-"""Seconds for evaluating a configuration. Large ones take minutes."""
+EVAL_LIMIT = BUILD_LIMIT
+"""Seconds for evaluating a system, which may have to download inputs, or to build."""
 
 VERSION_LIMIT = 30.0
 
@@ -46,14 +46,14 @@ def check_steps(node: str, site: Site) -> tuple[Step, ...]:
     return (
         Step(
             "check-flake",
-            "Check that the flake has the node, and which disks it would wipe",
+            "Evaluate the node's system, and check which disks it would wipe",
             f"nix eval {at}",
             EVAL_LIMIT,
             phase=Phase.BUILD,
         ),
         Step(
             "build",
-            "Evaluate the system, which the installer will build"
+            "Check that the installer can be left to build the system"
             if node in site.inventory().nodes and site.inventory().profile_of(node).build == "node"
             else "Build the system and disko's script on this host",
             f"nix build {at}.config.system.build.toplevel {at}.config.system.build.diskoScript",
@@ -107,27 +107,28 @@ def environment(inventory: Inventory) -> dict[str, str]:
     return nix_environment(inventory)
 
 
-async def read_configuration(nix: Nix) -> Configuration:
-    """Return the parts of the node's configuration that an installation needs.
+async def read_configuration(nix: Nix, *, system: bool = True) -> Configuration:
+    """Return the parts of the node's configuration that an installation needs; with `system`, also for its build.
 
     Raises:
         NodeFailedError: "install-flake-missing": the flake does not contain the node, or it cannot be evaluated.
     """
     services = nix.site.inventory().services
     output = await nix.evaluate(
-        lambda program, at: configuration_argv(program, at, services),
-        lambda program, at: configuration_argv(program, at, ()),
+        lambda program, at: configuration_argv(program, at, services, system=system),
+        lambda program, at: configuration_argv(program, at, (), system=system),
     )
     return nix.parsed(parse_configuration, output)
 
 
-async def build(work: NodeWork, *, wipe: bool) -> Built:
+async def build(nix: Nix, configuration: Configuration, *, wipe: bool = True) -> Built:
     """Build the node's system, and disko's script: the one that wipes, or the one that only mounts.
 
     Raises:
         NodeFailedError: with the finding that explains why it cannot be built.
     """
-    return await left_to_the_node(work) or (await Nix.of(work).build(flake.installed_parts(wipe=wipe)))[0]
+    parts, known = flake.installed_parts(wipe=wipe), configuration.to_build if wipe else ()
+    return await left_to_the_node(nix, configuration.toplevel) or (await nix.build(parts, known=known))[0]
 
 
 def _quiet(_: bytes) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import dataclasses
 import shlex
-from collections.abc import Iterable
+from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -26,8 +26,8 @@ from plasmatui.operations.install.disks import check_disks, check_installer, che
 from plasmatui.operations.install.flake import BUILD_LIMIT, Tools, build, check_steps, find_tools, read_configuration
 from plasmatui.operations.install.hardware import Seen, before_build, check_hardware, doubts, look_at, note, take_in
 from plasmatui.operations.install.kexec import kexec_steps, look_at_running, start_installer
-from plasmatui.operations.install.needs import check_login, read_secrets, with_needs
-from plasmatui.operations.install.nix_calls import Nix
+from plasmatui.operations.install.needs import check_login, has_more_keys, read_secrets, with_needs
+from plasmatui.operations.install.nix_calls import BesideSteps, Nix
 from plasmatui.operations.install.reachable import check_card
 from plasmatui.operations.install.source import add_hardware, installed_system, record_layout
 from plasmatui.operations.install.system import system_steps, wait_system
@@ -69,6 +69,14 @@ def prepare_steps(node: str, site: Site) -> tuple[Step, ...]:
             SECRETS_LIMIT,
         ),
     )
+
+
+def overlapped_steps(node: str, site: Site, boot: Iterable[Step]) -> tuple[Step, ...]:
+    """Return `prepare_steps` for a machine that goes through the steps of its `boot` while its system is built."""
+    check, built, secrets = prepare_steps(node, site)
+    begin = Step("begin-build", f"{built.text}, while the machine boots", built.command, LOOK_LIMIT)
+    wait = msgspec.structs.replace(built, text="Wait until that build has ended", phase=Phase.BUILD)
+    return (check, secrets, begin, *boot, wait)
 
 
 def install_steps(node: str, site: Site) -> tuple[Step, ...]:
@@ -116,7 +124,8 @@ async def look(order: InstallOrder, plans: tuple[NodePlan, ...], site: Site) -> 
             *bios_warning(configuration, found.hardware, there),
         )
 
-    return _confirmed(order, await with_needs(looked, site, boots=False, doubts=hardware))
+    # The run writes the hardware first, without which a system may not evaluate.
+    return _confirmed(order, await with_needs(looked, site, boots=False, system=False, doubts=hardware))
 
 
 def _confirmed(order: InstallOrder, plans: tuple[NodePlan, ...]) -> tuple[Order, tuple[NodePlan, ...]]:
@@ -178,11 +187,36 @@ async def prepare(work: NodeWork, *, boots: bool = True, kexec: bool = False) ->
         boots: the node will still boot its installer. kexec: its running system will still start it.
     """
     tools = await find_tools(work)
-    boots = boots and not work.history.was_done("wait-ssh")
     configuration = await work.look("check-flake", lambda: _configuration(work, boots=boots, kexec=kexec))
-    built = await work.look("build", lambda: build(work, wipe=True))
+    built = await work.look("build", lambda: build(Nix.of(work), configuration))
     source = await work.look("check-secrets", lambda: _secrets(work, configuration, built.script))
     return Prepared(tools, configuration, built, source)
+
+
+async def prepare_during(work: NodeWork, boot: Callable[[], Awaitable[None]]) -> Prepared:
+    """Run the steps of `overlapped_steps`. The build ends with the node's part, or with the engine."""
+    tools = await find_tools(work)
+    configuration = await work.look("check-flake", lambda: _configuration(work, boots=True, kexec=False))
+    source = await work.look("check-secrets", lambda: _secrets(work, configuration, ""))
+    listener = BesideSteps(work)
+    nix = Nix(work.node, work.site, listener, work.flake)
+
+    async def built() -> Prepared:
+        listener.awaited = True
+        with work.unlimited():  # it may be in a queue, and each call of nix has a limit of its own
+            result = await building
+        if await asyncio.to_thread(has_more_keys, configuration, result.script):
+            return Prepared(tools, configuration, result, await _secrets(work, configuration, result.script))
+        return Prepared(tools, configuration, result, source)
+
+    await work.look("begin-build", lambda: asyncio.sleep(0))
+    building = asyncio.create_task(build(nix, configuration), name=f"build of {work.node}")
+    try:
+        await boot()
+        return await work.look("build", built)
+    finally:
+        building.cancel()
+        await asyncio.gather(building, return_exceptions=True)
 
 
 async def install_prepared(work: NodeWork, prepared: Prepared, confirmed: tuple[Disk, ...]) -> str:
@@ -205,7 +239,7 @@ async def install_prepared(work: NodeWork, prepared: Prepared, confirmed: tuple[
         )
         work.log("disks: " + "; ".join(disk.title for disk in disks))
         prepared = await _fit(work, prepared, _kernel_names(disks))
-    calls = Calls(work, prepared.tools, prepared.built, prepared.source)
+    calls = Calls(work, prepared.tools, prepared.built, prepared.source, prepared.configuration)
     await calls.wipe()
     await record_layout(work)
     await calls.mount()
@@ -237,12 +271,14 @@ async def _fit(work: NodeWork, prepared: Prepared, disks: tuple[str, ...]) -> Pr
         changed = await add_hardware(work, written=written or bool(generated))
         configuration = await read_configuration(Nix.of(work)) if changed else prepared.configuration
         await check_hardware(work, configuration, disks, seen)
-        return dataclasses.replace(prepared, built=await build(work, wipe=True)) if changed else prepared
+        built = await build(Nix.of(work), configuration) if changed else prepared.built
+        return dataclasses.replace(prepared, configuration=configuration, built=built)
 
     return await work.look("check-hardware", fit)
 
 
 async def _configuration(work: NodeWork, *, boots: bool, kexec: bool) -> Configuration:
+    boots = boots and not work.history.was_done("wait-ssh")
     if not boots and not kexec and not work.history.was_begun("disko"):
         await before_build(work)
     await add_hardware(work, written=False)  # from above, or from before a restart of the engine

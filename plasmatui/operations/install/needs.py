@@ -36,27 +36,27 @@ Doubts = Callable[[NodePlan, Configuration], tuple[str, ...]]
 
 
 async def with_needs(
-    plans: Iterable[NodePlan], site: Site, *, boots: bool, doubts: Doubts = lambda *_: ()
+    plans: Iterable[NodePlan], site: Site, *, boots: bool, system: bool = True, doubts: Doubts = lambda *_: ()
 ) -> tuple[NodePlan, ...]:
     """Return the plans, and leave out nodes whose installation could not succeed.
 
     Args:
         boots: the nodes will still boot their installers. doubts: adds other notes about a configuration, or refuses
-            it with NodeFailedError.
+            it with NodeFailedError. system: the run will build the systems as they are now, from this evaluation.
     """
     end = asyncio.get_running_loop().time() + (PLAN_LIMIT if site.progress is None else WATCHED_PLAN_LIMIT)
     progress = PlanProgress(site)
-    checks = (_with_needs(plan, Nix(plan.node, site, progress), end, doubts, boots=boots) for plan in plans)
+    checks = (_with_needs(plan, Nix(plan.node, site, progress), end, doubts, boots, system) for plan in plans)
     return tuple(await asyncio.gather(*checks))
 
 
-async def _with_needs(plan: NodePlan, nix: Nix, end: float, doubts: Doubts, *, boots: bool) -> NodePlan:
+async def _with_needs(plan: NodePlan, nix: Nix, end: float, doubts: Doubts, boots: bool, system: bool) -> NodePlan:
     if plan.skipped:
         return plan
     site, configuration = nix.site, None
     try:
         async with asyncio.timeout_at(end):
-            configuration = await read_configuration(nix)
+            configuration = await read_configuration(nix, system=system)
     except TimeoutError:
         text = "its configuration was not evaluated in time for this plan. It is checked before the machine is touched"
         plan = msgspec.structs.replace(plan, notes=(*plan.notes, text))
@@ -157,6 +157,11 @@ async def read_secrets(
         return await asyncio.to_thread(inspect, node, site.inventory(), keys, reads, places, extra)
     except SecretsError as error:
         raise NodeFailedError("secrets", f"{node}: {'; '.join(error.problems)}", error.problems) from error
+
+
+def has_more_keys(configuration: Configuration, script: str) -> bool:
+    """Whether disko's built script reads keys that the configuration did not show."""
+    return configuration.disk_keys(_text(script)) != configuration.disk_keys()
 
 
 def _text(script: str) -> str:

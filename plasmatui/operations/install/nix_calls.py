@@ -76,6 +76,28 @@ class PlanProgress:
         return contextlib.nullcontext()
 
 
+class BesideSteps:
+    """Logs what nix does while a node's other steps run. Their progress and time limits stay their own.
+
+    Attributes:
+        awaited: the running step waits for nix, and shows its progress.
+    """
+
+    def __init__(self, work: NodeWork) -> None:
+        self.awaited = False
+        self._work = work
+
+    def progress(self, text: str, percent: float | None = None) -> None:
+        if self.awaited:
+            self._work.progress(text, percent)
+
+    def log(self, text: str) -> None:
+        self._work.log(text, own=self.awaited)
+
+    def unlimited(self) -> AbstractContextManager[None]:
+        return contextlib.nullcontext()
+
+
 @dataclass(frozen=True)
 class Nix:
     """nix for one node. Its methods raise `NodeFailedError` with the finding that explains a failure, `CommandError`
@@ -97,13 +119,19 @@ class Nix:
     def of(cls, work: NodeWork, host: str = "", env: dict[str, str] | None = None) -> Nix:
         return cls(work.node, work.site, work, work.flake, host, env)
 
-    async def build(self, parts: Sequence[str], options: Sequence[str] = ()) -> tuple[Built, dict[str, Any]]:
+    async def build(
+        self, parts: Sequence[str], options: Sequence[str] = (), known: tuple[str, ...] = ()
+    ) -> tuple[Built, dict[str, Any]]:
         """Build attributes of `system.build`. Return them, and options of the configuration from the same evaluation.
 
         The build holds no turn of an evaluation, so no node's evaluation waits for another node's compiler.
+
+        Args:
+            known: the derivations of `parts`, if they have been evaluated already.
         """
         early = () if await asyncio.to_thread(derivations.has_settings, self._location(), self.locked) else parts
-        found = await self.read(early, options) if early or options else derivations.Evaluated((), {})
+        unknown = options or (early and not known)
+        found = await self.read(early, options) if unknown else derivations.Evaluated(known, {})
         named = flake.parts_argv(self._program(), self._location(), parts)
         if not early and (built := await asyncio.to_thread(self._still_built, named)):
             return built, found.options

@@ -8,29 +8,22 @@ from plasmatui.nix.evaluation import Finder
 from plasmatui.nix.flake import Built
 from plasmatui.nix.tools import find_tool, nix_environment
 from plasmatui.operations.install.nix_calls import Nix
-from plasmatui.operations.runner.work import NodeWork
 
 
-async def left_to_the_node(work: NodeWork) -> Built | None:
-    """Return the system that the node's installer will build. Return None if this host builds it.
-
-    Raises:
-        NodeFailedError: the configuration cannot be evaluated.
-    """
-    inventory = work.site.inventory()
-    if inventory.profile_of(work.node).build != "node":
+async def left_to_the_node(nix: Nix, toplevel: str) -> Built | None:
+    """Return the system that the node's installer will build. Return None if this host builds it."""
+    inventory = nix.site.inventory()
+    if inventory.profile_of(nix.node).build != "node":
         return None
-    nix = Nix.of(work)
-    toplevel = nix.parsed(flake.parse_toplevel, await nix.evaluate(flake.toplevel_argv, flake.toplevel_argv))
     finder = Finder(str(find_tool("nix", inventory)), nix_environment(inventory))
-    at = await finder.find(flake.location(inventory, work.node))
+    at = await finder.find(flake.location(inventory, nix.node))
     if at is None or not _suits_nixos_anywhere(at):
-        work.log(
+        nix.listener.log(
             "The system is built on this host. To build on the node, the system must be in the flake's "
             "nixosConfigurations, and `policy.nix_options` may contain only `--option`."
         )
         return None
-    work.log(f"The installer will build {toplevel}.")
+    nix.listener.log(f"The installer will build {toplevel}.")
     return Built(toplevel, from_flake=("--flake", f"{at.source}#{at.attribute[-1]}", *at.options))
 
 

@@ -51,21 +51,23 @@ async def prepare(work: NodeWork) -> Prepared:
 
 
 def provision_steps(order: ProvisionOrder, node: str, site: Site) -> tuple[Step, ...]:
-    """Return the steps: build, boot, install, check the system, watch it join."""
-    return (*prepare_steps(node, site), *machine_steps(order, node, site))
+    """Return the steps: evaluate, boot while the system is built, install, check the system, watch it join."""
+    if site.inventory().installer_of(node) is not None:
+        return (*prepare_steps(node, site), *machine_steps(order, node, site))
+    boot = _boot_steps(order, node, site)
+    return (*install.overlapped_steps(node, site, boot), *machine_steps(order, node, site)[len(boot) :])
+
+
+def _boot_steps(order: ProvisionOrder, node: str, site: Site) -> tuple[Step, ...]:
+    return (*power_steps(installer_device(order.uefi, order.image), node, site), *watch_steps(node))
 
 
 def machine_steps(order: ProvisionOrder, node: str, site: Site) -> tuple[Step, ...]:
-    """Return the steps of `provision_steps` that change the machine."""
+    """Return the steps that change the machine, from its boot on."""
     if (installer := site.inventory().installer_of(node)) is not None:
         steps = unattended.machine_steps(installer, order.uefi, node, site)
     else:
-        steps = (
-            *power_steps(installer_device(order.uefi, order.image), node, site),
-            *watch_steps(node),
-            *install.install_steps(node, site),
-            *system_steps(node, site),
-        )
+        steps = (*_boot_steps(order, node, site), *install.install_steps(node, site), *system_steps(node, site))
     return (*steps, *join_steps(node, site), *installed_steps(node, site))
 
 
@@ -163,29 +165,36 @@ def _named(node: str, site: Site) -> tuple[Disk, ...]:
 
 @does(ProvisionOrder, provision_steps, powers=True, downloads=True, look=look, verb="wipe", vacant=True)
 async def provision(work: NodeWork, order: ProvisionOrder) -> None:
-    """Provision the node and let it join the cluster."""
-    await provision_machine(work, order, await prepare(work))
+    """Provision the node and let it join the cluster. It is vacant, so its boot need not wait for the build."""
+    if work.site.inventory().installer_of(work.node) is None:
+        await _install(work, order, await install.prepare_during(work, lambda: _boot(work, order)))
+    else:
+        await provision_machine(work, order, await prepare(work))
 
 
 async def provision_machine(work: NodeWork, order: ProvisionOrder, prepared: Prepared) -> None:
     """Run the steps of `machine_steps`."""
+    if isinstance(prepared, install.Prepared):
+        await _boot(work, order)
+    await _install(work, order, prepared)
+
+
+async def _install(work: NodeWork, order: ProvisionOrder, prepared: Prepared) -> None:
     if isinstance(prepared, unattended.Filled):
         await unattended.install(work, prepared, order.uefi)
     else:
-        await _install_nixos(work, order, prepared)
+        await wait_system(work, await install.install_prepared(work, prepared, _named(work.node, work.site)))
     await see_join(work)
     await run_installed(work)
     work.update(after="voter" if groups_of(work.node, work.site) else "active")
 
 
-async def _install_nixos(work: NodeWork, order: ProvisionOrder, prepared: install.Prepared) -> None:
+async def _boot(work: NodeWork, order: ProvisionOrder) -> None:
     if work.history.was_begun("reboot"):
         for step in (*power_steps(BootDevice(Device.PXE), work.node, work.site), *watch_steps(work.node)):
             work.done_before(step.id)
     else:
         await to_installer(work, installer_device(order.uefi, order.image))
-    toplevel = await install.install_prepared(work, prepared, _named(work.node, work.site))
-    await wait_system(work, toplevel)
 
 
 @does(

@@ -822,10 +822,10 @@ class NodeWork:
         if text != self.record.message:
             self.update(message=text)
 
-    def log(self, text: str) -> None:
-        """Send lines that the step printed to the clients."""
+    def log(self, text: str, *, own: bool = True) -> None:
+        """Send lines that the step printed to the clients. Lines that are not its `own` cannot explain its failure."""
         text = clean_text(text, lines=len(text) + 1)
-        self._printed.extend(text.splitlines())
+        self._printed.extend(text.splitlines() if own else ())
         self.site.ledger.log(self.number, self.node, text)
 
     def log_attempt(self, reason: str) -> None:

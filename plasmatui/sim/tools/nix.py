@@ -158,9 +158,11 @@ async def _eval(site: Site, options: Options, words: list[str], log: NixLog) -> 
         raise ToolError("error: no installable given")
     installable, apply = await evaluated(site, words[0], log), options.get("apply")
     value = to_value(installable, apply)
+    found = [_instantiate(site, installable, part) for part in re.findall(r"system\.build\.(\w+)\.drvPath", apply)]
     if "derivations = " in apply:
-        parts = re.findall(r"config\.system\.build\.(\w+)\.drvPath", apply)
-        value = {"derivations": [_instantiate(site, installable, part) for part in parts], "options": value}
+        value = {"derivations": found, "options": value}
+    elif found and isinstance(value, dict):
+        value |= {"to_build": found, "toplevel": installable.system(known_node(installable)).path}
     if "raw" in options:
         sys.stdout.write(str(value))
         sys.stdout.flush()

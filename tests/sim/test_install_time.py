@@ -1,0 +1,93 @@
+"""An installation wastes no time: few evaluations, a boot beside the build, and a copy from this host."""
+
+from __future__ import annotations
+
+import signal
+
+import pytest
+
+from plasmatui.model.operation import ProvisionOrder, ReplaceOrder, ReprovisionOrder
+from plasmatui.model.words import OperationState
+from plasmatui.operations.install import anywhere, install
+from plasmatui.operations.runner import runner
+from plasmatui.sim.tools import building
+from plasmatui.sim.tools import nix as sim_nix
+from tests.support.operator import Operator, step_of, told
+from tests.support.quicksite import quick_site
+
+pytestmark = pytest.mark.usefixtures("services_without_tls")
+
+NODE = "node02"
+
+
+@pytest.fixture
+def rack():
+    with quick_site(nodes=2, on=1, speed=100.0, hardware=False) as made:
+        made.engine()
+        made.consoles_open(2)
+        yield made
+
+
+def machine(rack):
+    return rack.rack.rack.nodes[NODE].machine
+
+
+def wipes(rack) -> int:
+    return sum(disk.wipes for disk in machine(rack).disks)
+
+
+def is_at(id_: str):
+    return lambda record: step_of(record.nodes[0], id_) is not None
+
+
+def test_a_blank_node_is_evaluated_twice_and_boots_while_its_system_is_built(rack, monkeypatch):
+    evaluations, calls, evaluated, phase_argv = [], [], sim_nix.evaluated, anywhere.phase_argv
+    monkeypatch.setattr(sim_nix, "evaluated", lambda *args: evaluations.append(args[1]) or evaluated(*args))
+    monkeypatch.setattr(anywhere, "phase_argv", lambda *args: calls.append(phase_argv(*args)) or calls[-1])
+    monkeypatch.setattr(anywhere, "parse_caches", lambda _: True)
+    monkeypatch.setattr(building, "_LAST_SECONDS", 1000.0)
+    operator = Operator(rack)
+    plan = operator.plan(ProvisionOrder(), NODE)
+    number = operator.begin(plan)
+    record = operator.wait(number, "the progress of the build", lambda each: "nixos-system" in progress(each))
+    assert (record.nodes[0].steps[-1].id, machine(rack).host.installer, wipes(rack)) == ("build", True, 0)
+    record = operator.ended(number)
+    assert record.state is OperationState.DONE, told(record)
+    assert [step.id for step in record.nodes[0].steps] == [step.id for step in plan.nodes[0].steps]
+    assert sum(NODE in each for each in evaluations) == 2
+    assert ["--no-substitute-on-destination" in call for call in calls[:2]] == [True, True]
+
+    for order in (ReprovisionOrder(), ReplaceOrder()):
+        steps = operator.plan(order, NODE).nodes[0].steps
+        built = [step.id for step in steps].index("build")
+        assert not any(step.effect.changes for step in steps[:built]), "a node in use waits for its build"
+
+
+def progress(record) -> str:
+    return record.nodes[0].steps[-1].progress if record.nodes[0].steps else ""
+
+
+def test_nothing_is_wiped_if_the_build_fails_during_the_boot(rack):
+    rack.rack.fault(NODE, "build-fails")
+    (row,) = Operator(rack).run(ProvisionOrder(), NODE).nodes
+    assert (row.state, row.steps[-1].id, wipes(rack)) == (OperationState.FAILED, "build", 0)
+    assert "config.valid" in "".join(row.evidence)
+
+
+def test_an_operation_of_a_version_that_built_first_resumes(rack, monkeypatch):
+    async def prepare_first(work, boot):
+        prepared = await install.prepare(work)
+        await boot()
+        return prepared
+
+    operator = Operator(rack)
+    with monkeypatch.context() as released:
+        released.setattr(runner, "__version__", "0.5.0")
+        released.setattr(install, "prepare_during", prepare_first)
+        released.setattr(install, "overlapped_steps", lambda *args: (*install.prepare_steps(*args[:2]), *args[2]))
+        number = operator.start(ProvisionOrder(), NODE)
+        operator.wait(number, "the copy", is_at("install"))
+        rack.stop_engine(signal.SIGTERM)
+    rack.engine()
+    record = operator.ended(number)
+    assert (record.state, wipes(rack), machine(rack).counters.boots) == (OperationState.DONE, 1, 2), told(record)
