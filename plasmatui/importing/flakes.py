@@ -36,8 +36,10 @@ _CONFIGURATIONS, _HIVE = flake.HOLDERS
 _OLD_HIVE, _DEPLOY = ("colmena",), ("deploy", "nodes")
 _NAME: Final = re.compile(r"[\w.@+-]+", re.ASCII)
 _NOT_IN_HIVE: Final = ("meta", "defaults", "network")
+_ESCALATION: Final = "privilegeEscalationCommand"
 _DEPLOYMENT: Final = tuple(
-    f"deployment.{name}" for name in ("targetHost", "targetUser", "targetPort", "tags", "sshOptions", "buildOnTarget")
+    f"deployment.{name}"
+    for name in ("targetHost", "targetUser", "targetPort", "tags", "sshOptions", "buildOnTarget", _ESCALATION)
 )
 _CLAN: Final = "clan.core.networking.targetHost"
 _CLANS: Final = (("clan", "inventory", "machines"), ("clanInternals", "inventoryClass", "inventory", "machines"))
@@ -54,7 +56,7 @@ _SYSTEM: Final = (
     *("system.nixos.variant_id", "disko.devices.disk.*.device", "disko.devices.disk.*.destroy"),
     *(*_DEPLOYMENT, _CLAN, *_ADDRESSES),
 )
-_DEPLOY_SETTINGS: Final = ("sshUser", "sshOpts", "remoteBuild")
+_DEPLOY_SETTINGS: Final = ("sshUser", "sshOpts", "remoteBuild", "sudo")
 _SSH_OPTIONS: Final = {
     "-p": "port", "-l": "user", "-i": "key", "-J": "jump",
     "port": "port", "user": "user", "identityfile": "key", "proxyjump": "jump",
@@ -230,6 +232,7 @@ class _Reader:
         found = {key: options[f"deployment.target{name}"] for key, name in names.items()}
         host.ssh |= {key: value for key, value in found.items() if isinstance(value, str | int)}
         host.ssh |= self._ssh_options(host, _texts(options["deployment.sshOptions"]))
+        host.ssh |= _sudo(_texts(options[f"deployment.{_ESCALATION}"]))
         host.builds_itself |= options["deployment.buildOnTarget"] is True
         host.options["deployment.tags"] = options["deployment.tags"]
 
@@ -279,6 +282,8 @@ class _Reader:
         host.ssh |= {"address": _text(found["node.hostname"]), "user": users[-1] if users else getpass.getuser()}
         for level in levels:
             host.ssh |= self._ssh_options(host, _texts(found[f"{level}sshOpts"]))
+            if command := _text(found[f"{level}sudo"]):  # deploy-rs adds the user to it
+                host.ssh |= _sudo([*command.split(), "root"])
             host.builds_itself |= found[f"{level}remoteBuild"] is True
 
     def _ssh_options(self, host: _Host, arguments: list[str]) -> dict[str, str]:
@@ -345,6 +350,7 @@ class _Reader:
             "port": lambda text: values.bmc_address(f"host:{text}")[1] or 22,
             "user": values.label,
             "key": _printable,
+            "sudo": _printable,
             "jump": lambda text: ",".join(map(values.ssh_host, text.split(","))),
         }
         for key, read in readers.items():
@@ -378,6 +384,12 @@ def _built_from(package: str, hosts: Mapping[str, _Host]) -> _Host | None:
 
 def _text(value: object) -> str:
     return value if isinstance(value, str) else ""
+
+
+def _sudo(command: list[str]) -> dict[str, str]:
+    """Return the key `sudo` of a node's `ssh` for another tool's command. We know the options of sudo and doas."""
+    name = command[0].rpartition("/")[2] if command else ""
+    return {"sudo": "" if name == "sudo" else name if name == "doas" else " ".join(command)} if command else {}
 
 
 def _texts(value: object) -> list[str]:

@@ -87,7 +87,8 @@ _WITHOUT_NIXPKGS: Final = """
     last = b.elemAt best (b.length best - 1);
   in if best == [ ] then null else if b.all b.isList best then b.concatLists best else last;
   config.deployment = b.mapAttrs (key: _: merged key)
-    { targetHost = 0; targetUser = 0; targetPort = 0; tags = 0; sshOptions = 0; buildOnTarget = 0; };
+    { targetHost = 0; targetUser = 0; targetPort = 0; tags = 0; sshOptions = 0; buildOnTarget = 0;
+      privilegeEscalationCommand = 0; };
 """
 
 

@@ -466,6 +466,18 @@ class Inventory:
         """Return a node's profile, or the defaults if it has none."""
         return self.profiles.get(self.nodes[node].profile) or Profile("")
 
+    def sudo_of(self, node: str) -> bool | str:
+        """Return whether a login other than root uses sudo on a node, or the program that it uses instead."""
+        own = self.ssh_entries.get(node, SshEntry()).sudo
+        if own is None:
+            return self.ssh.sudo or "sudo" not in self.ssh.given
+        return (self.ssh.sudo or True) if own is True else own
+
+    def sudo_is_optional(self, node: str) -> bool:
+        """Whether only `ssh.user` of all nodes calls for sudo on a node. Earlier versions used none then."""
+        own = self.ssh_entries.get(node, SshEntry())
+        return self.ssh.user != "root" and self.sudo_of(node) is True and not (own.user or own.sudo or self.ssh.sudo)
+
     def serial_port(self, node: str) -> SerialPort:
         """Return the port of a node's console: its own, else that of its profile."""
         return self.booting.get(node, Booting()).serial_port or self.profile_of(node).serial_port

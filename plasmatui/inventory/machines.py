@@ -142,7 +142,7 @@ class Ssh:
         key: private key file; empty for the keys of the agent and of the user.
         port: None for 22.
         jump: jump host `[user@]host[:port]`; empty for a direct connection.
-        sudo: whether commands run with sudo when the user is not root.
+        sudo: whether commands run with sudo when the user is not root; or the program to use in its place.
         host_keys: "strict", or "accept-new" to trust an installer's unknown host key until its next boot.
         known_hosts: file with the site's host keys, read in addition to those of system and user; empty for none.
         config: file that ssh reads instead of the user's and the system's settings; "none" for no settings.
@@ -153,7 +153,7 @@ class Ssh:
     key: str = ""
     port: int | None = None
     jump: str = ""
-    sudo: bool = False
+    sudo: bool | str = False
     host_keys: str = "strict"
     known_hosts: str = ""
     config: str = ""
@@ -169,7 +169,7 @@ class SshEntry:
     user: str = ""
     key: str = ""
     jump: str = ""
-    sudo: bool | None = None
+    sudo: bool | str | None = None
 
 
 @dataclass(frozen=True)

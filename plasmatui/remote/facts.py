@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final
 from plasmatui.model.command import CommandError, Completed
 from plasmatui.model.facts import Identity, SystemFacts, SystemKind
 from plasmatui.paths import lock
-from plasmatui.remote.answers import errors_of, script
+from plasmatui.remote.answers import errors_of, script, until_answered
 from plasmatui.remote.asking import ask
 from plasmatui.text import clean_line
 
@@ -57,9 +57,9 @@ Links = dict[str, tuple[float, str]]
 """Time and target of symbolic links, by path."""
 
 
-async def read_facts(host: Host) -> tuple[Identity, SystemFacts]:
+async def read_facts(host: Host, *, quiet: bool = False) -> tuple[Identity, SystemFacts]:
     """Return the identity and the system of the machine that answers. Only root may read the UUID, so sudo is used
-    where the node has it.
+    where the node has it. `quiet`: a login shell that prints text is an error.
 
     Raises:
         CommandError: it cannot be reached, or its answer is not understood.
@@ -70,7 +70,9 @@ async def read_facts(host: Host) -> tuple[Identity, SystemFacts]:
         if error.id != "sudo-refused":
             raise
         _REFUSING.add(host)
-        return await read_facts(host)
+        return await read_facts(host, quiet=quiet)
+    if quiet and ran.out and not ran.out.startswith(_BOOT_ID.encode()):
+        await until_answered(host.boot_id)  # its error names that cause
     return facts_of(host.node, ran)
 
 

@@ -23,7 +23,7 @@ from plasmatui.remote.failures import ConnectError, Why
 from plasmatui.remote.fence import OLD, SAID, guarded
 from plasmatui.remote.link import Link
 from plasmatui.remote.opener import Opener, Route, is_gone
-from plasmatui.remote.sudo import refusal
+from plasmatui.remote.sudo import refusal, sudo_prefix
 from plasmatui.remote.taker import Sink, Taker
 from plasmatui.remote.target import Target
 from plasmatui.remote.trust import AcceptNew, Trust
@@ -36,6 +36,9 @@ MOST_OUTPUT: Final = 16 * 1024 * 1024
 
 BOOT_ID: Final = "/proc/sys/kernel/random/boot_id"
 """A UUID that the kernel generates at each boot (Linux, Documentation/admin-guide/sysctl/kernel.rst)."""
+
+_UUID: Final = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
+_DENIED: Final = re.compile(rb"denied|authentication required|not permitted")
 
 CHANNELS: Final = 8
 """Maximum number of programs over one connection. OpenSSH allows ten sessions (MaxSessions), and ending a program
@@ -82,6 +85,7 @@ class Host:
         self._link: Link | None = None
         self._route: Route | None = None
         self._gone = ""
+        self._has_sudo: bool | None = None  # only for `Target.sudo_optional`; None: not tried
 
     @property
     def target(self) -> Target:
@@ -237,9 +241,34 @@ class Host:
         """
         done = await self.run(["cat", BOOT_ID], limit=limit, sudo=False, check=True)
         found = decode(done.out).strip()
-        if not re.fullmatch(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", found):
+        if (noise := _UUID.sub("", found).strip()) and noise != found:
+            raise CommandError(
+                "command-failed",
+                f"{self.node}: the login shell of {self._target.user} prints {clean_line(noise, 60)!r}, which breaks "
+                "commands and copies. Let its startup files, such as ~/.bashrc, print only in interactive shells",
+            )
+        if not _UUID.fullmatch(found):
             raise CommandError("command-failed", f"{self.node}: found {clean_line(found, 60)!r} in {BOOT_ID}")
         return found
+
+    async def check_sudo(self) -> None:
+        """Check that sudo works, if it is used.
+
+        Raises:
+            CommandError: as `run`, with "sudo-refused" also for a sudo that is optional.
+        """
+        await self._connected()  # only then is it known who logs in
+        if self._target.user != "root" and self._target.sudo:
+            await until_answered(self._try_sudo)
+
+    async def _try_sudo(self) -> None:
+        try:
+            with sent.listening(None):
+                await self.run(("true",), limit=SHORT, sudo=True, check=True)
+        except CommandError as error:
+            self._has_sudo = False if error.id == "sudo-refused" else None
+            raise
+        self._has_sudo = True
 
     async def wait_up(self, limit: float, *, other_than: str = "", on_try: OnTry | None = None) -> str:
         """Wait until a command answers. Return the boot id. See `waiting.wait_up`."""
@@ -282,8 +311,11 @@ class Host:
         if link is not None:
             link.retire()
 
-    def _sudo(self, sudo: bool | None) -> bool:
-        return self._target.user != "root" and (self._target.sudo if sudo is None else sudo)
+    def _prefix(self, sudo: bool | None) -> tuple[str, ...]:
+        target = self._target
+        if sudo is None:
+            sudo = bool(target.sudo) and (self._has_sudo is True or not target.sudo_optional)
+        return sudo_prefix(target.sudo) if sudo and target.user != "root" else ()
 
     async def _run(
         self,
@@ -293,6 +325,12 @@ class Host:
         data: bytes | AsyncIterator[bytes],
         sudo: bool | None,
     ) -> tuple[Running, int]:
+        if sudo is None and self._has_sudo is None and self._declared.sudo and self._declared.sudo_optional:
+            try:  # only once, since each refusal is logged on the node, or mailed to an admin
+                await self._try_sudo()
+            except CommandError as error:
+                if error.id != "sudo-refused":
+                    raise
         try:
             return await self._run_once(argv, output, limit, data, sudo)
         except _NotStartedError as error:
@@ -310,7 +348,7 @@ class Host:
     ) -> tuple[Running, int]:
         mark = f"{MARK}={secrets.token_hex(8)}"
         link = await self._connected()  # only now is it known who logs in
-        prefix = ("sudo", "-n", "--") if self._sudo(sudo) else ()
+        prefix = self._prefix(sudo)
         asked = guarded(self.node, argv) if prefix or self._target.user == "root" else tuple(argv)
         async with link.channel(f"{self.node}: {shown(argv)}", limit):
             sent.note((*prefix, *argv), host=self.node)
@@ -418,10 +456,13 @@ class Host:
 
     def _refuse_sudo(self, argv: Sequence[str], sudo: bool | None, status: int, errors: bytes) -> None:
         """Raise an error if sudo refused, as opposed to a program that failed."""
-        if self._sudo(sudo) and (said := refusal(status, errors)):
+        if status != 0 and self._has_sudo is False and sudo is None and _DENIED.search(errors):
+            self._has_sudo = None  # somebody may allow sudo before the next attempt
+        elif (prefix := self._prefix(sudo)) and (said := refusal(status, errors, prefix[0])):
+            what = "a command as root" if argv[0] in ("sh", "true") else shown(argv)
             raise CommandError(
                 "sudo-refused",
-                f"{self.node}: {shown(argv)} did not run: {said}. Allow {self._target.user} to use sudo without a "
+                f"{self.node}: {what} did not run: {said}. Allow {self._target.user} to use {prefix[0]} without a "
                 "password on the node (NOPASSWD: ALL), or set `ssh.user` to root",
                 lasting=True,
             )

@@ -38,8 +38,7 @@ class Resolver:
         if target.role is not Role.INSTALLER:  # the settings describe the installed system
             user = await self._user(target, settings)
             port = settings.port if "port" in target.unset else None
-            sudo = target.sudo or ("sudo" in target.unset and user != target.user)
-            found = replace(found, user=user, port=port or target.port, sudo=sudo and user != "root")
+            found = replace(found, user=user, port=port or target.port, sudo=user != "root" and target.sudo)
         found = replace(found, settings=_expanded(found, own_way="jump" not in target.unset))
         if target.only_key:
             found = replace(found, key=target.only_key, settings=replace(found.settings, keys=(), agent="none"))

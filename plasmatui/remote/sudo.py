@@ -1,4 +1,4 @@
-"""Tells a sudo that refused from a program that failed under it."""
+"""Calls sudo, or the program that takes its place, and tells its refusal from a program that failed under it."""
 
 from __future__ import annotations
 
@@ -8,10 +8,17 @@ from plasmatui.text import clean_line, decode
 
 _WARNINGS: Final = ("unable to resolve host", "setrlimit(")
 """In lines that sudo prints before it runs the program all the same."""
-_REFUSES: Final = ("sudo: ", "sudo-rs: ", "Sorry, user ")
+_KNOWN: Final = ("sudo", "sudo-rs", "doas")
+_REFUSES: Final = (*(f"{name}: " for name in _KNOWN), "Sorry, user ")
 
 
-def refusal(status: int, errors: bytes) -> str:
+def sudo_prefix(sudo: bool | str) -> tuple[str, ...]:
+    """Return the words before a command for the inventory's `sudo`. The known programs are told never to ask."""
+    words = sudo.split() if isinstance(sudo, str) else ["sudo"]
+    return (*words, "-n", "--") if words[-1].rpartition("/")[2] in _KNOWN else tuple(words)
+
+
+def refusal(status: int, errors: bytes, program: str = "sudo") -> str:
     """Return what sudo said when it did not run the program, "" if it ran it.
 
     Args:
@@ -20,5 +27,6 @@ def refusal(status: int, errors: bytes) -> str:
     lines = [line for line in decode(errors).splitlines() if line.strip()]
     said = [line for line in lines if not (line.startswith(_REFUSES) and any(word in line for word in _WARNINGS))]
     text = clean_line(" ".join(said), 200)
-    missing = status == 127 and "sudo" in text and "env:" not in text
-    return text if missing or (status == 1 and text.startswith(_REFUSES)) else ""
+    missing = status == 127 and program in text and "env:" not in text
+    refused = text.startswith(_REFUSES) or " is not in the sudoers file" in text
+    return text if missing or (status == 1 and refused) else ""

@@ -25,8 +25,9 @@ class Target:
     """One system of one node, first as the inventory has it, then completed by `resolver.Resolver`.
 
     Attributes:
-        key: the inventory's. sudo: set only if the user is not root.
-        unset: which of address, port, user, jump and sudo are only defaults, and left to the settings of ssh.
+        key: the inventory's. sudo: used if the user is not root; a text names the program.
+        sudo_optional: nobody has asked for sudo, so commands run without it if it refuses.
+        unset: which of address, port, user and jump are only defaults, and left to the settings of ssh.
         jump_user: the login on a jump host of the inventory, if nothing else names one.
         only_key: a key to try alone, without the agent's. Jump hosts get the usual ones.
         name: the host whose settings apply. settings: these, with tokens expanded. via: the last jump host.
@@ -39,13 +40,14 @@ class Target:
     user: str
     key: str = ""
     jump: str = ""
-    sudo: bool = False
+    sudo: bool | str = False
     unset: frozenset[str] = frozenset()
     jump_user: str = "root"
     only_key: str = ""
     name: str = ""
     settings: Settings = field(default_factory=Settings)
     via: Target | None = None
+    sudo_optional: bool = False
 
     @property
     def known_as(self) -> str:
@@ -108,10 +110,7 @@ def target_of(inventory: Inventory, node: str, role: Role) -> Target:
         "port": own.port or ssh.port,
         "user": own.user or ssh.user != "root" or "user" in ssh.given or role is Role.INSTALLER,
         "jump": own.jump or ssh.jump,
-        "sudo": own.sudo is False or (own.sudo is None and not ssh.sudo and "sudo" in ssh.given),
     }
-    # Only `ssh.user` of all nodes gets no sudo unless it is asked for.
-    sudo = not given["sudo"] and bool(own.sudo or ssh.sudo or own.user)
     jump = own.jump or ssh.jump
     return Target(
         node=node,
@@ -121,9 +120,10 @@ def target_of(inventory: Inventory, node: str, role: Role) -> Target:
         user=user,
         key=own.key or ssh.key,
         jump="" if jump == "none" else jump,
-        sudo=sudo and user != "root",
+        sudo=(user != "root" or not given["user"]) and inventory.sudo_of(node),
         unset=frozenset(name for name, value in given.items() if not value),
         jump_user=ssh.user,
+        sudo_optional=role is Role.SYSTEM and inventory.sudo_is_optional(node),
     )
 
 

@@ -92,9 +92,10 @@ def test_colmena_hive(imported):
         colmenaHive.nodes.web = system { deployment = {
           targetHost = "web.example.org"; targetUser = "deploy"; targetPort = 2200; tags = [ "edge" ];
           sshOptions = [ "-o" "ProxyJump=gate" ]; keys.token.text = abort "a secret was read";
+          privilegeEscalationCommand = [ "doas" "--" ];
         }; };"""
     )
-    ssh = {"address": "web.example.org", "port": 2200, "user": "deploy", "jump": "gate"}
+    ssh = {"address": "web.example.org", "port": 2200, "user": "deploy", "jump": "gate", "sudo": "doas"}
     assert nodes == {"web": {"ssh": ssh, "tags": ["edge"], "configuration": "colmenaHive.nodes.web"}}
 
 
@@ -149,6 +150,7 @@ def test_deploy_rs_nodes(imported):
         deploy = {
           sshUser = "deploy"; sshOpts = [ "-J" "gate" "-A" ];
           nodes.a = { hostname = "192.0.2.1"; sshOpts = [ "-p 2222" ]; profiles.system.sshUser = "ci"; };
+          nodes.a.sudo = "doas -u";
           nodes.other = {
             hostname = "b.example.org";
             profiles.system.path = { name = "activatable-nixos-system-bravo-26.05.1"; outPath = abort "built"; };
@@ -157,7 +159,7 @@ def test_deploy_rs_nodes(imported):
         };"""
     )
     assert nodes == {
-        "a": {"ssh": {"address": "192.0.2.1", "port": 2222, "user": "ci", "jump": "gate"}},
+        "a": {"ssh": {"address": "192.0.2.1", "port": 2222, "user": "ci", "jump": "gate", "sudo": "doas"}},
         "b": {"ssh": {"address": "b.example.org", "user": "deploy", "jump": "gate"}},
     }
     assert "left out: -A" in notes

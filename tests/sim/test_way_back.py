@@ -7,7 +7,7 @@ import pytest
 
 from plasmatui.model import wire
 from plasmatui.model.consequences import Change, Reboot, WayBack
-from plasmatui.model.operation import RollbackOrder, UpdateOrder
+from plasmatui.model.operation import RebootOrder, RollbackOrder, UpdateOrder
 from plasmatui.model.system import Mark
 from plasmatui.model.words import OperationState, RebootRule
 from plasmatui.nix import history
@@ -249,3 +249,20 @@ def test_update_evaluates_once_and_needs_at_most_30_commands(rack, node, monkeyp
     assert len(evaluations) == 2
     assert len(commands) <= 30, "\n".join(repr(line[:160]) for line in commands)
     assert not [unit.name for unit in system_of(rack, node).units.all() if unit.name.startswith("plasmatui-")]
+
+
+def test_user_of_all_nodes_updates_with_sudo_and_is_told_of_a_password(rack, node):
+    operator, text = Operator(rack), rack.inventory.read_text()
+    rack.inventory.write_text(text.replace("  user: root", "  user: admin", 1))
+    try:
+        operator.ask(wire.Reload())
+        new_system(rack, node)
+        rack.rack.fault(node, "sudo-refused")
+        for order in (UpdateOrder(), RollbackOrder()):
+            assert "sudo: a password is required. Allow admin" in operator.plan(order, node).nodes[0].skipped
+        assert "a password is required" in operator.plan(RebootOrder(), node).nodes[0].notes[0]
+        rack.rack.clear(node)
+        assert update(rack, node).state is DONE
+    finally:
+        rack.inventory.write_text(text)
+        operator.ask(wire.Reload())

@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 
 from plasmatui.inventory import fields, values
 from plasmatui.inventory.fields import Section, text
 from plasmatui.inventory.inventory import Ssh, SshEntry
 from plasmatui.inventory.sections.references import local_path
+from plasmatui.inventory.text.tree import Node, Scalar
 
 SSH_KEYS = ("user", "key", "port", "jump", "sudo", "host_keys", "known_hosts", "config")
 NODE_SSH_KEYS = ("address", "port", "user", "key", "jump", "sudo")
 HOST_KEYS = ("strict", "accept-new")
+_PROGRAM = re.compile(r"(?!(?:true|false|yes|no|on|off|null)$)[a-z/][\w ./=-]*")
+"""A program with its options. `true` is a program too, but would run nothing."""
 
 
 def read_ssh(section: Section, directory: Path = Path()) -> Ssh:
@@ -23,7 +27,7 @@ def read_ssh(section: Section, directory: Path = Path()) -> Ssh:
         key=_file(section, "key", directory),
         port=section.get("port", fields.integer(1, 65535), default.port),
         jump=section.get("jump", fields.as_text(_jump), default.jump),
-        sudo=section.get("sudo", fields.boolean, default.sudo),
+        sudo=section.get("sudo", _sudo, default.sudo),
         host_keys=section.get("host_keys", fields.one_of(HOST_KEYS), default.host_keys),
         known_hosts=_file(section, "known_hosts", directory),
         config=config if config in ("", "none") else local_path(config, directory),
@@ -36,7 +40,7 @@ def read_entry(section: Section, addresses: list[str], directory: Path = Path())
     port = section.get("port", fields.integer(1, 65535), None)
     user = section.get("user", fields.as_text(values.label), "")
     key, jump = _file(section, "key", directory), section.get("jump", fields.as_text(_jump), "")
-    sudo = section.get("sudo", fields.boolean, None)
+    sudo = section.get("sudo", _sudo, None)
     return [SshEntry(address, port, user, key, jump, sudo) for address in addresses]
 
 
@@ -45,6 +49,10 @@ def _file(section: Section, key: str, directory: Path) -> str:
     and means the home of whoever uses the file."""
     path = section.get(key, text, "")
     return path if not path or path.startswith(("/", "~")) else local_path(path, directory)
+
+
+def _sudo(node: Node) -> bool | str:
+    return node.text if isinstance(node, Scalar) and _PROGRAM.fullmatch(node.text) else fields.boolean(node)
 
 
 def _jump(written: str) -> str:

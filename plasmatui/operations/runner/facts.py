@@ -23,7 +23,7 @@ async def observe_system(node: str, site: Site) -> SystemFacts:
     Raises:
         CommandError: it does not answer on SSH.
     """
-    identity, system = await read_facts(site.hosts().system(node))
+    identity, system = await read_facts(site.hosts().system(node), quiet=True)
     site.ledger.tell(node, "ssh", FactsSeen(identity, system))
     return system
 

@@ -70,9 +70,16 @@ async def _look(plan: NodePlan, site: Site) -> NodePlan:
     if plan.skipped:
         return plan
     try:
+        host = site.hosts().system(plan.node)
+        try:
+            await host.check_sudo()
+        except CommandError as error:
+            if error.id != "sudo-refused" or not host.target.sudo_optional:
+                raise
+            plan = msgspec.structs.replace(plan, notes=(*plan.notes, error.message))  # polkit may allow the reboot
         facts = await observe_system(plan.node, site)
         is_known = facts.kind is SystemKind.NIXOS and facts.next
-        changes = await read_changes(site.hosts().system(plan.node), facts.next) if is_known else ()
+        changes = await read_changes(host, facts.next) if is_known else ()
     except CommandError as error:
         return NodePlan(plan.node, skipped=error.message, cause=error.id)
     other = (

@@ -116,6 +116,7 @@ async def _look(
     """Return the plan, its target, and whether the node is unhealthy."""
     node = plan.node
     try:
+        await site.hosts().system(node).check_sudo()
         facts, entry = await _choose(node, site, order.to, stored)
         wrong = [] if _only_next_boot(order) or was_drained(node, site) else ailments(await sample_of(node, site))
         state = await read_boot_state(node, site, entry.system)

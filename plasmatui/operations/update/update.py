@@ -76,6 +76,7 @@ async def _look(plan: NodePlan, site: Site) -> NodePlan:
     if plan.skipped:
         return plan
     try:
+        await site.hosts().system(plan.node).check_sudo()
         facts = await observe_nixos(plan.node, site)
     except (CommandError, NodeFailedError) as error:
         return NodePlan(plan.node, skipped=error.message, cause=error.id)

@@ -50,6 +50,7 @@ class Kept:
         modules: services beside the platform's whose NixOS modules are switched on.
         dhcp_only, console_unlock: nodes without a static address, and without SSH in their initrd.
         static: nodes whose address stays static, although this user cannot see who gives out addresses.
+        without_sudo: nodes whose login has no right to use sudo.
         flake: the directory of the flake whose `flake.nix` and installed layouts stay.
     """
 
@@ -60,6 +61,7 @@ class Kept:
     console_unlock: frozenset[str] = frozenset()
     static: frozenset[str] = frozenset()
     flake: Path | None = None
+    without_sudo: frozenset[str] = frozenset()
 
 
 @dataclass(frozen=True)
@@ -110,6 +112,11 @@ def find_kept(inventory: Inventory, directories: Collection[Path]) -> Kept:
             and not initrd.chosen_unlock(inventory, inventory.nodes[name])
             and any(_LUKS in text for text in _texts(flakes, "flake", f"nodes/{name}/disko.nix"))
         ),
+        without_sudo=frozenset(
+            name
+            for name, texts in systems.items()
+            if inventory.sudo_is_optional(name) and any("isNormalUser" in t and "trusted-users" not in t for t in texts)
+        ),
         static=frozenset(
             name
             for name, texts in (systems.items() if _mode_is_unknown(inventory) else ())
@@ -146,6 +153,9 @@ def notices(inventory: Inventory, site: Site, kept: Kept) -> Iterator[Notice]:
     if kept.modules:
         old = f"the nodes switch on the NixOS module of {', '.join(sorted(kept.modules))}"
         yield Notice(("flake",), old, "render.service_modules", "platform", "modules/ or local.nix must do that")
+    if kept.without_sudo:
+        old = f"{inventory.ssh.user} may not use sudo on {fold(kept.without_sudo)}"
+        yield Notice(("flake",), old, "ssh.sudo", "true", "it may, which updates need")
     nodes = inventory.nodes.values()
     if asking := [node.name for node in nodes if node.name in kept.dhcp_only and own_address(inventory, node)]:
         old = f"the address of {fold(asking)} comes only by DHCP"

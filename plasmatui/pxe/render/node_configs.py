@@ -140,7 +140,7 @@ def _configuration(inventory: Inventory, site: Site, node: Node, disko: str, dep
     arm = bool(_systems(inventory, (node,)).get(node.name))
     own = inventory.ssh_entries.get(node.name, SshEntry())
     user = own.user or inventory.ssh.user
-    sudo = inventory.ssh.sudo or bool(own.user) if own.sudo is None else own.sudo
+    sudo = node.name not in kept.without_sudo and inventory.sudo_of(node.name)
     serial = inventory.serial_port(node.name)
     defaults = defaults_of(inventory, node, kept)
     netdevs, networks = networkd(inventory, node, static_address(inventory, node, kept))
@@ -163,6 +163,7 @@ def _configuration(inventory: Inventory, site: Site, node: Node, disko: str, dep
         mirrored=layout == "raid1" or "mirrorBoot = true" in disko,
         user=user if user != "root" else "",
         sudo=sudo,
+        doas=str(sudo).endswith("doas"),
         ports=_ssh_ports(inventory, node),
         arm=arm,
         consoles=to_nix(list(consoles(serial)), 6),

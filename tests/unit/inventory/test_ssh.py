@@ -48,6 +48,8 @@ def test_defaults_and_all_keys(tmp_path: Path) -> None:
         ("{jump: '-oProxyCommand=x'}", "expected a host to log in on"),
         ("{port: 0}", "expected a number from 1 to 65535"),
         ("{sudo: '1'}", "expected true or false"),
+        ("{sudo: 'true'}", "expected true or false"),
+        ("{sudo: 'doas; reboot'}", "expected true or false"),
         ("{users: x}", "did you mean user?"),
     ],
 )
@@ -91,3 +93,20 @@ def test_a_split_range_keeps_each_nodes_place(tmp_path: Path) -> None:
     editor.remove_node("c2")
     editor.edit().apply()
     assert load(path).ssh_entries == {"c1": SshEntry("10.9.0.1", None), "c3": SshEntry("10.9.0.3", None)}
+
+
+@pytest.mark.parametrize(
+    ("common", "own", "sudo", "is_optional"),
+    [
+        ("{user: ops}", "{}", True, True),
+        ("{user: ops}", "{user: ci}", True, False),
+        ("{user: ops, sudo: false}", "{}", False, False),
+        ("{user: ops, sudo: false}", "{sudo: true}", True, False),
+        ("{user: ops, sudo: doas}", "{sudo: true}", "doas", False),
+        ("{user: ops, sudo: doas}", "{sudo: false}", False, False),
+        ("{user: ops}", "{sudo: run0 --no-ask-password}", "run0 --no-ask-password", False),
+    ],
+)
+def test_sudo_of_a_node(tmp_path, common, own, sudo, is_optional):
+    inventory = loaded(tmp_path, f"ssh: {common}\nnodes: {{a: {{ssh: {own}}}}}")
+    assert (inventory.sudo_of("a"), inventory.sudo_is_optional("a")) == (sudo, is_optional)

@@ -131,7 +131,7 @@ def test_node_of_040_keeps_dhcp_alone_also_when_an_installation_generates_its_fl
     assert "192.0.2.12/24" in files[NODE.replace("node01", "node02")]  # it replaces no file
 
     for _ in range(2):
-        assert "render.address" in rendering(inventory, directory, "--only", "flake")
+        assert "render.address" in rendering(inventory, directory)
         assert "192.0.2.11/24" not in (directory / NODE).read_text()
     edit(inventory, "nodes:\n", f"{NEW_CHOICES}nodes:\n")
     assert "render.address" not in rendering(inventory, directory, "--only", "flake")
@@ -157,3 +157,18 @@ def test_static_address_stays_where_the_state_of_serve_is_missing_and_goes_besid
     edit(inventory, "pxe:\n", "pxe:\n  proxy: true\n")
     rendering(inventory, old / "new")
     assert "192.0.2.11/24" not in (old / "new" / NODE).read_text()
+
+
+def test_login_gets_no_new_right_to_use_sudo_unless_the_inventory_says_so(old, rendering):
+    inventory = old / "own-servers.yaml"
+    base = inventory.read_text()
+
+    def rendered(ssh, output):
+        inventory.write_text(f"{base}\nssh: {ssh}\n")
+        return rendering(inventory, old / output), (old / output / NODE).read_text()
+
+    assert "NOPASSWD" in rendered("{user: ops}", "new")[1]
+    rendered("{user: ops, sudo: false}", "old")  # as earlier versions wrote it without `sudo`
+    keys, text = rendered("{user: ops}", "old")
+    assert (keys, "NOPASSWD" in text) == ({"ssh.sudo"}, False)
+    assert "noPass = true" in rendered("{user: ops, sudo: doas}", "old")[1]

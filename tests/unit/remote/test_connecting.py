@@ -306,4 +306,4 @@ def test_which_address() -> None:
     assert where("d", Role.INSTALLER) == where("d", Role.SYSTEM) == ("gate", 2204)
     with pytest.raises(CommandError, match=r"c has no provisioning_ip and no ssh\.address"):
         target_of(found, "c", Role.INSTALLER)
-    assert not target_of(replace(found, ssh=Ssh("root", sudo=True)), "a", Role.SYSTEM).sudo
+    assert not target_of(replace(found, ssh=Ssh("root", sudo=True, given=frozenset(("user",)))), "a", Role.SYSTEM).sudo

@@ -13,6 +13,7 @@ import pytest
 
 from plasmatui.model.command import CommandError, CommandFailedError, Completed
 from plasmatui.remote import files
+from plasmatui.remote.facts import read_facts
 from plasmatui.remote.host import CHANNELS, Host
 from tests.unit.remote.opensshd import SSHD
 from tests.unit.remote.rig import Rig
@@ -244,8 +245,8 @@ def as_ops(inprocess: Rig, tmp_path: Path) -> Rig:
     return inprocess
 
 
-def put_sudo(rig: Rig, script: str) -> None:
-    sudo = rig.directory / "bin" / "sudo"
+def put_sudo(rig: Rig, script: str, name: str = "sudo") -> None:
+    sudo = rig.directory / "bin" / name
     sudo.write_text(f"#!/bin/sh\n{script}\n")
     sudo.chmod(0o755)
 
@@ -284,3 +285,40 @@ async def test_a_warning_of_sudo_is_no_refusal(as_ops: Rig) -> None:
     put_sudo(as_ops, f'echo "{warning}" >&2; shift 2; exec "$@"')
     done = await as_ops.hosts.system("node01").run(["false"], limit=10)
     assert done == Completed(1, err=f"{warning}\n".encode())
+
+
+def host_with(rig, sudo):
+    rig.ssh = replace(rig.ssh, sudo=sudo)
+    rig.hosts = rig.made()
+    return rig.hosts.system("node01")
+
+
+@pytest.mark.parametrize(("sudo", "options"), [("doas", "-n --"), ("run0 --no-ask-password", "--no-ask-password")])
+async def test_another_program_takes_the_place_of_sudo(as_ops, sudo, options):
+    put_sudo(as_ops, 'printf "%s " "$@"', sudo.split()[0])
+    assert (await host_with(as_ops, sudo).run(["id"], limit=10)).out.startswith(f"{options} env ".encode())
+
+
+async def test_doas_that_wants_a_password_is_named_without_the_script(as_ops):
+    put_sudo(as_ops, "echo 'doas: Authentication required' >&2; exit 1", "doas")
+    with pytest.raises(CommandError, match=r"a command as root did not run: doas: .* Allow ops to use doas"):
+        await host_with(as_ops, "doas").run(["sh", "-c", "a long script"], limit=10)
+
+
+async def test_sudo_that_nobody_asked_for_is_tried_once_and_again_after_a_denial(as_ops, tmp_path):
+    put_sudo(as_ops, f"echo >> {tmp_path}/tries; echo 'sudo: a password is required' >&2; exit 1")
+    host, who = host_with(as_ops, False), ["sh", "-c", "echo by $BY"]
+    assert [(await host.run(who, limit=10)).out for _ in range(2)] == [b"by\n", b"by\n"]
+    assert (tmp_path / "tries").read_text() == "\n"
+    with pytest.raises(CommandError, match="a password is required"):
+        await host.check_sudo()
+    await host.run(["sh", "-c", "echo Access denied >&2; exit 4"], limit=10)
+    put_sudo(as_ops, 'shift 2; BY=sudo exec "$@"')
+    assert (await host.run(who, limit=10)).out == b"by sudo\n"
+
+
+async def test_login_shell_that_prints_text_is_named(as_ops):
+    put_sudo(as_ops, "echo 'sudo: a password is required' >&2; exit 1")
+    put_sudo(as_ops, 'echo Welcome!; exec /usr/bin/env "$@"', "env")
+    with pytest.raises(CommandError, match="the login shell of ops prints 'Welcome!'"):
+        await read_facts(host_with(as_ops, False), quiet=True)

@@ -77,7 +77,8 @@ IP = "{production_ip: 10.0.0.1}"
         (BLOCK, "{production_ip: 10.0.0.2}", "{}", "root@10.0.0.2:22"),
         ("Host 10.0.0.1\n HostName elsewhere\n Port 2\n", IP, "{}", "root@10.0.0.1:22"),
         ("Host *\n User alice\n", IP, "{jump: j}", "root@10.0.0.1:22 root@j:22"),
-        ("", IP, "{user: ops, jump: j}", "ops@10.0.0.1:22 ops@j:22"),
+        ("", IP, "{user: ops, jump: j}", "ops@10.0.0.1:22 sudo ops@j:22"),
+        ("", IP, "{user: ops, sudo: false}", "ops@10.0.0.1:22"),
         ("Port what\n", IP, "{}", "root@10.0.0.1:22"),
     ],
 )
