@@ -134,8 +134,8 @@ def parse_facts(output: str, at: float) -> tuple[Identity, SystemFacts] | None:
         base=base,
         version=first.get(f"{_RUNNING}/nixos-version", ""),
         revision=_revision(sections[5]),
-        # A container has no booted system, and nothing to reboot into.
-        reboot_needed=bool(booted and profile) and not own_profile and differs,
+        # A container has nothing to reboot into: it has no booted system, or one without a link to a kernel.
+        reboot_needed=bool(booted and profile) and paths[3] != f"{booted}/kernel" and not own_profile and differs,
     )
 
 

@@ -252,11 +252,7 @@ class Host:
         return found
 
     async def check_sudo(self) -> None:
-        """Check that sudo works, if it is used.
-
-        Raises:
-            CommandError: as `run`, with "sudo-refused" also for a sudo that is optional.
-        """
+        """Check that sudo works, if it is used. Raises as `run`, with "sudo-refused" also for an optional sudo."""
         await self._connected()  # only then is it known who logs in
         if self._target.user != "root" and self._target.sudo:
             await until_answered(self._try_sudo)

@@ -266,3 +266,11 @@ def test_user_of_all_nodes_updates_with_sudo_and_is_told_of_a_password(rack, nod
     finally:
         rack.inventory.write_text(text)
         operator.ask(wire.Reload())
+
+
+def test_plan_names_the_keys_that_a_node_lacks(rack, node):
+    directories = {"old": "/etc", "new": "/var/lib/keys"}
+    options = {"deployment.keys.*.destDir": directories, "deployment.keys.*.name": {"old": "os-release"}}
+    new_system(rack, node, options=options)
+    assert "it lacks deployment.keys (new)." in str(Operator(rack).plan(UpdateOrder(), node).nodes[0].notes)
+    new_system(rack, node, options={})

@@ -16,13 +16,14 @@ from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.identity import FINDING, NEW_HARDWARE
 from plasmatui.model.node import NodeLock, NodeState
 from plasmatui.model.operation import Basis, NodePlan, NodeRecord, Order, RecoverOrder, ServiceHistory, Step, StepRecord
+from plasmatui.model.orders.update import RollbackOrder, UpdateOrder
 from plasmatui.model.retries import kept_steps
 from plasmatui.model.starting import TO_BMCS
 from plasmatui.model.step import Effect
 from plasmatui.model.wire import Problem
+from plasmatui.operations.kind import Leaves
 from plasmatui.operations.kinds import kind_of
 from plasmatui.operations.runner.locking import building_from
-from plasmatui.operations.runner.own_host import ends_system, own_host_refusal
 from plasmatui.operations.runner.ports import Depth, Machines
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.usage import Use, drains, in_use, known_use, observe_use, service_history, summarize
@@ -99,7 +100,7 @@ class Contract:
         first = next((each for each in found if not (self._kind.replaces and each.kind in NEW_HARDWARE)), None)
         if first is None:  # a step that the order may not need is refused when it is reached
             certain = () if isinstance(self.order, RecoverOrder) else self.steps_of(node)
-            return self.own_host(node, [step for step in certain if step.case is None])
+            return self.own_host(node, [step.effect for step in certain if step.case is None])
         accept = (
             ""
             if any(each.proven for each in found)
@@ -107,11 +108,18 @@ class Contract:
         )
         return Problem(FINDING, f"{first.text}. Correct the inventory{accept}")
 
-    def own_host(self, node: str, steps: Collection[Step]) -> Problem | None:
-        """Return why these steps must not be done to a node, if it is the engine's own host."""
-        if not (any(map(ends_system, steps)) and self._site.identities.is_own_host(node)):
+    def own_host(self, node: str, effects: Collection[Effect]) -> Problem | None:
+        """Return why these effects must not reach a node: it is the engine's host, so the order could never finish."""
+        if {Effect.STOPS_MACHINE, Effect.DESTROYS}.isdisjoint(effects) or not self._site.identities.is_own_host(node):
             return None
-        return Problem("refused", own_host_refusal(node, self.order, reboot=not (self.to_bmc or self._destroys(node))))
+        way = f"Reboot it last, by hand: `plasmatui drain {node}`, `systemctl reboot`, `plasmatui undrain {node}`."
+        if self.to_bmc or self._destroys(node) or self._kind.leaves(self.order) is Leaves.OFF:
+            way = "To do that, give the order on another host."
+        elif isinstance(self.order, UpdateOrder):
+            way = f"Run `plasmatui update {node} --reboot never`. {way}"
+        elif isinstance(self.order, RollbackOrder):
+            way = f"Roll it back without --reboot. {way}"
+        return Problem("refused", f"it is the engine's own host, so it is never rebooted, switched off or wiped. {way}")
 
     async def another_bmc(self, node: str, since: float) -> Problem | None:
         """Ask the node's BMC which machine it has. Return why that is not the node's, or None.

@@ -301,12 +301,8 @@ class NodeWork:
             raise NodeFailedError(problem.id, problem.message)
 
     def spare_own_host(self, id_: str) -> None:
-        """Refuse a step that would end the engine's own host. No override helps, and no way back is exempt.
-
-        Raises:
-            NodeFailedError: "refused".
-        """
-        if (problem := self._context.contract.own_host(self.node, (self._steps[id_],))) is not None:
+        """Raise `NodeFailedError` for a step that would end the engine's host, also on a way back or overridden."""
+        if (problem := self._context.contract.own_host(self.node, (self._steps[id_].effect,))) is not None:
             raise NodeFailedError(problem.id, f"{self.node}: {problem.message}")
 
     async def check_plan(self) -> None:

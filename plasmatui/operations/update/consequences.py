@@ -9,40 +9,49 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
+from plasmatui.model.command import CommandError
 from plasmatui.model.consequences import Reboot, WayBack
-from plasmatui.model.operation import NodePlan, Order, UpdateOrder
+from plasmatui.model.operation import NodePlan, UpdateOrder
+from plasmatui.model.step import Effect
 from plasmatui.model.words import RebootRule
 from plasmatui.nix import unit_changes
-from plasmatui.operations.runner.own_host import own_host_refusal
+from plasmatui.operations.runner.contract import Contract
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.update.boot_state import NO_WAY_BACK, BootState, refusal
 from plasmatui.operations.update.generations import LIMIT
 from plasmatui.operations.update.method import Method
 from plasmatui.remote.asking import ask
+from plasmatui.remote.batch import ask_batch
 from plasmatui.text import clean_line
 
 MAX_NAMED: Final = 8
 
 _PORTS: Final = "services.openssh.ports"
-_KEYS: Final = "deployment.keys.*.destDir"
+_KEYS, _KEY_NAMES = "deployment.keys.*.destDir", "deployment.keys.*.name"
 _LUKS, _KEY_FILES = "boot.initrd.luks.devices.*.device", "boot.initrd.luks.devices.*.keyFile"
 _CRYPTTAB, _CLEVIS = "boot.initrd.luks.devices.*.crypttabExtraOpts", "boot.initrd.clevis.enable"
 _LIMIT: Final = "boot.loader.systemd-boot.configurationLimit"
 _AUTO_UPGRADE: Final = "system.autoUpgrade.enable"
 
-OPTIONS: Final = (_PORTS, _KEYS, _LUKS, _KEY_FILES, _CRYPTTAB, _CLEVIS, _LIMIT, _AUTO_UPGRADE)
+OPTIONS: Final = (_PORTS, _KEYS, _KEY_NAMES, _LUKS, _KEY_FILES, _CRYPTTAB, _CLEVIS, _LIMIT, _AUTO_UPGRADE)
 """The options of the new configuration that this module reads."""
 
 
 def with_consequences(
-    plan: NodePlan, method: Method, state: BootState | None, options: Mapping[str, Any] | None = None
+    plan: NodePlan,
+    method: Method,
+    state: BootState | None,
+    contract: Contract,
+    options: Mapping[str, Any] | None = None,
 ) -> NodePlan:
-    """Add to a plan whether the node reboots, and its way back. Leave it out if it has none and needs one.
+    """Add to a plan whether the node reboots, and its way back. Leave it out if it must not reboot.
 
     Args:
         state: None if the new system is not built yet.
     """
     reboots = method.reboots(state.changes if state is not None else None)
+    if reboots is Reboot.YES and (problem := contract.own_host(plan.node, (Effect.STOPS_MACHINE,))):
+        return NodePlan(plan.node, skipped=f"{plan.node}: {problem.message}", error=problem.id)
     why = state.no_way_back(state.running, entry_limit(options or {})) if state and reboots is Reboot.YES else ""
     if why and not method.may_go_without_way_back:
         return NodePlan(plan.node, skipped=f"{plan.node}: {refusal(why)}", error=NO_WAY_BACK)
@@ -66,13 +75,6 @@ def with_consequences(
 def entry_limit(options: Mapping[str, Any]) -> int | None:
     """Return systemd-boot's `configurationLimit`, if a configuration has one."""
     return limit if isinstance(limit := options.get(_LIMIT), int) else None
-
-
-def without_own_host(plan: NodePlan, order: Order, site: Site) -> NodePlan:
-    """Leave a node out if it has to reboot, and is the engine's own host."""
-    if plan.consequences.reboots is Reboot.YES and site.identities.is_own_host(plan.node):
-        return NodePlan(plan.node, skipped=f"{plan.node}: {own_host_refusal(plan.node, order)}", error="refused")
-    return plan
 
 
 async def with_restarts(plan: NodePlan, method: Method, toplevel: str, site: Site) -> NodePlan:
@@ -108,6 +110,18 @@ def warnings(
     if reboots is not Reboot.NO:
         found += reboot_warnings(options, unlocks=unlocks)
     return tuple(clean_line(text, 300) for text in found)
+
+
+async def key_warnings(node: str, site: Site, options: Mapping[str, Any]) -> tuple[str, ...]:
+    """Return a warning if the node lacks keys that colmena would have uploaded before the activation."""
+    keys, names = _named(options, _KEYS), _named(options, _KEY_NAMES)
+    tests = [("test", "-e", f"{directory}/{names.get(key) or key}") for key, directory in keys.items()]
+    try:
+        found = await ask_batch(site.hosts().system(node), tests, limit=LIMIT) if tests else []
+    except CommandError:
+        return ()  # the next command reports it
+    missing = clean_line(_some([key for key, ran in zip(keys, found, strict=True) if ran.status]), 200)
+    return (f"it lacks deployment.keys ({missing}). Send them with `colmena upload-keys`",) if missing else ()
 
 
 def reboot_warnings(options: Mapping[str, Any], *, unlocks: bool = False) -> list[str]:

@@ -28,13 +28,7 @@ from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
 from plasmatui.operations.update.boot_state import changes_argvs, parse_changes, read_boot_state
-from plasmatui.operations.update.consequences import (
-    OPTIONS,
-    warnings,
-    with_consequences,
-    with_restarts,
-    without_own_host,
-)
+from plasmatui.operations.update.consequences import OPTIONS, key_warnings, warnings, with_consequences, with_restarts
 from plasmatui.operations.update.method import Method
 from plasmatui.remote.asking import ask
 from plasmatui.remote.batch import ask_batch
@@ -77,7 +71,8 @@ async def see_changes(
                 work.log(str(change))
         known = options if options is not None else await _read_options(work)
         unlocks = can_unlock(work.site.inventory(), work.node)
-        if warned := warnings(order, known, method.reboots(boot_changes), host.target.port, unlocks=unlocks):
+        warned = warnings(order, known, method.reboots(boot_changes), host.target.port, unlocks=unlocks)
+        if warned := warned + await key_warnings(work.node, work.site, known):
             work.update(message="; ".join(warned))  # with -y nobody has read the plan
         return message
 
@@ -98,7 +93,8 @@ async def with_changes(
 ) -> tuple[NodePlan, ...]:
     """Build every node's system, and add to the plans what it changes. Leave out a node that would get another host's
     system, or that has no way back. If nobody reads the plan, the operation builds instead."""
-    plans = [plan if plan.skipped else with_consequences(plan, method, None) for plan in plans]
+    contract = Contract(order, site)
+    plans = [plan if plan.skipped else with_consequences(plan, method, None, contract) for plan in plans]
     if site.progress is None:
         return tuple(plans)
     taking = [plan for plan in plans if not plan.skipped]
@@ -154,7 +150,8 @@ class _Preview:
         except (CommandError, NodeFailedError, OutputError, TimeoutError) as error:
             self._note(node, f"not compared: {_reason(error, node)}")
         unlocks = can_unlock(site.inventory(), node)
-        for text in warnings(self._order, options, plan.consequences.reboots, host.target.port, unlocks=unlocks):
+        warned = warnings(self._order, options, plan.consequences.reboots, host.target.port, unlocks=unlocks)
+        for text in warned + await key_warnings(node, site, options):
             self._note(node, text)
         return plan
 
@@ -162,7 +159,7 @@ class _Preview:
         listing, parameters = [await self._here(argv) for argv in bootparts.store_argvs(self._nix(), new)]
         parts = bootparts.parse_store(listing, parameters)
         state = await read_boot_state(plan.node, self._site, new, parts)
-        plan = without_own_host(with_consequences(plan, self._method, state, options), self._order, self._site)
+        plan = with_consequences(plan, self._method, state, self._contract, options)
         if self._method.leaves_alone(state.facts, state.changes, new):
             self.details.setdefault(("nothing to change: it already runs the flake's system",), set()).add(plan.node)
             return replace(plan, consequences=replace(plan.consequences, restarts=(), packages=0, unchanged=True))

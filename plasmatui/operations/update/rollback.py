@@ -18,6 +18,7 @@ from plasmatui.nix.history import Entry
 from plasmatui.operations.kind import does
 from plasmatui.operations.members.gate import sample_of, soak_of
 from plasmatui.operations.members.verdict import ailments
+from plasmatui.operations.runner.contract import Contract
 from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.rolling import is_canary, turn_step, wait_turn, was_drained, waves_of, with_turns
 from plasmatui.operations.runner.rollout import Waves
@@ -27,7 +28,7 @@ from plasmatui.operations.runner.work import NodeWork
 from plasmatui.operations.update.activation import ended
 from plasmatui.operations.update.boot_state import read_boot_state
 from plasmatui.operations.update.change import change_steps, change_system, has_begun, pin_step, pinned
-from plasmatui.operations.update.consequences import with_consequences, without_own_host
+from plasmatui.operations.update.consequences import with_consequences
 from plasmatui.operations.update.generations import LIMIT, observe_nixos, read_history
 from plasmatui.operations.update.method import Method, Purpose, Target
 from plasmatui.operations.update.reboots import BACK_LIMIT
@@ -135,7 +136,7 @@ async def _look(
     details = plan.details if doubtful else (*plan.details, chosen)
     plan = msgspec.structs.replace(plan, notes=(*plan.notes, *notes), details=details)
     method = _method(msgspec.structs.replace(order, unhealthy=(node,) if wrong else ()), node)
-    return without_own_host(with_consequences(plan, method, state), order, site), target, bool(wrong)
+    return with_consequences(plan, method, state, Contract(order, site)), target, bool(wrong)
 
 
 async def _choose(node: str, site: Site, number: int, stored: RollbackTarget | None) -> tuple[SystemFacts, Entry]:

@@ -21,9 +21,9 @@ FILES = """/proc/sys/kernel/random/boot_id:1b4e28ba-2fa1-11d2-883f-0016d3cca427
 """
 
 
-def nixos_output(booted=ONE, running=ONE, profile=ONE, *, files=FILES, links="", specialisations=""):
+def nixos_output(booted=ONE, running=ONE, profile=ONE, *, files=FILES, links="", specialisations="", parts="-part"):
     paths = [f"{each}/init" for each in (running, booted, profile)]
-    paths += [f"{each}/{part}" for part in ("kernel", "initrd", "modules") for each in (booted, profile)]
+    paths += [f"{each}{parts}/{part}" for part in ("kernel", "initrd", "modules") for each in (booted, profile)]
     links += f"{PROFILES}/system\t100.0\tsystem-7-link\n{PROFILES}/system-7-link\t100.0\t{profile}\n"
     version = '{"configurationRevision":"3f2a1c9"}\n'
     return "--\n".join((files, "\n".join(paths) + "\n", links, specialisations, "", version))
@@ -42,6 +42,11 @@ def test_identity_and_system_of_a_nixos_node():
 def test_switched_system_with_another_kernel_needs_a_reboot():
     _, system = parse_facts(nixos_output(ONE, TWO, TWO), 0.0)
     assert system.reboot_needed
+
+
+def test_container_needs_no_reboot():
+    """Its system has no kernel, so realpath returns the paths inside each system."""
+    assert not parse_facts(nixos_output(ONE, TWO, TWO, parts=""), 0.0)[1].reboot_needed
 
 
 @pytest.mark.parametrize(("set_at", "boots"), [(200.0, TWO), (50.0, ONE)])
