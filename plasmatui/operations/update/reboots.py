@@ -187,16 +187,23 @@ async def _reboot_if_unheard(work: NodeWork, boot: str) -> None:
     from plasmatui.remote.host import BOOT_ID, SHORT
 
     goes_on = Guard(("sh", "-c", "systemctl is-system-running | grep -qvx stopping"))
-    with contextlib.suppress(CommandError, TimeoutError):  # a node that shuts down does not answer
-        # Its disk may have to be unlocked, so the wait for its boot must begin as soon as it is gone.
-        end = time.monotonic() + INHIBIT_DELAY
-        while time.monotonic() < end:
-            async with asyncio.timeout(INHIBIT_DELAY):
-                if await system(work).boot_id() != boot:
-                    return
-            await asyncio.sleep(0.5)
-        async with asyncio.timeout(SHORT):
-            await run_batch(system(work), (Guard(("grep", "-qx", boot, BOOT_ID)), goes_on, _REBOOT), limit=LIMIT)
+    again = (Guard(("grep", "-qx", boot, BOOT_ID)), goes_on, _REBOOT)
+    due = time.monotonic() + INHIBIT_DELAY
+    # Its disk may have to be unlocked, so the wait for its boot must begin as soon as it refuses or ignores a login.
+    with contextlib.suppress(TimeoutError):
+        async with asyncio.timeout(2 * SHORT):
+            while True:
+                try:
+                    if await asyncio.wait_for(system(work).boot_id(), INHIBIT_DELAY) != boot:
+                        return
+                    if time.monotonic() >= due:
+                        due = time.monotonic() + INHIBIT_DELAY
+                        await run_batch(system(work), again, limit=LIMIT)
+                        return
+                except CommandError as error:
+                    if not is_unanswered(error):  # a lost answer does not show that it goes down
+                        return
+                await asyncio.sleep(0.5)
 
 
 async def rebooted(work: NodeWork, before: str) -> bool:
