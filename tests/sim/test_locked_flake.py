@@ -43,16 +43,24 @@ def rack():
         yield made
 
 
-def test_file_saved_after_the_plan_reaches_no_node_and_the_revision_is_recorded(rack):
+def test_file_saved_after_the_plan_reaches_no_node_even_by_a_new_engine_and_the_revision_is_recorded(rack):
     flake = rack.rack.rack.provisioning.flake
     git = ("git", "-C", str(flake), "-c", "user.name=test", "-c", "user.email=test@example.com")
     for words in (("init", "-q"), ("add", "."), ("commit", "-qm", "first")):
         subprocess.run((*git, *words), check=True)
     revision = subprocess.run((*git, "rev-parse", "HEAD"), check=True, capture_output=True, text=True).stdout.strip()
     confirmed = release(rack, 1)
-    plan = Operator(rack).plan(UpdateOrder(drain=False), "node02", "node03")
+    operator = Operator(rack)
+    plan = operator.ask(wire.PlanOrder(UpdateOrder(drain=False), ("node02", "node03"), unattended=True)).plan
+    assert "/checkouts/" in plan.order.flake.reference
     release(rack, 2)
-    record = carry_out(rack, plan)
+    number = confirm(rack, plan)
+    begun = operator.wait(number, "the build", lambda record: has_begun("build", record))
+    rack.stop_engine(signal.SIGKILL)
+    assert not has_begun("pin", begun)
+    release(rack, 3)
+    rack.engine()
+    record = operator.ended(number)
     assert record.state is DONE, told(record)
     assert {system_of(rack, node).current.version for node in ("node02", "node03")} == {confirmed}
     words = f"revision {revision[:12]}, with uncommitted changes"
@@ -241,6 +249,9 @@ def test_input_that_the_lock_does_not_name_is_evaluated_for_each_plan(rack, monk
     plan = operator.plan(UpdateOrder(next_boot=True), "node02")
     assert "flake.lock does not name the input mods" in " ".join(plan.notes)
     assert (carry_out(rack, plan).state, len(evaluations)) == (DONE, 2)
+
+    (refused,) = operator.plan(UpdateOrder(renew_lock=True), "node02").nodes
+    assert "the lock was not renewed: flake.lock does not name the input mods" in refused.skipped
 
 
 def test_operation_keeps_the_nix_path_of_the_client_that_planned_it(rack, monkeypatch, evaluations):

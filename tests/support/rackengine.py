@@ -38,7 +38,7 @@ from plasmatui.model.facts import Identity
 from plasmatui.model.node import BmcState, ConsoleState
 from plasmatui.model.operation import NodeRecord, OperationRecord, Order, Plan
 from plasmatui.model.words import BmcStatus, ConsoleStatus, Power, PowerAction
-from plasmatui.nix import evaluation, job, programs
+from plasmatui.nix import evaluation, job, programs, turns
 from plasmatui.operations.install import flake, nix_calls, system_copy
 from plasmatui.operations.update import packages
 from plasmatui.paths import engine_paths
@@ -510,6 +510,7 @@ class Engines:
             journal._wake.notify()
         writer.join()  # or the write that it is in would end when the next engine has read the file
         self.life.end()
+        turns._of_loop.clear()  # the queue of evaluations dies with its process
         if self._bmcs is not None:
             self._bmcs.hang_up()
 
