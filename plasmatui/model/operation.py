@@ -187,6 +187,7 @@ class Plan(msgspec.Struct, frozen=True):
         own_locks: the same for locks of the user who asks. They refuse nothing.
         routine: those of the `notes` that only explain why a healthy cluster can spare the nodes.
         judged: those of the `notes` that are the guards'.
+        larger_batch: for a long rollout, another `--batch` and the seconds that it would take.
     """
 
     order: Order
@@ -202,6 +203,7 @@ class Plan(msgspec.Struct, frozen=True):
     verdict: GuardVerdict = GuardVerdict()
     routine: tuple[str, ...] = ()
     judged: tuple[str, ...] = ()
+    larger_batch: tuple[int, float] | None = None
 
 
 class NodeRecord(msgspec.Struct, frozen=True):

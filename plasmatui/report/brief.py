@@ -84,7 +84,8 @@ def _sentence(plan: Plan, taking: list[NodePlan]) -> Row:
     if taking[1:]:
         names = f"{len(taking)} nodes" + (f" ({names})" if len(names) < _NAMES or plan.confirm >= 3 else "")
     turns, time = f", {decision.turns(plan, taking)}" if taking[1:] else "", decision.duration(estimate_of_plan(plan))
-    return [(f"{_what(plan, taking, names)}{turns}.", "bold"), (time and f" {time}.", "")]
+    times = " ".join(filter(None, (time and f" {time}.", decision.larger_batch(plan))))
+    return [(f"{_what(plan, taking, names)}{turns}.", "bold"), (times, "")]
 
 
 def _what(plan: Plan, taking: list[NodePlan], names: str) -> str:

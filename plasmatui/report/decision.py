@@ -375,7 +375,13 @@ def _takes(plan: Plan, taking: list[NodePlan]) -> list[Row]:
             f"{'each node ' if taking[1:] else ''}out of service for {out.words(out.total)}" if out.total else ""
         )
     text = "; ".join(filter(None, (*words, turns(plan, taking) if taking[1:] else "")))
-    return [[(text, "")]] if text else []
+    return [[(each, "")] for each in (text, larger_batch(plan)) if each]
+
+
+def larger_batch(plan: Plan) -> str:
+    """Return how long a long rollout would take with a larger batch, or ""."""
+    batch, seconds = plan.larger_batch or (0, 0.0)
+    return f"With --batch {batch}, it takes about {rounded_time(seconds)}." if batch else ""
 
 
 def turns(plan: Plan, taking: list[NodePlan]) -> str:

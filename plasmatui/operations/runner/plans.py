@@ -21,7 +21,7 @@ from plasmatui.operations.kinds import kind_of, level_of, word_of
 from plasmatui.operations.runner.claims import Access, Claim
 from plasmatui.operations.runner.contract import Contract, entry_is_outdated
 from plasmatui.operations.runner.locking import building_from, locked, with_flake
-from plasmatui.operations.runner.outlook import Outlook
+from plasmatui.operations.runner.outlook import Outlook, with_larger_batch
 from plasmatui.operations.runner.ports import Absence, Judgement
 from plasmatui.operations.runner.records import unwritable
 from plasmatui.operations.runner.site import Site
@@ -102,7 +102,8 @@ async def _plan(
             msgspec.structs.replace(plan, steps=plan.steps or first.steps, service=contract.service(plan.node))
             for plan, first in zip(plans, unlooked, strict=True)
         )
-    return msgspec.structs.replace(whole_plan, nodes=plans, phrase=phrase)
+    whole_plan = msgspec.structs.replace(whole_plan, nodes=plans, phrase=phrase)
+    return whole_plan if retry else with_larger_batch(whole_plan, site)
 
 
 async def judged(plan: Plan, site: Site) -> Plan:
