@@ -130,6 +130,10 @@ in {
   shell = config.environment.binsh;
   programs = map lib.getName config.environment.systemPackages;
   dhcp = config.networking.networkmanager.enable; # it asks on every card that has a link
+  firewall = { inherit (config.networking.firewall) enable backend checkReversePath extraCommands; };
+  firewallPath = map lib.getName config.systemd.services.firewall.path;
+  kernelCheck = config.environment.etc ? "sysctl.d/50-default.conf";
+  hasEnv = config.environment.usrbinenv != null;
   firmware = config.hardware.enableRedistributableFirmware;
   greeting = config.services.getty.helpLine;
 }
@@ -153,6 +157,11 @@ def test_published_installer_has_all_that_we_rely_on_and_is_like_the_stand_in(ev
     assert not [word for word in it.parameters if word.startswith("console=")]
     assert (it.variant, it.systemdInInitrd, it.dhcp, it.firmware) == ("installer", True, True, False)
     assert stand_in.GREETING in it.greeting
+
+    # Our drop-in for two cables empties the table `mangle` of this firewall. systemd's rp_filter=2 stays.
+    assert "mangle" not in it.firewall.pop("extraCommands")
+    assert it.firewall == {"enable": True, "backend": "iptables", "checkReversePath": True}
+    assert ("iptables" in it.firewallPath, it.hasEnv, it.kernelCheck) == (True, True, True)
 
     # The key gets in only as a credential.
     assert (it.copiesKeys, it.rootKeys) == ([], [])

@@ -10,7 +10,7 @@ import re
 from collections.abc import Collection, Mapping, Sequence
 
 from plasmatui.pxe.render.arguments import CONSOLES as CONSOLES  # released under this module
-from plasmatui.pxe.render.arguments import without_consoles
+from plasmatui.pxe.render.arguments import for_two_cables, without_consoles
 from plasmatui.pxe.render.command_line import check_length
 from plasmatui.pxe.render.netboot import Netboot
 from plasmatui.pxe.render.quoting import IPXE, Quoted, fill, header
@@ -42,6 +42,13 @@ def boot_script(
     different = set(own.values())
     usual = next(iter(different)) if len(different) == 1 else CONSOLES
     added = [word for words in different for word in words]
+    everyone = {"00-00-00-00-00-00": usual, **own}  # an unknown machine is named by its MAC
+
+    def parameters(profile: str, image: Netboot) -> Quoted:
+        lines = (command_line(image, profile, name, (*arguments, *words)) for name, words in everyone.items())
+        longest = max(lines, key=lambda line: len(" ".join(line)))
+        return _words(*image_parameters(image, added), *for_two_cables(longest))
+
     return fill(
         IPXE,
         "boot.ipxe.j2",
@@ -52,7 +59,7 @@ def boot_script(
         images=IMAGES,
         consoles=_words(*arguments, *usual),
         own_consoles={name: _words(*arguments, *words) for name, words in own.items() if words != usual},
-        parameters={name: _words(*image_parameters(image, added)) for name, image in images.items()},
+        parameters={name: parameters(name, image) for name, image in images.items()},
         pending=frozenset(pending),
         tries=TRIES,
     )

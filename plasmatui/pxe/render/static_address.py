@@ -22,6 +22,7 @@ def static_address_argument(mac: str, own: OwnAddress) -> str:
         f"mac-address={mac}",
         "[ipv4]",
         "method=manual",
+        "route-metric=1",  # otherwise the routes of another card win if its link comes up first
         f"address1={own.address}" + (f",{own.gateway}" if own.gateway else ""),
         *([f"dns={';'.join(name_servers)}"] if name_servers else []),
     )

@@ -18,8 +18,8 @@ from plasmatui.pxe.images.choice import image_name
 from plasmatui.pxe.images.chosen import find_image
 from plasmatui.pxe.images.store import Store
 from plasmatui.pxe.installers.answers import missing_files
-from plasmatui.pxe.render.arguments import node_arguments
-from plasmatui.pxe.render.command_line import TooLongError
+from plasmatui.pxe.render.arguments import for_two_cables, node_arguments
+from plasmatui.pxe.render.command_line import ROOM_FOR_THE_REPORT, TooLongError
 from plasmatui.pxe.render.ipxe import RESCUE, boot_script, image_parameters
 from plasmatui.pxe.render.netboot import Netboot, NetbootError, parse_netboot
 from plasmatui.pxe.render.site import FALLBACK_IMAGE, IMAGES, Machine, Site, SiteError, make_site
@@ -143,6 +143,7 @@ class InventorySource:
             f"plasma.hostname={node.name}",
             *own,
         )
+        args += for_two_cables(args, ROOM_FOR_THE_REPORT)
         return Boot(f"{base}/bzImage", (f"{base}/initrd",), args, " ".join(args))
 
     def script(self, query: Query, terms: Terms) -> str | None:

@@ -109,9 +109,10 @@ async def test_the_installer_gets_the_address_on_the_card_that_booted(site, tmp_
         text = (await client.get(f"/ipxe?mac={MACS[1]}")).text
     (argument,) = set(re.findall(r"systemd.set_credential_binary=tmpfiles.extra:\S+", text))
     manager, networkd = base64.b64decode(argument.rpartition(":")[2]).decode().splitlines()
-    assert manager.endswith(rf"{MACS[1]}\n[ipv4]\nmethod=manual\naddress1=203.0.113.51/25,203.0.113.1\ndns=192.0.2.53")
+    assert rf"{MACS[1]}\n[ipv4]\nmethod=manual\nroute-metric=1\n" in manager
+    assert manager.endswith(r"\naddress1=203.0.113.51/25,203.0.113.1\ndns=192.0.2.53")
     assert networkd.endswith(rf"{MACS[1]}\n[Network]\nAddress=203.0.113.51/25\nGateway=203.0.113.1\nDNS=192.0.2.53")
-    assert len(argument) < 540
+    assert len(argument) < 560
 
 
 @NEEDS

@@ -27,6 +27,7 @@ from plasmatui.pxe.images.choice import image_fault, published_architecture
 from plasmatui.pxe.images.publishing import deploy
 from plasmatui.pxe.images.repair import repair_installers
 from plasmatui.pxe.images.store import BuildRecord, Store
+from plasmatui.pxe.render.command_line import ROOM_FOR_THE_REPORT
 from plasmatui.pxe.render.netboot import parse_netboot
 from plasmatui.pxe.service.answers import Terms
 from plasmatui.pxe.service.machines import InventorySource
@@ -149,6 +150,20 @@ def test_boot_service_sends_no_command_line_that_would_be_cut(site):
         query = make_query({"mac": MAC})
         assert "\nkernel " in source.script(query, Terms())
         assert "would cut its command line" in source.script(query, Terms(arguments=("x" * 300,)))
+
+
+@pytest.mark.parametrize("has_menu", [True, False])
+@pytest.mark.parametrize(("bits", "is_loose"), [(3072, True), (4096, False)])
+def test_script_loosens_the_firewall_of_a_fetched_installer_if_there_is_room(site, has_menu, bits, is_loose):
+    text = site.inventory.read_text().replace("node01: {}", f"node01: {{mac: '{MAC}'}}")
+    networks = "networks: {provisioning: {cidr: 10.0.100.0/24}}\n"
+    site.inventory.write_text(networks + text.replace("absent0", "absent0, server: 10.0.100.10") if has_menu else text)
+    fetch_with(site, rsa_key(bits))
+    with contextlib.closing(InventorySource(site.inventory, site.store.root)) as source:
+        script = source.script(make_query({"mac": MAC}), Terms(arguments=("x" * ROOM_FOR_THE_REPORT,)))
+    assert ("menu" in script, "ssh.authorized_keys.root" in script) == (has_menu, True)
+    found = re.findall(r"systemd\.unit-dropin\.firewall\.service:(\S+)", script)
+    assert [b"iptables -t mangle -F" in base64.b64decode(each) for each in found] == [True] * is_loose
 
 
 def test_key_that_does_not_fit_is_refused_before_the_download(site):
