@@ -170,6 +170,19 @@ def alone() -> None:
         until("the proxy", lambda status: status.ready and status.mode is Mode.PROXY)
 
 
+def two_cables() -> None:
+    write(", proxy: false", node02=f"mac: ['{SPARE}', '{NEW}'], provisioning_ip: 10.0.100.52")
+    with serve():
+        until("the start", lambda status: status.ready)
+        order(waits=True)
+        log = Path(load(inventory).pxe.directory, "dhcp.log")
+        for boots, other in ((NEW, SPARE), (SPARE, NEW)):
+            assert dhcp_lab.take({"mac": boots, "relay": "", "options": UEFI}, ask(boots, UEFI), next(TRANSACTIONS), 20)
+            refusal = f"{other} gets no address, because {boots} has 10.0.100.52"
+            wait_for("the refusal", lambda mac=other, text=refusal: is_ignored(mac, {}) and text in log.read_text())
+            assert ask(boots, {})["address"] == "10.0.100.52"
+
+
 def beside_a_router() -> None:
     write()
     with router(), serve():
@@ -223,4 +236,4 @@ def by_dhcp() -> None:
 if __name__ == "__main__":
     os.chdir(sys.argv[2])
     dhcp_lab.build(plugged=True)
-    {"alone": alone, "beside_a_router": beside_a_router, "faults": faults, "by_dhcp": by_dhcp}[sys.argv[1]]()
+    {each.__name__: each for each in (alone, two_cables, beside_a_router, faults, by_dhcp)}[sys.argv[1]]()

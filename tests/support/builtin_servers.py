@@ -22,7 +22,7 @@ from plasmatui.inventory.loader import load
 from plasmatui.model.operation import BootOrder, NodePlan
 from plasmatui.operations.power.boot_check import bootable
 from plasmatui.paths import boot_states
-from plasmatui.pxe.builtin import lookout, supervisor, survey
+from plasmatui.pxe.builtin import holders, lookout, supervisor, survey
 from plasmatui.pxe.builtin.leases import LEASES
 from plasmatui.pxe.builtin.requests import Requests
 from plasmatui.pxe.builtin.settings import HOSTS
@@ -38,7 +38,8 @@ NODES = f"node01: {{mac: '{NODE}', provisioning_ip: 10.0.100.51}}, node02: {{}}"
 
 
 class FakeDnsmasq:
-    def __init__(self, configuration: Path) -> None:
+    def __init__(self, configuration: Path, log) -> None:
+        self._log = log
         self.directory, self.configuration = configuration.parent, configuration.read_text()
         self.started, self.exit_code, self.last_line, self.lacks_capability = True, None, "", False
         self.reload_hosts()
@@ -69,10 +70,10 @@ class FakeDnsmasq:
         (self.directory / LEASES).write_text("".join(lines))
 
     def _line(self, mac: str, tags: set[str]) -> list[str] | None:
-        """Lines with a condition come first, and among them those that name the card."""
+        """Lines with a condition come first, and among them those that name the card, from the end."""
         for conditional in (True, False):
             for card in (mac, "*:*:*:*:*:*"):
-                for line in self.hosts:
+                for line in reversed(self.hosts):
                     wanted = [word[4:] for word in line if word.startswith("tag:")]
                     holds = all(tag[1:] not in tags if tag[0] == "!" else tag in tags for tag in wanted)
                     if card in line and holds and bool(wanted) == conditional:
@@ -82,6 +83,9 @@ class FakeDnsmasq:
     def answer(self, mac: str, *, firmware: bool) -> str | None:
         line = self._line(mac, {"boots"} if firmware else set())
         if self.exit_code is not None or (line is None and "dhcp-ignore=tag:!known\n" in self.configuration):
+            return None
+        if "ignore" in (line or ()):
+            self._log("dhcp", f"dnsmasq-dhcp[1]: 7 DHCPDISCOVER(eth0) {mac} ignored")
             return None
         if ",proxy," in self.configuration:
             return "boot data" if firmware else None
@@ -93,7 +97,7 @@ class FakeDnsmasq:
         address = next((each for each in (*own, *free) if each not in others), None)
         if address is not None:
             end = 0 if address in own and "infinite" in line else int(time.time()) + 3600
-            self.store(self.leases | {mac: (end, address)})
+            self.store({card: each for card, each in self.leases.items() if each[1] != address} | {mac: (end, address)})
         return address
 
 
@@ -129,6 +133,8 @@ class Network:
         patch.setattr(supervisor, "port_fault", lambda *_: None)
         patch.setattr(supervisor, "tftp_port_fault", lambda _: self.tftp_fault)
         patch.setattr(supervisor, "end_lease", self._end_lease)
+        patch.setattr(holders, "end_lease", self._end_lease)
+        patch.setattr(holders, "sweep", self._slow_sweep)
         patch.setattr(Requests, "listen", lambda requests, _: self._listen(requests))
         self._write()
         image = Path(load(self.path).pxe.assets, "nixos/installer")
@@ -146,8 +152,11 @@ class Network:
         assert len(addresses) <= lookout.MAX_ADDRESSES
         return {each: self.devices[str(each)] for each in addresses if str(each) in self.devices}
 
-    async def _start(self, _: str, configuration: Path, log: object) -> FakeDnsmasq:
-        self.children.append(FakeDnsmasq(configuration))
+    async def _slow_sweep(self, card: str, addresses: list[IPv4Address], wait: float) -> dict[IPv4Address, str]:
+        return await asyncio.sleep(wait, await self._sweep(card, addresses, wait))
+
+    async def _start(self, _: str, configuration: Path, log) -> FakeDnsmasq:
+        self.children.append(FakeDnsmasq(configuration, log))
         return self.dnsmasq
 
     def _end_lease(self, lease, *_) -> None:
@@ -205,10 +214,10 @@ class Network:
         options = b"\x35\x01\x03\x32\x04" + IPv4Address(address).packed + (packet[243:] if firmware else b"\xff")
         self._requests.datagram_received(packet[:240] + options, None)
 
-    async def order(self, *, waits: bool = True, settle: float = 8) -> None:
-        """Begin or end an order that boots node02."""
+    async def order(self, *, waits: bool = True, settle: float = 8, node: str = "node02") -> None:
+        """Begin or end an order that boots a node."""
         offer = Offer("mark", time.time() + 3600, learns=True) if waits else None
-        Offers(boot_states(self.path)).change("node02", lambda _: offer)
+        Offers(boot_states(self.path)).change(node, lambda _: offer)
         await asyncio.sleep(settle)
 
     async def plan(self, *nodes: str) -> tuple[dict[str, str], str]:

@@ -71,16 +71,18 @@ def record(inventory: Inventory, seen: Mapping[str, IPv4Address]) -> None:
 
 
 def locate(inventory: Inventory, answered: Mapping[IPv4Address, str]) -> None:
-    """Store where cards have answered a sweep. A card with several addresses counts only if one is the expected one."""
+    """Store where nodes have answered a sweep. One with several addresses counts only if one is the expected one.
+
+    Linux answers ARP on each card for the addresses of all, so the card of an answer tells only the node.
+    """
     sightings = read_sightings(inventory.pxe)
     recent = {mac for mac, sighting in sightings.items() if time.time() - sighting.since < _RECENT}
     seen = {}
     for node in with_sightings(inventory, sightings).nodes.values():
-        for mac in set(node.macs) - recent:
-            found = [each for each, card in answered.items() if card == mac and _may_have(inventory, node, each)]
-            likely = [address for address in found if str(address) == node.provisioning_ip] or found
-            if len(likely) == 1:
-                seen[mac] = likely[0]
+        found = [each for each, card in answered.items() if card in node.macs and _may_have(inventory, node, each)]
+        likely = [address for address in found if str(address) == node.provisioning_ip] or found
+        if len(likely) == 1 and recent.isdisjoint(node.macs):
+            seen[next((mac for mac in node.macs if mac in sightings), answered[likely[0]])] = likely[0]
     record(inventory, seen)
 
 

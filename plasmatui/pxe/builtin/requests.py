@@ -25,10 +25,16 @@ class Requests(asyncio.DatagramProtocol):
         self._arrivals = arrivals
 
     def datagram_received(self, data: bytes, addr: object) -> None:
-        if (request := read_request(data)) is not None and self._source.node(make_query({"mac": request[0]})):
-            self._arrivals.add(Arrival(request[0], time.time(), str(request[1])))
-            if not is_from_boot_loader(data):  # its address is of no use a moment later
-                record(self._source.inventory, {request[0]: request[1]})
+        if (request := read_request(data)) is None or not (node := self._source.node(make_query({"mac": request[0]}))):
+            return
+        mac, address = request
+        if not is_from_boot_loader(data):  # a loader's address is of no use a moment later
+            # A system may ask on every card with a cable. That does not make another card the one that has booted.
+            asked = [each.mac for each in self._arrivals.all() if each.mac in node.macs]
+            if mac != node.macs[0] and asked[-1:] == [node.macs[0]]:
+                return
+            record(self._source.inventory, {mac: address})
+        self._arrivals.add(Arrival(mac, time.time(), str(address)))
 
     async def listen(self, interface: str) -> asyncio.BaseTransport:
         """Listen until the returned transport is closed. Raises OSError."""

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Final
 
 from plasmatui.inventory.inventory import Inventory
+from plasmatui.pxe.builtin.holders import holder
 from plasmatui.pxe.builtin.leases import LEASES, Lease
 from plasmatui.pxe.builtin.pool import named_addresses, own_pool
 from plasmatui.pxe.builtin.pool import with_pool as with_pool
@@ -102,6 +103,8 @@ def _addresses(inventory: Inventory, site: Site, vetted: Survey | None, leases: 
         if machine.address is not None:
             taken.discard(machine.address)
             yield _line(*machine.macs, machine.address, name=machine.name) + ",infinite"
+            if (lease := holder(inventory, machine, leases)) is not None:  # dnsmasq tries later lines first
+                yield ",".join((*(mac for mac in machine.macs if mac != lease.mac), f"tag:!{dnsmasq.BOOTS}", "ignore"))
         elif vetted is not None:
             yield _line(*machine.macs, name=machine.name)
         elif held:  # a closed pool takes no address away

@@ -31,6 +31,7 @@ from plasmatui.pxe.builtin.child import (
     port_fault,
     tftp_port_fault,
 )
+from plasmatui.pxe.builtin.holders import Holders
 from plasmatui.pxe.builtin.leases import Lease, end_lease, read_leases
 from plasmatui.pxe.builtin.lookout import Lookout, is_about_probe
 from plasmatui.pxe.builtin.lost_cards import LostCards
@@ -49,7 +50,7 @@ from plasmatui.pxe.builtin.survey import Survey
 from plasmatui.pxe.images.signing import open_signer, sign_loaders
 from plasmatui.pxe.images.store import StoreError
 from plasmatui.pxe.installers.arrivals import Arrivals
-from plasmatui.pxe.installers.offers import Offers
+from plasmatui.pxe.installers.offers import Offer, Offers
 from plasmatui.pxe.render.quoting import RefusedError
 from plasmatui.pxe.render.site import Site
 from plasmatui.pxe.service.accesslog import AccessLog
@@ -109,6 +110,7 @@ class Supervisor:
         self._status = Status(last.mode, last.network)
         self._lookout = Lookout(self._pxe)
         self._lost = LostCards(self._directory)
+        self._holders = Holders()
         self._order_began = 0.0  # Unix seconds; 0 while no order waits
         self._last_end = -math.inf  # of dnsmasq, on the monotonic clock
         self._written: Status | None = None  # as the file has it
@@ -124,7 +126,7 @@ class Supervisor:
 
             def write(kind: str, line: str) -> None:
                 if not is_about_probe(line):
-                    logs[kind].write(line)
+                    logs[kind].write(self._holders.read(line))
 
             async with asyncio.TaskGroup() as group:
                 for kind, log in logs.items():
@@ -261,15 +263,18 @@ class Supervisor:
 
     def _update(self, run: _Run, child: Dnsmasq | None) -> None:
         """Bring the file of hosts up to date. With a `child`, let it read the file, and publish the status."""
-        inventory, lookout, strangers = self._source.inventory, self._lookout, self._order_waits()
+        inventory, lookout, booting = self._source.inventory, self._lookout, self._booting()
+        strangers = any(offer.learns for offer in booting.values())
+        self._order_began = (self._order_began or time.time()) if strangers else 0.0
         leases = read_leases(self._directory) if run.mode is Mode.DHCP else ()
         is_current = lookout.has_looked(self._order_began - FRESH)
-        basis = inventory, lookout.ended, is_current, strangers, leases
+        basis = inventory, lookout.ended, is_current, strangers, leases, set(booting)
         if basis != run.basis:
             if run.mode is Mode.PROXY and lookout.found is not None and lookout.ended != self._status.surveyed:
                 observed.locate(inventory, lookout.found.answered)
             self._lost.update(self._site())
             site = self._lost.restored(self._site(), learning=strangers)
+            self._holders.update(inventory, site, leases, booting)
             status = self._status_now(run, site, leases)
             vetted = lookout.found if is_current and status.closed is None else None
             hosts = settings.hosts(inventory, site, run.mode, strangers=strangers, vetted=vetted, leases=leases)
@@ -292,13 +297,11 @@ class Supervisor:
             if child is not None:
                 child.reload_hosts()
 
-    def _order_waits(self) -> bool:
+    def _booting(self) -> dict[str, Offer]:
         try:
-            strangers = any(offer.learns for offer in self._offers.waiting().values())
+            return self._offers.waiting()
         except StateFileError:
-            strangers = False
-        self._order_began = (self._order_began or time.time()) if strangers else 0.0
-        return strangers
+            return {}
 
     def _status_now(self, run: _Run, site: Site, leases: Sequence[Lease]) -> Status:
         errors = tuple(filter(None, (run.no_tftp, _RESTART if self._is_outdated else None)))

@@ -44,7 +44,8 @@ class Newcomers:
             return None
         node = self.source.node(query)
         if node is not None:
-            if address != node.provisioning_ip and (offer := self.offers.get(node.name)) is not None and offer.waits:
+            is_news = (mac, address) != (node.macs[0], node.provisioning_ip)
+            if is_news and (offer := self.offers.get(node.name)) is not None and offer.waits:
                 self.arrivals.add(Arrival(mac, time.time(), address))
             return None
         if not any(self._undecided(mac)):

@@ -16,8 +16,10 @@ from plasmatui.base import cards, files
 from plasmatui.checks.host import dhcp_port_after_survey
 from plasmatui.engine.router_addresses import with_router_addresses
 from plasmatui.inventory.loader import load
+from plasmatui.paths import boot_states
 from plasmatui.pxe.builtin import settings, status
 from plasmatui.pxe.builtin.status import Fault, Mode
+from plasmatui.pxe.installers.arrivals import Arrivals
 from plasmatui.pxe.render.site import make_site
 from tests.support.builtin_servers import NAME_SERVER, NEW, NODE, NODES, ROUTER, Network
 
@@ -26,6 +28,8 @@ pytestmark = pytest.mark.simulated_time
 FIRST, PRINTER = "10.0.100.192", "02:00:00:00:00:77"
 UNRESERVED = f"node01: {{mac: '{NODE}'}}, node02: {{}}"
 TWO = f"{NODES[: -len('{}')]}{{mac: '{NEW}', provisioning_ip: 10.0.100.52}}"
+OTHER = "52:54:00:aa:00:11"
+TWO_CABLES = NODES.replace(f"'{NODE}'", f"['{NODE}', '{OTHER}']")
 
 
 @pytest.fixture
@@ -182,6 +186,48 @@ async def test_a_new_card_gets_the_address_that_the_old_one_had_for_ever(network
         assert (network.ask(NEW), len(network.children)) == ("10.0.100.51", 1)
 
 
+@pytest.mark.parametrize(("boots", "other"), [(NODE, OTHER), (OTHER, NODE)])
+async def test_of_two_cards_the_one_that_booted_keeps_the_address(network, boots, other):
+    await network.edit(TWO_CABLES)
+    async with network.serving():
+        for mac in (other, boots):
+            assert network.ask(mac, firmware=True) == "10.0.100.51"
+            await asyncio.sleep(1)
+        assert [network.ask(other), network.ask(boots)] == [None, "10.0.100.51"]
+        await asyncio.sleep(1)
+        log = (network.dnsmasq.directory / "dhcp.log").read_text()
+        assert log.endswith(f"7 {other} gets no address, because {boots} has 10.0.100.51 for node01\n")
+
+
+@pytest.mark.parametrize(
+    ("answers_after", "order_after", "answer"),
+    [
+        pytest.param(None, None, "10.0.100.51", id="the cable was moved"),
+        pytest.param(0, None, None, id="the holder answers"),
+        pytest.param(5, None, None, id="its link comes up later"),
+        pytest.param(None, 0, None, id="an order boots it"),
+        pytest.param(None, 5, None, id="an order begins meanwhile"),
+    ],
+)
+async def test_another_card_gets_the_address_only_if_its_holder_is_silent(network, answers_after, order_after, answer):
+    await network.edit(TWO_CABLES)
+    async with network.serving():
+        network.ask(NODE)
+        for second in range(25):
+            network.devices |= {"10.0.100.51": NODE} if second == answers_after else {}
+            if second == order_after:
+                await network.order(node="node01", settle=0)
+            await asyncio.sleep(1)
+            last = network.ask(OTHER)
+        assert last == answer
+
+
+async def test_from_a_cd_no_other_card_gets_the_address_by_dhcp(network):
+    await network.edit(TWO_CABLES.replace("51}", "51, boot: cd}"))
+    async with network.serving():
+        assert [network.ask(OTHER), network.ask(NODE)] == [None, "10.0.100.51"]
+
+
 @pytest.mark.parametrize(("nodes", "pxe", "mac"), [(UNRESERVED, "", NODE), (NODES, "authoritative: true", PRINTER)])
 async def test_a_closed_pool_takes_no_address_away_and_opens_when_the_other_server_is_gone(network, nodes, pxe, mac):
     await network.edit(nodes, pxe)
@@ -324,6 +370,38 @@ async def test_beside_a_router_the_address_is_observed(network, requests, expect
         for mac, address, *firmware in requests:
             network.request_of_router(mac, address, firmware=bool(firmware))
     assert addresses(network) == expected
+
+
+@pytest.mark.parametrize(
+    ("boots", "asking", "expected"),
+    [
+        pytest.param(NODE, [OTHER], "51", id="the other link comes first"),
+        pytest.param(NODE, [OTHER, NODE], "77", id="the card that booted follows"),
+        pytest.param(NODE, [NODE, OTHER], "77", id="the other link comes last"),
+        pytest.param(OTHER, [OTHER], "78", id="only the second card has a cable"),
+    ],
+)
+async def test_beside_a_router_a_second_cable_changes_neither_address_nor_card(network, boots, asking, expected):
+    network.routers = [ROUTER]
+    await network.edit(TWO_CABLES)
+    async with network.serving():
+        network.request_of_router(boots, "10.0.100.51", firmware=True)
+        for mac in asking:
+            network.request_of_router(mac, "10.0.100.77" if mac == NODE else "10.0.100.78")
+    assert addresses(network)[0] == expected
+    assert [each.mac for each in Arrivals(boot_states(network.path)).all()] == [boots]
+
+
+@pytest.mark.parametrize("cards", [(OTHER, OTHER), (OTHER, NODE)])
+async def test_a_node_keeps_its_address_whichever_of_its_cards_answers_arp(network, monkeypatch, cards):
+    network.routers = [ROUTER]
+    await network.edit(TWO_CABLES)
+    monkeypatch.setattr("plasmatui.pxe.builtin.observed._RECENT", 0)
+    async with network.serving():
+        network.request_of_router(NODE, "10.0.100.77")
+    network.devices = dict(zip(("10.0.100.77", "10.0.100.78"), cards, strict=True))
+    async with network.serving():
+        assert addresses(network)[0] == "77"
 
 
 @pytest.mark.parametrize(

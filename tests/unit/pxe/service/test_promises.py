@@ -64,6 +64,18 @@ async def test_who_is_reported_to_the_order(path, states, monkeypatch, offer, ca
     assert (answer.status_code, bool(Arrivals(states.path).all())) == (status, reported)
 
 
+@pytest.mark.parametrize("is_first", [True, False])
+async def test_another_card_is_reported_also_if_it_has_the_nodes_address(path, states, monkeypatch, is_first):
+    macs = [NEW, "52:54:00:aa:00:11"][:: 1 if is_first else -1]
+    path.write_text(INVENTORY.replace("{}", f"{{mac: {macs}, provisioning_ip: 10.0.100.77}}"))
+    monkeypatch.setattr(newcomers, "sender", lambda _: "10.0.100.77")
+    monkeypatch.setattr(newcomers, "card_of", lambda _: NEW)
+    Offers(states.path).change("n1", lambda _: Offer("mark", time.time() + 600, learns=True))
+    async with client_of(InventorySource(path, path.parent), None, states) as client:
+        await client.get(f"/ipxe?mac={NEW}")
+    assert [each.mac for each in Arrivals(states.path).all()] == ([] if is_first else [NEW])
+
+
 async def test_an_edit_counts_at_once_and_is_read_once_for_all_who_ask(path, states, monkeypatch):
     reads = []
     async with client_of(InventorySource(path, path.parent), None, states) as client:
