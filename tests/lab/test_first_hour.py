@@ -16,6 +16,7 @@ import yaml
 
 from plasmatui.ui.dialogs.base import GUARD
 from tests.conftest import REQUIRE_LAB
+from tests.lab.jump.installer import IPTABLES
 from tests.lab.jump.installing import checkouts
 from tests.lab.jump.lab import (
     BMC_ADDRESS,
@@ -109,6 +110,12 @@ def test_three_commands_lead_to_the_installer_s_login(lab: JumpLab) -> None:
     terminal.press("s")
     terminal.wait_for("root@nixos:.*#")
     assert "VARIANT_ID=installer" in terminal.run("cat /etc/os-release", {})
+    holders = terminal.run("clear; ip -4 -o address show to 10.0.100.0/24 | cut -c 1-40", {})
+    assert len(re.findall("inet ", holders)) == (len(lab.setup.macs) if lab.setup.router else 1), holders
+    # With our DHCP the other card has no route, so a login does not show that the reverse-path check is loose.
+    firewall = terminal.run(f"clear; systemctl is-active firewall; {IPTABLES} -t mangle -S", {})
+    assert re.search(r"(?ms)^active$.*-N nixos-fw-rpfilter", firewall), firewall
+    assert "DROP" not in firewall
     terminal.press("exit", "Enter")
     terminal.wait_for("ready to install")
     rack, inventory = lab.setup, yaml.safe_load(lab.ssh("cat .config/plasmatui/inventory.yaml").stdout)

@@ -28,16 +28,6 @@ from tests.lab.node.machine import DEBIAN, SERIAL_PORT, UUID, Machine, VirtualMa
 MEDIUM = Path("/lab/medium.iso")
 NOTIFICATIONS = (SERVER_FOR_BMCS, 9999)
 
-_NETWORK_MANAGER_UNIT = """\
-[Unit]
-After=network-pre.target dbus.service
-Wants=dbus.service
-[Service]
-Environment=LD_LIBRARY_PATH=/opt/network-manager
-ExecStart=/opt/network-manager/NetworkManager --no-daemon
-StateDirectory=NetworkManager
-"""
-
 
 def make_networks() -> None:
     commands = {
@@ -85,29 +75,10 @@ def write_inventory(lab: CdLab, server: Server) -> None:
 
 
 def publish_installer(release: Path, server: Server) -> None:
-    """The published installer runs NetworkManager, and neither networkd nor dhcpcd (nixpkgs,
-    profiles/installation-device.nix; asserted in test_whole_nixpkgs.py)."""
     Path("/lab/registry.json").write_text('{"version": 2, "flakes": []}')
     settings = (DEBIAN / "root/etc/nix/nix.conf").read_text()
     Path("/lab/nix.conf").write_text(f"{settings}flake-registry = /lab/registry.json\n")
-    installer.publish(release)
-    top = Path(shutil.copytree(server.network_manager, "/lab/network"))
-    units = top / "additions/etc/systemd/system"
-    (units / "multi-user.target.d").mkdir(parents=True)
-    if server.networkd:  # as in templates/netboot/base.nix.j2
-        (units / "systemd-networkd.service.d").mkdir()
-        (units / "systemd-networkd.service.d/files.conf").write_text("[Unit]\nAfter=systemd-tmpfiles-setup.service\n")
-    else:
-        (units / "NetworkManager.service").write_text(_NETWORK_MANAGER_UNIT)
-        (units / "multi-user.target.d/network.conf").write_text("[Unit]\nWants=NetworkManager.service\n")
-        for unit in ("systemd-networkd.service", "systemd-networkd.socket", "systemd-networkd-wait-online.service"):
-            (units / unit).symlink_to("/dev/null")
-    (units / "systemd-udev-trigger.service.d").mkdir()
-    (units / "systemd-udev-trigger.service.d/net.conf").write_text(
-        "[Service]\nExecStart=udevadm trigger -c add -s net\n"
-    )
-    with (release / f"initrd-{installer.SYSTEM}").open("ab") as initrd:
-        subprocess.run("find . | cpio -o -H newc --quiet", shell=True, cwd=top, stdout=initrd, check=True)
+    installer.publish(release, server, networkd=server.networkd)
 
 
 class ServerWithDrive(VirtualMachine):

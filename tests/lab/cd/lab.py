@@ -7,21 +7,15 @@ import shutil
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.lab.jump.lab import JUMP_HOST
-from tests.lab.node import debian, lab
-from tests.lab.node.lab import Lab, Setup
+from tests.lab.jump.lab import JUMP_HOST, NETWORK_MANAGER, WithInstaller
+from tests.lab.node import lab
+from tests.lab.node.lab import Lab
 
-HERE = Path(__file__).parent
-NETWORK_MANAGER = debian.cached("network-manager", (HERE / "build.sh",))
 IPXE = JUMP_HOST / "ipxe13/usr/lib/ipxe"
 
 SERVER, SERVER_FOR_BMCS, BMC, ADDRESS, GATEWAY = "10.0.100.10", "10.0.10.2", "10.0.10.51", "10.0.77.51", "10.0.77.1"
 MACS = ("52:54:00:aa:00:01", "52:54:00:aa:00:02")
 """The server's cards. Only the last has a cable."""
-
-
-def build() -> None:
-    debian.build(NETWORK_MANAGER, HERE / "build.sh")
 
 
 def missing() -> str:
@@ -30,20 +24,18 @@ def missing() -> str:
         return reason
     if not shutil.which("xorriso") or not Path("/usr/lib/ISOLINUX").is_dir():
         return "not installed: xorriso, isolinux, syslinux-common"
-    if not IPXE.is_dir():
-        return "the jump host is not built: python -m tests.lab.jump build"
-    return "" if NETWORK_MANAGER.exists() else "NetworkManager is not fetched: python -m tests.lab.cd"
+    built = IPXE.is_dir() and NETWORK_MANAGER.exists()
+    return "" if built else "the jump host is not built: python -m tests.lab.jump build"
 
 
 @dataclass(frozen=True)
-class Server(Setup):
+class Server(WithInstaller):
     """`stick`: a person has plugged in the ISO as a USB stick, and the machine has no BMC. `networkd`: the installer is
     one that `images build` makes."""
 
     uefi: bool = True
     stick: bool = False
     networkd: bool = False
-    network_manager: str = str(NETWORK_MANAGER)
 
 
 class CdLab(Lab):

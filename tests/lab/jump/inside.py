@@ -128,11 +128,13 @@ def main(directory: Path) -> None:
     Path("/lab/registry.json").write_text('{"version": 2, "flakes": []}')
     settings = (DEBIAN / "root/etc/nix/nix.conf").read_text()
     Path("/lab/nix.conf").write_text(f"{settings}flake-registry = /lab/registry.json\n")
-    installer.publish(Path("/lab/http"))
+    installer.publish(Path("/lab/http"), rack)
     disk.create_blank_disk()
     if rack.old_system:
         disk.create_old_disk()
-    server = VirtualMachine(uefi=rack.uefi, macs=rack.macs, unplugged=rack.unplugged, serial_port=rack.serial_port)
+    server = VirtualMachine(
+        uefi=rack.uefi, macs=rack.macs, without_pxe=len(rack.macs) - 1, serial_port=rack.serial_port
+    )
     machine = Machine(server, lab.bmc, lab.console)
     daemons = [
         start("bmc", *lab.bmc.create(BMC_PASSWORD, BMC_ADDRESS, 623)),

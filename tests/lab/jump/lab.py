@@ -19,6 +19,7 @@ SOURCES = HERE.parents[2]
 _RECIPE = (HERE / "build.sh", SOURCES / "constraints.txt")
 JUMP_HOST, OLD_JUMP_HOST = debian.cached("jump", _RECIPE), debian.cached("bookworm", _RECIPE)
 """Debian 13 and Debian 12."""
+NETWORK_MANAGER = debian.cached("network-manager", (HERE / "network-manager.sh",))
 
 JUMP_ADDRESS, BMC_ADDRESS, ROUTER = "10.0.10.2", "10.0.10.51", "10.0.100.1"
 SUDO_PASSWORD, BMC_USER, BMC_PASSWORD = "sudo-secret", "lab", "bmc-secret"
@@ -38,6 +39,7 @@ def build() -> None:
     debian.build()
     debian.build(JUMP_HOST, HERE / "build.sh", "trixie")
     debian.build(OLD_JUMP_HOST, HERE / "build.sh", "bookworm")
+    debian.build(NETWORK_MANAGER, HERE / "network-manager.sh")
 
 
 def missing() -> str:
@@ -45,17 +47,25 @@ def missing() -> str:
     absent = [name for name in ("systemd-nspawn", "tmux") if not shutil.which(name)]
     if reason := lab.missing(qemu=True) or (absent and f"not installed: {', '.join(absent)}"):
         return reason
-    built = JUMP_HOST.exists() and OLD_JUMP_HOST.exists()
+    built = JUMP_HOST.exists() and OLD_JUMP_HOST.exists() and NETWORK_MANAGER.exists()
     return "" if built else "the jump host is not built: python -m tests.lab.jump build"
 
 
 @dataclass(frozen=True)
-class Rack(Setup):
+class WithInstaller(Setup):
+    """A lab that publishes `installer.py`'s release, which takes NetworkManager and iptables from these builds."""
+
+    network_manager: str = str(NETWORK_MANAGER)
+    iptables: str = str(JUMP_HOST)
+
+
+@dataclass(frozen=True)
+class Rack(WithInstaller):
     """A jump host and one server. The default is the awkward case: what works there also works on an easy one.
 
     Attributes:
         router: a DHCP server shares the machines' network.
-        macs: the server's cards. unplugged: so many of them, from the first, have no cable.
+        macs: the server's cards. All have a cable, and the firmware boots only from the last.
         redfish: its BMC speaks Redfish beside IPMI, and so lists the cards.
         serial_port: the one that serial over LAN carries, from 0.
         old_system: it has a second disk, from which the firmware prefers to boot.
@@ -66,7 +76,6 @@ class Rack(Setup):
     uefi: bool = True
     router: bool = False
     macs: list[str] = field(default_factory=lambda: list(MACS))
-    unplugged: int = 1
     redfish: bool = True
     serial_port: int = 1
     old_system: bool = True
@@ -77,7 +86,6 @@ class Rack(Setup):
 
 EASY = {
     "macs": list(MACS[:1]),
-    "unplugged": 0,
     "redfish": False,
     "serial_port": 0,
     "old_system": False,

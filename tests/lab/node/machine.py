@@ -154,18 +154,20 @@ class VirtualMachine:
         uefi: bool = True,
         macs: Sequence[str] = ("52:54:00:00:00:01",),
         unplugged: int = 0,
+        without_pxe: int = 0,
         serial_port: int = 0,
     ) -> None:
         """If `OLD_DISK` exists, it is the first disk.
 
         Args:
             macs: of its cards in the order in which they boot. They are connected to tap0, tap1 and so on.
-            unplugged: so many cards, from the first, have no link.
+            unplugged: so many cards, from the first, have no link. without_pxe: so many are not in the boot order.
             serial_port: the one that is connected to the BMC, from 0.
         """
         self._uefi = uefi
         self._macs = macs
         self._unplugged = unplugged
+        self._without_pxe = without_pxe
         self._serial_port = serial_port
         self._variables = DISK.with_name("variables.fd")
         self._variables.write_bytes(VARIABLES.read_bytes())
@@ -192,7 +194,8 @@ class VirtualMachine:
         rom = ",romfile=" if self._uefi else ""  # OVMF has a PXE client of its own
         cards = (
             f"-netdev tap,id=net{index},ifname=tap{index},script=no,downscript=no "
-            f"-device virtio-net-pci,netdev=net{index},mac={mac}{rom}{network.format(index + 1)}"
+            f"-device virtio-net-pci,netdev=net{index},mac={mac}"
+            + (",romfile=" if index < self._without_pxe else rom + network.format(index + 1))
             for index, mac in enumerate(self._macs)
         )
         return f"""
