@@ -23,6 +23,7 @@ from plasmatui.model.operation import (
     ReprovisionOrder,
 )
 from plasmatui.model.orders.own import OwnOrder
+from plasmatui.model.step import Effect
 from plasmatui.model.words import PowerAction
 from plasmatui.operations.runner import contract
 from plasmatui.operations.runner.contract import WIPED, Contract
@@ -190,3 +191,10 @@ async def test_only_an_installation_from_its_beginning_is_refused_a_node_in_use(
         assert checked.obstacle("n1") is None, "nothing is known yet"
         await checked.observe(["n1"])
         assert bool(checked.obstacle("n1", begun=begun)) == refused
+
+
+@pytest.mark.parametrize("effect", Effect)
+async def test_own_host_is_spared_only_what_stops_or_wipes_it(machine, effect):
+    machine.is_own_host = lambda _: True
+    refused = Contract(REBOOT, machine.site).own_host("n1", (effect,)) is not None
+    assert refused is (effect in (Effect.STOPS_MACHINE, Effect.DESTROYS))

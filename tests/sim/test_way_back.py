@@ -223,7 +223,7 @@ def test_activation_that_is_not_begun_rejects_nothing_and_leaves_no_cordon(rack,
 
 
 @pytest.mark.slow
-def test_update_evaluates_once_and_needs_at_most_30_commands(rack, node, monkeypatch):
+def test_update_evaluates_once_and_needs_at_most_26_commands(rack, node, monkeypatch):
     evaluations, commands = [], []
     evaluated, run_command = nix.evaluated, ssh_session._Session._command
 
@@ -247,7 +247,9 @@ def test_update_evaluates_once_and_needs_at_most_30_commands(rack, node, monkeyp
     record = run(rack, unread_plan(rack, UpdateOrder(), node))
     assert (record.state, step_of(record.nodes[0], "reboot").result) == (DONE, "done")
     assert len(evaluations) == 2
-    assert len(commands) <= 30, "\n".join(repr(line[:160]) for line in commands)
+    # How often a wait polls depends on the moment, so it counts once.
+    commands = [line for line, _ in itertools.groupby(line.split(" ", 2)[2] for line in commands)]
+    assert len(commands) <= 26, "\n".join(repr(line[:160]) for line in commands)
     assert not [unit.name for unit in system_of(rack, node).units.all() if unit.name.startswith("plasmatui-")]
 
 
