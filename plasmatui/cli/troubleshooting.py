@@ -32,7 +32,12 @@ def troubleshooting() -> str:
     for section in sections():
         parts.append(f"\n## {section.title}\n\n{section.about}\n")
         for entry in section.findings:
-            parts += (_entry(entry), *(_of_nix(rule) for rule in rules if rule["id"] == entry.id))
+            parts.append(_entry(entry))
+            by_remedy: dict[str, list[dict[str, str]]] = {}
+            for rule in (rule for rule in rules if rule["id"] == entry.id):
+                by_remedy.setdefault(rule.get("remedy", ""), []).append(rule)
+            for remedy, (first, *others) in by_remedy.items():
+                parts += (_of_nix(first, remedy), *(_of_nix(rule, remedy and "Do the same.") for rule in others))
     return "".join(parts)
 
 
@@ -54,9 +59,9 @@ def _entry(entry: Entry) -> str:
     return text
 
 
-def _of_nix(rule: dict[str, str]) -> str:
+def _of_nix(rule: dict[str, str], remedy: str) -> str:
     """Return cause, remedy and example of a rule for the output of nix and its tools."""
-    words = f"{rule['cause'].rstrip('.')}. {rule.get('remedy', '')}".rstrip()
+    words = f"{rule['cause'].rstrip('.')}. {remedy}".rstrip()
     words = re.sub(r"HERE|FETCHER", "the machine", words).replace("{what}", "the step")
     words = re.sub(r"\{\{|\}\}|\{(\w+)\}(?:\{\w+\})*", lambda found: (found[1] or found[0][0]).upper(), words)
     example = "".join(f"    {line}".rstrip() + "\n" for line in rule["example"].splitlines())
