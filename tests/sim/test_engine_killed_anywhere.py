@@ -15,8 +15,9 @@ from typing import Any
 import msgspec
 import pytest
 
+from plasmatui.engine.boots import watch
 from plasmatui.model.bmc import Device
-from plasmatui.model.operation import InstallOrder, Order
+from plasmatui.model.operation import BootOrder, InstallOrder, Order
 from plasmatui.model.orders import ORDERS
 from plasmatui.model.orders.bmc import SetBiosOrder
 from plasmatui.operations.kinds import word_of
@@ -78,6 +79,12 @@ def test_an_operation_is_told_as_it_was(order: Order, kills: Kills) -> None:
 def test_an_installation_goes_on_after_kills_in_all_its_steps(kills: Kills) -> None:
     """Nothing may be wiped twice."""
     check(InstallOrder(), kills)
+
+
+def test_a_host_key_that_an_engine_has_seen_outlives_it(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Else the machine is booted again."""
+    monkeypatch.setattr(watch, "KEEP", 600.0)  # no periodic write helps
+    check(BootOrder(), WAYS[0])
 
 
 _CALM: dict[tuple[str, tuple[str, ...]], Story] = {}

@@ -31,7 +31,7 @@ from plasmatui.model.orders.bmc import RestartBmcOrder, SetBmcPasswordOrder
 from plasmatui.model.orders.members import AcceptOrder
 from plasmatui.model.orders.own import OwnOrder
 from plasmatui.model.words import Lifecycle, OperationState, PowerAction
-from plasmatui.sim.machine.machine import Machine
+from plasmatui.sim.machine.machine import Machine, Phase
 from tests.support.mistakes import (
     carry_out,
     confirm,
@@ -392,10 +392,14 @@ def test_boot_after_a_power_on_that_failed_sees_its_installer(rack):
 def test_installer_whose_host_key_was_shown_while_no_engine_ran_is_booted_again(rack):
     operator = started(rack)
     rack.consoles_open(7)
+    machine = rack.rack.rack.machines["node06"]
+    rack.rack.fault("node06", "slow-post=200")  # so the engine is surely gone before the key is printed
     number = confirm(rack, operator.plan(ProvisionOrder(), "node06"))
     operator.wait(number, "the boot", lambda record: step_of(record.nodes[0], "wait-installer") is not None)
     rack.stop_engine(signal.SIGKILL)
-    time.sleep(30)
+    assert machine.phase is not Phase.UP
+    wait_for("the installer", lambda: machine.phase is Phase.UP)
+    rack.rack.clear("node06")
     record = started(rack).ended(number)
     assert (record.state, power_orders(rack)) == (DONE, {"node06": 2}), told(record)
 

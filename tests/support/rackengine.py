@@ -53,9 +53,6 @@ from tests.support.quickloop import Life, QuickLoop, simulate_time
 LOOK = 0.5
 """Seconds between two looks at the power of all machines."""
 
-WRITTEN = 0.5
-"""Seconds after which a row is in the journal's file at the latest."""
-
 
 class Bmc:
     """A machine's BMC, which answers at once."""
@@ -448,7 +445,6 @@ class Engines:
             for row in () if record.state.ended else record.nodes:
                 self._keep_row(record, row)
         self.engine._store.on_row.append(self._keep_row)
-        life.run(_keep_journal_up(self.engine._journal))
         return self.engine
 
     @property
@@ -498,14 +494,13 @@ class Engines:
         await life.run(engine.close())
 
     def kill(self) -> None:
-        """As SIGKILL does: nothing is cleaned up, and the journal has what was written."""
+        """As SIGKILL does: nothing is cleaned up. The journal's thread still writes the rows that it was given, since
+        the host's load would otherwise decide which of them are lost."""
         assert self.life is not None
         assert self.engine is not None
         journal: Any = self.engine._journal
         writer = journal._thread
         with journal._wake:
-            journal._pending.clear()
-            journal._operations.clear()
             journal._closing = True
             journal._wake.notify()
         writer.join()  # or the write that it is in would end when the next engine has read the file
@@ -513,10 +508,3 @@ class Engines:
         turns._of_loop.clear()  # the queue of evaluations dies with its process
         if self._bmcs is not None:
             self._bmcs.hang_up()
-
-
-async def _keep_journal_up(journal: Any) -> None:
-    """Its thread writes in real time, so on a busy host a kill would lose minutes of the rack's time."""
-    while not journal._closing:
-        await journal.flush()
-        await asyncio.sleep(WRITTEN)

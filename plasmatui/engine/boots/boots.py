@@ -15,7 +15,7 @@ from plasmatui.engine.boots.ordering import Ordering
 from plasmatui.engine.boots.owners import Owners
 from plasmatui.engine.boots.power_events import PowerEvents
 from plasmatui.engine.boots.power_orders import PowerOrders
-from plasmatui.engine.boots.unwritten import Unwritten
+from plasmatui.engine.boots.unwritten import PENDING, Unwritten
 from plasmatui.engine.boots.usual import UsualTimes
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.boots import BootJournal, Recalled
@@ -177,6 +177,8 @@ class BootWatch:
     def feed(self, signal: Signal, heard: float) -> str:
         """Queue a signal received at Unix seconds `heard`. Return its node as far as known now, "" if unknown."""
         self._ordering.push(signal, heard)
+        if signal.kind is SignalKind.HOST_KEY and not self.fingerprints(signal.node):
+            self.room.fill(PENDING)  # store it now: unlike a log, a console cannot be read again after a crash
         if signal.kind is SignalKind.DHCP_ACK:
             self.owners.lease(signal, heard)
         return self.owners.of(signal)
