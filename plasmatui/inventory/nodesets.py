@@ -56,7 +56,8 @@ def resolve(expression: str, nodes: Sequence[Node]) -> tuple[str, ...]:
         else:
             chosen ^= found
     if not chosen:
-        raise NodeSetError(f'the node set "{shown(expression)}" stands for no node')
+        empty = "" if nodes else ", because the inventory has none. Add some with `plasmatui setup --machines WHERE`"
+        raise NodeSetError(f'the node set "{shown(expression)}" stands for no node{empty}')
     return tuple(node.name for node in nodes if node.name in chosen)
 
 

@@ -162,3 +162,14 @@ async def test_the_painted_screen_equals_a_freshly_opened_one(cockpit, painted, 
             width = size[0] - (view == "3")  # the scale of the logs' scrollbar is a sample, taken when they are opened
             if found := differences(*([row[:width] for row in cells] for cells in (walked, fresh))):
                 pytest.fail(f"view {view}:\n{found}")
+
+
+async def test_nothing_of_the_last_node_stays_when_it_is_removed(cockpit) -> None:
+    world = cluster()
+    async with cockpit(world, grid=True) as ui:
+        await ui.settle(lambda: "▸ node01 ✗ iam silent" in ui.text())
+        world.push(nodes=())
+        await ui.settle(lambda: "0 nodes" in ui.text())
+        await ui.pilot.pause(SETTLED)
+        assert "iam silent" not in ui.text()
+        assert "No output yet" not in ui.text()

@@ -72,7 +72,9 @@ class Tile:
         """Show node, writer and console state in the border."""
         console = self.console
         if self.node is None:
-            console.node = ""
+            console.node = console.status = console.note = ""
+            console.remove_class("failed")
+            console.explain(((), False))
             return
         context = context_of(console)
         console.node = f"{context.glyphs['closed']} {self.node}" if self.here else self.node
