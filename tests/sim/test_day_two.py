@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import itertools
-import time
 from collections.abc import Iterator
 
 import pytest
@@ -24,7 +23,7 @@ def rack() -> Iterator[Site]:
     with quick_site(nodes=7, on=5) as made:
         made.engine()
         made.consoles_open(7)
-        time.sleep(10.0)  # a node joins its groups a while after its boot
+        Operator(made).healthy(5)
         yield made
 
 

@@ -12,10 +12,11 @@ from plasmatui.client import EngineClient
 from plasmatui.model import wire
 from plasmatui.model.consequences import GuardName, Reboot
 from plasmatui.model.operation import DrainOrder, PowerOrder, RebootOrder, RollbackOrder, UndrainOrder, UpdateOrder
-from plasmatui.model.words import Lifecycle, OperationState, PowerAction
+from plasmatui.model.words import Health, Lifecycle, OperationState, PowerAction
 from tests.support.mistakes import carry_out, confirm, deploy_elsewhere, power_orders, switch_off
 from tests.support.operator import Operator, told
 from tests.support.quicksite import quick_site
+from tests.support.site import wait_for
 from tests.support.updates import VOTERS, quorum_kept, release, system_of
 
 pytestmark = pytest.mark.usefixtures("services_without_tls")
@@ -130,13 +131,14 @@ def test_order_does_not_undo_what_was_deployed_since_its_plan(rack, operator, or
 @pytest.mark.slow
 def test_named_node_that_is_off_is_not_healthy(rack, operator):
     operator.run(OFF, "node04")
-    time.sleep(30)
+    wait_for("its services' end", lambda: operator.states()["node04"].health is not Health.OK)
     assert [rack.cli("health", nodes).code for nodes in ("node04", "node[04-05]", "@worker")] == [3, 3, 0]
 
 
 @pytest.mark.slow
-def test_rollback_with_parallel_takes_that_many_at_once(rack):
-    time.sleep(30)  # nodes that are not healthy yet would go first
+def test_rollback_with_parallel_takes_that_many_at_once(rack, operator):
+    nodes = ("node04", "node05", "node06")  # those that are not healthy yet would go first
+    wait_for("healthy nodes", lambda: not operator.plan(RollbackOrder(), *nodes).order.unhealthy)
     done = rack.cli("rollback", "node[04-06]", "--parallel", "3", "--plan", "--json")
     assert [node["consequences"]["wave"] for node in done.json()["nodes"].values()] == [1, 1, 1], [
         node["notes"] for node in done.json()["nodes"].values()

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import time
-
 from plasmatui.model.operation import DrainOrder, UndrainOrder
 from plasmatui.model.words import Lifecycle, OperationState
 from tests.support.operator import Operator, told
@@ -14,8 +12,8 @@ def test_a_second_voter_is_drained_with_the_override_and_both_come_back():
     with quick_site(nodes=4, on=4) as rack:
         rack.engine()
         rack.consoles_open(4)
-        time.sleep(10.0)  # a node joins its groups a while after its boot
         operator = Operator(rack)
+        operator.healthy(4)
         assert operator.run(DrainOrder(), "node01").state is OperationState.DONE
 
         record = operator.run(DrainOrder(), "node02", override="sim")

@@ -11,7 +11,8 @@ from plasmatui.model import wire
 from plasmatui.model.boot import BootTimeline
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import NodeRecord, OperationRecord, Order, Pace, Plan
-from tests.support.site import Site
+from plasmatui.model.words import Health
+from tests.support.site import Site, wait_for
 
 LIMIT = 240.0
 
@@ -93,6 +94,10 @@ class Operator:
         reply = self.ask(wire.AskTimeline(node))
         assert isinstance(reply, wire.Timelines)
         return reply.timelines
+
+    def healthy(self, count: int) -> None:
+        """Wait until so many nodes are healthy. A node joins its groups a while after its boot."""
+        wait_for("healthy nodes", lambda: sum(each.health is Health.OK for each in self.states().values()) >= count)
 
     def states(self) -> dict[str, NodeState]:
         reply = self.ask(wire.Watch())
