@@ -21,6 +21,10 @@
         };
       });
 
+      checks = each (system: {
+        update = (import ./nix/check.nix { nixpkgs = nixpkgs.outPath; inherit system; }).test;
+      });
+
       overlays.default = final: _: { plasmatui = final.callPackage ./nix/package.nix { }; };
 
       # The module takes this flake's package: an older nixpkgs of the host may have libraries that are too old.

@@ -20,6 +20,10 @@ def assert_undone(node: Node, broken: str, cause: str, *options: str, settle: in
     assert node.update(*options, settle=settle) == 1
     operation = node.json("ops", "list")["operations"][0]
     assert re.search(cause, operation["nodes"]["node01"]["error"]["message"])
+    assert_was_tried(node, broken)
+
+
+def assert_was_tried(node: Node, broken: str) -> None:
     assert broken in node.activated()
     node.assert_runs(FIRST)
 
@@ -29,8 +33,9 @@ def test_good_system_is_activated_without_reboot(container: Node) -> None:
     boot, count = container.boot_id(), int(os.environ.get("PLASMATUI_LAB_UPDATES", "1"))
     for number in range(count):
         new = container.lab.next_system(activationSeconds=f"{2 * number / count:.2f}")
-        assert container.update("--soak", "1") == 0
+        container.check("restart")
         container.assert_runs(new)
+    container.check("rollback")
     assert container.boot_id() == boot
     assert int(container.ssh("journalctl --output=cat | grep -c '^restarting systemd'")) >= count
 
@@ -46,12 +51,14 @@ def test_unit_that_cannot_start_is_undone(shared_container: Node) -> None:
 def test_unit_whose_start_job_fails_is_undone(shared_container: Node) -> None:
     """It is inactive then, and not failed."""
     broken = shared_container.lab.next_system(extraService="ExecStart=/bin/sleep 999\n[Unit]\nRequisite=nothing.target")
-    assert_undone(shared_container, broken, "extra")
+    shared_container.check("broken")
+    assert_was_tried(shared_container, broken)
 
 
 def test_system_that_locks_ssh_out_is_undone(shared_container: Node) -> None:
     broken = shared_container.lab.next_system(network="Address=192.0.2.99/24")
-    assert_undone(shared_container, broken, "SSH|ssh", "--confirm-ssh", "10")
+    shared_container.check("locked")
+    assert_was_tried(shared_container, broken)
 
 
 def test_unit_that_fails_late_in_the_boot_is_undone(shared_container: Node) -> None:

@@ -32,7 +32,7 @@ def test_systemd_boot_starts_a_new_system_once_and_keeps_only_a_good_one(vm: Nod
     vm.assert_runs(FIRST)
 
     new = vm.lab.next_system(initrdTag="1")
-    assert vm.update("--reboot", "instead", "--soak", "1", settle=SETTLE) == 0
+    vm.check("kernel", settle=SETTLE)
     assert vm.booted() == new
     vm.assert_runs(new)
     assert vm.lab.bmc.power_cuts() == 1

@@ -244,6 +244,23 @@ def test_package(evaluate):
     assert "-plasmatui-" in evaluate("plasmatui.packages.x86_64-linux.default.drvPath")
 
 
+def test_flake_check_and_what_its_operator_reads(evaluate, tmp_path):
+    """The operator has no network, so it must evaluate exactly the system that was built for it."""
+    found = evaluate("""let test = plasmatui.checks.x86_64-linux.update; inherit (test.nodes) operator; in {
+        drv = test.drvPath; built = map toString operator.virtualisation.additionalPaths;
+        inventory = operator.environment.etc."plasmatui/inventory.yaml".text;
+        next = operator.environment.etc."plasmatui/next.nix".text;
+    }""")
+    assert "-vm-test-run-plasmatui-update" in found["drv"]
+    assert len({path for path in found["built"] if "-node01-" in path}) == 4
+    (tmp_path / "step").write_text("kernel")
+    text = re.sub(r"/nix/store/\w+-nix/", f"{ROOT}/nix/", found["next"])  # nothing is copied to the store here
+    (tmp_path / "next.nix").write_text(text.replace("/etc/plasmatui", str(tmp_path)))
+    assert evaluate("(import ./next.nix).config.system.build.toplevel.outPath") in found["built"]
+    (tmp_path / "inventory.yaml").write_text(found["inventory"])
+    assert load(tmp_path / "inventory.yaml").configurations["node01"].file == str(tmp_path / "next.nix")
+
+
 @pytest.mark.parametrize("name", EXAMPLES)
 def test_example_of_the_manual(evaluate, name):
     assert "-nixos-system-" in evaluate(f"system (host ({EXAMPLES[name]}))")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import time
+from pathlib import Path
 from typing import Any
 
 from tests.lab.node.lab import ADDRESS, PLASMATUI, TOPLEVEL, Lab, LabError
@@ -13,6 +14,7 @@ FIRST = "25.11.1"
 SETTLE = 3
 """`--settle` where the test is not about that time."""
 
+_CHECK = Path(__file__).parents[3] / "nix/check.sh"
 _SSH = """
     ssh -F none -i key -o BatchMode=yes -o LogLevel=error -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null
     -o ConnectTimeout=60 -o ServerAliveInterval=20
@@ -48,6 +50,11 @@ class Node:
         """A container has no one-time boot, so its reboots need consent."""
         consent = ("--without-way-back",) if "--reboot" in options and not self.lab.setup.qemu else ()
         return self.order("update", "--settle", str(settle), *options, *consent)
+
+    def check(self, step: str, settle: int = SETTLE) -> None:
+        """Run a step of `nix flake check`, which needs KVM and so never runs here as a whole."""
+        done = self.lab.run("env", f"SETTLE={settle}", "sh", _CHECK, step, *SSH)
+        assert done.returncode == 0, done.stdout + done.stderr
 
     def json(self, *words: str) -> Any:
         return json.loads(self.lab.run(*PLASMATUI, *words, "--json").stdout)
