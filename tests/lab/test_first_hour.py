@@ -1,11 +1,12 @@
 """From a blank host to the installer's login, by the manual's own commands, typed into a terminal over SSH.
 
 The awkward rack is tried by default. PLASMATUI_LAB_ALL_RACKS=1 tries them all. With the checkouts that
-`tests/lab/jump/installing.py` names, the walk goes on to a login on the installed system.
+`tests/lab/jump/installing.py` names, the walk goes on to a login on the installed system, and through a second day.
 """
 
 from __future__ import annotations
 
+import json
 import os
 import re
 import time
@@ -69,6 +70,7 @@ def lab(request, tmp_path) -> Iterator[JumpLab]:
         print(lab.logs())  # noqa: T201 - shown if the test failed
 
 
+@pytest.mark.timeout(3600 if checkouts() else 1800)
 def test_three_commands_lead_to_the_installer_s_login(lab: JumpLab) -> None:
     commands, page = manual("docs/real-rack.md")
     assert len(commands) == 3
@@ -132,6 +134,7 @@ def test_three_commands_lead_to_the_installer_s_login(lab: JumpLab) -> None:
     terminal.wait_for(r"\$\s*\Z")
     if rack.sources:
         install(lab, terminal)
+        second_day(lab, terminal, answers)
     undo = terminal.run(f"{PROGRAM} setup undo", {"Undo the": "y", **answers})
     assert lab.ssh("systemctl cat plasmatui-serve || test -e .config/plasmatui/inventory.yaml").returncode, undo
 
@@ -144,3 +147,33 @@ def install(lab: JumpLab, terminal: Terminal) -> None:
     assert "exit code 0" in screen, screen
     assert "running on node01" in terminal.run(f"{PROGRAM} ssh node01 -- 'echo running on $(uname -n)'", {})
     lab.wait_for(lambda: "node01 login:" in lab.console.read_text(errors="replace")[before:], "a login prompt")
+
+
+def second_day(lab: JumpLab, terminal: Terminal, answers: dict[str, str]) -> None:
+    """Update with a reboot, move the site, roll back from there, and remove the node."""
+
+    def succeeds(command: str) -> str:
+        screen = terminal.run(f"clear; {PROGRAM} {command}; echo exit code $?", answers)
+        assert "exit code 0" in screen, screen
+        return screen
+
+    def runs(version: int) -> bool:
+        return f"-25.11.{version}" in succeeds("ssh node01 -- readlink /run/booted-system")
+
+    settings = json.dumps({"loader": "grub", "version": "2", "initrdTag": "1"})
+    lab.ssh(f"echo '{settings}' >.config/plasmatui/flake/modules/lab/settings.json").check_returncode()
+    succeeds("update node01 --yes --soak 1")
+    assert runs(2)
+
+    # Nothing stays of the old place, as on another host.
+    terminal.run("sudo systemctl disable --now plasmatui-engine plasmatui-serve", answers)
+    terminal.run("cp -a ~/.config/plasmatui ~/site && rm -rf ~/.config/plasmatui ~/.local/state/plasmatui", {})
+    terminal.run("export PLASMATUI_INVENTORY=~/site/inventory.yaml", {})
+    succeeds("setup --no-screen")
+    assert "it is in use" in succeeds("provision node01 --plan")
+
+    succeeds("rollback node01 --yes --soak 1")
+    assert runs(1)
+    succeeds("decommission node01 --confirm node01")
+    assert not yaml.safe_load(lab.ssh("cat site/inventory.yaml").stdout)["nodes"]
+    assert "node01" not in lab.ssh("cat site/inventory.known_hosts").stdout
