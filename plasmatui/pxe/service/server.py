@@ -96,6 +96,7 @@ class BootService:
     beside: Callable[[], Coroutine[Any, Any, None]] | None = None
     tls: TlsListener | None = None
     _told: frozenset[Problem] = field(default=frozenset(), init=False)
+    _seen: frozenset[Problem] = field(default=frozenset(), init=False)
 
     async def run(self, ready: Callable[[], None] | None = None) -> None:
         """Serve until SIGTERM, SIGINT or cancellation. A second signal ends transfers at once.
@@ -169,7 +170,9 @@ class BootService:
             self._tell()
 
     def _tell(self, *, first: bool = False) -> None:
-        problems = frozenset(self.source.problems)
+        # A warning must last until the next check: Terraform writes a profile just before its templates.
+        before, self._seen = self._seen, frozenset(self.source.problems)
+        problems = frozenset(each for each in self._seen if first or not each.warning or each in before)
         if problems == self._told and not first:
             return
         fresh = sorted(problems - self._told, key=lambda problem: (problem.file, problem.line))

@@ -435,3 +435,17 @@ async def test_problems_are_told_as_they_come_and_go(tmp_path: Path, monkeypatch
             metrics = (await client.get("/metrics")).text
         assert "plasmatui_serve_problems 0.0" in metrics
         assert 'plasmatui_serve_requests_total{endpoint="ipxe",method="GET",status="200"} 1.0' in metrics
+
+
+async def test_a_profile_that_terraform_writes_before_its_template_causes_no_warning(tmp_path: Path) -> None:
+    data, told = write(tmp_path / "data", {"groups/a.json": {"profile": "a"}, "profiles/a.json": {"id": "a"}}), []
+    service = BootService(open_directory(data), None, None, None, told.append)
+
+    async def check(files: dict[str, object]) -> None:
+        write(data, files)
+        await service.source.look()
+        service._tell()
+
+    await check({f"profiles/{name}.json": {"id": name, "generic_id": name} for name in ("soon", "never")})
+    await check({"generic/soon": "text"})
+    assert told == ["profiles/never.json: warning: generic/never is missing"]
