@@ -158,6 +158,15 @@ nvme_sanitize() {
     return 1
 }
 
+# `nvme format` 2.16 ignores --timeout, and resets the sector size if bit 0 of FNA is set. So this is Format NVM itself,
+# with a user data erase, and the namespace's present FLBAS and DPS (NVMe Base Specification, Format NVM).
+nvme_format() {
+    local flbas dps nsid
+    nsid=$(nvme get-ns-id "$disk") && read -r flbas _ _ dps < <(nvme id-ns "$disk" --raw-binary | od -An -tu1 -j26 -N4) &&
+        try nvme admin-passthru "$disk" --opcode=0x80 --namespace-id="${nsid##*:}" --timeout=14400000 \
+            --cdw10=$((flbas & 31 | (dps & 15) << 5 | 1 << 9 | (flbas >> 5 & 3) << 12))
+}
+
 ata_sanitize() {
     local said
     try hdparm --yes-i-know-what-i-am-doing "$1" "$disk" || return 1
@@ -193,7 +202,7 @@ erase() {
     case $method in
     nvme-block) nvme_sanitize 2 ;;
     nvme-crypto) nvme_sanitize 4 ;;
-    nvme-format) try nvme format "$disk" --ses=1 --force --timeout=14400000 ;;
+    nvme-format) nvme_format ;;
     ata-block) ata_sanitize --sanitize-block-erase ;;
     ata-crypto) ata_sanitize --sanitize-crypto-scramble ;;
     ata-enhanced) ata_security --security-erase-enhanced ;;

@@ -120,6 +120,8 @@ STAND_INS = {
         esac""",
     "nvme": """case $1 in
         sanitize-log) printf "\\377\\377\\\\${SSTAT:-001}\\001" ;;
+        get-ns-id) echo nvme0n2: namespace-id:2 ;;
+        id-ns) head -c 26 /dev/zero; printf "\\061\\0\\0\\011" ;;
         *) [ -n "$LIES" ] || scramble "$2" ;;
         esac""",
     "hdparm": """for disk; do :; done; case $* in
@@ -174,6 +176,13 @@ def test_each_method_erases_the_disk_once(installer, method):
     assert (job.state, job.method, job.remarks) == ("erased", WORDS[method], "")
     assert (b"old data" in installer.disk.read_bytes(), installer.disk.stat().st_size) == (False, SIZE)
     assert installer.start(method) != 0
+
+
+def test_a_format_keeps_the_sector_size_and_protection_of_its_namespace(installer):
+    """FLBAS 0x31 is format 17 with extended blocks; DPS 9 is protection of type 1 at the beginning."""
+    installer.start(Method.NVME_FORMAT)
+    assert installer.result().state == "erased"
+    assert f"--opcode=0x80 --namespace-id=2 --timeout=14400000 --cdw10={0x1331}" in installer.calls()
 
 
 @pytest.mark.parametrize(
