@@ -88,6 +88,10 @@ class InPostError(BmcError):
     """The BMC takes this change only after the machine's power-on self-test, or while the machine is off."""
 
 
+class NoDriveError(BmcError):
+    """The BMC lists no virtual CD drive. Its web console may have one."""
+
+
 class PasswordChangeError(BmcError):
     """The password is right, but the BMC opens no session until it is changed."""
 

@@ -72,6 +72,25 @@ def test_provision_boots_the_iso_and_ejects_it_while_the_kernel_starts(lab: Lab)
     assert (record.state, lab.machine.booted) == (OperationState.DONE, Device.DISK), told(record)
 
 
+def test_a_bmc_that_lists_no_drive_only_gets_the_boot_device(lab: Lab, monkeypatch) -> None:
+    monkeypatch.setattr(media, "_drives", lambda *_: asyncio.sleep(0, []))
+    lab.machine.medium = "attached in the web console"
+    (row,) = lab.operator.run(BootOrder(image="http://10.0.100.10/other.iso"), NODE).nodes
+    assert (row.error, lab.machine.powered) == ("unsupported", False), "another image cannot be there already"
+    record = lab.operator.run(BootOrder(), NODE)
+    assert (record.state, lab.machine.booted) == (OperationState.DONE, Device.CD), told(record)
+
+
+def test_a_refused_insert_names_the_way_by_hand(lab: Lab, monkeypatch) -> None:
+    async def refuse(*_: object) -> None:
+        raise BmcError("rejected", "A license key is required.")
+
+    monkeypatch.setattr(media, "_insert", refuse)
+    (row,) = lab.operator.run(BootOrder(), NODE).nodes
+    assert (row.error, lab.machine.powered) == ("rejected", False)
+    assert f"required. If it takes no URL, attach the file of `plasmatui images iso {NODE}" in row.message
+
+
 def test_a_cancel_ejects_the_iso(lab: Lab) -> None:
     number = lab.start_with_slow_machine()
     lab.operator.ask(wire.CancelOperation(number))

@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 from typing import Final
 
-from plasmatui.bmc.controller import BmcError
+from plasmatui.bmc.controller import NoDriveError
 from plasmatui.bmc.redfish import parse, walk
 from plasmatui.bmc.redfish.changes import patch
 from plasmatui.bmc.redfish.http import RedfishHttp, RefusedError
@@ -34,11 +34,11 @@ async def insert(http: RedfishHttp, system: parse.System, url: str, where: str, 
         only: the id of the drive to use, if the BMC has that one.
 
     Raises:
-        BmcError: "unsupported": the BMC has no virtual CD drive; otherwise its first refusal.
+        BmcError: `NoDriveError`, or the BMC's first refusal.
     """
     drives = await _drives(http, system)
     if not drives:
-        raise BmcError("unsupported", f"{where}: it offers no virtual CD")
+        raise NoDriveError("unsupported", f"{where}: it offers no virtual CD")
     if any(_is_attached(drive) and _file(_image(drive)) == _file(url) for _, drive in drives):
         return
     drives = [each for each in drives if only and parse.text(each[1], "Id") == only] or drives

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Effect
 from plasmatui.model.step import Phase as StepPhase
-from plasmatui.model.words import Stage
+from plasmatui.model.words import Power, Stage
 from plasmatui.nix.anywhere import (
     CACHES_ARGV,
     MOUNTED_ARGV,
@@ -30,12 +30,14 @@ from plasmatui.nix.flake import Built
 from plasmatui.nix.job import Ending
 from plasmatui.nix.lines import LineSplitter, shown
 from plasmatui.nix.progress import AnywhereProgress
+from plasmatui.operations.install import boot_order
 from plasmatui.operations.install.closures import pinned_ssh
 from plasmatui.operations.install.first_boot import fitted
 from plasmatui.operations.install.flake import Tools, build
 from plasmatui.operations.install.nix_calls import Nix
 from plasmatui.operations.install.system_copy import SystemCopy
 from plasmatui.operations.power.boot_after import remember_boot
+from plasmatui.operations.power.power import restart
 from plasmatui.operations.runner.endings import NodeFailedError, failed
 from plasmatui.operations.runner.local_jobs import JobRun
 from plasmatui.operations.runner.ssh import installer
@@ -72,7 +74,7 @@ _DOWNLOADS = (Stage.HTTP_KERNEL, Stage.HTTP_INITRD)
 
 
 def call_steps(node: str) -> tuple[Step, ...]:
-    """Return the steps: wipe, mount, install, reboot."""
+    """Return the steps: wipe, mount, install, set the boot order, reboot."""
     call = f"nixos-anywhere --store-paths DISKO TOPLEVEL --phases {{}} --target-host root@{node}"
     return (
         Step(
@@ -102,9 +104,10 @@ def call_steps(node: str) -> tuple[Step, ...]:
             effect=Effect.HARMLESS,
             phase=StepPhase.INSTALL,
         ),
+        boot_order.STEP,
         Step(
             "reboot",
-            "Reboot into the new system",
+            "Reboot into the new system; switch it off and on if its BMC had to be set to the disk",
             call.format("reboot"),
             REBOOT_LIMIT,
             settles=True,
@@ -164,8 +167,12 @@ class Calls:
         run = self._run(Phase.REBOOT)
 
         async def call() -> None:
+            if cold := boot_order.arranged(self.work).cold:
+                await ask(installer(self.work), ("sync",), limit=LOOK_LIMIT, check=True)  # the shutdown is cut short
             remember_boot(self.work)
             await self._call(run, Phase.REBOOT)
+            if cold:
+                await restart(self.work, Power.ON)
 
         await self.work.act("reboot", call, seen=lambda: self._seen(run, Phase.REBOOT), stop=run.stop)
 

@@ -74,8 +74,8 @@ def prepare_steps(node: str, site: Site) -> tuple[Step, ...]:
 def overlapped_steps(node: str, site: Site, boot: Iterable[Step]) -> tuple[Step, ...]:
     """Return `prepare_steps` for a machine that goes through the steps of its `boot` while its system is built."""
     check, built, secrets = prepare_steps(node, site)
-    begin = Step("begin-build", f"{built.text}, while the machine boots", built.command, LOOK_LIMIT)
-    wait = msgspec.structs.replace(built, text="Wait until that build has ended", phase=Phase.BUILD)
+    begin = Step("begin-build", f"Begin to {built.text[0].lower()}{built.text[1:]}", built.command, LOOK_LIMIT)
+    wait = msgspec.structs.replace(built, text="Wait for the build, which has run during the boot", phase=Phase.BUILD)
     return (check, secrets, begin, *boot, wait)
 
 
@@ -245,8 +245,7 @@ async def install_prepared(work: NodeWork, prepared: Prepared, confirmed: tuple[
     await calls.mount()
     await calls.install()
     system = installed_system(work, prepared.built.toplevel)
-    if disks:
-        await boot_from(work, [disk.path for disk in disks])
+    await boot_from(work, [disk.path for disk in disks], prepared.configuration)
     await leave_to_disk(work)
     await calls.reboot()
     return system

@@ -5,6 +5,7 @@ from __future__ import annotations
 from plasmatui.model.command import CommandError
 from plasmatui.model.operation import Step
 from plasmatui.model.words import Stage
+from plasmatui.operations.install.boot_order import arranged
 from plasmatui.operations.members.passphrase import answers_while as answers_while  # released under this module
 from plasmatui.operations.members.passphrase import wait_for_system
 from plasmatui.operations.power.boot_after import boot_after
@@ -44,8 +45,15 @@ async def wait_system(work: NodeWork, toplevel: str) -> None:
     Raises:
         NodeFailedError: "rebooted-to-network": the installer came up again; a boot's finding if the boot stopped.
     """
-    await work.look("wait-system", lambda: wait_for_system(work, BACK_LIMIT * 0.95, look=lambda: _look_at_boot(work)))
-    await work.look("check-system", lambda: _check(work, toplevel))
+    try:
+        await work.look(
+            "wait-system", lambda: wait_for_system(work, BACK_LIMIT * 0.95, look=lambda: _look_at_boot(work))
+        )
+        await work.look("check-system", lambda: _check(work, toplevel))
+    except NodeFailedError as error:
+        if problems := arranged(work).problems:
+            error.message = f"{error.message.removesuffix('.')}. {problems}"
+        raise
     work.site.boots.stage(work.node, Stage.DISK_BOOT, "done", "the new system answers on SSH")
 
 

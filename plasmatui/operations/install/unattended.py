@@ -27,6 +27,7 @@ from plasmatui.model.operation import NodePlan, Step
 from plasmatui.model.step import Effect
 from plasmatui.model.step import Phase as StepPhase
 from plasmatui.model.words import Lifecycle, Stage
+from plasmatui.operations.install import boot_order
 from plasmatui.operations.install.following import Follower
 from plasmatui.operations.install.needs import with_ignored_keys
 from plasmatui.operations.install.system import BACK_LIMIT
@@ -99,6 +100,7 @@ def machine_steps(installer: Installer, uefi: bool | None, node: str, site: Site
             effect=Effect.DESTROYS,
             phase=StepPhase.INSTALL,
         ),
+        boot_order.STEP,
         Step(
             "wait-system",
             "Wait until the new system answers on SSH with the host key that the installer reported",
@@ -170,6 +172,7 @@ async def install(work: NodeWork, filled: Filled, uefi: bool | None) -> None:
 
     await work.act("run-installer", run, seen=seen, stop=stop)
     await leave_to_disk(work)
+    await boot_order.boot_from(work, ())
     await work.look("wait-system", lambda: while_unlocking(work, _wait_system(work)))
     work.site.boots.stage(work.node, Stage.DISK_BOOT, "done", "the new system answers on SSH")
 

@@ -16,6 +16,7 @@ from plasmatui.model.operation import BootDeviceOrder, Step
 from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import StepResult
 from plasmatui.operations.kind import does
+from plasmatui.operations.power import virtual_cd
 from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.limits import ASK_LIMIT
 from plasmatui.operations.runner.site import Site
@@ -101,7 +102,7 @@ async def override(work: NodeWork, wanted: BootDevice, tell: Callable[..., None]
     async def set_it() -> None:
         nonlocal in_post
         try:
-            await work.controller().set_boot_device(wanted)
+            await virtual_cd.set_boot_device(work, wanted)
         except InPostError:
             if not restarts:
                 raise
@@ -130,6 +131,8 @@ async def override(work: NodeWork, wanted: BootDevice, tell: Callable[..., None]
         if seen.device in (Device.PXE, Device.DISK):
             return UNKNOWN_MODE if unknown else _about_mode(chosen, seen)
         return ""
+    if restarts and before is not None and before.device is seen.device is Device.DISK and not seen.persistent:
+        return UNVERIFIED  # VirtualBMC reports the device of a running domain until that is switched off
     message = f"{work.node}: {words(wanted)} was set, but the BMC reports {words(seen)}"
     work.amend(StepResult.FAILED, message)
     work.tell(BootDeviceSeen(seen, False))

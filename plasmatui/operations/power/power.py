@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
+from functools import partial
 
 from plasmatui.bmc.controller import BmcError, InPostError
 from plasmatui.bmc.powering import off_and_on
@@ -12,6 +13,7 @@ from plasmatui.model.operation import PowerOrder, Step
 from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import Power, PowerAction, StepResult
 from plasmatui.operations.kind import Leaves, does
+from plasmatui.operations.power import virtual_cd
 from plasmatui.operations.power.boot_after import remember_boot
 from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.limits import ASK_LIMIT, CYCLE_LIMIT
@@ -148,12 +150,12 @@ async def restart(work: NodeWork, before: Power) -> None:
 async def restart_from(work: NodeWork, before: Power, boot: BootDevice) -> None:
     """Set the boot override and `restart`. A machine in its self-test is switched off first: its BMC may take no
     override then, and a machine that finds nothing to boot never leaves it."""
-    controller = work.controller()
+    set_it = partial(virtual_cd.set_boot_device, work, boot)
     try:
-        await controller.set_boot_device(boot)
+        await set_it()
     except InPostError:
         remember_boot(work)
-        await off_and_on(controller, PowerAction.CYCLE, work.node, while_off=lambda: controller.set_boot_device(boot))
+        await off_and_on(work.controller(), PowerAction.CYCLE, work.node, while_off=set_it)
         work.site.boots.cycled(work.node, "power cycle")
     else:
         await restart(work, before)

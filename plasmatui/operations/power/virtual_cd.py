@@ -10,7 +10,7 @@ from typing import Final
 
 import msgspec
 
-from plasmatui.bmc.controller import BmcError
+from plasmatui.bmc.controller import BmcError, InPostError, NoDriveError
 from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.operation import OperationRecord
 from plasmatui.model.words import Stage
@@ -34,6 +34,22 @@ class _Inserted(msgspec.Struct, frozen=True):
 def will_insert(work: NodeWork, url: str) -> None:
     """Note that the node's BMC is about to get an ISO."""
     work.site.memory.put(_KEY + work.node, msgspec.json.encode(_Inserted(url, work.mark)))
+
+
+async def set_boot_device(work: NodeWork, boot: BootDevice) -> None:
+    """Set an override. Where the BMC cannot insert the node's own ISO, a person can attach it."""
+    try:
+        await work.controller().set_boot_device(boot)
+    except BmcError as error:
+        own = boot.image and _inserted(work.site, work.node, work.mark)
+        if not own or isinstance(error, InPostError) or error.id not in ("rejected", "unsupported"):
+            raise
+        way = f"attach the file of `plasmatui images iso {work.node} -o {work.node}.iso` in the BMC's web console"
+        if not isinstance(error, NoDriveError):
+            raise BmcError(error.id, f"{error.message.removesuffix('.')}. If it takes no URL, {way} first.") from error
+        work.site.memory.put(_KEY + work.node, b"")
+        work.log(f"The BMC lists no virtual CD, so only the boot device is set. If the machine finds no CD, {way}.")
+        await work.controller().set_boot_device(msgspec.structs.replace(boot, image=None))
 
 
 def _inserted(site: Site, node: str, owner: str) -> _Inserted | None:

@@ -59,7 +59,7 @@ def _row(host: Host, disk: Disk, partition: Partition | None) -> dict[str, objec
         "size": disk.size, "ro": False, "type": "disk", "mountpoints": [None], "mountpoint": None, "fstype": None,
         "label": None, "uuid": None, "partlabel": None, "parttype": None, "model": disk.model.replace("_", " "),
         "serial": disk.serial, "wwn": f"eui.{uuid.uuid5(uuid.NAMESPACE_OID, disk.serial).hex[:16]}",
-        "tran": disk.transport, "rota": False, "pttype": "gpt" if partitions(host, disk) else None,
+        "tran": disk.transport, "rota": False, "pttype": "gpt" if partitions(host, disk) else None, "partuuid": None,
         "state": "live" if disk.transport == "nvme" else "running", "vendor": None, "rev": "GXA7", "hctl": None,
         "pkname": None, "group": "disk", "owner": "root", "mode": "brw-rw----", "log-sec": 512, "phy-sec": 512,
     }  # fmt: skip
