@@ -17,7 +17,7 @@ from plasmatui.nix.disks import layout
 from plasmatui.nix.disks.diskscript import asks, keys_in
 from plasmatui.nix.disks.layout import Layout
 from plasmatui.nix.evaluation import options_function
-from plasmatui.nix.flake import JSON_LOG, Location, apply_argv, installed_parts
+from plasmatui.nix.flake import JSON_LOG, Location, apply_argv
 from plasmatui.nix.networks import Networks
 from plasmatui.nix.tools import OutputError
 
@@ -60,10 +60,8 @@ in {
   reads = if config ? sops || config ? age then [ ] else b.concatMap read [ NAMES ];
 }"""
 # nix prints attributes in the order of their names, so the layout's error comes before that of a missing script.
-_SYSTEM: Final = f""" // {{
-  to_build = {derivations.listed(installed_parts(wipe=True))};
-  toplevel = config.system.build.toplevel.outPath;
-}}"""
+_SYSTEM: Final = """ // { toplevel = config.system.build.toplevel.outPath;
+  to_build = [ config.system.build.toplevel.drvPath config.system.build.diskoScript.drvPath ]; }"""
 
 
 class Configuration(msgspec.Struct, frozen=True):
@@ -78,8 +76,7 @@ class Configuration(msgspec.Struct, frozen=True):
         loader: "systemd-boot", "grub" for both kinds of firmware, "grub-efi", "grub-bios"; "" for others.
         options: the values of `keyplaces.OPTIONS`.
         networks: None if it may set up any network card.
-        to_build, toplevel: the derivations of the system and of disko's script, and the system's path, if they were
-            asked for.
+        to_build, toplevel: the derivations of the system and of disko's script, and the system's path, if asked for.
     """
 
     layout: Layout
@@ -129,10 +126,7 @@ class Configuration(msgspec.Struct, frozen=True):
 def configuration_argv(nix: str, at: Location, services: Iterable[str], *, system: bool = False) -> tuple[str, ...]:
     """Evaluate the configuration. Of `services`, only the platform's own have their settings read: in a module of
     NixOS with the same name, `settings` may be a renamed option, and reading that aborts the evaluation.
-
-    Args:
-        system: evaluate the whole system too, so that its build needs no evaluation of its own.
-    """
+    With `system`, the whole system is evaluated too, so that its build needs no evaluation of its own."""
     names = " ".join(f'"{name}"' for name in services if name in SERVICES)
     apply = _APPLY.replace("LAYOUT", layout.APPLY).replace("NAMES", names)
     apply = apply.replace("OPTIONS", options_function(keyplaces.OPTIONS))

@@ -28,14 +28,10 @@ class Evaluated(msgspec.Struct, frozen=True):
     options: dict[str, Any]
 
 
-def listed(parts: Sequence[str]) -> str:
-    """Return a Nix list of the derivations of attributes of `config.system.build`."""
-    return f"[ {' '.join(f'config.system.build.{part}.drvPath' for part in parts)} ]"
-
-
 def evaluate_argv(nix: str, at: Location, parts: Sequence[str], options: Iterable[str]) -> tuple[str, ...]:
     """Print `Evaluated`. `parts` are attributes of `system.build`."""
-    function = f"config: {{ derivations = {listed(parts)}; options = ({options_function(options)}) config; }}"
+    derivations = " ".join(f"config.system.build.{part}.drvPath" for part in parts)
+    function = f"config: {{ derivations = [ {derivations} ]; options = ({options_function(options)}) config; }}"
     return (*flake.apply_argv(nix, at, function), *JSON_LOG)
 
 

@@ -7,6 +7,7 @@ import pytest
 from plasmatui.model import wire
 from plasmatui.model.operation import InstallOrder, ProvisionOrder
 from plasmatui.model.words import OperationState
+from plasmatui.operations.install import anywhere
 from plasmatui.sim import toyflake
 from plasmatui.sim.host.disk import Partition
 from tests.support.operator import Operator, node_of, told
@@ -43,7 +44,10 @@ def test_nothing_is_wiped_and_the_next_plan_leaves_the_node_out(make_awkward, fi
         assert (plan.error, "Nothing was wiped" in plan.skipped) == (finding, True)
 
 
-def test_installer_builds_the_system_of_a_profile_that_builds_on_its_nodes() -> None:
+def test_installer_builds_the_system_of_a_profile_that_builds_on_its_nodes(monkeypatch) -> None:
+    calls, phase_argv = [], anywhere.phase_argv
+    monkeypatch.setattr(anywhere, "phase_argv", lambda *args: calls.append(phase_argv(*args)) or calls[-1])
+    monkeypatch.setattr(anywhere, "parse_caches", lambda _: True)
     with quick_site(nodes=1, on=0) as site:
         text, changed = re.subn(r"(?m)^(  control-plane: \{)", r"\1build: node, ", site.inventory.read_text())
         assert changed == 1
@@ -54,4 +58,5 @@ def test_installer_builds_the_system_of_a_profile_that_builds_on_its_nodes() -> 
         number = operator.start(ProvisionOrder(), "node01")
         record = operator.ended(number)
         assert record.state is OperationState.DONE, told(record)
+        assert not any("--no-substitute-on-destination" in call for call in calls), "it needs its binary caches"
         assert "Building the system closure" in str(operator.ask(wire.AskOperationLog(number, "node01", -1)))

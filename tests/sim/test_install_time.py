@@ -8,7 +8,7 @@ import pytest
 
 from plasmatui.model.operation import ProvisionOrder, ReplaceOrder, ReprovisionOrder
 from plasmatui.model.words import OperationState
-from plasmatui.operations.install import anywhere, install
+from plasmatui.operations.install import anywhere, install, needs
 from plasmatui.operations.runner import runner
 from plasmatui.sim.tools import building
 from plasmatui.sim.tools import nix as sim_nix
@@ -72,6 +72,15 @@ def test_nothing_is_wiped_if_the_build_fails_during_the_boot(rack):
     (row,) = Operator(rack).run(ProvisionOrder(), NODE).nodes
     assert (row.state, row.steps[-1].id, wipes(rack)) == (OperationState.FAILED, "build", 0)
     assert "config.valid" in "".join(row.evidence)
+
+
+def test_nothing_is_wiped_without_a_key_that_only_the_built_script_names(rack, monkeypatch):
+    for module in (install, needs):
+        monkeypatch.setattr(
+            module, "script_text", lambda path: path and "cryptsetup open DISK --key-file /tmp/data.key"
+        )
+    (row,) = Operator(rack).run(ProvisionOrder(), NODE).nodes
+    assert (row.error, row.steps[-1].id, wipes(rack)) == ("secrets", "build", 0)
 
 
 def test_an_operation_of_a_version_that_built_first_resumes(rack, monkeypatch):

@@ -24,7 +24,6 @@ from plasmatui.nix.anywhere import (
     parse_mounted,
     phase_argv,
 )
-from plasmatui.nix.configuration import Configuration
 from plasmatui.nix.failures import Failure, explain, find_ignored, lines_of
 from plasmatui.nix.flake import Built
 from plasmatui.nix.job import Ending
@@ -33,7 +32,7 @@ from plasmatui.nix.progress import AnywhereProgress
 from plasmatui.operations.install import boot_order
 from plasmatui.operations.install.closures import pinned_ssh
 from plasmatui.operations.install.first_boot import fitted
-from plasmatui.operations.install.flake import Tools, build
+from plasmatui.operations.install.flake import Tools, build, read_configuration
 from plasmatui.operations.install.nix_calls import Nix
 from plasmatui.operations.install.system_copy import SystemCopy
 from plasmatui.operations.power.boot_after import remember_boot
@@ -69,8 +68,6 @@ _STAGES = {
     Phase.REBOOT: Stage.REBOOT,
 }
 """The stage in which a call starts, before it prints one."""
-
-_DOWNLOADS = (Stage.HTTP_KERNEL, Stage.HTTP_INITRD)
 
 
 def call_steps(node: str) -> tuple[Step, ...]:
@@ -127,7 +124,6 @@ class Calls:
     tools: Tools
     built: Built
     source: Source
-    configuration: Configuration
 
     def __post_init__(self) -> None:
         log = self.work.site.jobs / str(self.work.number) / self.work.node / "copy.json"
@@ -184,14 +180,14 @@ class Calls:
         """Whether the node fetches from binary caches. A node that booted from our servers is near this host, which
         has the whole system. For caches that a node does not reach, nix would wait at each path before it uses ours."""
         host, boot = installer(self.work), self.work.site.boots.current(self.work.node)
-        served = boot is not None and any(span.stage in _DOWNLOADS and not span.inferred for span in boot.stages)
+        served = boot is not None and any(span.stage is Stage.HTTP_INITRD and not span.inferred for span in boot.stages)
         if served and not host.target.jump and not self.built.from_flake:
             return False
         ran = await ask(host, CACHES_ARGV, limit=LOOK_LIMIT)
         return parse_caches(ran.out.decode(errors="replace"))
 
     async def _mount(self, run: JobRun) -> None:
-        script = (await build(Nix.of(self.work), self.configuration, wipe=False)).script
+        script = (await build(Nix.of(self.work), await read_configuration(Nix.of(self.work)), wipe=False)).script
         await self._call(run, Phase.MOUNT, mount=script)
 
     def _run(self, phase: Phase) -> JobRun:

@@ -1,5 +1,4 @@
-"""Makes the firmware boot the disk that was just installed. What cannot be arranged does not fail the node, since the
-firmware may find the disk by itself. The result names it."""
+"""Makes the firmware boot the disk that was just installed. What cannot be arranged goes into the result."""
 
 from __future__ import annotations
 
@@ -12,7 +11,6 @@ import msgspec
 from plasmatui.bmc.controller import BmcError
 from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.command import CommandError
-from plasmatui.model.event import BootDeviceSeen
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Effect
 from plasmatui.nix import boot_order
@@ -23,6 +21,7 @@ from plasmatui.nix.hardware import Hardware
 from plasmatui.operations.install.disks import read_disks
 from plasmatui.operations.install.hardware import look_at
 from plasmatui.operations.power.bootdev import in_mode
+from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.ssh import installer
 from plasmatui.operations.runner.work import NodeWork
 from plasmatui.remote.answers import NoAnswerError, until_answered
@@ -38,7 +37,6 @@ STEP: Final = Step(
     effect=Effect.HARMLESS,
     repeatable=True,
 )
-
 _INSTALLERS: Final = (Device.PXE, Device.HTTP, Device.CD)
 
 
@@ -58,24 +56,20 @@ async def boot_from(work: NodeWork, disks: Sequence[str], configuration: Configu
     """Run `STEP` for these devices. Without a configuration, the installer has set the firmware's order itself."""
 
     async def arrange() -> None:
-        problems, cold = [], False
+        problems, cold = list[str](), False
         try:
             if configuration is not None:
                 problems += await until_answered(lambda: _order_firmware(work, disks, configuration))
-        except CommandError as error:
+        except (CommandError, NodeFailedError) as error:
             problems.append(f"Its firmware's boot order was not set, so another disk may boot ({error.message}).")
         try:
             cold = work.node in work.site.inventory().bmcs and await _end_override(work)
-        except BmcError as error:
+        except (BmcError, NodeFailedError) as error:
             way = f"If so, run `plasmatui bootdev disk {work.node} --persistent`."
             problems.append(f"Its BMC may still make it boot the installer ({error.message}). {way}")
         if cold and configuration is None:  # that installer may still write to the disk
-            problems.append(
-                f"If it does not boot its disk after the installer, run `plasmatui power cycle {work.node}`."
-            )
+            problems.append(f"If it does not boot its new system, run `plasmatui power cycle {work.node}`.")
         work.keep(STEP.id, Arranged(" ".join(problems), cold))
-        for problem in problems:
-            work.log(problem)
 
     if work.history.was_begun("reboot") or work.history.was_begun("wait-system"):
         work.done_before(STEP.id)
@@ -93,29 +87,21 @@ async def _order_firmware(work: NodeWork, disks: Sequence[str], configuration: C
             raise NoAnswerError(work.node, argv, ran)  # an order that is made from nothing would drop all other entries
         return ran.out.decode(errors="replace")
 
-    async def entries() -> boot_order.BootEntries:
-        return boot_order.parse_entries(await read(boot_order.LIST_ARGV))
-
     if (hardware := (await look_at(work.node, host, inventory)).hardware).uefi is False:
         return bios_warning(configuration, hardware, await read_disks(work.node, host))
-    partitions = [
-        partition
-        for disk in disks
-        for partition in boot_order.parse_partitions(disk, await read(boot_order.partitions_argv(disk)))
-    ]
+    listed = {disk: await read(boot_order.partitions_argv(disk)) for disk in disks}
+    partitions = [each for disk, text in listed.items() for each in boot_order.parse_partitions(disk, text)]
     if not partitions:
         return ()
-    before = await entries()
+    before = boot_order.parse_entries(await read(boot_order.LIST_ARGV))
     for argv in boot_order.entry_commands(before, partitions, inventory.profile_of(work.node).arch):
         await host.run(argv, limit=TIMEOUT, check=True)
-    now = await entries()
+    now = boot_order.parse_entries(await read(boot_order.LIST_ARGV))
     if (order := boot_order.wanted_order(now, partitions)) != now.order:
         await host.run(boot_order.order_argv(order), limit=TIMEOUT, check=True)
-        now = await entries()
+        now = boot_order.parse_entries(await read(boot_order.LIST_ARGV))
     if now.order != order or not all(map(now.of, partitions)):
-        return (
-            "Its firmware did not keep the new boot order, so another disk may boot. Set it in the firmware's setup.",
-        )
+        return ("Its firmware did not keep the new boot order. Put the new disk first in the firmware's setup.",)
     if order != before.order:
         work.audit("boot the new disk before other disks", before=",".join(before.order), after=",".join(order))
     work.log(f"The firmware boots {', '.join(disks)} before other disks.")
@@ -135,9 +121,8 @@ async def _end_override(work: NodeWork) -> bool:
         await bmc.set_boot_device(BootDevice(Device.NONE))
     now = await bmc.boot_device()
     if stays := now is None or now.device in _INSTALLERS:
-        now = in_mode(BootDevice(Device.DISK, persistent=True, uefi=kept.uefi), work.node, work.site)
-        await bmc.set_boot_device(now)
-    work.tell(BootDeviceSeen(now, None))
+        disk = BootDevice(Device.DISK, persistent=True, uefi=kept.uefi)
+        await bmc.set_boot_device(in_mode(disk, work.node, work.site))
     work.log(f"The BMC had kept the boot device {kept.device}. It is {'the disk' if stays else 'cleared'} now.")
     return stays
 

@@ -23,9 +23,7 @@ from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.work import NodeWork
 
-EVAL_LIMIT = BUILD_LIMIT
-"""Seconds for evaluating a system, which may have to download inputs, or to build."""
-
+EVAL_LIMIT = BUILD_LIMIT  # the evaluation of a system may have to download inputs, or to build
 VERSION_LIMIT = 30.0
 
 

@@ -7,6 +7,7 @@ import dataclasses
 import shlex
 from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass
+from functools import partial
 from typing import TYPE_CHECKING
 
 import msgspec
@@ -26,8 +27,8 @@ from plasmatui.operations.install.disks import check_disks, check_installer, che
 from plasmatui.operations.install.flake import BUILD_LIMIT, Tools, build, check_steps, find_tools, read_configuration
 from plasmatui.operations.install.hardware import Seen, before_build, check_hardware, doubts, look_at, note, take_in
 from plasmatui.operations.install.kexec import kexec_steps, look_at_running, start_installer
-from plasmatui.operations.install.needs import check_login, has_more_keys, read_secrets, with_needs
-from plasmatui.operations.install.nix_calls import BesideSteps, Nix
+from plasmatui.operations.install.needs import check_login, read_secrets, script_text, with_needs
+from plasmatui.operations.install.nix_calls import Nix, PlanProgress
 from plasmatui.operations.install.reachable import check_card
 from plasmatui.operations.install.source import add_hardware, installed_system, record_layout
 from plasmatui.operations.install.system import system_steps, wait_system
@@ -198,19 +199,21 @@ async def prepare_during(work: NodeWork, boot: Callable[[], Awaitable[None]]) ->
     tools = await find_tools(work)
     configuration = await work.look("check-flake", lambda: _configuration(work, boots=True, kexec=False))
     source = await work.look("check-secrets", lambda: _secrets(work, configuration, ""))
-    listener = BesideSteps(work)
-    nix = Nix(work.node, work.site, listener, work.flake)
+
+    def show(text: str) -> None:
+        if work.record.steps[-1].id == "build":
+            work.progress(text)
 
     async def built() -> Prepared:
-        listener.awaited = True
         with work.unlimited():  # it may be in a queue, and each call of nix has a limit of its own
             result = await building
-        if await asyncio.to_thread(has_more_keys, configuration, result.script):
-            return Prepared(tools, configuration, result, await _secrets(work, configuration, result.script))
-        return Prepared(tools, configuration, result, source)
+        keys = configuration.disk_keys(await asyncio.to_thread(script_text, result.script))
+        whole = source if keys == configuration.disk_keys() else await _secrets(work, configuration, result.script)
+        return Prepared(tools, configuration, result, whole)
 
     await work.look("begin-build", lambda: asyncio.sleep(0))
-    building = asyncio.create_task(build(nix, configuration), name=f"build of {work.node}")
+    beside = dataclasses.replace(work.site, progress=show, output=partial(work.log, own=False))
+    building = asyncio.create_task(build(Nix(work.node, work.site, PlanProgress(beside), work.flake), configuration))
     try:
         await boot()
         return await work.look("build", built)
@@ -239,7 +242,7 @@ async def install_prepared(work: NodeWork, prepared: Prepared, confirmed: tuple[
         )
         work.log("disks: " + "; ".join(disk.title for disk in disks))
         prepared = await _fit(work, prepared, _kernel_names(disks))
-    calls = Calls(work, prepared.tools, prepared.built, prepared.source, prepared.configuration)
+    calls = Calls(work, prepared.tools, prepared.built, prepared.source)
     await calls.wipe()
     await record_layout(work)
     await calls.mount()

@@ -147,7 +147,7 @@ async def read_secrets(
     from plasmatui.nix.extrafiles import SecretsError, inspect
     from plasmatui.nix.sitefiles import site_files
 
-    built = await asyncio.to_thread(_text, script)
+    built = await asyncio.to_thread(script_text, script)
     keys = configuration.disk_keys(built) if configuration is not None else ()
     reads = configuration.secrets if configuration is not None else ()
     later = planning and bool(site.inventory().install.command)
@@ -159,12 +159,7 @@ async def read_secrets(
         raise NodeFailedError("secrets", f"{node}: {'; '.join(error.problems)}", error.problems) from error
 
 
-def has_more_keys(configuration: Configuration, script: str) -> bool:
-    """Whether disko's built script reads keys that the configuration did not show."""
-    return configuration.disk_keys(_text(script)) != configuration.disk_keys()
-
-
-def _text(script: str) -> str:
+def script_text(script: str) -> str:
     """Return a script's text, or "" if it cannot be read."""
     try:
         with open(script, encoding="utf-8", errors="replace") as file:

@@ -55,7 +55,7 @@ class Listener(Protocol):
 
 
 class PlanProgress:
-    """Shows in one line what nix does for all nodes of a plan. `systems`: how many are built."""
+    """Shows in one line what nix does for a plan, or beside a node's steps. `systems`: how many are built."""
 
     def __init__(self, site: Site, systems: int = 0) -> None:
         self.built = 0
@@ -71,28 +71,6 @@ class PlanProgress:
 
     def log(self, text: str) -> None:
         self._output(text)
-
-    def unlimited(self) -> AbstractContextManager[None]:
-        return contextlib.nullcontext()
-
-
-class BesideSteps:
-    """Logs what nix does while a node's other steps run. Their progress and time limits stay their own.
-
-    Attributes:
-        awaited: the running step waits for nix, and shows its progress.
-    """
-
-    def __init__(self, work: NodeWork) -> None:
-        self.awaited = False
-        self._work = work
-
-    def progress(self, text: str, percent: float | None = None) -> None:
-        if self.awaited:
-            self._work.progress(text, percent)
-
-    def log(self, text: str) -> None:
-        self._work.log(text, own=self.awaited)
 
     def unlimited(self) -> AbstractContextManager[None]:
         return contextlib.nullcontext()
@@ -125,9 +103,7 @@ class Nix:
         """Build attributes of `system.build`. Return them, and options of the configuration from the same evaluation.
 
         The build holds no turn of an evaluation, so no node's evaluation waits for another node's compiler.
-
-        Args:
-            known: the derivations of `parts`, if they have been evaluated already.
+        `known`: the derivations of `parts`, if they have been evaluated already.
         """
         early = () if await asyncio.to_thread(derivations.has_settings, self._location(), self.locked) else parts
         unknown = options or (early and not known)

@@ -166,23 +166,18 @@ def _named(node: str, site: Site) -> tuple[Disk, ...]:
 @does(ProvisionOrder, provision_steps, powers=True, downloads=True, look=look, verb="wipe", vacant=True)
 async def provision(work: NodeWork, order: ProvisionOrder) -> None:
     """Provision the node and let it join the cluster. It is vacant, so its boot need not wait for the build."""
-    if work.site.inventory().installer_of(work.node) is None:
-        await _install(work, order, await install.prepare_during(work, lambda: _boot(work, order)))
-    else:
-        await provision_machine(work, order, await prepare(work))
+    nixos = work.site.inventory().installer_of(work.node) is None
+    await provision_machine(work, order, None if nixos else await prepare(work))
 
 
-async def provision_machine(work: NodeWork, order: ProvisionOrder, prepared: Prepared) -> None:
-    """Run the steps of `machine_steps`."""
-    if isinstance(prepared, install.Prepared):
-        await _boot(work, order)
-    await _install(work, order, prepared)
-
-
-async def _install(work: NodeWork, order: ProvisionOrder, prepared: Prepared) -> None:
+async def provision_machine(work: NodeWork, order: ProvisionOrder, prepared: Prepared | None) -> None:
+    """Run the steps of `machine_steps`. If NixOS is not `prepared`, that happens during the boot."""
     if isinstance(prepared, unattended.Filled):
         await unattended.install(work, prepared, order.uefi)
     else:
+        if prepared is not None:
+            await _boot(work, order)
+        prepared = prepared or await install.prepare_during(work, lambda: _boot(work, order))
         await wait_system(work, await install.install_prepared(work, prepared, _named(work.node, work.site)))
     await see_join(work)
     await run_installed(work)

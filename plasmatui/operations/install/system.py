@@ -45,10 +45,9 @@ async def wait_system(work: NodeWork, toplevel: str) -> None:
     Raises:
         NodeFailedError: "rebooted-to-network": the installer came up again; a boot's finding if the boot stopped.
     """
+    limit = BACK_LIMIT * 0.95
     try:
-        await work.look(
-            "wait-system", lambda: wait_for_system(work, BACK_LIMIT * 0.95, look=lambda: _look_at_boot(work))
-        )
+        await work.look("wait-system", lambda: wait_for_system(work, limit, look=lambda: _look_at_boot(work)))
         await work.look("check-system", lambda: _check(work, toplevel))
     except NodeFailedError as error:
         if problems := arranged(work).problems:
