@@ -17,7 +17,7 @@ from plasmatui.operations.runner import records
 from plasmatui.paths import boot_states
 from plasmatui.pxe.installers.offers import Offer, Offers, Phase
 from plasmatui.pxe.service.machines import InventorySource
-from plasmatui.pxe.service.once import INSTALLED, BootStates
+from plasmatui.pxe.service.once import INSTALLED, PENDING, BootStates
 from plasmatui.pxe.service.pending import left_to_disk
 
 MAC = "52:54:00:00:00:01"
@@ -120,3 +120,16 @@ def test_an_installed_node_gets_its_installer_only_while_an_offer_waits(work, tm
     work.offers.change("n1", lambda _: Offer("own", time.time() + seconds))
     assert (left_to_disk(source, work.states, MAC) is None) == gets_installer
     source.close()
+
+
+@pytest.mark.parametrize(
+    ("builtin", "state", "gets_installer"),
+    [(True, None, False), (True, PENDING, True), (False, None, True), (False, INSTALLED, False)],
+)
+def test_only_the_built_in_servers_take_an_unknown_node_to_be_in_use(work, tmp_path, builtin, state, gets_installer):
+    path = tmp_path / "inventory.yaml"
+    path.write_text(path.read_text() + "pxe: {dhcp: builtin, interface: lo}\n" * builtin)
+    if state:
+        work.states.set([MAC], state, "test")
+    with contextlib.closing(InventorySource(path, tmp_path)) as source:
+        assert (left_to_disk(source, work.states, MAC) is None) == gets_installer
