@@ -195,6 +195,11 @@ class NodeState(msgspec.Struct, frozen=True):
         return self.facts.system is not None and self.facts.system.kind is SystemKind.INSTALLER
 
     @property
+    def needs_reboot(self) -> bool:
+        """Whether somebody should reboot it. During an update, a system on trial also differs from the next one."""
+        return self.facts.system is not None and self.facts.system.reboot_needed and not self.operation
+
+    @property
     def is_drained(self) -> bool:
         """Whether a person has drained it. While an operation works on it, that is kept as a flag."""
         return self.lifecycle is Lifecycle.DRAINED or Lifecycle.DRAINED in self.flags

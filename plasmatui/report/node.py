@@ -36,7 +36,7 @@ def row(node: Node, state: NodeState, now: float, work: Work | None, groups: Ite
 
 def system_words(state: NodeState) -> str:
     """Return the revision of a node's system, and whether it needs a reboot."""
-    return revision_of(state) + (" reboot" if state.facts.system and state.facts.system.reboot_needed else "")
+    return revision_of(state) + " reboot" * state.needs_reboot
 
 
 def lifecycle_words(state: NodeState) -> str:

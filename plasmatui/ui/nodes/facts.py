@@ -101,7 +101,7 @@ def _system_rows(context: Context, name: str) -> list[tuple[str, list[Part]]]:
     if system is not None:
         generation = f"  generation {system.generation}" if system.generation else ""
         version = f"  {system.version}" if system.revision else ""
-        pending: Part = ("  needs a reboot" if system.reboot_needed else "", "role-warning")
+        pending: Part = ("  needs a reboot" if state.needs_reboot else "", "role-warning")
         rows.append(("runs", [(revision_of(state), "bold"), (generation, ""), (version, "role-muted"), pending]))
     for each in state.facts.workloads:
         odd = each.cordoned or each.ready is False or each.problem

@@ -57,7 +57,7 @@ def _steps(context: Context, name: str, work: Work | None) -> list[Step]:
         steps = [("answer", "release"), _CANCEL]
     elif condition is Condition.WARNING and state.runs_installer:
         steps = [*_STEPS[Condition.READY]]
-    elif _REBOOT in steps and state.facts.system is not None and state.facts.system.reboot_needed:
+    elif _REBOOT in steps and state.needs_reboot:
         steps.insert(0, _REBOOT)
     elif condition is Condition.ON and state.facts.system is not None and state.facts.system.kind is SystemKind.NIXOS:
         steps = [*_IN_SERVICE]  # it runs NixOS, and has no services whose health is known

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
+from plasmatui.model.facts import NodeFacts, SystemFacts, SystemKind
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import InstallOrder, NodeRecord, Pace, UpdateOrder
 from plasmatui.model.progress import DEFAULTS, estimate
@@ -12,6 +13,7 @@ from plasmatui.model.step import Phase
 from plasmatui.model.words import StepResult
 from plasmatui.report.conditions import works
 from plasmatui.report.glyphs import Glyphs
+from plasmatui.report.node import system_words
 from plasmatui.report.pipeline import time_left
 from plasmatui.report.standing import standing
 from tests.ui.fake import NOW
@@ -83,6 +85,12 @@ def test_a_node_s_card_is_overdue_when_its_operation_is() -> None:
     assert time_left(record, later)[1] == "n2: reboot, 2m50s (usually 2m10s)"
     card = standing(NodeState("n2", operation=7), Glyphs(), later, work)
     assert card.detail.text.startswith("reboot, 2m50s (usually 2m10s)")
+
+
+@pytest.mark.parametrize(("number", "words"), [(0, "abc reboot"), (7, "abc")])
+def test_a_system_on_trial_asks_for_no_reboot(number: int, words: str) -> None:
+    facts = NodeFacts(system=SystemFacts(at=NOW, kind=SystemKind.NIXOS, revision="abc", reboot_needed=True))
+    assert system_words(NodeState("n1", facts=facts, operation=number)) == words
 
 
 def test_waves_take_what_the_canary_took() -> None:
