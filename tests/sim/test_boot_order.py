@@ -70,15 +70,16 @@ def test_a_permanent_override_is_cleared_without_a_power_cycle(rack, monkeypatch
 
 
 class Firmware:
-    """efibootmgr on a machine that prefers an old disk. Its first two answers are empty."""
+    """efibootmgr on a machine that prefers an old disk. It fails in silence once, and then lists nothing after a change."""
 
     def __init__(self, fault: str) -> None:
-        self.fault, self.order, self.silences = fault, "0002", [0, 1]
+        self.fault, self.order, self.calls = fault, "0002", 0
         self.entries = ["Boot0002* debian\tHD(1,GPT,bbbbbbbb-0000-4000-8000-000000000000,0x800,0x20000)"]
 
     async def __call__(self, call) -> int:
-        if self.silences:
-            return self.silences.pop()
+        self.calls += 1
+        if self.calls in (1, 4):
+            return int(self.calls == 1)
         if "--verbose" in call.arguments:
             call.say(f"BootOrder: {self.order}", *self.entries)
         elif self.fault == "refuses":
