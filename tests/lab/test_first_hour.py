@@ -172,7 +172,7 @@ def second_day(lab: JumpLab, terminal: Terminal, answers: dict[str, str]) -> Non
     succeeds("setup --no-screen")
     assert "it is in use" in succeeds("provision node01 --plan")
 
-    succeeds("rollback node01 --yes --soak 1")
+    succeeds("rollback node01 --reboot --yes --soak 1")
     assert runs(1)
     succeeds("decommission node01 --confirm node01")
     assert not yaml.safe_load(lab.ssh("cat site/inventory.yaml").stdout)["nodes"]
