@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import functools
 import json
 import stat
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 from plasmatui.sim.host.boot_menu import entry_text
 from plasmatui.sim.host.builds import (
@@ -131,10 +132,16 @@ def _devices(disk: Disk, number: int) -> Iterator[tuple[str, File]]:
         yield f"/dev/disk/by-partlabel/{partition.label}", _link(f"../../{path.rpartition('/')[2]}")
 
 
-def _build(build: Build) -> Iterator[tuple[str, File]]:
-    if not isinstance(build, Toplevel):
-        yield build.path, _text("#!/bin/sh\n", 0o555)
-        return
+def _build(build: Build) -> Iterable[tuple[str, File]]:
+    return _kept_files(build) if isinstance(build, Toplevel) else ((build.path, _text("#!/bin/sh\n", 0o555)),)
+
+
+@functools.lru_cache(256)  # each command lists them again
+def _kept_files(build: Toplevel) -> tuple[tuple[str, File], ...]:
+    return tuple(_toplevel(build))
+
+
+def _toplevel(build: Toplevel) -> Iterator[tuple[str, File]]:
     yield f"{build.path}/nixos-version", _text(build.version)
     yield f"{build.path}/init", _text("#!/bin/sh\n", 0o555)
     yield f"{build.path}/bin/switch-to-configuration", _text("#!/bin/sh\n", 0o555)
