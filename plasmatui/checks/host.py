@@ -32,6 +32,7 @@ from plasmatui.nix.tools import (
     tool_path,
 )
 from plasmatui.pxe.builtin.status import Status, read_status, surveyed_status
+from plasmatui.pxe.service.neighbours import udp_ports
 from plasmatui.text import clean_line
 
 VERSION_LIMIT = 20.0
@@ -276,9 +277,8 @@ def _bindable(address: str) -> bool:
 
 
 def listens(port: int) -> bool:
-    """Whether a UDP port is in use on any IPv4 address of this host. Reads /proc/net/udp, see proc(5)."""
-    lines = Path("/proc/net/udp").read_text(encoding="ascii").splitlines()[1:]
-    return any(line.split()[1].endswith(f":{port:04X}") for line in lines)
+    """Whether a UDP port is in use on any IPv4 address of this host."""
+    return port in udp_ports()
 
 
 def _here(address: str) -> tuple[bool, bool]:

@@ -27,6 +27,13 @@ def cards_on(interface: str) -> dict[str, str]:
     return {row[0]: row[3] for row in rows if row[-1] == interface and int(row[2], 16) & _COMPLETE}
 
 
+def udp_ports(table: str = _TABLES[0]) -> set[int]:
+    """Return the UDP ports in use on this host, by default those of IPv4; see proc(5). Raises OSError."""
+    # The kernel gives the table page by page, and skips a socket when an earlier one closes between two pages.
+    lines = (line for _ in range(3) for line in Path(table).read_text().splitlines()[1:])
+    return {int(line.split()[1].rpartition(":")[2], 16) for line in lines}
+
+
 def servers_here() -> dict[str, str]:
     """Return the state of the DHCP and the TFTP server: "running" if the port is in use, "not here", or "unknown".
 
@@ -35,10 +42,7 @@ def servers_here() -> dict[str, str]:
     ports: set[int] = set()
     known = False
     for table in _TABLES:
-        try:
-            lines = Path(table).read_text().splitlines()[1:]
-        except OSError:
-            continue
-        known = True
-        ports |= {int(line.split()[1].rpartition(":")[2], 16) for line in lines}
+        with contextlib.suppress(OSError):
+            ports |= udp_ports(table)
+            known = True
     return {name: ("running" if port in ports else "not here") if known else "unknown" for name, port in _PORTS.items()}

@@ -1,0 +1,22 @@
+"""A server on this host is seen although the kernel's table of sockets changes while it is read."""
+
+from pathlib import Path
+
+from plasmatui.checks.host import listens
+from plasmatui.pxe.service.neighbours import servers_here
+
+TITLES = "   sl  local_address rem_address   st\n"
+TFTP = "  69: 00000000:0045 00000000:0000 07\n"
+
+
+def test_a_socket_that_one_reading_skips_is_still_found(monkeypatch):
+    def skipping_once():
+        readings = iter([TITLES, TITLES + TFTP])
+        monkeypatch.setattr(Path, "read_text", lambda *_, **__: next(readings, TITLES))
+
+    skipping_once()
+    assert listens(69)
+    skipping_once()
+    assert not listens(67)
+    skipping_once()
+    assert servers_here() == {"dhcp": "not here", "tftp": "running"}
