@@ -70,7 +70,7 @@ def test_a_permanent_override_is_cleared_without_a_power_cycle(rack, monkeypatch
 
 
 class Firmware:
-    """efibootmgr on a machine that prefers an old disk. It fails in silence once, and then lists nothing after a change."""
+    """efibootmgr on a machine that prefers an old disk. It fails in silence once, and lists nothing after a change."""
 
     def __init__(self, fault: str) -> None:
         self.fault, self.order, self.calls = fault, "0002", 0
