@@ -221,7 +221,14 @@ def test_flake_without_a_copy_in_the_store_is_refused(tmp_path):
 
 
 @pytest.fixture
-def evaluations(monkeypatch):
+def patch(rack):
+    """Undone before the rack ends. `monkeypatch` ends later, and would put the rack's stand-ins back."""
+    with pytest.MonkeyPatch.context() as made:
+        yield made
+
+
+@pytest.fixture
+def evaluations(patch):
     """The NIX_PATH of each evaluation."""
     found, run_local = [], nix_calls.run_local
 
@@ -229,11 +236,11 @@ def evaluations(monkeypatch):
         found.extend([env.get("NIX_PATH")] if "eval" in argv else [])
         return await run_local(argv, env, *more)
 
-    monkeypatch.setattr(nix_calls, "run_local", run)
+    patch.setattr(nix_calls, "run_local", run)
     return found
 
 
-def test_input_that_the_lock_does_not_name_is_evaluated_for_each_plan(rack, monkeypatch, evaluations):
+def test_input_that_the_lock_does_not_name_is_evaluated_for_each_plan(rack, patch, evaluations):
     operator, run_local = Operator(rack), programs.run_local
     for _ in range(2):
         operator.plan(UpdateOrder(), "node02")
@@ -245,7 +252,7 @@ def test_input_that_the_lock_does_not_name_is_evaluated_for_each_plan(rack, monk
         locks = {"locks": {"root": "root", "nodes": nodes}}
         return programs.Ran(0, json.dumps(json.loads(ran.out) | locks).encode()) if "metadata" in argv else ran
 
-    monkeypatch.setattr(programs, "run_local", with_dirty_input)
+    patch.setattr(programs, "run_local", with_dirty_input)
     plan = operator.plan(UpdateOrder(next_boot=True), "node02")
     assert "flake.lock does not name the input mods" in " ".join(plan.notes)
     assert (carry_out(rack, plan).state, len(evaluations)) == (DONE, 2)

@@ -10,6 +10,7 @@ import asyncio
 import contextlib
 import contextvars
 import dataclasses
+import importlib
 import re
 import shlex
 import sys
@@ -327,6 +328,8 @@ class Programs:
         patch.setattr(sim_nix, "ssh_options", lambda: shlex.split(_ENVIRONMENT.get().get("NIX_SSHOPTS", "")))
         front = sshclient.front_arguments
         patch.setattr(sshclient, "front_arguments", lambda: front(_ENVIRONMENT.get({}).get("PATH")))
+        for name in ("nix.images", "nix.sitefiles", "workloads.programs"):
+            importlib.import_module(f"plasmatui.{name}")  # imported later, it would keep this rack's stand-in for ever
         for module in (evaluation, flake, nix_calls, packages, programs, system_copy):
             patch.setattr(module, "run_local", self._run_local)
         patch.setattr(job, "start", self._start)
