@@ -1,4 +1,4 @@
-"""A process that holds pyghmi's session and console for one BMC. Only pyghmi's public API is used.
+"""A process that holds pyghmi's session and console for one BMC.
 
 pyghmi blocks, shares one event loop between all its sessions, and cannot be cancelled. In a process of its own it
 delays nothing else, and can be ended at any time.
@@ -20,6 +20,7 @@ from typing import Any
 
 from pyghmi.ipmi.command import Command
 from pyghmi.ipmi.console import Console
+from pyghmi.ipmi.private import session
 
 KEY_WAIT, IDLE_WAIT = 0.03, 1.0
 """Seconds that a request waits at most while a console is read, and that pyghmi's timers wait without one."""
@@ -108,7 +109,15 @@ def _requests(idle: Callable[[], float]) -> Iterator[dict[str, Any]]:
         yield json.loads(line)
 
 
+def _wake_regularly() -> None:
+    """pyghmi sleeps through an answer that comes before it waits, until it would retransmit: for an order, never.
+    This is the one use of a private part of pyghmi."""
+    wait = session._io_wait
+    session._io_wait = lambda timeout, *more, **named: wait(min(timeout, IDLE_WAIT), *more, **named)
+
+
 def main() -> None:
+    _wake_regularly()
     worker: Worker | None = None
 
     def idle() -> float:

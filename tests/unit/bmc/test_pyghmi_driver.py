@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import sys
 
 import pytest
 
@@ -48,6 +49,25 @@ async def test_a_slow_answer_makes_it_send_nothing_twice():
         await rack.set_fault("node01", "bmc-latency=1500")
         await node.bmc.order_power(PowerAction.OFF)
         await rack.clear_faults("node01")
+        assert orders == [b"\x00"]
+
+
+LATE_WORKER = """
+import time
+from pyghmi.ipmi.private.session import Session
+from plasmatui.bmc.ipmi.pyghmi_worker import main
+usual = Session.awaitresponse
+Session.awaitresponse = lambda self, *more: (self.logged and time.sleep(0.2), usual(self, *more))[1]
+main()
+"""
+
+
+async def test_an_answer_that_comes_before_pyghmi_waits_for_it_is_seen(monkeypatch):
+    monkeypatch.setattr("plasmatui.bmc.ipmi.pyghmi_driver.own_command", lambda _: (sys.executable, "-c", LATE_WORKER))
+    async with LabRack(ONE) as rack, watched_rack(rack, driver="pyghmi") as node:
+        orders = done(rack, CONTROL)
+        async with asyncio.timeout(30):
+            await node.bmc.order_power(PowerAction.OFF)
         assert orders == [b"\x00"]
 
 
