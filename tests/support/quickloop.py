@@ -215,9 +215,10 @@ class _Selector(selectors.EpollSelector):
             return events
         if timeout is None or self._loop.waits_for_others:
             return super().select(PATIENCE)
-        if self._loop.passed + timeout > self._arrived + LONG:
+        if is_long := self._loop.passed + timeout > self._arrived + LONG:
             self._let_arrive()
-        events = super().select(PROGRAM if self._loop.programs else 0)
+        if is_long or self._loop.programs:
+            events = super().select(PROGRAM if self._loop.programs else 0)
         if not events:
             self._loop.passed += min(timeout, PROGRAM) if self._loop.programs else timeout
         return events

@@ -124,5 +124,4 @@ def restore(group: Group, state: dict[str, Any], now: float) -> None:
 
 def _table(node: str, group: str) -> bytes:
     """Return bytes that cannot be compressed."""
-    blocks = (hashlib.sha256(f"{node}/{group}/{count}".encode()).digest() for count in range(_TABLE // 32))
-    return b"".join(blocks)
+    return hashlib.shake_128(f"{node}/{group}".encode()).digest(_TABLE)

@@ -42,12 +42,22 @@ def view(host: Host) -> FileTree:
     """Return all present files as one tree. Writes go to the host's own files."""
     if host.system is not None:
         host.system.on_look()
+    entries = _with_directories(_everything(host))
+    for build in host.store.values():
+        entries |= _build(build)
+    if host.system is not None and "other-linux" not in host.faults:
+        for generation in host.system.generations.values():
+            entries |= _build(generation.build)
+    return host.files.over(entries)
+
+
+def _with_directories(files: Iterable[tuple[str, File]]) -> dict[str, File]:
     entries: dict[str, File] = {}
-    for path, file in _everything(host):
+    for path, file in files:
         entries[path] = file
         while (path := path.rpartition("/")[0]) and path not in entries:
             entries[path] = File(DIRECTORY)
-    return host.files.over(entries)
+    return entries
 
 
 def os_release(host: Host) -> str:
@@ -95,8 +105,6 @@ def _everything(host: Host) -> Iterator[tuple[str, File]]:
     yield "/dev/null", File(stat.S_IFCHR | 0o666)
     for number, disk in enumerate(host.visible_disks):
         yield from _devices(disk, number)
-    for build in host.store.values():
-        yield from _build(build)
     if "mirror-degraded" in host.faults:
         name = host.disks[0].kernel
         members = f"{name}{'p' if name[-1].isdigit() else ''}2[0](F) sdz2[1]"
@@ -112,7 +120,7 @@ def _everything(host: Host) -> Iterator[tuple[str, File]]:
         yield "/run/booted-system", _link(store_path(f"nixos-system-nixos-{version}", "installer"))
         yield f"{store_path(f'nixos-system-nixos-{version}', 'installer')}/nixos-version", _text(version)
         for build in host.target.values():
-            for path, file in _build(build):
+            for path, file in _build(build).items():
                 yield f"/mnt{path}", file
 
 
@@ -132,13 +140,15 @@ def _devices(disk: Disk, number: int) -> Iterator[tuple[str, File]]:
         yield f"/dev/disk/by-partlabel/{partition.label}", _link(f"../../{path.rpartition('/')[2]}")
 
 
-def _build(build: Build) -> Iterable[tuple[str, File]]:
-    return _kept_files(build) if isinstance(build, Toplevel) else ((build.path, _text("#!/bin/sh\n", 0o555)),)
+def _build(build: Build) -> dict[str, File]:
+    if isinstance(build, Toplevel):
+        return _kept_files(build)
+    return _with_directories([(build.path, _text("#!/bin/sh\n", 0o555))])
 
 
 @functools.lru_cache(256)  # each command lists them again
-def _kept_files(build: Toplevel) -> tuple[tuple[str, File], ...]:
-    return tuple(_toplevel(build))
+def _kept_files(build: Toplevel) -> dict[str, File]:
+    return _with_directories(_toplevel(build))
 
 
 def _toplevel(build: Toplevel) -> Iterator[tuple[str, File]]:
@@ -172,7 +182,6 @@ def _system(system: InstalledSystem) -> Iterator[tuple[str, File]]:
     yield PROFILE, _link(f"system-{system.profile}-link")
     for generation in system.generations.values():
         yield f"{PROFILE}-{generation.number}-link", _link(generation.build.path, generation.date)
-        yield from _build(generation.build)
 
 
 def _boot_menu(system: InstalledSystem, *, uefi: bool) -> Iterator[tuple[str, File]]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import copy
 import fnmatch
 import posixpath
 from collections.abc import Awaitable, Callable, Mapping
@@ -126,7 +127,7 @@ class Shell:
     async def _list(self, pipelines: list[Pipeline], read: Read, write: Write, complain: Write) -> int:
         if _keyword(pipelines[:1]) == "while" and _keyword(pipelines[-1:]) == "done":  # as a whole line only
             middle = next(index for index, each in enumerate(pipelines) if _keyword([each]) == "do")
-            condition, body = pipelines[:middle], pipelines[middle:-1]
+            condition, body = copy.deepcopy((pipelines[:middle], pipelines[middle:-1]))
             del condition[0].commands[0].words[0], body[0].commands[0].words[0]
             while not self._over.is_set() and await self._list(condition, read, write, complain) == 0:
                 await self._list(body, read, write, complain)

@@ -3,6 +3,7 @@ variables."""
 
 from __future__ import annotations
 
+import functools
 import re
 from dataclasses import dataclass, field
 
@@ -72,8 +73,9 @@ class Pipeline:
     negated: bool = False
 
 
+@functools.lru_cache(256)  # engines send the same long scripts again and again
 def parse(text: str) -> list[Pipeline]:
-    """Parse a command line into pipelines.
+    """Parse a command line into pipelines, which the caller must not change.
 
     Raises:
         ShellSyntaxError: invalid or unsupported syntax.

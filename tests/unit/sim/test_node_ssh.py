@@ -124,6 +124,13 @@ async def test_an_installed_machine_keeps_its_host_key_over_reboots(rack: Rack, 
     assert before.out != after.out
 
 
+async def test_a_loop_runs_alike_the_second_time(node: Remote) -> None:
+    for _ in range(2):
+        await node("touch", "/root/flag")
+        done = await node.line("while test -e /root/flag; do rm /root/flag; echo once; done")
+        assert (done.code, done.out, done.err) == (0, "once\n", "")
+
+
 async def test_the_installer_says_what_it_is(rack: Rack, node: Remote, installer: Remote) -> None:
     assert parse_installer((await installer("cat", "/etc/os-release")).out)
     assert not parse_installer((await node("cat", "/etc/os-release")).out)
