@@ -314,6 +314,17 @@ def printing() -> Iterator[None]:
         sys.stdout, sys.stderr = before
 
 
+def _import_users_of_run_local() -> None:
+    """A module that is first imported during a test would keep the stand-in of that test's rack for ever."""
+    top = Path(programs.__file__).parents[2]
+    for path in top.glob("plasmatui/**/*.py"):
+        if b"run_local" in path.read_bytes():
+            importlib.import_module(".".join(path.relative_to(top).with_suffix("").parts))
+
+
+_import_users_of_run_local()
+
+
 class Programs:
     """The programs of nix on this host, run as tasks that no engine's end concerns."""
 
@@ -328,8 +339,6 @@ class Programs:
         patch.setattr(sim_nix, "ssh_options", lambda: shlex.split(_ENVIRONMENT.get().get("NIX_SSHOPTS", "")))
         front = sshclient.front_arguments
         patch.setattr(sshclient, "front_arguments", lambda: front(_ENVIRONMENT.get({}).get("PATH")))
-        for name in ("nix.images", "nix.sitefiles", "workloads.programs"):
-            importlib.import_module(f"plasmatui.{name}")  # imported later, it would keep this rack's stand-in for ever
         for module in (evaluation, flake, nix_calls, packages, programs, system_copy):
             patch.setattr(module, "run_local", self._run_local)
         patch.setattr(job, "start", self._start)
