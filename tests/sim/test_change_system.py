@@ -44,7 +44,7 @@ def site():
     with quick_site(nodes=5, on=5, speed=10.0, seed=6) as made:
         made.engine()
         made.consoles_open(5)
-        made.do(asyncio.sleep(10))  # until the services answer
+        Operator(made).healthy(5)
         yield made
 
 

@@ -1,6 +1,5 @@
 """The engine never reboots, switches off or wipes its own host. Here node04 has the engine's boot id."""
 
-import asyncio
 from functools import partial
 
 import pytest
@@ -26,7 +25,7 @@ def site():
     with quick_site(nodes=5, on=5, speed=10.0, seed=6) as made:
         made.rack.rack.machines[OWN].host.boot_id = boot_id()
         made.engine()
-        made.do(asyncio.sleep(10))  # until the services answer
+        Operator(made).healthy(5)
         yield made
 
 

@@ -136,7 +136,7 @@ def node(monkeypatch):
         encrypted = EncryptedNode(rack, monkeypatch)
         rack.engine()
         rack.consoles_open(5)
-        rack.do(asyncio.sleep(10))  # until the services answer
+        Operator(rack).healthy(5)
         yield encrypted
         encrypted.close()
 

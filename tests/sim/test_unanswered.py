@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 import itertools
 import re
@@ -54,7 +53,7 @@ def sites(prepare):
         with quick_site(nodes=4 if blank else 5, on=3 if blank else 5, speed=60.0, seed=6) as site:
             site.engine()
             site.consoles_open(4)
-            site.do(asyncio.sleep(5))  # until the services answer
+            Operator(site).healthy(3 if blank else 5)
             yield from itertools.repeat(site, 1 if prepare in (provision, rollback) else 10)
 
 

@@ -12,6 +12,7 @@ from plasmatui.model.boot import BootTimeline
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import NodeRecord, OperationRecord, Order, Pace, Plan
 from plasmatui.model.words import Health
+from plasmatui.sim.host.units import UnitState
 from tests.support.site import Site, wait_for
 
 LIMIT = 240.0
@@ -96,8 +97,11 @@ class Operator:
         return reply.timelines
 
     def healthy(self, count: int) -> None:
-        """Wait until so many nodes are healthy. A node joins its groups a while after its boot."""
+        """Wait until so many nodes are healthy, and no unit still starts: those that join the groups end last."""
         wait_for("healthy nodes", lambda: sum(each.health is Health.OK for each in self.states().values()) >= count)
+        systems = [each.system for each in self._site.rack.rack.machines.values() if each.system is not None]
+        units = [unit for system in systems for unit in system.units.all()]
+        wait_for("started units", lambda: all(unit.state is not UnitState.ACTIVATING for unit in units))
 
     def states(self) -> dict[str, NodeState]:
         reply = self.ask(wire.Watch())
