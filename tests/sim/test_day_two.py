@@ -15,6 +15,8 @@ from tests.support.operator import Operator, node_of, step_of, told
 from tests.support.quicksite import quick_site
 from tests.support.site import Site, wait_for
 
+pytestmark = pytest.mark.usefixtures("services_without_tls")
+
 DONE = OperationState.DONE
 
 
@@ -32,6 +34,7 @@ def operator(rack: Site) -> Operator:
     return Operator(rack)
 
 
+@pytest.mark.slow
 def test_systems_tell_what_they_run_over_ssh(rack: Site, operator: Operator) -> None:
     operator.ask(wire.LookSystems(("node02", "node05"), declared=True))
     snapshot = operator.ask(wire.Watch())
@@ -92,6 +95,7 @@ def test_a_voter_is_drained_and_a_second_one_refused(rack: Site, operator: Opera
     assert operator.plan(DrainOrder(), "node02").refused == ""
 
 
+@pytest.mark.slow
 def test_a_drained_node_is_drained_and_no_problem(rack: Site, operator: Operator) -> None:
     """Two operators drain it within a second; then it is switched off."""
     numbers = [operator.start(DrainOrder(), "node02") for _ in range(2)]

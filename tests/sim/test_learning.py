@@ -218,6 +218,7 @@ def test_what_is_never_learnt_or_asked_about(request_: str) -> None:
         assert (lab.operator.record(number).nodes[0].question, lab.entry("node01")) == ("", ((), ""))
 
 
+@pytest.mark.slow
 def test_the_cards_of_many_nodes_share_an_edit(monkeypatch: pytest.MonkeyPatch) -> None:
     nodes, edits, apply = [f"node0{number}" for number in range(1, 5)], [], Edit.apply
     with started(dict.fromkeys(nodes, BLANK), nodes=4) as lab:
@@ -274,6 +275,7 @@ def test_a_machine_without_bmc_is_switched_on_and_confirmed_by_a_person() -> Non
         assert lab.entry("node01") == lab.truth("node01")
 
 
+@pytest.mark.slow
 def test_a_machine_that_waits_for_an_answer_is_in_no_loop() -> None:
     with started({"node01": BLANK}) as lab, pytest.MonkeyPatch.context() as patch:
         patch.setattr(learning, "evidence_for", lambda each, _: dict.fromkeys(each, cards.Evidence(frozenset(), "")))
@@ -338,6 +340,7 @@ def test_a_plan_refuses_what_cannot_boot_and_a_cancel_ends_the_offer() -> None:
 
 @pytest.mark.parametrize("booted_before", [False, True])
 @pytest.mark.parametrize("switched_off", [False, True])
+@pytest.mark.slow
 def test_a_boot_that_was_cut_off_while_the_firmware_was_silent_does_not_hide_the_next(
     booted_before: bool, switched_off: bool
 ) -> None:

@@ -233,7 +233,7 @@ class Day:
                 assert self.store.operations[number].state.ended, "only one that has just ended may refuse"
 
 
-@pytest.mark.parametrize("seed", range(FIRST, LAST))
+@pytest.mark.parametrize("seed", [pytest.param(n, marks=[pytest.mark.many] * (n > 1)) for n in range(FIRST, LAST)])
 def test_no_machine_is_disturbed_that_the_confirmed_plan_did_not_describe(seed, monkeypatch):
     dice = random.Random(seed)
     with quick_site(nodes=6, on=6, voters=3, speed=20.0) as rack:

@@ -118,6 +118,7 @@ async def at_rest(ui, painted):
 
 
 @pytest.mark.parametrize("seed", range(int(os.environ.get("PLASMATUI_SCREENS", "1"))))
+@pytest.mark.slow
 async def test_the_painted_screen_equals_a_freshly_opened_one(cockpit, painted, seed: int) -> None:
     chance = random.Random(seed)
     rack = Rack(chance)
