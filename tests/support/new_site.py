@@ -51,7 +51,8 @@ class NewSite(QuickSite):
         self.env["BMC_PASSWORD"] = self.rack.rack.password
         self.become("first")
         for node in self.rack.rack.nodes.values():
-            node.sshd.address = str(node.machine.identity.provisioning)
+            # All racks of this host have these addresses, but only this one holds the port.
+            node.sshd.address, node.sshd.port = str(node.machine.identity.provisioning), port
         self._patch.setattr("plasmatui.cli.setup.steps.cards", lambda: (CARD,))
         self._patch.setattr("plasmatui.cli.setup.steps.free_port", lambda *_: port)
         self._patch.setattr("plasmatui.inventory.builtin.read_card", {CARD.name: CARD}.get)
