@@ -8,7 +8,6 @@ from typing import Final
 
 import msgspec
 
-from plasmatui.model.facts import SystemKind
 from plasmatui.model.node import Finding, NodeState
 from plasmatui.model.operation import (
     AddOrder,
@@ -188,8 +187,5 @@ def _resting(state: NodeState) -> Condition:
 
 
 def runs_installer(state: NodeState) -> bool:
-    if state.power.value is Power.OFF:
-        return False
-    if state.stage is not None:
-        return state.stage.outcome == "installer-up"
-    return state.facts.system is not None and state.facts.system.kind is SystemKind.INSTALLER
+    """Released programs import this name."""
+    return state.runs_installer

@@ -76,7 +76,7 @@ def silence_is_wrong(state: NodeState, answered: float | None, now: float = 0.0)
         return False
     stage = state.stage
     if state.lifecycle is Lifecycle.INSTALLED:
-        return stage is None or (stage.outcome != "installer-up" and now - stage.since >= FIRST_START)
+        return stage is None or (not state.booted_installer and now - stage.since >= FIRST_START)
     if stage is not None and stage.outcome != "healthy" and (answered or 0.0) <= stage.since:
         return False
     return is_member(state, answered)
