@@ -97,11 +97,15 @@ class Operator:
         return reply.timelines
 
     def healthy(self, count: int) -> None:
-        """Wait until so many nodes are healthy, and no unit still starts: those that join the groups end last."""
+        """Wait until so many nodes are healthy, no unit still starts, and the members of the groups have caught up."""
         wait_for("healthy nodes", lambda: sum(each.health is Health.OK for each in self.states().values()) >= count)
         systems = [each.system for each in self._site.rack.rack.machines.values() if each.system is not None]
         units = [unit for system in systems for unit in system.units.all()]
         wait_for("started units", lambda: all(unit.state is not UnitState.ACTIVATING for unit in units))
+        groups = self._site.rack.rack.cluster.groups.values()
+        wait_for(
+            "caught up", lambda: all(each.status(name) != "catching-up" for each in groups for name in each.members)
+        )
 
     def states(self) -> dict[str, NodeState]:
         reply = self.ask(wire.Watch())
