@@ -21,6 +21,13 @@ def pytest_collection() -> Generator[None, object, object]:
         gc.enable()
 
 
+def pytest_sessionfinish() -> None:
+    """Pytest collects the garbage five times after a worker's last report. On a busy machine that takes more than the
+    five seconds after which execnet interrupts the worker. One collection here finds the same leaks."""
+    gc.collect()
+    gc.freeze()
+
+
 def _worker(config: pytest.Config) -> str | None:
     return getattr(config, "workerinput", {}).get("workerid")
 
