@@ -11,7 +11,7 @@ runs() { "$@" readlink -e /run/current-system; }
 boot() { "$@" cat /proc/sys/kernel/random/boot_id; }
 order() { plasmatui "$@" node01 --yes --soak 1 --settle "${SETTLE:-30}"; }
 
-# An update must fail for the given cause, and not for another one.
+# An update must fail with the given id, and not for another cause.
 undone() {
     cause=$1
     shift
@@ -20,7 +20,7 @@ undone() {
     test "$status" = 1
     plasmatui ops list --json | python3 -c '
 import json, sys
-print(json.load(sys.stdin)["operations"][0]["nodes"]["node01"]["error"]["message"])' | grep -E "$cause"
+print(json.load(sys.stdin)["operations"][0]["nodes"]["node01"]["error"]["id"])' | grep -x "$cause"
 }
 
 old_system=$(runs "$@")
@@ -29,8 +29,8 @@ old_boot=$(boot "$@")
 case $step in
     restart) order update; expected="other system, same boot" ;;
     rollback) order rollback; expected="other system, same boot" ;;
-    broken) undone extra; expected="same system, same boot" ;;
-    locked) undone "SSH|ssh" --confirm-ssh 10; expected="same system, same boot" ;;
+    broken) undone activation-failed; expected="same system, same boot" ;;
+    locked) undone ssh-lost --confirm-ssh 10; expected="same system, same boot" ;;
     kernel) order update --reboot instead; expected="other system, other boot" ;;
     *) echo "There is no step $step." >&2; exit 2 ;;
 esac
