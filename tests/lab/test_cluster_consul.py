@@ -85,6 +85,8 @@ def test_servers_that_autopilot_removed_count_as_lost(consul, plasmatui):
     for left, node in ((4, "n5"), (3, "n4")):
         consul.rack[node].power("off")
         until(lambda left=left: consul("status/peers").count(":8300") == left, "autopilot")
+        # A leader that goes off at once takes the news with it, and autopilot never removes two failed servers of four.
+        until(lambda node=node: all(consul.has_left(node, at) for at in ("n1", "n2", "n3")), "the gossip")
     until(lambda: "3/3 voters" in plasmatui("health").text, "the rest")
 
     health = plasmatui("health")

@@ -104,10 +104,10 @@ class Consul:
         tls = {"tls": True, "verify_tls": "ca.crt", "certificate": "client.crt", "key": "client.key"}
         self.service = {"kind": "consul", "token": {"env": "TOKEN"}, "data": "/var/lib/consul", **tls}
 
-    def __call__(self, path: str, body: object = None) -> str:
+    def __call__(self, path: str, body: object = None, at: str = "n1") -> str:
         options = f"-sm 9 --cacert ca.crt --cert client.crt --key client.key -H 'X-Consul-Token: {self.root}'"
         put = "-X PUT -d @-" if body else ""
-        return self.rack.run(f"curl {options} {put} https://n1:8500/v1/{path}", stdin=json.dumps(body)).out
+        return self.rack.run(f"curl {options} {put} https://{at}:8500/v1/{path}", stdin=json.dumps(body)).out
 
     def wait(self) -> None:
         wanted = len(self.machines)
@@ -117,6 +117,11 @@ class Consul:
             return answer.count('"Healthy":true') == wanted + 1 and answer.count('"Voter":true') == wanted
 
         until(well, "Consul")
+
+    def has_left(self, node: str, at: str) -> bool:
+        """Whether the gossip has told the server `at` that `node` left. Serf's status 3 is "left", 4 is "failed"."""
+        members = json.loads(self("agent/members", at=at) or "[]")
+        return any((each["Name"], each["Status"]) == (node, 3) for each in members)
 
     def leader(self) -> Machine:
         leader = self("status/leader")
