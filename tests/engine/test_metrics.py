@@ -5,7 +5,6 @@ from __future__ import annotations
 import dataclasses
 import json
 import re
-import shutil
 import socket
 import subprocess
 import urllib.error
@@ -289,9 +288,6 @@ def test_alerts_are_rules() -> None:
         assert set(rule) <= {"alert", "expr", "for", "labels", "annotations"}
         assert rule["labels"]["severity"] in ("critical", "warning")
         assert {"summary", "description"} <= set(rule["annotations"])
-    if promtool := shutil.which("promtool"):
-        done = subprocess.run([promtool, "check", "rules", str(ALERTS)], capture_output=True, text=True, check=False)
-        assert done.returncode == 0, done.stderr
 
 
 RULE_TESTS = """

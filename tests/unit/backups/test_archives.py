@@ -5,7 +5,6 @@ from __future__ import annotations
 import hashlib
 import io
 import os
-import shutil
 import subprocess
 import tarfile
 from collections.abc import Callable
@@ -32,10 +31,7 @@ from plasmatui.backups.writer import begin
 from plasmatui.base.files import write_atomic
 from plasmatui.operations.backup.node_data import create_argv, extract_argv
 
-CODECS = [
-    "gzip",
-    pytest.param("zstd", marks=pytest.mark.skipif(shutil.which("zstd") is None, reason="this machine has no zstd")),
-]
+CODECS = ["gzip", pytest.param("zstd", marks=pytest.mark.needs("zstd"))]
 WHEN = "2026-11-28T04:30:00+00:00"
 
 

@@ -237,6 +237,7 @@ async def test_a_bmc_gets_nothing_but_the_iso_of_a_node_that_boots_from_it(bmc, 
     assert (await bmc.get(f"/{path}")).status_code == 404
 
 
+@NEEDS
 async def test_an_iso_is_made_once_and_again_after_an_edit(bmc, tmp_path) -> None:
     async def fetch():
         return (await bmc.get("/boot/iso/node01.iso")).text

@@ -74,6 +74,7 @@ def host(tmp_path, monkeypatch, capfd):
     host.program("systemctl", f'{host.noting("systemctl")}; test "$3" != firewalld')
     host.program("nix", "echo 'nix (Nix) 2.26.3'")
     host.program("nixos-anywhere")
+    host.program("ssh")
     host.program("dnsmasq", "echo Dnsmasq version 2.91  Copyright 2000-2025 Simon Kelley")
 
     async def search(hosts, *_):

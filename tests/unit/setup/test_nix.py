@@ -20,7 +20,7 @@ def without_nix(host, monkeypatch, in_apt, *, online=True):
     ours = (str(host.root), str(profile()))
 
     def only_ours(name, path=None):
-        if name.startswith("nix"):
+        if name.startswith(("nix", "ssh")):
             path = os.pathsep.join(each for each in path.split(os.pathsep) if each.startswith(ours))
         return which(name, path=path)
 
@@ -64,6 +64,13 @@ def test_a_person_gets_nix_by_the_one_sudo_and_nixpkgs_is_never_given_to_an_old_
     before = host.ran()
     assert host.setup("--no-screen") == 0
     assert (host.ran(), before.count("sudo")) == (before, 1)
+
+
+def test_a_host_without_ssh_gets_it_with_nix(host, monkeypatch):
+    without_nix(host, monkeypatch, "2.26.3")
+    (host.root / "bin/ssh").unlink()
+    host.setup(*OPTIONS, "--nix")
+    assert "apt-get install -y nix-setup-systemd openssh-client" in host.ran()
 
 
 def test_a_script_gets_nix_only_if_it_asks(host, monkeypatch):
