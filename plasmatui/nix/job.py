@@ -13,6 +13,7 @@ this machine (proc_pid_stat(5), field 22), so that a later process with the same
 from __future__ import annotations
 
 import asyncio
+import atexit
 import contextlib
 import os
 import shutil
@@ -39,6 +40,7 @@ TICK: Final = 0.1
 """Seconds between two checks of a job's files."""
 _PIECE: Final = 1 << 16
 _SHARED: Final = Starter()
+atexit.register(_SHARED.close)
 
 
 class Process(msgspec.Struct, frozen=True):

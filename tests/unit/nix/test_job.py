@@ -71,6 +71,16 @@ async def test_output_and_exit_code(tmp_path: Path, code: int) -> None:
     assert not job.alive()
 
 
+def test_a_program_that_started_a_job_ends_without_a_warning(tmp_path: Path) -> None:
+    code = (
+        "import asyncio, os, pathlib, sys; from plasmatui.nix.job import start;"
+        "asyncio.run(start(pathlib.Path(sys.argv[1]), ['true'], os.environ, light=True))"
+    )
+    argv = (sys.executable, "-W", "always::ResourceWarning", "-c", code, tmp_path / "j")
+    done = subprocess.run(argv, capture_output=True, text=True, timeout=3 * LIMIT, check=False)
+    assert (done.returncode, done.stderr) == (0, "")
+
+
 async def test_files_are_private_and_hold_no_environment(tmp_path: Path) -> None:
     job = await start(tmp_path / "j", python("import os; os.environ['SECRET']"), ENV)
     assert (await ended(job)).code == 0
