@@ -132,6 +132,27 @@ def test_swapped_addresses_stop_orders_over_ssh(rack, order):
     assert "calls itself node05: the addresses of node04 and node05 seem to be swapped" in plan.skipped
 
 
+@pytest.mark.parametrize(
+    ("command", "code"), [("reboot node04 -y --no-drain", 4), ("check --online --only identity", 1)]
+)
+def test_finding_is_there_as_soon_as_a_command_has_named_the_swap(rack, monkeypatch, command, code):
+    monkeypatch.setattr("plasmatui.engine.identity.known.BATCH", 3600.0)  # a script can be faster than any batch
+    swap(rack, "node04", "node05", "production_ip", "ssh")
+    operator = started(rack)
+    assert rack.cli(*command.split()).code == code
+    assert "node04" in mismatches(operator)
+
+
+def test_finding_is_gone_as_soon_as_a_check_has_passed(rack, monkeypatch):
+    monkeypatch.setattr("plasmatui.engine.identity.known.BATCH", 3600.0)
+    operator, check = started(rack), ("check", "--online", "--only", "identity")
+    assert rack.cli(*check).code == 0
+    move_bmcs(rack, "node02", "node04")
+    assert (rack.cli(*check).code, mismatches(operator).keys()) == (1, {"node02", "node04"})
+    move_bmcs(rack, "node02", "node04")
+    assert (rack.cli(*check).code, mismatches(operator)) == (0, {})
+
+
 def test_check_online_names_every_swap_and_passes_a_correct_rack(rack):
     started(rack)
     well = rack.cli("check", "--online", "--only", "identity")

@@ -81,6 +81,14 @@ class KnownMachines:
                 self.alive_while_off(each, "")
         return identity.contradictions(node, self.rack, system)
 
+    def verdict(self, node: str, system: str = "") -> tuple[Contradiction, ...]:
+        """Same as `contradictions`, for an answer that leaves the engine. The node's finding does not wait for its
+        batch, so a script that was refused finds it with its next command."""
+        found = self.contradictions(node, system)
+        if (found or node in self._reported) and node in self._store.nodes:
+            self._settle(node)
+        return found
+
     def confirmed(self, node: str) -> bool:
         """Whether a second source reports the same machine as the node's BMC."""
         return bool(identity.agreeing(self.rack.nodes[node], self.rack))
@@ -219,11 +227,14 @@ class KnownMachines:
     def _report(self) -> None:
         self.close()
         self._timer = None
-        kind, now = FINDINGS[FINDING], time.time()
         due, self._reported = self.rack.take_affected() | self._reported | self._alive.keys(), set()
         for node in sorted(due & self._store.nodes.keys()):
-            lines = tuple(each.text for each in self.contradictions(node))
-            if lines:
-                self._reported.add(node)
-            found = {FINDING: Finding(kind.id, kind.severity, kind.cause, kind.remedy, now, lines)} if lines else {}
-            self._raised.settle(node, (FINDING,), found)
+            self._settle(node)
+
+    def _settle(self, node: str) -> None:
+        kind, now = FINDINGS[FINDING], time.time()
+        lines = tuple(each.text for each in self.contradictions(node))
+        if lines:
+            self._reported.add(node)
+        found = {FINDING: Finding(kind.id, kind.severity, kind.cause, kind.remedy, now, lines)} if lines else {}
+        self._raised.settle(node, (FINDING,), found)

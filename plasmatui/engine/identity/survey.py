@@ -157,7 +157,7 @@ class Survey:
         await _within(SLOW, [task for node in owners if (task := self._ask_bmc(node))])
 
     def contradictions(self, node: str, system: str = "") -> tuple[Contradiction, ...]:
-        return self._known.contradictions(node, system)
+        return self._known.verdict(node, system)
 
     def is_own_host(self, node: str) -> bool:
         rack = self._known.rack
@@ -201,7 +201,7 @@ class Survey:
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(CHECK_LIMIT):
                 await self.read_all(tuple(self._store.nodes))
-        found = {node: self._known.contradictions(node) for node in self._store.nodes}
+        found = {node: self._known.verdict(node) for node in self._store.nodes}
         return {node: each if each or self._known.confirmed(node) else None for node, each in found.items()}
 
     def on_facts(self, node: str) -> None:
