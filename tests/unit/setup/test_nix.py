@@ -69,7 +69,8 @@ def test_a_person_gets_nix_by_the_one_sudo_and_nixpkgs_is_never_given_to_an_old_
 def test_a_host_without_ssh_gets_it_with_nix(host, monkeypatch):
     without_nix(host, monkeypatch, "2.26.3")
     (host.root / "bin/ssh").unlink()
-    host.setup(*OPTIONS, "--nix")
+    host.program("apt-get", f"{host.noting('apt-get')}; cd {host.root}/bin; cp packaged-nix nix; cp usermod ssh")
+    assert host.setup(*OPTIONS, "--nix") == 0
     assert "apt-get install -y nix-setup-systemd openssh-client" in host.ran()
 
 
