@@ -17,9 +17,10 @@ from plasmatui.engine.health.workloads import WorkloadWatch
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.memory import Memory
 from plasmatui.journal.sqlite import SqliteJournal
-from plasmatui.model.event import PowerSeen
+from plasmatui.model.event import OperationTouched, PowerSeen
 from plasmatui.model.health import GroupState
-from plasmatui.model.words import Health, Power, Severity
+from plasmatui.model.operation import NodeRecord
+from plasmatui.model.words import Health, OperationState, Power, Severity
 from plasmatui.workloads.registry import Workloads
 from tests.sim.test_cluster_clients import NAMES, inventory
 from tests.unit.sim.cluster_site import VOTERS, Site, site, until
@@ -90,6 +91,17 @@ async def test_silent_and_degraded_services(watched: Watched) -> None:
     assert watched.findings("node02")["service-silent"] is Severity.ERROR
     watched.rack.faults["node02"].clear("service-silent")
     await watched.looks_until(lambda: not any(watched.findings(name) for name in NAMES))
+
+
+async def test_a_node_that_returns_during_its_operation_is_seen_within_seconds(watched: Watched) -> None:
+    watched.store.tell("node04", "test", OperationTouched(1, NodeRecord("node04", OperationState.RUNNING)))
+    watched.rack.faults["node04"].set("service-silent")
+    for _ in range(5):
+        await watched.look()
+    assert watched.health()["node04"] is Health.UNKNOWN
+    watched.rack.faults["node04"].clear("service-silent")
+    await asyncio.sleep(8)
+    assert watched.health()["node04"] is Health.OK
 
 
 async def test_a_voter_that_is_off_and_the_next_one(watched: Watched) -> None:

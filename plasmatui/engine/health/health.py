@@ -382,9 +382,11 @@ class HealthWatch:
         if any(each.askable and each.finding != "service-silent" for each in found) or not found:
             self._silent.pop(node, None)
             return
-        looks = self._silent[node].looks + 1 if node in self._silent else 1
-        again = time.monotonic() + SILENCES[min(looks, len(SILENCES)) - 1]
-        self._silent[node] = _Silence(looks, again, _known(state))
+        looks = self._silent[node].looks + 1 if node in self._silent and not state.operation else 1
+        # An operation may bring the services back at any moment. A node that never had any takes minutes.
+        expected = state.operation and self._last_answer(node) is not None
+        rest = FAST if expected else SILENCES[min(looks, len(SILENCES)) - 1]
+        self._silent[node] = _Silence(looks, time.monotonic() + rest, _known(state))
 
     def _last_answer(self, node: str) -> float | None:
         known = self._answered.get(node)
