@@ -14,7 +14,7 @@ from ipaddress import IPv4Address
 from pathlib import Path
 
 from plasmatui.inventory.catalogue import DEFAULT_BMC_PORTS, DEFAULT_SSH_PORT, SERVICES, VENDOR_LOGINS
-from plasmatui.inventory.exposure import exposure
+from plasmatui.inventory.exposure import exposed_files, exposure
 from plasmatui.inventory.fields import Problems, close_to
 from plasmatui.inventory.inventory import BmcEntry, Inventory, Links, Network
 from plasmatui.inventory.machines import BootWay
@@ -358,6 +358,9 @@ def _disks(inventory: Inventory, places: Places, problems: Problems) -> None:
 def _secrets(inventory: Inventory, places: Places, problems: Problems) -> None:
     if exposed := exposure(inventory):
         problems.warning(place_of(places, "flake"), f"flake: nothing is built from it, because {exposed}")
+    for file in exposed_files(inventory, with_passphrase=True):
+        text = f"flake: nix copies the key {file} into its store, where only its passphrase protects it"
+        problems.warning(place_of(places, "flake"), text)
     flake = inventory.flake_directory
     if not inventory.secrets or flake is None:
         return

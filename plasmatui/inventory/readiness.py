@@ -9,6 +9,7 @@ from pathlib import Path
 from plasmatui.inventory.checks import Check, Gathered, place_of
 from plasmatui.inventory.fields import Problems
 from plasmatui.inventory.inventory import Inventory
+from plasmatui.inventory.secret_paths import key_store
 from plasmatui.inventory.sections.nodes import Places
 
 PROGRAMS = ("nix", "nixos-anywhere")
@@ -55,17 +56,18 @@ def _lacks(path: Path) -> bool:
 
 
 def _secrets(inventory: Inventory, places: Places, problems: Problems) -> None:
-    if not inventory.secrets:
+    if not inventory.secrets and (inventory.uses_tls or not key_store(inventory.path)):
         problems.warning(
             place_of(places, "flake"),
             "secrets is not given: nodes are installed without certificates, and their host keys are not known before "
             "they boot",
         )
-        return
     missing = Gathered(problems, "warning")
-    for name in inventory.nodes:
+    for name in inventory.nodes if inventory.secrets else ():
         if not inventory.installer_of(name) and _lacks(Path(inventory.secrets) / name):
-            message = f"{inventory.secrets} holds no directory of the node's secrets here, which an installation needs"
+            message = (
+                f"{inventory.secrets} holds no directory of the node's secrets here, so it would get only a host key"
+            )
             missing.add(place_of(places, "secrets"), message, name)
     missing.report()
 

@@ -11,6 +11,7 @@ layout names below `/etc/nixos/secrets` is copied to both.
 
 from __future__ import annotations
 
+import contextlib
 import os
 import re
 import shlex
@@ -28,11 +29,13 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from plasmatui.inventory import initrd, values
 from plasmatui.inventory.inventory import Inventory
+from plasmatui.inventory.secret_paths import create_key_store, node_secrets, private_folder
 from plasmatui.nix import placing
 from plasmatui.nix.job import remove_all
 from plasmatui.nix.keyplaces import KeyPlaces
 from plasmatui.nix.placing import File, Files
 from plasmatui.nix.recipients import ssh_public
+from plasmatui.paths import make_directory
 from plasmatui.text import clean_line
 
 SECRETS_AT: Final = "etc/nixos/secrets"
@@ -75,6 +78,7 @@ class Source(msgspec.Struct, frozen=True):
         host_key: public SSH host key ("ssh-ed25519 AAAA..."), "" if there is no key yet, or no secrets.
         keys: files for the installer: the path at which disko reads each, and its path on this host.
         secrets_at: the directory on the node's disks that gets the secrets. placed: all other files.
+        key_directory: where a new host key is kept; "" if it is not kept.
     """
 
     node: str
@@ -84,6 +88,7 @@ class Source(msgspec.Struct, frozen=True):
     keys: tuple[tuple[str, str], ...] = ()
     secrets_at: str = SECRETS_AT
     placed: Files = {}
+    key_directory: str = ""
 
 
 class Tree(msgspec.Struct, frozen=True):
@@ -108,14 +113,16 @@ def inspect(
     reads: Sequence[str] = (),
     places: KeyPlaces | None = None,
     extra: Mapping[str, File] = MappingProxyType({}),
+    *,
+    create_key: bool = False,
 ) -> Source:
-    """Check a node's secrets without changing anything. Reads the beginning of each file: do not call it on the
-    event loop.
+    """Check a node's secrets. Reads the beginning of each file: do not call it on the event loop.
 
     Args:
         keys: files that disko reads in the installer. reads: files that the new system reads, by their names here.
         places: where it reads its keys; None while that is unknown, and nothing is checked against it.
         extra: the node's `install.files`.
+        create_key: create the host key if sops-nix or agenix lack it, so that the refusal can name its recipient.
 
     Raises:
         SecretsError: a file is readable by others, is not a regular file, or is inside the flake; the directory or one
@@ -123,10 +130,18 @@ def inspect(
     """
     source, secrets = _secrets(values.host_name(node), inventory, keys, reads)
     known = places or KeyPlaces()
+    stores, key_name = node_secrets(inventory), _host_key_path(known).rpartition("/")[2]
+    for store in stores if key_name else ():
+        with contextlib.suppress(OSError):
+            secrets.setdefault(key_name, _read(store / node / key_name))
+    source = msgspec.structs.replace(source, key_directory=str(stores[0] / node) if stores else "")
     placed = placing.with_keys(extra, secrets, known)
     problems = [*placing.unusable(placed, known), *_unusable_passphrase(source, known)]
     if places is not None and inventory.install.check_keys:
         advice = f"put it into {source.directory} or `install.files`" if source.directory else "see `install.files`"
+        keyless = (each for each in places.decryptions if placed.keys().isdisjoint(map(places.stored, each.keys)))
+        if create_key and (tools := {each.tool for each in keyless if _host_key_path(places) in each.keys}):
+            advice = _offer_host_key(source, inventory, key_name, tools) or advice
         found = [*placing.mismatches(placed, places, advice)]
         if reads and places.is_lost(f"/{SECRETS_AT}"):
             found.append(
@@ -140,6 +155,23 @@ def inspect(
     own = [msgspec.structs.replace(each, path=f"{secrets_at}/{each.path}") for each in source.manifest]
     source = msgspec.structs.replace(source, manifest=tuple(own), secrets_at=secrets_at)
     return _with(source, placed, known)
+
+
+def _offer_host_key(source: Source, inventory: Inventory, name: str, tools: set[str]) -> str:
+    """Create a node's host key, and return how to encrypt the secrets for it; "" if it has no safe place."""
+    if not source.key_directory and inventory.flake_directory in (private_folder(inventory.path) / name).parents:
+        return ""
+    try:
+        path = Path(source.key_directory or create_key_store(inventory.path) / source.node, name)
+    except OSError as error:
+        raise SecretsError((f"{error.filename} cannot be written: {error.strerror}",)) from error
+    ways = ", and ".join(placing.adding_recipient(tool, _keep(path, _new_key())) for tool in sorted(tools))
+    return f"a new one is now in {_name(path)}. Put the node's own key there if it has one, or {ways}"
+
+
+def _host_key_path(places: KeyPlaces) -> str:
+    """Return where the system reads a host key that plasmatui can create, or ""."""
+    return next((path for path, kind in places.host_keys.items() if kind == "ed25519" and not places.is_lost(path)), "")
 
 
 def _unusable_passphrase(source: Source, places: KeyPlaces) -> Iterator[str]:
@@ -173,11 +205,12 @@ def _secrets(
     flake = inventory.flake_directory
     if flake is not None and directory.resolve().is_relative_to(flake):
         raise SecretsError((f"{directory} lies in the flake {flake}, which nix copies where everybody can read it",))
-    if not directory.is_dir():
-        raise SecretsError((f"{_name(directory)} is not there: mkdir -m 700 {_quoted(directory)}",))
+    top = directory.parent
+    if not top.is_dir() and top.resolve().parent != inventory.path.resolve().parent:  # perhaps it is not mounted
+        raise SecretsError((f"{_name(top)} is not there: mkdir -m 700 {_quoted(top)}",))
     try:
-        problems = [*_open_to_others(directory.parent), *_open_to_others(directory)]
-        files = list(_files(directory, problems))
+        problems = [problem for each in (top, directory) if each.exists() for problem in _open_to_others(each)]
+        files = list(_files(directory, problems)) if directory.exists() else []
     except OSError as error:
         name = clean_line(str(error.filename or directory), 200)
         raise SecretsError((f"{name}: {error.strerror or error}; `secrets` of the inventory holds it",)) from error
@@ -226,7 +259,7 @@ def _wrong_key(key: str, path: Path) -> Iterator[str]:
 
 def with_host_key(source: Source, places: KeyPlaces) -> Source:
     """Return the source with a new SSH host key if it has none, so that the system can be verified at its first boot.
-    The key is kept in the node's secrets, if there are any. An initrd that unlocks over SSH gets one of its own.
+    The key is kept in its `key_directory`, if it has one. An initrd that unlocks over SSH gets one of its own.
 
     Raises:
         SecretsError: they cannot be written.
@@ -234,13 +267,13 @@ def with_host_key(source: Source, places: KeyPlaces) -> Source:
     if initrd.HOST_KEY_PATH in places.initrd_host_keys and source.directory:
         key = File(0o600, initrd_host_key(Path(source.directory)))
         source = _with(source, {places.stored(initrd.HOST_KEY_PATH): key}, places)
-    path = next((path for path, kind in places.host_keys.items() if kind == "ed25519" and not places.is_lost(path)), "")
+    path = _host_key_path(places)
     if source.host_key or not path:
         return source
     private = _new_key()
     name = path.rpartition("/")[2]
-    if source.directory:
-        private = _keep(Path(source.directory) / name, private)
+    if source.key_directory:
+        private = _keep(Path(source.key_directory) / name, private)
     return _with(source, placing.with_keys({}, {name: private}, places), places)
 
 
@@ -265,6 +298,7 @@ def _new_key() -> bytes:
 def _keep(path: Path, private: bytes) -> bytes:
     """Write a new key, and return it. If another process was first, return its key."""
     try:
+        make_directory(path.parent)
         try:
             # O_EXCL: never replace a key, even if two processes create one at the same time.
             handle = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW, 0o600)

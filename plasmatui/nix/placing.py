@@ -94,13 +94,18 @@ def _closed(decryption: Decryption, keys: Mapping[str, bytes], advice: str) -> I
     ]
     if closed:
         path, key = next(iter(keys.items()))
-        name = recipients_of(key)[0 if decryption.tool == "sops-nix" else -1]
         listed = clean_line(", ".join(posixpath.basename(file) for file in closed[:3]), 200)
-        again = "sops updatekeys" if decryption.tool == "sops-nix" else "agenix --rekey"
         yield (
             f"{decryption.tool} could not decrypt {listed} with the key for {clean_line(path, 200)}: use the node's "
-            f"right key, or add the recipient {name} and run {again}"
+            f"right key, or {adding_recipient(decryption.tool, key)}"
         )
+
+
+def adding_recipient(tool: str, key: bytes) -> str:
+    """Return how the user encrypts the secrets for a key."""
+    if tool == "sops-nix":
+        return f"add the recipient {recipients_of(key)[0]} and run sops updatekeys"
+    return f"add the recipient {recipients_of(key)[-1]} and run agenix --rekey"
 
 
 def _content(files: Mapping[str, File], path: str, places: KeyPlaces) -> bytes:

@@ -15,12 +15,14 @@ from plasmatui import units
 from plasmatui.base.files import write_atomic
 from plasmatui.certs.sshkeys import make_key
 from plasmatui.inventory.checks import cross_check
+from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.loader import read, read_text
+from plasmatui.inventory.secret_paths import create_key_store, private_folder, secret_paths
 from plasmatui.inventory.text.edit import Edit, EditError
 from plasmatui.inventory.text.plain import read_plain
 from plasmatui.inventory.text.splice import Value, flow, spliced
 from plasmatui.inventory.text.tree import Node, Scalar, parse
-from plasmatui.paths import config_dir, engine_paths, is_there, make_directory, make_private, portable, site_known_hosts
+from plasmatui.paths import engine_paths, is_there, make_directory, make_private, portable, site_known_hosts
 from plasmatui.setup.firewall import Opening
 
 
@@ -48,9 +50,7 @@ class Files:
 
     def __init__(self, inventory: Path) -> None:
         self.inventory = inventory
-        # Never beside an inventory elsewhere: that may lie in a repository, or in a flake, which nix lets all read.
-        own = config_dir().resolve()
-        self._private = own if inventory == own / "inventory.yaml" else own / engine_paths(inventory).key
+        self._private = private_folder(inventory)
         moved = os.path.isfile(inventory.parent / "passwords" / "bmc")  # the whole folder was brought here
         self.passwords = (inventory.parent if moved else self._private) / "passwords"
         self.key = self._private / "id_ed25519"
@@ -78,6 +78,19 @@ class Files:
         if is_there(self.inventory):
             raise EditError(f"{self.inventory} was created meanwhile; it is not replaced")
         write_atomic(self.inventory, text.encode())
+        self.claim(self._private / "secrets")
+        create_key_store(self.inventory)
+
+    def ignore_secrets(self, inventory: Inventory) -> None:
+        """Write a `.gitignore` into the folder with our secrets, once. From then on it is the user's."""
+        folder = self.passwords.parent
+        if os.path.lexists(file := folder / ".gitignore") or self.owns(file) or not os.access(folder, os.W_OK):
+            return
+        paths = (str(path.relative_to(folder)) for path in secret_paths(inventory) if folder in path.parents)
+        patterns = ("/" + re.sub(r"[\\*?\[ ]", r"\\\g<0>", path) for path in paths)
+        lines = ("# Secrets. A clone lacks them, so back them up in another way.", *patterns, "/undone-*")
+        self.claim(file)
+        write_atomic(file, os.fsencode("\n".join(lines) + "\n"))
 
     def has_setting(self, key: str) -> bool:
         """Whether the inventory has a key at its top level."""

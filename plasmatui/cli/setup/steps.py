@@ -57,6 +57,7 @@ def set_up(settings: Settings, answers: Answers, questions: Questions) -> tuple[
             _create_inventory(files, answers, questions)
         inventory = refuse_wrong_inventory(files.inventory)
         take_over_host_keys(inventory)
+        files.ignore_secrets(inventory)
         run_async(refresh_running_engine(settings))
         complete &= _fetch_installer(inventory, answers)
         if not answers.no_services:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import stat
 import subprocess
+from dataclasses import replace
 from pathlib import Path
 
 import asyncssh
@@ -116,8 +117,9 @@ def test_links_and_devices_are_refused(site: Inventory, tmp_path: Path) -> None:
 
 
 def test_no_secrets(site: Inventory, tmp_path: Path) -> None:
-    with pytest.raises(SecretsError, match=r"mkdir -m 700 .*node02"):
-        inspect("node02", site)
+    with pytest.raises(SecretsError, match=r"mkdir -m 700 .*unmounted/secrets"):
+        inspect("node02", replace(site, secrets=str(tmp_path / "unmounted/secrets")))
+    assert with_host_key(inspect("node02", site), KeyPlaces()).host_key == inspect("node02", site).host_key != ""
     (tmp_path / "j.yaml").write_text("version: 1\ncluster: {name: c}\nnodes: {}\n")
     none = inspect("node01", load(tmp_path / "j.yaml"))
     assert build(none) is None

@@ -136,6 +136,23 @@ def test_missing_and_wrong_keys_are_refused(site, tmp_path, keys, files, content
     inspect("n1", site(), places=places)
 
 
+@pytest.mark.parametrize("has_secrets", [True, False])
+def test_first_refusal_names_the_recipient_of_a_key_that_every_installation_uses(site, tmp_path, has_secrets):
+    (tmp_path / "encrypted").write_bytes(sops_file(AGE_RECIPIENT))
+    places = read_places({"sops.age.sshKeyPaths": [KEY], "sops.secrets.*.sopsFile": {"a": str(tmp_path / "encrypted")}})
+    inventory = site() if has_secrets else replace(site(), secrets="")
+    recipients = set()
+    for _ in range(2):
+        with pytest.raises(SecretsError, match="sops updatekeys") as raised:
+            inspect("new", inventory, places=places, create_key=True)
+        recipients |= {word for word in str(raised.value).split() if word.startswith("age1")}
+    (recipient,) = recipients
+    (tmp_path / "encrypted").write_bytes(sops_file(recipient))
+    for later in (inventory, site()):
+        source = with_host_key(inspect("new", later, places=places, create_key=True), places)
+        assert recipients_of(source.placed[KEY].content)[0] == recipient
+
+
 async def test_command_writes_files_at_any_path(site, tmp_path, private_directories):
     (tmp_path / "age").write_bytes(AGE_KEY)
     script = tmp_path / "decrypt"

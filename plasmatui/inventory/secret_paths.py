@@ -1,0 +1,57 @@
+"""Where a site keeps its secrets. This one list serves `check`, the plans and the `.gitignore` of `setup`."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+from typing import Final
+
+from plasmatui.inventory.inventory import Inventory
+from plasmatui.paths import NoHomeError, config_dir, engine_paths, make_directory
+
+_KEY_STORE_MARK: Final = ".plasmatui-host-keys"
+
+
+def private_folder(inventory: Path) -> Path:
+    """Return the folder for the secrets that plasmatui creates. It is never beside an inventory elsewhere, since that
+    may lie in a repository, or in a flake, which nix lets everybody read."""
+    try:
+        own = config_dir().resolve()
+    except NoHomeError:  # such a user can still read an inventory
+        return inventory.parent / engine_paths(inventory).key
+    return own if inventory.resolve() == own / "inventory.yaml" else own / engine_paths(inventory).key
+
+
+def key_store(inventory: Path) -> Path | None:
+    """Return the directory that keeps the nodes' private host keys without `secrets`, if the site has one."""
+    places = (folder / "secrets" for folder in (inventory.parent, private_folder(inventory)))
+    return next((each for each in places if os.path.exists(each / _KEY_STORE_MARK)), None)
+
+
+def create_key_store(inventory: Path) -> Path:
+    """Create that directory. Raises OSError."""
+    store = private_folder(inventory) / "secrets"
+    make_directory(store)
+    if not os.path.lexists(store / ".gitignore"):  # a site of an earlier version has none of its own
+        (store / ".gitignore").write_text("*\n")
+    (store / _KEY_STORE_MARK).touch()
+    return store
+
+
+def node_secrets(inventory: Inventory) -> list[Path]:
+    """Return the directories that have a folder of secrets for each node. New keys go into the first one."""
+    places = filter(None, (inventory.secrets, key_store(inventory.path)))
+    return list(dict.fromkeys(Path(os.path.realpath(each)) for each in places))
+
+
+def secret_paths(inventory: Inventory) -> list[Path]:
+    """Return the real paths of the files and directories for secrets, whether they exist yet or not."""
+    site, private = inventory.path.resolve().parent, private_folder(inventory.path)
+    paths = [*inventory.secret_files, *node_secrets(inventory), site / "secrets" / "bmc"]
+    paths += [private / name for name in ("id_ed25519", "passwords", "environment", "secrets")]
+    # Inside a flake, a folder of this name may as well hold the user's modules and scripts.
+    flake, backups = inventory.flake_directory, site / "backups"
+    is_in_flake = flake is not None and backups.is_relative_to(flake)
+    paths += [each.parent for each in backups.glob("*/manifest.json")] if is_in_flake else [backups]
+    real = {Path(os.path.realpath(each)) for each in paths} - {site, *site.parents}
+    return sorted(each for each in real if each.suffix != ".pub" and real.isdisjoint(each.parents))

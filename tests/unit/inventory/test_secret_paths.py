@@ -1,0 +1,78 @@
+"""The list of secrets keeps them out of git and out of nix's store."""
+
+import subprocess
+
+import pytest
+
+from plasmatui.inventory.exposure import exposed_files, exposure
+from plasmatui.inventory.loader import load
+from plasmatui.nix.extrafiles import inspect, with_host_key
+from plasmatui.nix.keyplaces import KeyPlaces
+from plasmatui.paths import config_dir
+from plasmatui.setup.files import Files
+
+pytestmark = pytest.mark.needs("git", "ssh-keygen")
+
+HEAD = "version: 1\ncluster: {name: c}\nnodes: {a: {}}\n"
+SECRETS = ["backups/monday/a/etcd.db", "environment", "id_ed25519", "my [key]", "passwords/bmc", "secrets/a/disk.key"]
+
+
+def git(folder, *words):
+    argv = ["git", "-c", "user.name=ops", "-c", "user.email=ops@example.org", *words]
+    return subprocess.run(argv, cwd=folder, check=True, capture_output=True, text=True).stdout.splitlines()
+
+
+def repository(folder, files):
+    for name, text in files.items():
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (folder / name).write_text(text)
+    git(folder, "init")
+    git(folder, "add", ".")
+
+
+def test_git_ignores_exactly_what_the_plan_refuses():
+    folder = config_dir().resolve()
+    files = Files(folder / "inventory.yaml")
+    files.create_inventory(f"{HEAD}flake: ./flake\nssh: {{key: './my [key]'}}\n")
+    files.ignore_secrets(inventory := load(files.inventory))
+    public = ["flake/flake.nix", "flake/secrets/sops.yaml", "id_ed25519.pub"]
+    repository(folder, dict.fromkeys(SECRETS + public, "text"))
+    assert git(folder, "ls-files") == [".gitignore", *public, "inventory.yaml"]
+    assert not exposure(inventory)
+    git(folder, "add", "--force", ".")
+    assert exposed_files(inventory) == [folder / name for name in SECRETS]
+    assert f"`flake: path:{folder}/flake`" in exposure(inventory)
+    files.inventory.write_text(f"{HEAD}flake: path:{folder}/flake\n")
+    assert not exposure(load(files.inventory))
+    (folder / ".gitignore").unlink()
+    files.ignore_secrets(inventory)
+    assert not (folder / ".gitignore").exists()
+
+
+def test_a_new_site_keeps_host_keys_for_reinstallations_also_after_a_move(tmp_path):
+    folder = config_dir().resolve()
+    Files(folder / "inventory.yaml").create_inventory(HEAD)
+    first = with_host_key(inspect("a", load(folder / "inventory.yaml")), KeyPlaces())
+    assert inspect("a", load(folder.rename(tmp_path / "moved") / "inventory.yaml")).host_key == first.host_key != ""
+
+
+@pytest.mark.parametrize(
+    ("key", "passphrase", "refused", "warned"),
+    [("admin.pub", "", False, False), ("admin", "four words or more", False, True), ("admin", "", True, True)],
+)
+def test_only_a_plain_private_key_is_refused(tmp_path, key, passphrase, refused, warned):
+    subprocess.run(["ssh-keygen", "-q", "-a1", "-ted25519", "-N", passphrase, "-f", tmp_path / "admin"], check=True)
+    own = dict.fromkeys(("flake.nix", "backups/restic.sh", "secrets/README"), "text")
+    repository(tmp_path, {"inventory.yaml": f"{HEAD}flake: .\nssh: {{key: {key}}}\n", **own})
+    inventory = load(tmp_path / "inventory.yaml")
+    assert (bool(exposure(inventory)), "its store" in str(inventory.warnings)) == (refused, warned)
+
+
+@pytest.mark.parametrize(("query", "refused"), [("", False), ("?submodules=1", True)])
+def test_a_secret_in_a_submodule_counts_if_nix_copies_submodules(tmp_path, query, refused):
+    repository(tmp_path / "private", {"key": "text"})
+    git(tmp_path / "private", "commit", "-m", "key")
+    git(tmp_path, "init")
+    git(tmp_path, "submodule", "add", "./private")
+    repository(tmp_path, {"flake.nix": "", "inventory.yaml": f"{HEAD}flake: .{query}\nssh: {{key: private/key}}\n"})
+    assert bool(exposure(load(tmp_path / "inventory.yaml"))) == refused
