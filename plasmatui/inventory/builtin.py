@@ -69,5 +69,9 @@ def with_card(inventory: Inventory) -> Inventory:
         return inventory
     networks = {"provisioning": Network("provisioning", card.address.network, gateway=card.gateway, dns=name_servers())}
     return replace(
-        inventory, pxe=replace(pxe, server=pxe.server or card.address.ip), networks=networks | inventory.networks
+        inventory,
+        pxe=replace(pxe, server=pxe.server or card.address.ip),
+        networks=networks | inventory.networks,
+        network_from_card="provisioning" not in inventory.networks,
+        server_from_card=pxe.server is None,
     )

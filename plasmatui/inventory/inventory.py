@@ -441,6 +441,8 @@ class Inventory:
     moved: dict[str, str] = field(default_factory=dict, kw_only=True)
     render: RenderChoices = field(default_factory=RenderChoices)
     firmware: dict[str, str] = field(default_factory=dict, kw_only=True)
+    network_from_card: bool = field(default=False, kw_only=True)
+    server_from_card: bool = field(default=False, kw_only=True)
 
     def entry(self, node: str) -> NodeEntry | None:
         """Return a node's whole entry, or None if the node is unknown."""

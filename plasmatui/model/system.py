@@ -81,6 +81,10 @@ class Renewal(msgspec.Struct, frozen=True):
     problem: str = ""
 
 
+class EditConflictError(Exception):
+    """Nothing is built, because the inventory needs a change in a generated file that somebody has edited."""
+
+
 class LockedFlake(msgspec.Struct, frozen=True):
     """A flake as it was when a plan was made.
 
@@ -91,6 +95,7 @@ class LockedFlake(msgspec.Struct, frozen=True):
         generated: plasmatui has written it. packages_date: of its locked nixpkgs, in Unix seconds; 0: not known.
         renewal: None unless the order renews the lock.
         unlocked: the inputs that its lock does not name. They can still change.
+        copies: of generated files that were replaced although they may have had edits.
     """
 
     reference: str
@@ -102,6 +107,16 @@ class LockedFlake(msgspec.Struct, frozen=True):
     packages_date: int = 0
     renewal: Renewal | None = None
     unlocked: tuple[str, ...] = ()
+    copies: tuple[str, ...] = ()
+
+    @property
+    def warnings(self) -> tuple[str, ...]:
+        more = f" and {len(self.copies) - 3} more" if self.copies[3:] else ""
+        text = (
+            "Files of an earlier version were generated again, without any edits that they had. Look for yours in "
+            f"{', '.join(self.copies[:3])}{more}, and then delete these copies."
+        )
+        return (text,) if self.copies else ()
 
     def __str__(self) -> str:
         state = "with uncommitted changes" if self.dirty else "" if self.revision else "not under version control"

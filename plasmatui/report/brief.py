@@ -48,8 +48,6 @@ _NAMES = 60
 def brief_lines(glyph: Glyphs, plan: Plan, *, every_disk: bool = False) -> list[TextLine]:
     """Return the lines. Their number does not grow with that of the nodes, unless `every_disk` is named."""
     taking = [node for node in plan.nodes if not node.skipped]
-    count = len(taking)
-    notes = [(node.node, without_node(note, node.node)) for node in taking for note in node.notes]
     left_out = [(node.node, without_node(node.skipped, node.node)) for node in plan.nodes if node.skipped]
     flake = flake_of(plan.order)
     rows: list[Row] = [
@@ -63,8 +61,7 @@ def brief_lines(glyph: Glyphs, plan: Plan, *, every_disk: bool = False) -> list[
         *decision.way_back_rows(taking, whole=False),
         *_quorum(glyph, plan, taking),
         *_after("Left out: ", decision.by_kind(left_out, "role-warning", None), "role-warning"),
-        *decision.by_kind(notes, "role-warning", count),
-        *([(note, "role-warning")] for note in plan.notes if note not in plan.routine),
+        *warning_rows(plan),
     ]
     unusual = {
         "This edits the inventory file.": any(node.diff for node in taking),
@@ -73,6 +70,15 @@ def brief_lines(glyph: Glyphs, plan: Plan, *, every_disk: bool = False) -> list[
     }
     rows += [[(text, "role-warning")] for text, applies in unusual.items() if applies]
     return [text_line(*row, hang=2) for row in rows]
+
+
+def warning_rows(plan: Plan) -> list[Row]:
+    taking = [node for node in plan.nodes if not node.skipped]
+    notes = [(node.node, without_node(note, node.node)) for node in taking for note in node.notes]
+    return [
+        *decision.by_kind(notes, "role-warning", len(taking)),
+        *([(note, "role-warning")] for note in plan.notes if note not in plan.routine),
+    ]
 
 
 def _after(words: str, rows: list[Row], style: str) -> list[Row]:

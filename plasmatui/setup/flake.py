@@ -66,7 +66,7 @@ def generate(files: Files) -> list[str]:
     keys = login_keys(prepared.inventory)
     kept = Request(prepared.inventory, prepared.site).replacing(files.flake).notices(("flake",))
     files.claim(files.flake, files.flake.parent / MANIFEST)
-    notes = generate_again(prepared.inventory)
+    notes = generate_again(prepared.inventory, replace_edits=True)
     if not is_there(authorized := files.flake / "authorized_keys"):
         write_atomic(authorized, "".join(f"{key}\n" for key in keys).encode(), 0o644)
         with contextlib.suppress(OSError):  # the notes say so already

@@ -48,6 +48,8 @@ def site(tmp_path, monkeypatch, request):
     return SimpleNamespace(
         inventory=lambda: inventory,
         progress=None,
+        latest=None,
+        read_only=False,
         memory=memory,
         generated=request.param == "generated",
         jobs=tmp_path / "jobs",
@@ -64,7 +66,7 @@ async def plan(site, **options):
 async def test_new_packages_come_only_on_request_and_the_lock_stays_until_it_is_written(site, tmp_path):
     lock = tmp_path / "f/flake.lock"
     await plan(site)
-    assert "up to date" in (await plan(site, renew_lock=True))[1]
+    assert "no input is newer nixpkgs is still from 2020-01-01" in (await plan(site, renew_lock=True))[1]
     old = lock.read_bytes()
     commit(tmp_path / "nixpkgs", "version", "new")
     order, notes = await plan(site)
@@ -80,6 +82,23 @@ async def test_new_packages_come_only_on_request_and_the_lock_stays_until_it_is_
     for _ in range(2):  # each node does it
         assert new_packages._write(order.flake, order.flake.renewal, lock) == ""
     assert version_in((await plan(site))[0].flake.reference) == "new"
+
+
+async def test_first_lock_needs_no_advice_and_a_read_only_plan_does_not_write_it(site, tmp_path):
+    for site.read_only in (True, False):
+        order, note = await locked(UpdateOrder(), ("n1",), site)
+        assert (note, version_in(order.flake.reference)) == ("", "old")
+        assert (tmp_path / "f/flake.lock").exists() is not site.read_only
+
+
+async def test_next_release_is_named_in_flake_nix(site, tmp_path, monkeypatch):
+    await plan(site)
+    commit(tmp_path / "next", "version", "next")
+    main = tmp_path / "f/flake.nix"
+    main.write_text(main.read_text().replace('/nixpkgs"', '/next"'))
+    monkeypatch.setattr(new_packages, "time", SimpleNamespace(time=lambda: 1578000000))  # a day after the commit
+    order, notes = await plan(site, renew_lock=True)
+    assert (version_in(order.flake.reference), "security" in notes) == ("next", False)
 
 
 async def test_flake_elsewhere_is_not_renewed(site, tmp_path, monkeypatch):

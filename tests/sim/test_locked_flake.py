@@ -12,7 +12,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from plasmatui.client import EngineClient
+from plasmatui.cli.failure import REFUSED
+from plasmatui.client import EngineClient, EngineError
 from plasmatui.inventory.loader import load
 from plasmatui.model import wire
 from plasmatui.model.operation import ProvisionOrder, ReprovisionOrder, UpdateOrder
@@ -21,13 +22,15 @@ from plasmatui.model.words import OperationState
 from plasmatui.nix import programs
 from plasmatui.nix.flake import parse_locked
 from plasmatui.nix.tools import OutputError
-from plasmatui.operations.install import install, nix_calls
+from plasmatui.operations.install import install, nix_calls, source
 from plasmatui.operations.runner import locking
+from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.pxe.render.generated import generate_again
 from plasmatui.sim import toyflake
 from tests.support.mistakes import carry_out, confirm
 from tests.support.operator import Operator, told
 from tests.support.quicksite import quick_site
+from tests.support.released_flakes import replace_in
 from tests.support.updates import has_begun, release, system_of
 
 pytestmark = pytest.mark.usefixtures("services_without_tls")
@@ -122,9 +125,74 @@ def test_installed_node_gets_another_layout_only_when_its_disks_are_wiped(rack):
     plan = operator.plan(ReprovisionOrder(), "node03")
     confirmed = Path(plan.order.flake.path, "nodes/node03/disko.nix").read_text()
     assert ("single.nix" in confirmed, layout.read_text()) == (True, old)
+    assert "replaces the disko.nix of node03" in " ".join(plan.notes)
     record = carry_out(rack, plan)
     assert record.state is DONE, told(record)
     assert layout.read_text() == confirmed
+
+
+@pytest.fixture
+def generated(rack):
+    flake = rack.rack.rack.provisioning.flake
+    (flake / "flake.nix").unlink()
+    generate_again(load(rack.inventory))
+    return flake
+
+
+def edit(flake, node):
+    replace_in(flake / f"nodes/{node}/configuration.nix", "  config =", "  # my line\n  config =")
+
+
+def change_serial_ports(rack):
+    rack.inventory.write_text(
+        re.sub(r"(?m)^  node0[34]:\n", r"\g<0>    serial_port: ttyS3\n", rack.inventory.read_text())
+    )
+
+
+def test_unattended_update_builds_with_an_edit_until_the_inventory_needs_that_file(rack, generated):
+    edit(generated, "node03")
+    ran = rack.cli("update", "node03", "--yes", "--detach")
+    assert (ran.code, "edits in nodes/node03/configuration.nix" in ran.err) == (0, True)
+    built = Path(Operator(rack).ended(1).order.flake.path)
+    assert "# my line" in (built / "nodes/node03/configuration.nix").read_text()
+    change_serial_ports(rack)
+    ran = rack.cli("update", "node03", "--yes", "--detach")
+    assert (ran.code, "setup flake" in ran.err) == (REFUSED, True)
+    with pytest.raises(EngineError, match="somebody has edited"):
+        Operator(rack).ask(wire.StartOrder(UpdateOrder(), ("node03",)))
+
+
+def test_installation_keeps_an_edit_and_stops_if_it_learns_something_for_that_file(rack, generated):
+    edit(generated, "node04")
+    confirmed = Path(Operator(rack).plan(ProvisionOrder(), "node04").order.flake.path)
+    assert source._newer_files("node04", load(rack.inventory), generated, confirmed) == {}
+    change_serial_ports(rack)
+    with pytest.raises(NodeFailedError, match="somebody has edited"):
+        source._newer_files("node04", load(rack.inventory), generated, confirmed)
+
+
+def test_plan_and_result_name_the_copy_of_a_file_without_a_digest(rack, generated):
+    edit(generated, "node03")
+    (generated / "nodes/node03/generated.json").unlink()
+    operator = Operator(rack)
+    operator.run(UpdateOrder(), "node03")
+    for command in ("update node03 --plan", "ops follow 1", "ops show 1"):
+        ran = rack.cli(*command.split())
+        assert "flake.replaced/nodes/node03/configuration.nix" in ran.out + ran.err, command
+
+
+@pytest.mark.parametrize("order", ["update", "reprovision"])
+def test_read_only_plan_writes_nothing_and_still_follows_the_inventory(rack, generated, order):
+    def files():
+        return {path: path.read_bytes() for path in generated.rglob("*") if path.is_file()}
+
+    def planned():
+        return json.loads(rack.cli("--read-only", order, "node03", "--plan", "--json").out)["flake"]
+
+    before, first = files(), planned()
+    change_serial_ports(rack)
+    assert planned() != first
+    assert files() == before
 
 
 def test_key_of_a_lock_is_the_one_that_earlier_versions_stored():

@@ -175,24 +175,23 @@ def check_override(client: EngineClient, options: OrderOptions) -> None:
         )
 
 
-async def check_role(client: EngineClient, order: Order, names: tuple[str, ...], options: OrderOptions) -> None:
+async def check_role(
+    settings: Settings, role: Role, order: Order, names: tuple[str, ...], options: OrderOptions
+) -> None:
     """Check the user's role before planning. The engine checks it too and writes refused attempts to the audit log.
-
-    Args:
-        client: a read-only connection, so that nothing can start.
 
     Raises:
         Failure: this user may not do it.
     """
     needed = Role.ADMIN if options.override_quorum or options.override or options.break_lock else role_of_order(order)
-    role = client.welcome.role
     if not role.covers(needed):
         with contextlib.suppress(EngineError):
-            await client.ask(
-                wire.StartOrder(
-                    order, names, None, options.override_quorum, options.break_lock, override=options.override
+            async with engine(settings, read_only=True, notices=False) as client:  # so that nothing can start
+                await client.ask(
+                    wire.StartOrder(
+                        order, names, None, options.override_quorum, options.break_lock, override=options.override
+                    )
                 )
-            )
         raise Failure(
             REFUSED,
             f"this needs the role {needed}, and you are {role} here. Roles are set in `policy.access` of the "
@@ -213,12 +212,12 @@ async def ask_plan(client: EngineClient, request: wire.PlanOrder) -> Plan:
 
 async def _plan(settings: Settings, order: Order, node_set: str, options: OrderOptions) -> Plan:
     """Return the plan. Close the connection before asking the user: the answer may take hours, and ctrl-c must work."""
-    async with engine(settings, read_only=True) as client:
+    async with engine(settings) as client:
         fresh = await client.ask(wire.RefreshInventory())  # the set may name new nodes, racks or tags
         names = pick(node_set, fresh.nodes if isinstance(fresh, wire.Snapshot) else client.welcome.nodes)
         check_override(client, options)
         if not options.plan:
-            await check_role(client, order, names, options)
+            await check_role(settings, client.welcome.role, order, names, options)
         to_start = not (options.plan or options.break_lock)
         return await ask_plan(client, wire.PlanOrder(order, names, None, to_start, options.choice, options.unattended))
 

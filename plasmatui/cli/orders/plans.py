@@ -22,7 +22,7 @@ from plasmatui.model.operation import (
 )
 from plasmatui.model.system import Disk
 from plasmatui.report import plan as report
-from plasmatui.report.brief import brief_lines
+from plasmatui.report.brief import brief_lines, warning_rows
 from plasmatui.report.decision import decision_lines, labelled
 from plasmatui.report.glyphs import PLAIN
 from plasmatui.report.lines import TextLine, text_line
@@ -187,6 +187,14 @@ def confirm(plan: Plan, options: OrderOptions) -> None:
         note(f"{clean(plan.cli)}\n{coloured(_asked(plan))}")
         if not click.confirm("Go on?", default=False, err=True):
             raise Failure(FAILED, "not confirmed; nothing was done")
+    else:
+        _print_warnings(plan)
+
+
+def _print_warnings(plan: Plan) -> None:
+    """Print the warnings that the question would have shown."""
+    for row in warning_rows(plan):
+        note(f"plasmatui: {clean(''.join(text for text, _ in row))}")
 
 
 def _confirm_loss(plan: Plan, options: OrderOptions) -> None:
@@ -198,6 +206,7 @@ def _confirm_loss(plan: Plan, options: OrderOptions) -> None:
                 "nothing was done",
                 f"see which data would be destroyed: {plan.cli} --plan",
             )
+        _print_warnings(plan)
         return
     if options.yes and not _terminal():
         raise Failure(

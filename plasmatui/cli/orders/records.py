@@ -50,6 +50,8 @@ def print_outcome(
                 skipped.node, OperationState.FAILED, error=skipped.error or SKIPPED, message=skipped.skipped
             )
     failed = sum(node.state is not OperationState.DONE for node in records.values())
+    for warning in flake.warnings if (flake := flake_of(record.order)) else ():
+        note(f"plasmatui: {clean(warning)}")
     if as_json:
         nodes = {
             name: {
@@ -194,7 +196,7 @@ def operation_lines(record: OperationRecord) -> list[TextLine]:
         *filter(None, (left, pace_text(record.pace, record.order))),
     ]
     if (flake := flake_of(record.order)) is not None:
-        shown.append(f"flake: {flake}")
+        shown += [f"flake: {flake}", *flake.warnings]
     if record.retry_of:
         shown.append(f"retry of operation {record.retry_of}")
     if record.override:

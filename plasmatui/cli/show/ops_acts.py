@@ -169,7 +169,7 @@ def retry(settings: Settings, number: int, options: OrderOptions) -> int:
 
 async def _plan_retry(settings: Settings, number: int, options: OrderOptions) -> tuple[OperationRecord, Plan]:
     """Return the operation and the plan for retrying its failed nodes."""
-    async with engine(settings, read_only=True) as client:
+    async with engine(settings) as client:
         record = await one_operation(client, number)
         check_override(client, options)
         failed = failed_nodes(record)

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
+import contextlib
+from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Any
 
 import msgspec
@@ -21,7 +22,8 @@ from plasmatui.model.access import role_of_order
 from plasmatui.model.operation import NodeRecord, OperationRecord, Order, Pace, Plan
 from plasmatui.model.retries import failed_nodes, order_again, order_of_retry, plan_of_retry
 from plasmatui.model.rows import summarized
-from plasmatui.model.system import flake_of
+from plasmatui.model.system import EditConflictError, flake_of
+from plasmatui.model.words import Role
 from plasmatui.operations.runner.locking import with_flake, with_nix_path
 from plasmatui.operations.runner.runner import Runner, StoppingError, UnknownOperationError
 
@@ -40,6 +42,14 @@ ACTING = (
 )
 
 Handler = Callable[[Session, int, Any], Awaitable[wire.ReplyBody]]
+
+
+@contextlib.asynccontextmanager
+async def _refusing_conflicts() -> AsyncIterator[None]:
+    try:
+        yield
+    except EditConflictError as error:
+        raise ProblemError("refused", str(error)) from None
 
 
 class OperationRequests:
@@ -100,13 +110,17 @@ class OperationRequests:
         return wire.OperationReply(record)
 
     async def _plan(self, session: Session, number: int, body: wire.PlanOrder) -> wire.ReplyBody:
+        @_refusing_conflicts()
         async def planner(progress: Show, output: Show) -> Plan:
             await self._refresh()
             nodes = self._known(body.nodes)
             await self._marks.refresh()
             shown = None if body.unattended else progress
             order = with_nix_path(body.order, session.nix_path)
-            return await self._runner.plan(order, nodes, body.pace, body.choice, shown, retry=body.retry, output=output)
+            read_only = session.read_only or session.role is Role.VIEWER
+            return await self._runner.plan(
+                order, nodes, body.pace, body.choice, shown, retry=body.retry, output=output, read_only=read_only
+            )
 
         def show(text: str) -> None:
             session.item(number, wire.PlanProgress(text))
@@ -119,6 +133,7 @@ class OperationRequests:
         plan = await self._runner.judged_again(self._pending.plan(body.number))
         return wire.PlanReply(self._marks.with_locks(plan, session, to_start=False))
 
+    @_refusing_conflicts()
     async def _start(self, session: Session, _: int, body: wire.StartOrder) -> wire.ReplyBody:
         await self._refresh()
         nodes = self._known(body.nodes)
@@ -229,6 +244,7 @@ class OperationRequests:
             return f"{body.node} waits for no answer in operation {body.number}"
         return f"{body.node} takes one of these answers: {', '.join(node.answers)}. {node.whole_question}"
 
+    @_refusing_conflicts()
     async def _retry(self, session: Session, _: int, body: wire.RetryOperation) -> wire.ReplyBody:
         await self._refresh()
         override = self._overridden(body)

@@ -16,6 +16,7 @@ from plasmatui.operations.runner.local_jobs import last_argv
 from plasmatui.operations.runner.locking import as_checkout, copy_flake, reference_to, with_source
 from plasmatui.operations.runner.work import NodeWork
 from plasmatui.pxe.render.deployed import layouts_in, text_of
+from plasmatui.pxe.render.edits import State, conflict_text, state_of
 from plasmatui.pxe.render.generated import files_of, is_generated
 from plasmatui.pxe.render.quoting import RefusedError
 from plasmatui.pxe.render.site import SiteError
@@ -57,7 +58,13 @@ def _newer_files(node: str, inventory: Inventory, directory: Path, locked: Path)
     files = {hardware: text} if (text := text_of(directory / hardware)).startswith(MARK) else {}
     if is_generated(inventory):
         with contextlib.suppress(SiteError, RefusedError, KeyError):  # then the locked one stays
-            files[configuration] = files_of(inventory, layouts_in(locked, [node]))[configuration]
+            wanted = files_of(inventory, layouts_in(locked, [node]))[configuration]
+            # The locked copy alone cannot show an edit: it also differs from its record after we have written to it.
+            state = state_of(locked, configuration, wanted)
+            if state is State.CONFLICT and state_of(directory, configuration, wanted) is State.CONFLICT:
+                raise NodeFailedError("install-failed", f"{node}: {conflict_text(configuration)}")
+            if state not in (State.CURRENT, State.EDITED):
+                files[configuration] = wanted
     return {path: text for path, text in files.items() if text != text_of(locked / path)}
 
 

@@ -9,12 +9,16 @@ from plasmatui.operations.runner.site import Site
 
 
 async def refresh_flake(
-    site: Site, *, installed: Mapping[str, str] | None = None, wiping: Collection[str] = ()
+    site: Site,
+    *,
+    installed: Mapping[str, str] | None = None,
+    wiping: Collection[str] = (),
+    building: Collection[str] = (),
 ) -> tuple[bool, str]:
     """Bring a generated flake up to date; see `generate_again`. Return whether it is now, and what the user should
-    know."""
+    know. For a read-only plan, only check that it could be. Raises EditConflictError."""
     from plasmatui.pxe.render.files import WriteError
-    from plasmatui.pxe.render.generated import generate_again, is_generated
+    from plasmatui.pxe.render.generated import draft_of, generate_again, is_generated
     from plasmatui.pxe.render.quoting import RefusedError
     from plasmatui.pxe.render.site import SiteError
 
@@ -23,6 +27,10 @@ async def refresh_flake(
     async with site.writing:
         inventory = (site.latest or site.inventory)()
         try:
-            return True, " ".join(await asyncio.to_thread(generate_again, inventory, installed, wiping))
+            if site.read_only:
+                notes = (await asyncio.to_thread(draft_of, inventory, installed or {})).check_edits(building)
+            else:
+                notes = await asyncio.to_thread(generate_again, inventory, installed, wiping, building=building)
+            return True, " ".join(notes)
         except (SiteError, RefusedError, WriteError, OSError) as error:
             return False, f"The flake could not be generated again, and is used as it is: {error}"

@@ -18,6 +18,7 @@ from urllib.parse import quote
 import msgspec
 
 from plasmatui.inventory.inventory import Inventory
+from plasmatui.inventory.ranges import fold
 from plasmatui.model.command import CommandError
 from plasmatui.model.operation import Order, UpdateOrder
 from plasmatui.model.system import LockedFlake, Pin, Renewal, flake_of
@@ -36,7 +37,7 @@ _COMPLETE: Final = ".git/plasmatui"
 TIMEOUT: Final = 600.0
 """Seconds for copying the flake to the store, and for fetching inputs that its lock file lacks."""
 
-
+_NEW_LAYOUT: Final = "The inventory's layout replaces the disko.nix of {}. An edited one is kept in flake.replaced."
 _NOT_LOCKED: Final = (
     "The flake is not locked, so nodes that are built later would get any edit that you make during the operation: "
 )
@@ -44,7 +45,7 @@ _NOT_LOCKED: Final = (
 
 async def locked(order: Order, nodes: tuple[str, ...], site: Site) -> tuple[Order, str]:
     """Return the order with its flake as it is now. Also return a note if that was generated again, or cannot be
-    locked."""
+    locked. Raises EditConflictError."""
     if not hasattr(order, "flake"):
         return order, ""
     inventory = site.inventory()
@@ -52,20 +53,28 @@ async def locked(order: Order, nodes: tuple[str, ...], site: Site) -> tuple[Orde
     if nodes and others and not isinstance(order, UpdateOrder):
         return with_flake(order, None), ""  # their own installers build nothing
     from plasmatui.pxe.render.deployed import layouts_in
+    from plasmatui.pxe.render.generated import draft_of, files_to_install, unchecked_copies
 
     if isinstance(order, UpdateOrder):  # its nodes are installed, whoever has done that
         installed = await asyncio.to_thread(layouts_in, inventory.flake_directory, nodes)
-        is_ours, generated = await refresh_flake(site, installed=installed)
+        is_ours, generated = await refresh_flake(site, installed=installed, building=nodes)
     else:
-        is_ours, generated = await refresh_flake(site, wiping=nodes)
+        is_ours, generated = await refresh_flake(site, wiping=nodes, building=nodes)
     generated = f"{generated} {_nix_path_note(order, nodes, inventory)}".strip()
     try:
-        found = await _lock(site)
+        found, latest = await _lock(site), (site.latest or site.inventory)()
+        files: dict[str, str] = {}
+        if is_ours and not isinstance(order, UpdateOrder):
+            files = await asyncio.to_thread(files_to_install, latest, nodes)
+            if renewed := [node for node in nodes if f"nodes/{node}/disko.nix" in files]:
+                generated = f"{generated} {_NEW_LAYOUT.format(fold(renewed))}".strip()
+        elif is_ours and site.read_only:
+            files = (await asyncio.to_thread(draft_of, latest, installed)).changes
+        if files or (site.read_only and found.unlocked):
+            found = await _with_files(found, files, latest)
         if isinstance(order, UpdateOrder):
-            found = await asyncio.to_thread(_described, found)
             found = await _renewed(found, site) if order.renew_lock else found
-        elif is_ours:
-            found = await _with_new_layouts(found, nodes, site)
+            found = await asyncio.to_thread(_described, found)
         found = await _kept_as_checkout(found, site)
     except (CommandError, OSError, ValueError) as error:
         why = str(error) or f"timed out after {TIMEOUT:g} s"
@@ -73,6 +82,9 @@ async def locked(order: Order, nodes: tuple[str, ...], site: Site) -> tuple[Orde
     if found.unlocked:
         site.evaluated.pop(found.reference, None)  # so an evaluation lasts only from a plan to its operation
         generated = f"{generated} {_NOT_LOCKED}{_unlocked_text(found)}".strip()
+    if is_ours:
+        found = msgspec.structs.replace(found, copies=await asyncio.to_thread(unchecked_copies, inventory, nodes))
+        generated = " ".join((generated, *found.warnings)).strip()
     site.memory.put(_key(found, site), b"1")
     return with_flake(order, found), generated
 
@@ -165,7 +177,9 @@ async def _lock(site: Site) -> LockedFlake:
     if site.progress is not None:
         site.progress("locking the flake")
     async with asyncio.timeout(TIMEOUT):
-        found = await _metadata(reference, inventory)
+        found = await _metadata(reference, inventory, *(["--no-write-lock-file"] if site.read_only else []))
+        if found.unlocked and not site.read_only:  # nix 2.26 describes a clean repository without the lock it wrote
+            found = await _metadata(reference, inventory)
         if found.dirty and not found.revision and inventory.flake_directory is not None:  # nix before 2.17
             head = ("git", "-C", str(inventory.flake_directory), "rev-parse", "--verify", "--quiet", "HEAD")
             revision = (await programs.run_local(head, os.environ, lambda _: None)).out.decode(errors="replace").strip()
@@ -252,15 +266,12 @@ async def _renewed(flake: LockedFlake, site: Site) -> LockedFlake:
     return msgspec.structs.replace(flake, renewal=Renewal(changes, lockfile.digest(old)))
 
 
-async def _with_new_layouts(flake: LockedFlake, nodes: tuple[str, ...], site: Site) -> LockedFlake:
-    """Return a generated flake, or a copy of it in which installed nodes have the inventory's disk layout."""
-    from plasmatui.pxe.render.generated import files_to_install
-
-    inventory = (site.latest or site.inventory)()
-    if not (files := await asyncio.to_thread(files_to_install, inventory, nodes)):
-        return flake
+async def _with_files(flake: LockedFlake, files: Mapping[str, str], inventory: Inventory) -> LockedFlake:
+    """Return a copy of a flake that has these files, and a complete lock."""
     new = await _lock_copy(partial(copy_flake, flake, Path(flake.path), files=files), inventory)
-    return msgspec.structs.replace(flake, reference=new.reference, path=new.path, dirty=bool(flake.revision))
+    return msgspec.structs.replace(
+        flake, reference=new.reference, path=new.path, dirty=bool(flake.revision), unlocked=new.unlocked
+    )
 
 
 async def _lock_copy(make: Callable[[Path], str], inventory: Inventory, *options: str) -> LockedFlake:

@@ -126,10 +126,11 @@ class Runner:
         *,
         retry: bool = False,
         output: Callable[[str], None] = lambda _: None,
+        read_only: bool = False,
     ) -> Plan:
-        """Return what `start` would do, or `retry`. For `progress` and `output`, see `Site`."""
+        """Return what `start` would do, or `retry`. For `progress`, `output` and `read_only`, see `Site`."""
         chosen = msgspec.structs.replace(self._pace_for(order, pace), **msgspec.to_builtins(choice))
-        site = dataclasses.replace(self._site, progress=progress, output=output)
+        site = dataclasses.replace(self._site, progress=progress, output=output, read_only=read_only)
         claims = self._claims(order, nodes)
         queues = {node: self._queue(node, claim) for node, claim in claims.items() if claim.holder}
         plan = await make_plan(order, nodes, self._pace_for(order, chosen), site, claims, retry=retry)

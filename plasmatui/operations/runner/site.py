@@ -75,6 +75,7 @@ class Site:
         latest: the inventory as it was read last. `inventory` keeps the old entries of nodes in operations.
         progress: while a plan is made, shows what it waits for. None: nobody will read the plan.
         output: while a plan is made, takes what its programs print.
+        read_only: the plan is for a client that may change nothing, so it writes no file of the site.
         console: returns what a node's console printed since a Unix time; at most so many bytes, the last ones.
         told: what programs of this host reported about themselves, by path and modification time. `asking` is held
             during the query, so that each program is asked only once.
@@ -110,6 +111,7 @@ class Site:
     latest: Callable[[], Inventory] | None = None
     progress: Callable[[str], None] | None = None
     output: Callable[[str], None] = field(default=lambda _: None, kw_only=True)
+    read_only: bool = field(default=False, kw_only=True)
     building: asyncio.Semaphore = field(default_factory=lambda: asyncio.Semaphore(BUILDS))
     evaluated: dict[str, dict[tuple[str, ...], bytes]] = field(default_factory=dict)
     copies: Copies = field(default_factory=Copies)

@@ -25,6 +25,9 @@ from plasmatui.operations.runner.work import NodeWork
 OLD: Final = 7 * 86400.0
 """Age of a generated flake's packages from which a plan offers new ones, also if it has other changes."""
 
+STALE: Final = 31 * 86400.0
+"""Age from which the newest nixpkgs of a branch suggests that its release has ended. A living one moves every week."""
+
 MAX_NAMED: Final = 6
 
 STEP = "write-lock"
@@ -56,6 +59,11 @@ def with_lock_notes(order: UpdateOrder, plans: tuple[NodePlan, ...]) -> tuple[No
         changes = flake.renewal.changes
         notes = [_change_text(each) for each in changes[:MAX_NAMED]] or ["The lock is up to date: no input is newer"]
         notes += [f"{len(changes) - MAX_NAMED} more inputs change"] if changes[MAX_NAMED:] else []
+        if 0 < flake.packages_date < time.time() - STALE:
+            notes.append(
+                f"nixpkgs is still from {units.date(flake.packages_date)}, so its release may get no more security "
+                "fixes. Name the next release in flake.nix"
+            )
     elif flake.generated and (
         0 < flake.packages_date < time.time() - OLD or all(plan.consequences.unchanged for plan in taking)
     ):

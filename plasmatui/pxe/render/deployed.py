@@ -14,6 +14,7 @@ from pathlib import Path
 from plasmatui.model.node import Node
 from plasmatui.pxe.render.own_flake import FLEET, converted
 from plasmatui.pxe.render.quoting import GENERATED
+from plasmatui.pxe.render.records import read_record
 
 FIRST_RELEASE = "26.11"
 """Release for a flake whose channel names none. Newer systems accept an older `system.stateVersion`."""
@@ -26,7 +27,7 @@ installed."""
 
 _LONGEST = 1 << 20
 _RELEASE = re.compile(r"(?m)^[^#\n]*?nixos-(\d\d\.\d\d)\b")
-_STATE = re.compile(r'\bsystem\.stateVersion = "(\d\d\.\d\d)"')
+STATE_VERSION = re.compile(r'(?<!# )\bsystem\.stateVersion = "(\d\d\.\d\d)"')
 _HOST_ID = re.compile(r'\bnetworking\.hostId = "([0-9a-f]{8})"')
 
 
@@ -38,12 +39,14 @@ class Deployed:
         flake: its `flake.nix`, converted if that is due; "" if there is none.
         configurations: by node. layouts: the `disko.nix` of each installed node.
         imported: the files in `disko/` that these layouts import, by path.
+        releases: the recorded `system.stateVersion` of each node. One that the user has put in its place wins.
     """
 
     flake: str = ""
     configurations: Mapping[str, str] = field(default_factory=dict)
     layouts: Mapping[str, str] = field(default_factory=dict)
     imported: Mapping[str, str] = field(default_factory=dict)
+    releases: Mapping[str, str] = field(default_factory=dict)
 
     def name_of(self, node: Node) -> str:
         """Return the name that a node has in the flake. One that was renamed is recognised by its MAC address."""
@@ -54,8 +57,8 @@ class Deployed:
 
     def release_of(self, node: str) -> str:
         """Return the node's own release, or the channel's for a new node."""
-        own = _STATE.search(self.configurations.get(node, ""))
-        return own[1] if own else min(_RELEASE.findall(self.flake), default=FIRST_RELEASE)
+        own = STATE_VERSION.search(self.configurations.get(node, ""))
+        return own[1] if own else self.releases.get(node) or min(_RELEASE.findall(self.flake), default=FIRST_RELEASE)
 
     def host_id_of(self, node: str) -> str:
         """Return the id under which a node imports its ZFS pool, or ""."""
@@ -71,7 +74,7 @@ def look(directory: Path | None) -> Deployed:
     if not was_rendered(directory):
         return Deployed(configurations=configurations)
     flake = text_of(directory / "flake.nix")
-    if flake and (has_header(directory / "flake.nix") or not text_of(directory / FLEET)) and FLEET not in flake:
+    if has_header(directory / "flake.nix") and FLEET not in flake:
         flake = converted(flake)
     layouts = {
         each.name: text
@@ -80,7 +83,8 @@ def look(directory: Path | None) -> Deployed:
         if (text := text_of(each / "disko.nix")) and (PLANNED not in text or text_of(each / "hardware.nix"))
     }
     imported = {path: text_of(directory / path) for path in imports_of(*layouts.values())}
-    return Deployed(flake, configurations, layouts, imported)
+    releases = {each.name: read_record(each).state_version for each in nodes}
+    return Deployed(flake, configurations, layouts, imported, releases)
 
 
 def layouts_in(directory: Path | None, nodes: Collection[str]) -> dict[str, str]:
@@ -95,7 +99,8 @@ def imports_of(*layouts: str) -> list[str]:
 
 def was_rendered(directory: Path) -> bool:
     """Whether any version of plasmatui has written this flake."""
-    return any(has_header(directory / name) for name in (FLEET, "flake.nix", "netboot/base.nix"))
+    names = (FLEET, "flake.nix", "netboot/base.nix")
+    return any(has_header(directory / name) for name in names) or bool(read_record(directory).digests)
 
 
 def has_header(path: Path) -> bool:

@@ -18,8 +18,7 @@ from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.machines import BootWay
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.node import Node
-from plasmatui.pxe.addresses import OwnAddress, own_address, provisioning_address
-from plasmatui.pxe.builtin.status import last_status
+from plasmatui.pxe.addresses import OwnAddress, own_address
 from plasmatui.pxe.render.deployed import text_of, was_rendered
 from plasmatui.pxe.render.layouts import layout_of
 from plasmatui.pxe.render.quoting import GENERATED
@@ -49,7 +48,6 @@ class Kept:
         authoritative: DHCP serves every device. script_file: nginx serves the boot script as a file.
         modules: services beside the platform's whose NixOS modules are switched on.
         dhcp_only, console_unlock: nodes without a static address, and without SSH in their initrd.
-        static: nodes whose address stays static, although this user cannot see who gives out addresses.
         without_sudo: nodes whose login has no right to use sudo.
         flake: the directory of the flake whose `flake.nix` and installed layouts stay.
     """
@@ -59,7 +57,6 @@ class Kept:
     modules: frozenset[str] = frozenset()
     dhcp_only: frozenset[str] = frozenset()
     console_unlock: frozenset[str] = frozenset()
-    static: frozenset[str] = frozenset()
     flake: Path | None = None
     without_sudo: frozenset[str] = frozenset()
 
@@ -117,12 +114,6 @@ def find_kept(inventory: Inventory, directories: Collection[Path]) -> Kept:
             for name, texts in systems.items()
             if inventory.sudo_is_optional(name) and any("isNormalUser" in t and "trusted-users" not in t for t in texts)
         ),
-        static=frozenset(
-            name
-            for name, texts in (systems.items() if _mode_is_unknown(inventory) else ())
-            if (address := provisioning_address(inventory, inventory.nodes[name])) is not None
-            and any(f'"{address.address}"' in text for text in texts)
-        ),
     )
 
 
@@ -130,7 +121,7 @@ def static_address(inventory: Inventory, node: Node, kept: Kept) -> OwnAddress |
     """Return the provisioning address that a node's configuration sets, if any."""
     if STATIC_ADDRESS not in defaults_of(inventory, node, kept):
         return None
-    return (provisioning_address if node.name in kept.static else own_address)(inventory, node)
+    return own_address(inventory, node)
 
 
 def defaults_of(inventory: Inventory, node: Node, kept: Kept) -> tuple[str, ...]:
@@ -168,16 +159,10 @@ def notices(inventory: Inventory, site: Site, kept: Kept) -> Iterator[Notice]:
         yield Notice(("flake",), old, f"profiles.{profile}.disk_unlock", "ssh", "reboots need nobody")
 
 
-def _mode_is_unknown(inventory: Inventory) -> bool:
-    """Whether only the state of another user's `serve`, or one that was deleted, says who gives out addresses."""
-    pxe = inventory.pxe
-    return pxe.builtin and pxe.proxy is None and last_status(pxe).mode is None
-
-
 def _texts(directories: Iterable[Path], place: str, path: str) -> list[str]:
     """Return the texts of a rendered file, wherever it is found. A site's own file of that name is not replaced."""
     found = (text_of(each) for directory in directories for each in (directory / place / path, directory / path))
-    return [text for text in found if GENERATED in text]
+    return [text for text in found if GENERATED in text or DEFAULTS_LINE in text]
 
 
 def _serves_script_file(text: str) -> bool:

@@ -37,7 +37,14 @@ class Written:
     removed: tuple[str, ...]
 
 
-def write(files: Collection[File], directory: Path, only: Collection[str] = (), ours: Collection[str] = ()) -> Written:
+def write(
+    files: Collection[File],
+    directory: Path,
+    only: Collection[str] = (),
+    ours: Collection[str] = (),
+    *,
+    prune: bool = True,
+) -> Written:
     """Write files into a directory, and remove earlier rendered files that are no longer needed.
 
     All files are first written beside their final paths, then each is moved there atomically.
@@ -45,6 +52,7 @@ def write(files: Collection[File], directory: Path, only: Collection[str] = (), 
     Args:
         only: outputs that were rendered; files of other outputs stay unchanged.
         ours: paths that were rendered, although the manifest may not list them.
+        prune: False to remove no file.
 
     Raises:
         WriteError: a path is taken by a file that was not rendered, a path leads out of the directory, or the disk is
@@ -54,7 +62,7 @@ def write(files: Collection[File], directory: Path, only: Collection[str] = (), 
         directory.mkdir(parents=True, exist_ok=True)
         before = _manifest(directory)
         wanted = {file.relative: file for file in files}
-        kept = {path: name for path, name in before.items() if only and name not in only and path not in wanted}
+        kept = {path: name for path, name in before.items() if not prune or (only and name not in only)}
         stale = [path for path in before if path not in wanted and path not in kept]
         changed = [path for path, file in wanted.items() if _text(directory / path) != file.text]
         for path in changed:

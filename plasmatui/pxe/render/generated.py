@@ -6,25 +6,55 @@ import itertools
 import os
 import subprocess
 from collections.abc import Collection, Mapping
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
 from plasmatui.base.files import write_atomic
 from plasmatui.inventory.inventory import Inventory
+from plasmatui.model.system import EditConflictError
 from plasmatui.pxe.render import node_configs
+from plasmatui.pxe.render.boot_network import differences, network_of, with_recorded_network
 from plasmatui.pxe.render.deployed import has_header, look, text_of, was_rendered
 from plasmatui.pxe.render.earlier import find_kept
+from plasmatui.pxe.render.edits import State, conflict_text, digest, locate, state_of
 from plasmatui.pxe.render.files import WriteError, rendered_in, write
-from plasmatui.pxe.render.node_disks import layout_notes
+from plasmatui.pxe.render.node_disks import layout_notes, wanted_layout
 from plasmatui.pxe.render.output import File
 from plasmatui.pxe.render.own_flake import FLEET
+from plasmatui.pxe.render.records import RECORD, Record, read_record, write_record
 from plasmatui.pxe.render.site import make_site
 from plasmatui.text import clean_line
 
 REPLACED: Final = "flake.replaced"
-"""Directory beside the flake with every text that was replaced, in case somebody had edited it."""
+"""Directory beside the flake with every replaced text that somebody has edited, or may have."""
 
 GIT_TIMEOUT: Final = 60.0
+
+
+@dataclass(frozen=True)
+class Draft:
+    """The texts that the inventory calls for, and the state of each in the flake, by path."""
+
+    texts: dict[str, str]
+    states: dict[str, State]
+
+    def having(self, *states: State) -> dict[str, str]:
+        return {path: text for path, text in sorted(self.texts.items()) if self.states[path] in states}
+
+    @property
+    def changes(self) -> dict[str, str]:
+        return self.having(State.OUTDATED, State.UNKNOWN)
+
+    def check_edits(self, building: Collection[str]) -> list[str]:
+        """Return a warning of edited files. Raises EditConflictError if one of these nodes needs a change in one."""
+        folders = {"", *(f"nodes/{name}" for name in building)} if building else set()
+        needed = (path for path in self.having(State.CONFLICT) if locate(path)[0] in folders)
+        if conflicts := [path for path in needed if not path.startswith("netboot/")]:
+            raise EditConflictError(conflict_text(_some(conflicts)))
+        text = "The flake is built with the edits in {}. Move them to local.nix or modules/, which are yours."
+        edited = self.having(State.EDITED, State.CONFLICT)
+        return [text.format(_some(edited))] if edited else []
 
 
 def place_of(inventory: Inventory) -> Path:
@@ -36,7 +66,9 @@ def is_generated(inventory: Inventory) -> bool:
     directory = place_of(inventory)
     try:
         return inventory.flake_directory == directory and (
-            has_header(directory / FLEET) or "flake/flake.nix" in rendered_in(directory.parent)
+            has_header(directory / FLEET)
+            or bool(read_record(directory).digests)
+            or "flake/flake.nix" in rendered_in(directory.parent)
         )
     except (WriteError, OSError):
         return False
@@ -44,57 +76,127 @@ def is_generated(inventory: Inventory) -> bool:
 
 def files_of(inventory: Inventory, installed: Mapping[str, str]) -> dict[str, str]:
     """Return the flake's files by path, and write nothing. Arguments and errors: see `generate_again`."""
+    inventory = with_recorded_network(inventory, place_of(inventory))
     return node_configs.flake(inventory, make_site(inventory), find_kept(inventory, [place_of(inventory)]), installed)
+
+
+def draft_of(inventory: Inventory, installed: Mapping[str, str]) -> Draft:
+    """Compare the flake with the inventory, and write nothing. Arguments and errors: see `generate_again`."""
+    texts = files_of(inventory, installed)
+    states = {path: state_of(place_of(inventory), path, text) for path, text in texts.items()}
+    # The new text of such a layout has the user's edits, or says how the disks were just formatted.
+    for name in {*look(place_of(inventory)).layouts, *installed}:
+        if states.get(path := f"nodes/{name}/disko.nix") in (State.EDITED, State.CONFLICT, State.UNKNOWN):
+            states[path] = State.OUTDATED
+    return Draft(texts, states)
 
 
 def files_to_install(inventory: Inventory, nodes: Collection[str]) -> dict[str, str]:
     """Return the files that must differ from the flake's in order to install these nodes as the inventory says. The
-    flake itself changes only when their disks are wiped, since the plan may never be confirmed."""
+    flake itself changes only when their disks are wiped, since the plan may never be confirmed. An edited layout stays
+    as long as the inventory asks for no other. Raises EditConflictError."""
     directory = place_of(inventory)
     if not os.access(directory, os.W_OK):  # the new layout could not be recorded
         return {}
-    files = files_of(inventory, dict.fromkeys(look(directory).layouts.keys() & nodes, ""))
-    return {path: text for path, text in files.items() if text != text_of(directory / path)}
+    installed = look(directory).layouts.keys() & nodes
+    renewed = {
+        node.name: ""
+        for node in node_configs.nodes_of(inventory)
+        if node.name in installed
+        and read_record(directory / "nodes" / node.name).digests.get("disko.nix")
+        != digest(wanted_layout(inventory, node))
+    }
+    draft = draft_of(inventory, renewed)
+    draft.check_edits(nodes)
+    return draft.changes
 
 
 def generate_again(
-    inventory: Inventory, installed: Mapping[str, str] | None = None, wiping: Collection[str] = ()
+    inventory: Inventory,
+    installed: Mapping[str, str] | None = None,
+    wiping: Collection[str] = (),
+    *,
+    building: Collection[str] = (),
+    replace_edits: bool = False,
 ) -> list[str]:
-    """Write the files that the inventory has outdated. Copy each of them first, and tell git of new ones. Return
-    sentences for the user.
+    """Write the files that the inventory has outdated, and tell git of new ones. Edited files stay. So do those that
+    are not needed now, because their node may come back. Return sentences for the user.
 
     Args:
         installed: the `disko.nix` of nodes that are known to be installed with it; "" for that of the inventory.
         wiping: nodes that are to be installed, so that their present layout needs no note.
+        building: nodes whose systems are to be built.
 
     Raises:
-        SiteError, RefusedError, WriteError, OSError: the flake stays as it is.
+        EditConflictError, SiteError, RefusedError, WriteError, OSError: the flake stays as it is.
     """
-    directory = place_of(inventory)
-    top, texts = directory.parent, files_of(inventory, installed or {})
-    ours = {path.removeprefix("flake/") for path in rendered_in(top) if path.startswith("flake/")}
-    ours |= {path for path in texts if has_header(directory / path)}
-    ours |= {"flake.nix"} if was_rendered(directory) else set()
-    replaced = [path for path in sorted(ours) if text_of(directory / path) not in ("", texts.get(path))]
-    for path in replaced:
-        _copy(directory / path, top / REPLACED / path)
-    files = [File("flake", "flake", path, text) for path, text in texts.items()]
-    written = write(files, top, ("flake",), [f"flake/{path}" for path in ours])
-    changed = [path.removeprefix("flake/") for path in (*written.changed, *written.removed)]
-    former = f"The former files are in {REPLACED}; your own settings belong in local.nix or modules/."
-    notes = [f"The flake was generated again: {_some(changed)}. {former}"] if replaced else []
+    directory, draft = place_of(inventory), draft_of(inventory, installed or {})
+    if not was_rendered(directory) and (foreign := draft.having(State.EDITED)):
+        raise WriteError(f"{directory / min(foreign)} is there already and was not rendered; move it away")
+    notes = [] if replace_edits else draft.check_edits(building)
+    changes = draft.changes | (draft.having(State.EDITED, State.CONFLICT) if replace_edits else {})
+    replaced = [path for path in changes if text_of(directory / path)]
+    copies = _save(inventory, draft, changes)
+    if replaced:
+        notes.append(f"The flake was generated again: {_some(replaced)}.")
+    if copies:
+        notes.append(f"The former texts are kept as {_some(copies)}.")
     if "flake.nix" in replaced:
-        how = f"imports {FLEET}" if FLEET in texts["flake.nix"] else "keeps your edits, and imports inventory.nix"
+        how = f"imports {FLEET}" if FLEET in changes["flake.nix"] else "keeps your edits, and imports inventory.nix"
         notes.append(f"flake.nix is yours from now on. It {how}.")
+    if (wiping or replace_edits) and (lines := differences(inventory, directory)):
+        notes.append(f"This host's network has changed ({'; '.join(lines)}). Run `plasmatui setup` to choose.")
     staying = [node for node in node_configs.nodes_of(inventory) if node.name not in wiping]
     notes += layout_notes(inventory, staying, look(directory))
     try:
-        hardware = (f"nodes/{name}/hardware.nix" for name in inventory.nodes)
-        if unseen := tell_git(directory, {*texts, *hardware, "authorized_keys"}):
+        others = (f"nodes/{name}/{file}" for name in inventory.nodes for file in ("hardware.nix", RECORD))
+        if unseen := tell_git(directory, {*draft.texts, *others, RECORD, "authorized_keys"}):
             notes.append(f"nix ignores files that git does not track: {_some(unseen)}. Run `git add` for them.")
     except OSError as error:
         notes.append(f"nix sees only files that git tracks, so run `git add` in {directory}: {error}")
     return notes
+
+
+def _save(inventory: Inventory, draft: Draft, changes: Mapping[str, str]) -> list[str]:
+    """Write the changes and the records. First copy each file that is not as it was generated; return the copies."""
+    directory, copies = place_of(inventory), []
+    records = _records(inventory, {locate(path)[0] for path in draft.texts})
+    layouts = {f"nodes/{node.name}": wanted_layout(inventory, node) for node in node_configs.nodes_of(inventory)}
+    for path, text in draft.texts.items():
+        folder, name = locate(path)
+        record, old = records[folder], text_of(directory / path)
+        if path in changes and old and digest(old) not in (record.digests.get(name), digest(text)):
+            copies.append(copy := f"{REPLACED}/{path}")
+            _copy(directory / path, directory.parent / copy)
+            if draft.states[path] is State.UNKNOWN and not path.startswith(("flake.nix", "netboot/")):
+                record.copies.append(copy)
+        is_users = path == "flake.nix" or (name == "disko.nix" and digest(text) != digest(layouts.get(folder, "")))
+        if not is_users and (path in changes or draft.states[path] is not State.CONFLICT):
+            record.digests[name] = digest(text)
+    files = [File("flake", "flake", path, text) for path, text in changes.items()]
+    ours = {file.relative for file in files if text_of(directory / file.path)}  # the manifest decides about the others
+    write(files, directory.parent, ours=ours, prune=False)
+    for folder, record in records.items():
+        write_record(directory / folder, record)
+    return copies
+
+
+def _records(inventory: Inventory, folders: Collection[str]) -> dict[str, Record]:
+    """Return the records of these folders, with the network and the releases that the files are generated for."""
+    directory = place_of(inventory)
+    deployed, records = look(directory), {folder: read_record(directory / folder, strict=True) for folder in folders}
+    records[""].network = network_of(with_recorded_network(inventory, directory))
+    for node in node_configs.nodes_of(inventory):
+        records[f"nodes/{node.name}"].state_version = deployed.release_of(deployed.name_of(node))
+    return records
+
+
+def unchecked_copies(inventory: Inventory, nodes: Collection[str]) -> tuple[str, ...]:
+    """Return the copies that may have edits which these nodes no longer get, until the user deletes them."""
+    directory = place_of(inventory)
+    folders = (directory, *(directory / "nodes" / name for name in nodes))
+    copies = (copy for folder in folders for copy in read_record(folder).copies)
+    return tuple(clean_line(copy) for copy in copies if os.path.exists(directory.parent / copy))
 
 
 def _some(paths: Collection[str]) -> str:
@@ -119,8 +221,10 @@ def tell_git(directory: Path, paths: Collection[str]) -> list[str]:
     if not any((each / ".git").exists() for each in (directory, *directory.parents)):
         return []
     untracked = _git(directory, "ls-files", "--others", "-z").split("\0")
-    if new := [path for path in untracked if path in paths]:
-        _git(directory, "add", "--intent-to-add", "--force", "--", *new)
+    # Version 0.6.0 used --intent-to-add. `git stash` refuses such files, and `git restore` empties them.
+    announced = _git(directory, "diff", "--name-only", "--no-renames", "--diff-filter=A", "--relative", "-z")
+    if new := [path for path in (*untracked, *announced.split("\0")) if path in paths]:
+        _git(directory, "add", "--force", "--", *new)
     return [path for path in untracked if path.endswith(".nix") and path not in paths]
 
 

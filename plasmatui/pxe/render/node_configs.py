@@ -14,6 +14,7 @@ from plasmatui.inventory.catalogue import ARCHITECTURES, DEFAULT_SSH_PORT, SERVI
 from plasmatui.inventory.inventory import NO_UNIT, Inventory, Profile, Service, SshEntry
 from plasmatui.model.node import Node
 from plasmatui.pxe.render.arguments import consoles
+from plasmatui.pxe.render.boot_network import with_recorded_network
 from plasmatui.pxe.render.deployed import INPUTS, PLANNED, Deployed, imports_of, look
 from plasmatui.pxe.render.earlier import DEFAULTS_LINE, SSH_UNLOCK, Kept, defaults_of, find_kept, static_address
 from plasmatui.pxe.render.fingerprints import SCRIPT as FINGERPRINTS
@@ -55,6 +56,7 @@ def flake(
             layout of the inventory.
     """
     kept, installed = kept or find_kept(inventory, ()), installed or {}
+    inventory = with_recorded_network(inventory, kept.flake)
     nodes = nodes_of(inventory)
     deployed = look(kept.flake)
     profiles = tuple(dict.fromkeys((*site.profiles, RESCUE)))

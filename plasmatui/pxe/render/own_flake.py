@@ -11,7 +11,7 @@ from plasmatui.pxe.render.quoting import GENERATED
 FLEET: Final = "fleet.nix"
 """The generated file that `flake.nix` imports."""
 
-_HEADER: Final = re.compile(rf"\A# {GENERATED}.*\n.*\n")
+HEADER: Final = re.compile(rf"\A# {GENERATED}.*\n(?:# change .*\n)?")
 _MINE: Final = "# This file is yours. plasmatui has converted it once, and never changes it again.\n"
 _INPUTS_COMMENT: Final = re.compile(r" *# Yours to change, here where the flake lies.*\n")
 _LIST, _SET = r'\[(?:\s|"[^"]*")*\]', r'\{(?:[\s\w=;\[\]-]|"[^"]*")*\}'
@@ -32,7 +32,7 @@ outputs = {{ self, nixpkgs, disko, ... }}@inputs: import ./{FLEET} {{
 def converted(text: str) -> str:
     """Return an earlier version's `flake.nix` without what the inventory decides. Its inputs stay. Outputs that the
     user has edited stay, too, and import only their lists, so that each node evaluates to the same system."""
-    text = _MINE + _INPUTS_COMMENT.sub("", _HEADER.sub("", text))
+    text = _MINE + _INPUTS_COMMENT.sub("", HEADER.sub("", text))
     if outputs := _OUTPUTS.search(text):
         code = "".join(_replace_lists(outputs[1], "").split())
         if hashlib.sha256(code.encode(errors="replace")).hexdigest()[:16] in _UNEDITED:

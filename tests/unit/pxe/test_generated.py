@@ -9,9 +9,10 @@ import pytest
 
 from plasmatui.inventory.loader import load
 from plasmatui.model.operation import ProvisionOrder, UpdateOrder
+from plasmatui.model.system import EditConflictError
 from plasmatui.operations.runner.locking import locked
 from plasmatui.pxe.render.files import MANIFEST
-from plasmatui.pxe.render.generated import REPLACED, files_to_install, generate_again, is_generated
+from plasmatui.pxe.render.generated import REPLACED, files_to_install, generate_again, is_generated, unchecked_copies
 from tests.support.released_flakes import released_site, replace_in
 
 MAC = "52:54:00:00:00:07"
@@ -34,8 +35,8 @@ def site(tmp_path):
     return tmp_path / "inventory.yaml"
 
 
-def generate(inventory):
-    return " ".join(generate_again(load(inventory)))
+def generate(inventory, **options):
+    return " ".join(generate_again(load(inventory), **options))
 
 
 def texts(inventory, pattern="**/*"):
@@ -45,20 +46,21 @@ def texts(inventory, pattern="**/*"):
 
 def note_of_a_plan(inventory, monkeypatch, order=ProvisionOrder) -> str:
     monkeypatch.setenv("PATH", str(inventory.parent))  # without nix, the flake is not locked
-    site = SimpleNamespace(inventory=lambda: load(inventory), latest=None, writing=asyncio.Lock(), progress=None)
+    site = SimpleNamespace(
+        inventory=lambda: load(inventory), latest=None, writing=asyncio.Lock(), progress=None, read_only=False
+    )
     return asyncio.run(locked(order(), ("n1",), site))[1]
 
 
-def test_plan_of_an_installation_generates_the_flake_again_and_keeps_the_former_text(tmp_path, monkeypatch):
+def test_plan_of_an_installation_generates_the_flake_again(tmp_path, monkeypatch):
     inventory, system = tmp_path / "inventory.yaml", tmp_path / "flake/nodes/n1/configuration.nix"
     inventory.write_text(SITE)
     generate_again(load(inventory))
     assert 'Kind = "!*";' in system.read_text()  # without a MAC, every card asks for an address
-    system.write_text(edited := system.read_text() + "# edited\n")
     inventory.write_text(SITE.replace("n1: {", f"n1: {{mac: '{MAC}', "))
     assert "generated again: nodes/n1/configuration.nix." in note_of_a_plan(inventory, monkeypatch)
     assert f'PermanentMACAddress = "{MAC}";' in system.read_text()
-    assert (tmp_path / REPLACED / "nodes/n1/configuration.nix").read_text() == edited
+    assert not (tmp_path / REPLACED).exists()
     assert "generated" not in note_of_a_plan(inventory, monkeypatch)
 
 
@@ -79,13 +81,86 @@ def test_flake_nix_is_written_once(site):
     assert b'"n2"' in texts(site)["inventory.nix"]
 
 
-def test_copy_of_an_edit_outlives_later_generations(site):
-    replace_in(site.with_name("flake") / "nodes/n1/configuration.nix", "  config =", "  # my line\n  config =")
+def edit(site, path, *, header=True, line="# my line"):
+    file = site.with_name("flake") / path
+    file.write_text("".join(file.read_text().splitlines(keepends=True)[0 if header else 2 :]) + f"{line}\n")
+    return file.read_bytes()
+
+
+def test_flake_nix_that_the_user_wrote_is_not_converted(site):
+    (site.with_name("flake") / "fleet.nix").unlink()
+    (site.with_name("flake") / "flake.nix").write_bytes(mine := b'{ outputs = _: let nodes = [ "mine" ]; in { }; }')
+    generate(site, replace_edits=True)
+    assert texts(site)["flake.nix"] == mine
+
+
+@pytest.mark.parametrize("header", [True, False])
+@pytest.mark.parametrize(
+    "path", ["nodes/n1/configuration.nix", "nodes/n1/disko.nix", "disko/single.nix", "fleet.nix", "netboot/base.nix"]
+)
+def test_edit_stays_and_every_plan_warns(site, path, header):
+    edited = edit(site, path, header=header)
+    site.write_text(f"{SITE}  n2: {{disks: [/dev/disk/by-id/b]}}\n")
+    for _ in range(2):
+        assert f"edits in {path}." in generate(site, building=["n1"])
+    assert (texts(site)[path], files_to_install(load(site), ["n1"])) == (edited, {})
+
+
+@pytest.mark.parametrize("header", [True, False])
+def test_change_in_an_edited_file_stops_only_the_plans_that_need_it(site, header):
+    edited = edit(site, path := "nodes/n1/configuration.nix", header=header)
+    site.write_text(SITE.replace("n1: {", f"n1: {{mac: '{MAC}', ") + "  n2: {disks: [/dev/disk/by-id/b]}\n")
+    generate(site, building=["n2"])
+    with pytest.raises(EditConflictError, match=f"{path} .* `plasmatui setup flake`"):
+        generate(site, building=["n1"])
+    assert f"{REPLACED}/{path}" in generate(site, replace_edits=True)
+    assert (site.with_name(REPLACED) / path).read_bytes() == edited
+    assert (generate(site, building=["n1"]), MAC.encode() in texts(site)[path]) == ("", True)
+
+
+def test_copy_of_an_edit_outlives_later_ones(site):
+    edits = set()
     for digit in "123":
-        site.write_text(SITE.replace("n1: {", f"n1: {{mac: '{MAC[:-1]}{digit}', "))
+        edits.add(edit(site, "nodes/n1/configuration.nix", line=f"# {digit}"))
+        generate(site, replace_edits=True)
+    assert {path.read_bytes() for path in site.with_name(REPLACED).glob("nodes/n1/*")} == edits
+
+
+def test_edited_layout_outlives_an_installation_unless_the_inventory_has_another(site):
+    generate(site, installed={"n1": edit(site, "nodes/n1/disko.nix").decode()})
+    assert (b"# my line" in texts(site)["nodes/n1/disko.nix"], files_to_install(load(site), ["n1"])) == (True, {})
+    replace_in(site, "by-id/a", "by-id/b")
+    assert list(files_to_install(load(site), ["n1"])) == ["nodes/n1/disko.nix"]
+
+
+def test_copy_of_an_older_file_is_named_until_it_is_deleted(tmp_path):
+    site = released_site(tmp_path, "0.6.0")
+    unknown = edit(site, "nodes/n1/configuration.nix")
+    own = edit(site, "nodes/n2/configuration.nix", header=False)
+    generate(site)
+    generate(site)
+    (copy,) = unchecked_copies(load(site), ["n1", "n2", "n3"])
+    assert ((site.parent / copy).read_bytes(), texts(site)["nodes/n2/configuration.nix"]) == (unknown, own)
+    (site.parent / copy).unlink()
+    assert unchecked_copies(load(site), ["n1"]) == ()
+
+
+@pytest.mark.parametrize("text", ["<<<<<<< HEAD", '{"network": {"cidr": [], "server": "x"}}'])
+def test_damaged_record_costs_no_edit(site, text):
+    edited = edit(site, "fleet.nix")
+    (site.with_name("flake") / "generated.json").write_text(text)
+    with pytest.raises(OSError, match=r"generated\.json cannot be read"):
         generate(site)
-    copies = site.with_name(REPLACED).glob("nodes/n1/*")
-    assert sorted("# my line" in path.read_text() for path in copies) == [False, False, True]
+    assert texts(site)["fleet.nix"] == edited
+
+
+def test_git_restore_does_not_empty_our_new_files(site):
+    for words in ("init -q", "add --intent-to-add flake/fleet.nix"):
+        subprocess.run(["git", *words.split()], cwd=site.parent, check=True)
+    generate(site)
+    before = texts(site)
+    subprocess.run(["git", "restore", "."], cwd=site.parent, check=True)
+    assert texts(site) == before
 
 
 def test_update_takes_in_a_changed_inventory_but_for_the_disks(site, monkeypatch):
@@ -176,11 +251,11 @@ def test_replaced_disk_of_a_mirror_changes_only_its_name(tmp_path):
 def test_only_the_source_of_a_new_installation_gets_the_new_layout(tmp_path):
     site = released_site(tmp_path, "0.5.0")
     generate(site)
-    before = texts(site)
+    before = texts(site, "**/*.nix")
     files = files_to_install(load(site), ["n1", "n2"])
-    assert (sorted(files), texts(site)) == (["disko/mirror.nix", "nodes/n2/disko.nix"], before)
+    assert (sorted(files), texts(site, "**/*.nix")) == (["disko/mirror.nix", "nodes/n2/disko.nix"], before)
     generate_again(load(site), {"n2": files["nodes/n2/disko.nix"]})
-    assert texts(site) == before | {path: text.encode() for path, text in files.items()}
+    assert texts(site, "**/*.nix") == before | {path: text.encode() for path, text in files.items()}
 
 
 def test_git_is_told_of_our_files_and_the_user_of_theirs(site):

@@ -1,0 +1,124 @@
+"""The network that the nodes' systems are generated for.
+
+The built-in servers take from this host whatever the inventory does not say. A node must not change when this host
+joins a VPN or is replaced, so the flake records those values once. A value in the inventory always wins.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import re
+from dataclasses import replace
+from ipaddress import IPv4Address, IPv4Interface, IPv4Network
+from pathlib import Path
+from statistics import mode
+from typing import Final
+
+from msgspec import structs
+
+from plasmatui.inventory.inventory import Inventory, Network
+from plasmatui.inventory.machines import BootWay
+from plasmatui.pxe.builtin.observed import without_sightings
+from plasmatui.pxe.builtin.status import Mode, last_status
+from plasmatui.pxe.render.deployed import look
+from plasmatui.pxe.render.earlier import DEFAULTS_LINE, STATIC_ADDRESS
+from plasmatui.pxe.render.records import BootNetwork, read_record
+
+_STATIC_UNIT: Final = re.compile(r'(?s)UseDNS = (\w+);\s*AllowList = "([\d.]+)"(.*?)(?:"\d\d-|networking\.)')
+_FIREWALL_SOURCE: Final = re.compile(r"ip saddr \{ ([\d./]+)")
+_LABELS: Final = {
+    "cidr": "subnet",
+    "server": "boot server",
+    "gateway": "gateway",
+    "dns": "name servers",
+    "proxy": "another DHCP server",
+}
+
+
+def network_of(inventory: Inventory) -> BootNetwork | None:
+    """Return the network that the built-in servers have with this inventory, if it is known."""
+    pxe, network = inventory.pxe, inventory.networks.get("provisioning")
+    if not pxe.builtin or pxe.server is None or network is None:
+        return None
+    proxy = pxe.proxy
+    if proxy is None and (observed := last_status(pxe).mode) is not None:
+        proxy = observed is Mode.PROXY
+    return BootNetwork(network.cidr, pxe.server, network.gateway, network.dns, proxy)
+
+
+def with_recorded_network(inventory: Inventory, flake: Path | None) -> Inventory:
+    """Return the inventory with what a flake has recorded in place of what this host sees."""
+    inventory, pxe = without_sightings(inventory), inventory.pxe
+    if flake is None or not pxe.builtin or not (recorded := read_record(flake).network or _recover(inventory, flake)):
+        return inventory
+    network = Network("provisioning", recorded.cidr, gateway=recorded.gateway, dns=recorded.dns)
+    networks = {network.name: network} | inventory.networks
+    if inventory.network_from_card:
+        networks[network.name] = network
+    server = recorded.server if inventory.server_from_card or pxe.server is None else pxe.server
+    proxy = recorded.proxy if pxe.proxy is None else pxe.proxy
+    return replace(inventory, networks=networks, pxe=replace(pxe, server=server, proxy=proxy))
+
+
+def differences(inventory: Inventory, flake: Path) -> list[str]:
+    """Return a line for each value in which this host's network differs from that of the nodes."""
+    recorded, present = network_of(with_recorded_network(inventory, flake)), network_of(inventory)
+    if recorded is None or present is None:
+        return []
+    if present.proxy is None:
+        present = structs.replace(present, proxy=recorded.proxy)
+    return [
+        f"{label}: {_shown(getattr(recorded, name))} in the flake, {_shown(getattr(present, name))} here"
+        for name, label in _LABELS.items()
+        if getattr(recorded, name) != getattr(present, name)
+    ]
+
+
+def _shown(value: object) -> str:
+    if isinstance(value, bool):
+        return "yes" if value else "no"
+    return (" ".join(map(str, value)) if isinstance(value, tuple) else str(value or "")) or "none"
+
+
+def _recover(inventory: Inventory, flake: Path) -> BootNetwork | None:
+    """Read the network from the configurations of a flake without a record. One of them may be edited, so the most
+    common values count. What none of them contains comes from this host."""
+    texts, present = look(flake).configurations, network_of(inventory)
+    routed: list[BootNetwork] = []
+    others: list[BootNetwork] = []
+    for text in texts.values():
+        with contextlib.suppress(ValueError, IndexError):
+            if unit := _STATIC_UNIT.search(text):
+                cidr, server = _addresses("address", unit[3])[0].network, IPv4Address(unit[2])
+                gateway = next((each.ip for each in _addresses("gateway", unit[3])), None)
+                found = BootNetwork(cidr, server, gateway, tuple(each.ip for each in _addresses("dns", unit[3])))
+                if unit[1] == "true":
+                    routed.append(found)
+                else:
+                    others.append(structs.replace(present or found, cidr=cidr, server=server))
+            elif present and (source := _FIREWALL_SOURCE.search(text)):
+                others.append(structs.replace(present, cidr=IPv4Network(source[1])))
+    network = mode(routed or others) if routed or others else present
+    return network and structs.replace(network, proxy=_was_proxy(inventory, flake, dict(texts)))
+
+
+def _addresses(key: str, unit: str) -> list[IPv4Interface]:
+    found = re.search(rf"\b{key} = \[([^]]*)\]", unit)
+    return [IPv4Interface(word.strip('"')) for word in found[1].split()] if found else []
+
+
+def _was_proxy(inventory: Inventory, flake: Path, texts: dict[str, str]) -> bool | None:
+    """Whether the configurations were generated beside another DHCP server. None if they do not show it."""
+    nodes = [
+        node for name, node in inventory.nodes.items() if name in texts and inventory.boot_way(name) is BootWay.PXE
+    ]
+    if any(_STATIC_UNIT.search(texts[node.name]) for node in nodes):
+        return False
+    installed_without_address = any(
+        node.provisioning_ip
+        and f"{DEFAULTS_LINE} {STATIC_ADDRESS}" in texts[node.name]
+        and (flake / "nodes" / node.name / "hardware.nix").exists()
+        for node in nodes
+    )
+    # An installation does not generate a flake elsewhere again, so that may only be older than the node's address.
+    return True if installed_without_address and flake.parent == inventory.path.resolve().parent else None

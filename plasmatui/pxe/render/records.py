@@ -1,0 +1,59 @@
+"""The data that a generated flake keeps about itself, in `generated.json`.
+
+The flake has one record, and each folder `nodes/NODE` has its own, which goes wherever that folder goes. Digests are
+kept here and not in the files, because the text of a script is a part of the system that runs it.
+"""
+
+from __future__ import annotations
+
+from ipaddress import IPv4Address, IPv4Network
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from plasmatui.base.files import write_atomic
+
+RECORD: Final = "generated.json"
+
+
+class BootNetwork(msgspec.Struct, frozen=True):
+    """The network of the built-in servers. `proxy`: whether another server gives out addresses; None if not known."""
+
+    cidr: IPv4Network
+    server: IPv4Address
+    gateway: IPv4Address | None = None
+    dns: tuple[IPv4Address, ...] = ()
+    proxy: bool | None = None
+
+
+class Record(msgspec.Struct, omit_defaults=True):
+    """The record of one folder.
+
+    Attributes:
+        digests: of the texts that were generated, by path in the folder.
+        copies: of files that were replaced although they may have had edits, as paths from the inventory's folder.
+    """
+
+    network: BootNetwork | None = None
+    state_version: str = ""
+    digests: dict[str, str] = {}
+    copies: list[str] = []
+
+
+def read_record(folder: Path, *, strict: bool = False) -> Record:
+    """Return a folder's record. One that cannot be read counts as empty, or raises OSError with `strict`."""
+    file = folder / RECORD
+    try:
+        if file.is_file():
+            return msgspec.json.decode(file.read_bytes(), type=Record, dec_hook=lambda kind, text: kind(str(text)))
+    except (OSError, msgspec.DecodeError, UnicodeError, RecursionError) as error:
+        if strict:
+            raise OSError(f"{file} cannot be read ({error}). Restore it, or delete it.") from None
+    return Record()
+
+
+def write_record(folder: Path, record: Record) -> None:
+    if record != read_record(folder):
+        data = msgspec.json.encode(record, enc_hook=str, order="deterministic")
+        write_atomic(folder / RECORD, msgspec.json.format(data) + b"\n", 0o644)
