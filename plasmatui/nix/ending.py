@@ -111,6 +111,7 @@ _SSH: Final = re.compile(
     r"ssh|SSH|Permission denied|Host key|HOST IDENTIFICATION|authentication|^@|known_hosts|host key|^Offending|"
     r"man-in-the-middle|eavesdropping|fingerprint|^SHA256:|system administrator"
 )
+_NO_CONNECTION: Final = re.compile(r"ssh: |kex_exchange_identification: |Connection (?:closed|reset|timed out|to )")
 ERROR: Final = re.compile(r"^\s*(?:\S+: )?(?:error|fatal|fatal error|aborted):\s*\S", re.IGNORECASE)
 """A line that clearly reports a failure."""
 
@@ -292,8 +293,11 @@ def _telling(lines: Sequence[str], begin: int) -> tuple[int, ...]:
     found: list[int] = []
     following: list[int] = []
     warned = traced = False
+    waited = _ended_wait(lines)
     for at in range(begin, len(lines)):
         line = lines[at]
+        if at in waited and _NO_CONNECTION.match(line):
+            continue
         if _TOP.match(line):
             warned, traced = bool(_WARNING.match(line)), False
         if _PYTHON.search(line):
@@ -305,6 +309,14 @@ def _telling(lines: Sequence[str], begin: int) -> tuple[int, ...]:
     if not any(SOFT_ERROR.search(lines[at]) for at in found):
         found = sorted((*found, *(at for at in following if SOFT_ERROR.search(lines[at]))))
     return tuple(found[-_MOST:])
+
+
+def _ended_wait(lines: Sequence[str]) -> range:
+    """Return the lines of colmena's wait for a reboot, if it has ended. colmena tries ssh until the node answers."""
+    begin = next((at for at, line in enumerate(lines) if line.startswith("Waiting for reboot")), len(lines))
+    end = next((at for at in range(begin, len(lines)) if lines[at].startswith("Rebooted")), begin)
+    failed = any(line.startswith(("Reboot failed", "Failed to reboot")) for line in lines)
+    return range(begin, len(lines) if failed else end)
 
 
 def _only_follows(lines: Sequence[str], at: int) -> bool:
