@@ -33,9 +33,10 @@ class Ignored:
     why: str
     of_profile: bool = False
     harmful: bool = False
+    effect: str = "has no effect"
 
     def __str__(self) -> str:
-        return f"{self.key} has no effect, because {self.why}"
+        return f"{self.key} {self.effect}, because {self.why}"
 
 
 class IgnoredKeys:
@@ -79,6 +80,7 @@ class IgnoredKeys:
         if profile.install is not None:
             answers = re.sub(r"(?m)^\s*#.*", "", "\n".join(text_of(Path(path)) for path in profile.install.answers))
             answers += profile.install.args
+            user, ssh_port = login.user or inventory.ssh.user, login.port or inventory.ssh.port
 
             def lacks(*words: str) -> bool:
                 return not any(word in answers for word in words)
@@ -89,13 +91,16 @@ class IgnoredKeys:
                 "data_disks": any(map(lacks, inventory.data_disks.get(name, {}).values())),
                 "production_ip": lacks("production_ip", node.production_ip),
                 "serial_port": port.device not in ("ttyS0", "ttyAMA0") and lacks("serial_port", port.device),
-                "ssh.port": login.port not in (None, 22) and lacks(str(login.port)),
-                "ssh.user": login.user not in ("", "root") and lacks("ssh_user", login.user),
+                "ssh.port": ssh_port not in (None, 0, 22) and lacks(str(ssh_port)),
+                "ssh.user": user != "root" and lacks("ssh_user", user),
             }
             plain = profile.disk_layout == "luks" and not _ENCRYPTS.search(answers)
             why = "only the answer files of its profile decide what is installed. Set it there, or remove the key"
             for key in (key for key, value in unused.items() if value):
-                yield Ignored(key, why, key in _OF_PROFILE, harmful=plain and key == "disk_layout")
+                if key in ("production_ip", "ssh.port", "ssh.user"):
+                    yield Ignored(key, why, effect="is used to reach the node, but is not set up on it")
+                else:
+                    yield Ignored(key, why, key in _OF_PROFILE, harmful=plain and key == "disk_layout")
         elif self._own or name in inventory.configurations:
             why = "only a generated configuration follows it. Set it in your own, and remove the key"
             yield from (Ignored(key, why, key in _OF_PROFILE) for key, value in rendered.items() if value)
@@ -133,7 +138,9 @@ def _report(inventory: Inventory, places: Places, problems: Problems) -> None:
     for name, node in inventory.nodes.items():
         for each in (*ignored.of(name), *_of_machine(inventory, name, places)):
             owner = ("profiles", node.profile) if each.of_profile else ("nodes", name)
-            gathered.add(place_of(places, *owner, each.key.partition(".")[0]), str(each), name)
+            key, _, part = each.key.partition(".")
+            of_site = key == "ssh" and not getattr(inventory.ssh_entries.get(name), part, None)
+            gathered.add(place_of(places, key) if of_site else place_of(places, *owner, key), str(each), name)
     gathered.report()
 
 

@@ -43,6 +43,9 @@ CASES = [
     ("configuration: nixosConfigurations.other", DEBIAN, "", "configuration", False),
     ("ssh: {port: 2207}", DEBIAN, "", "ssh.port", False),
     ("ssh: {user: deploy}", DEBIAN, "", "ssh.user", False),
+    ("", DEBIAN, "ssh: {user: deploy}", "ssh.user", False),
+    ("", DEBIAN, "ssh: {port: 2207}", "ssh.port", False),
+    ("ssh: {user: root, port: 22}", DEBIAN, "ssh: {user: deploy, port: 2207}", "", False),
     ("serial_port: ttyS1", DEBIAN, "", "serial_port", False),
     (f"{MACS}, bond: 802.3ad", "", "", "", False),
     (f"{MACS}, bond: 802.3ad", "", OWN, "bond", False),
@@ -82,7 +85,7 @@ def is_refused(path):
 @pytest.mark.parametrize(("node", "profile", "more", "key", "refused"), CASES)
 def test_check_names_each_key_without_effect_at_its_line(write, node, profile, more, key, refused):
     path = write(node, profile, more)
-    found = [each for each in check(path, (KEYS,)).warnings if "has no effect" in each.message]
+    found = [each for each in check(path, (KEYS,)).warnings if ", because " in each.message]
     assert [each.message.split()[1] for each in found] == ([key] if key else [])
     for each in found:
         assert f"{key.partition('.')[0]}: " in path.read_text().splitlines()[each.place.line - 1][: each.place.column]
