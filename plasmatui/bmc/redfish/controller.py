@@ -66,6 +66,7 @@ class RedfishController:
         self._lock = asyncio.Lock()
         self._deadline: asyncio.Timeout | None = None
         self._closings = 0
+        self._foreign_media: set[str] = set()
         self._path = ""
         self._known: parse.System | None = None
         self._known_at = 0.0
@@ -188,7 +189,7 @@ class RedfishController:
             if boot.image == "":
                 await media.eject(self._http, system)
             elif boot.image and boot.device is Device.NONE:
-                await media.eject(self._http, system, boot.image)
+                await media.eject(self._http, system, boot.image, self._foreign_media)
                 if current is Device.CD:
                     # Firmware passes over an empty drive, so it does no harm if the BMC cannot clear the override.
                     with contextlib.suppress(BmcError):
@@ -196,7 +197,9 @@ class RedfishController:
                 return
             elif boot.image and boot.device is Device.CD:
                 idrac = None if boot.persistent else await dell.find_idrac(self._http, system)
-                await media.insert(self._http, system, boot.image, self.where, idrac.drive if idrac else "")
+                await media.insert(
+                    self._http, system, boot.image, self.target.node, self._foreign_media, idrac.drive if idrac else ""
+                )
                 if idrac is not None:
                     if current is not Device.NONE or (has.has_mode and boot.uefi not in (None, has.uefi)):
                         await self._set_override(BootDevice(Device.NONE, uefi=boot.uefi), has, path, match)

@@ -8,9 +8,11 @@ the BMC asks for.
 from __future__ import annotations
 
 import asyncio
+import re
+from collections.abc import Collection
 from typing import Final
 
-from plasmatui.bmc.controller import NoDriveError
+from plasmatui.bmc.controller import BmcError, NoDriveError
 from plasmatui.bmc.redfish import parse, walk
 from plasmatui.bmc.redfish.changes import patch
 from plasmatui.bmc.redfish.http import RedfishHttp, RefusedError
@@ -24,13 +26,17 @@ _EJECT_PAUSE: Final = 3.0
 """Seconds between the attempts after an eject. An iDRAC answers 500 until it has finished (ironic, story 2008504)."""
 _NO_LOGIN: Final = {"UserName": "none", "Password": "none"}
 """NVIDIA's DGX wants both, whatever the image's server needs (sushy, note vmedia-blank-auth)."""
+_TAKES_NO_URL: Final = re.compile(r"(?i)licen[cs]e|not ?supported|unsupported|NotInList|FormatError|NotWritable")
 
 
-async def insert(http: RedfishHttp, system: parse.System, url: str, where: str, only: str = "") -> None:
-    """Insert an image into the first drive that accepts it. An image that is already in the drive is ejected first.
-    A file of the same name that a person has attached stays, and nothing is inserted.
+async def insert(
+    http: RedfishHttp, system: parse.System, url: str, node: str, foreign: set[str], only: str = ""
+) -> None:
+    """Insert an image into the first drive that accepts it. Another medium is replaced only by a BMC that takes URLs.
+    Otherwise it stays, and serves in place of the image if it has the same file name.
 
     Args:
+        foreign: gets the paths of the drives that hold a medium which was not inserted here, for `eject`.
         only: the id of the drive to use, if the BMC has that one.
 
     Raises:
@@ -38,7 +44,10 @@ async def insert(http: RedfishHttp, system: parse.System, url: str, where: str, 
     """
     drives = await _drives(http, system)
     if not drives:
-        raise NoDriveError("unsupported", f"{where}: it offers no virtual CD")
+        raise NoDriveError("unsupported", f"{http.where}: it offers no virtual CD")
+    media = {path: _file(_image(drive)) for path, drive in drives if _taken(drive) and _image(drive) != url}
+    foreign.clear()
+    foreign.update(media)
     if any(_is_attached(drive) and _file(_image(drive)) == _file(url) for _, drive in drives):
         return
     drives = [each for each in drives if only and parse.text(each[1], "Id") == only] or drives
@@ -48,21 +57,44 @@ async def insert(http: RedfishHttp, system: parse.System, url: str, where: str, 
     # Where only some drives have the action, the others are for the BMC's web console (Cisco C845A).
     for path, drive in sorted(drives, key=lambda each: (not _target(each[1], _INSERT), _taken(each[1]))):
         try:
+            if path in media:
+                await _require_urls(http, path, drive, url)
+            foreign.discard(path)
             await (_replace if _taken(drive) else _insert)(http, path, drive, url)
             return
         except RefusedError as error:
-            if error.temporary:
+            if error.temporary and path not in foreign:
                 raise
             refused = refused or error
     assert refused is not None
-    raise refused
+    if not (files := [media[path] or "a medium without a name" for path in sorted(foreign)]):
+        raise refused
+    if set(files) != {_file(url)}:
+        raise BmcError(
+            "rejected",
+            f"{refused.message.removesuffix('.')}. Its virtual CD holds {', '.join(files)}, which was not ejected. To "
+            f"boot that, run `plasmatui bootdev cd {node}`, and start the machine. To eject it, run `plasmatui "
+            f"bootdev none {node} --eject`.",
+        )
 
 
-async def eject(http: RedfishHttp, system: parse.System, url: str = "") -> None:
+async def _require_urls(http: RedfishHttp, path: str, drive: Json, url: str) -> None:
+    """Offer the URL to a drive that holds another medium. Raise its refusal, unless that medium came by a URL, too."""
+    try:
+        await _insert(http, path, drive, url)
+    except RefusedError as error:
+        image, via = _image(drive), parse.text(drive, "ConnectedVia")
+        by_url = image.startswith(url.partition("//")[0]) or (via == "URI" and image == _file(image))
+        if not by_url or error.status in (403, 404, 405, 501) or _TAKES_NO_URL.search(f"{error.ids} {error.reason}"):
+            raise
+
+
+async def eject(http: RedfishHttp, system: parse.System, url: str = "", foreign: Collection[str] = ()) -> None:
     """Eject the images from all virtual CD drives. With `url`, leave those that the BMC shows to be other ones, or
     a person's."""
     for path, drive in await _drives(http, system):
-        if _taken(drive) and (not url or (_file(_image(drive)) in ("", _file(url)) and not _is_attached(drive))):
+        ours = path not in foreign and _file(_image(drive)) in ("", _file(url)) and not _is_attached(drive)
+        if _taken(drive) and (ours or not url):
             await _call(http, path, drive, _EJECT, {"Image": None, "Inserted": False})
 
 
@@ -102,7 +134,7 @@ async def _drives(http: RedfishHttp, system: parse.System) -> list[tuple[str, Js
 def _taken(drive: Json) -> bool:
     # Some BMCs keep the name of the last image, so check whether the drive is connected.
     return drive.get("Inserted") is True or (
-        "Inserted" not in drive and parse.text(drive, "ConnectedVia") not in ("", "NotConnected")
+        drive.get("Inserted") is None and parse.text(drive, "ConnectedVia") not in ("", "NotConnected")
     )
 
 

@@ -178,3 +178,41 @@ async def test_an_iso_that_a_person_attached_is_booted_and_stays(stub: Stub, mak
     assert stub.system["Boot"][TARGET] == "Cd"
     await make().set_boot_device(BootDevice(Device.NONE, image=ISO))
     assert not any(stub.seen("POST", f"{MEDIA}/Cd/Actions/{verb}Media") for verb in ("Insert", "Eject"))
+
+
+@pytest.mark.parametrize("file", ["installer.iso", "other.iso"])
+@pytest.mark.parametrize(
+    ("via", "folder", "refusal"),
+    [
+        ("Applet", "", "ResourceInUse"),
+        ("Oem", "", "GeneralError"),
+        (None, "", "GeneralError"),
+        ("URI", "smb://files/", "GeneralError"),
+        ("URI", "https://files/", "ResourceInUse"),
+        ("URI", "http://files/", "LicenseKeyRequired"),
+        ("URI", "", "ActionNotSupported"),
+    ],
+)
+async def test_a_bmc_that_takes_no_url_keeps_a_person_s_medium(stub, make, file, via, folder, refusal):
+    drives(stub, Cd={"Inserted": True, "Image": folder + file, "ConnectedVia": via})
+    stub.on("POST", f"{MEDIA}/Cd/Actions/InsertMedia", error(400, f"Base.1.8.{refusal}"))
+    bmc = make()
+    if file == "installer.iso":
+        await bmc.set_boot_device(FROM_ISO)
+    else:
+        with pytest.raises(BmcError, match=r"holds other\.iso.*plasmatui bootdev cd"):
+            await bmc.set_boot_device(FROM_ISO)
+        await bmc.set_boot_device(BootDevice(Device.CD))
+    assert stub.system["Boot"][TARGET] == "Cd"
+    await bmc.set_boot_device(BootDevice(Device.NONE, image=ISO))
+    assert not stub.seen("POST", f"{MEDIA}/Cd/Actions/EjectMedia")
+
+
+async def test_an_image_from_another_url_is_ejected_from_a_drive_that_must_be_empty(stub, make):
+    drives(stub, Cd={"Inserted": True, "Image": "http://10.0.10.1/old.iso"})
+    ejected = f"{MEDIA}/Cd/Actions/EjectMedia"
+    stub.on(
+        "POST", f"{MEDIA}/Cd/Actions/InsertMedia", lambda _: Reply(204) if stub.seen("POST", ejected) else error(409)
+    )
+    await make().set_boot_device(FROM_ISO)
+    assert stub.system["Boot"][TARGET] == "Cd"

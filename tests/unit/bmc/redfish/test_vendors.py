@@ -64,7 +64,7 @@ async def test_media_by_patch_carries_the_tag_and_leaves_out_what_is_read_only(s
 
 
 async def test_an_insert_waits_for_the_eject_and_prefers_a_drive_with_the_action(stub, make):
-    drives(stub, Web={"Actions": {}}, Cd={"Inserted": True})
+    drives(stub, Web={"Actions": {}}, Cd={"Inserted": True, "Image": ISO})
     stub.on("POST", f"{MEDIA}/Cd/Actions/InsertMedia", in_turn(error(500), Reply(204)))
     await make().set_boot_device(FROM_ISO)
     assert (len(stub.seen("POST", f"{MEDIA}/Cd/Actions/InsertMedia")), stub.seen("PATCH", f"{MEDIA}/Web")) == (2, [])
