@@ -15,7 +15,7 @@ from plasmatui.model.words import Power, PowerAction
 
 T = TypeVar("T")
 
-_FINAL: Final = frozenset({"bmc-auth", "bmc-login", "certificate-untrusted"})
+FINAL_ERRORS: Final = frozenset({"bmc-auth", "bmc-login", "certificate-untrusted"})
 """Errors after which the other driver is not tried. It would cause one more failed login, or reveal the password's
 hash to a server with a wrong certificate."""
 
@@ -43,7 +43,7 @@ class TwoDrivers:
             try:
                 await driver.connect()
             except BmcError as error:
-                if error.id in _FINAL:
+                if error.id in FINAL_ERRORS:
                     raise
                 failed.append(error)
                 await driver.close()  # it may have logged in before it failed, and BMCs have few sessions

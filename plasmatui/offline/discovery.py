@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
+from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
-from plasmatui.base.macs import parse_mac
 from plasmatui.bmc import protocols
 from plasmatui.bmc.controller import BmcError, BmcTarget, Controller
 from plasmatui.bmc.ipmi.controller import IpmiController
@@ -15,18 +16,21 @@ from plasmatui.bmc.protocols import RedfishService
 from plasmatui.bmc.redfish.certificates import Shown as Shown
 from plasmatui.bmc.redfish.certificates import fetch
 from plasmatui.bmc.redfish.controller import RedfishController
-from plasmatui.bmc.redfish.parse import text
+from plasmatui.bmc.redfish.parse import HOST_INTERFACE, text
 from plasmatui.bmc.redfish.readings import SeveralSystemsError
 from plasmatui.bmc.redfish.tls import TlsContexts
+from plasmatui.bmc.two_drivers import FINAL_ERRORS
+from plasmatui.inventory import values
 from plasmatui.inventory.catalogue import DEFAULT_BMC_PORTS
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.secrets import Secret
 from plasmatui.inventory.sections.bmcs import jump_host
 from plasmatui.model.bmc import FruField
 from plasmatui.model.command import CommandError
+from plasmatui.model.words import Power
 from plasmatui.offline.places import MOST as MOST
 from plasmatui.offline.places import NetworkError as NetworkError
-from plasmatui.offline.places import Place, host_and_port
+from plasmatui.offline.places import Place, host_and_port, resolve
 from plasmatui.offline.places import addresses as addresses
 
 AT_ONCE: Final = 64
@@ -49,7 +53,8 @@ class Found:
         macs: the machine's cards; only known after a login.
         pin: fingerprint of its certificate, unless this host's CAs accept it.
         system: the machine's id, if the BMC has several; only known after a login.
-        refused: it has refused the login.
+        refused: it has refused the login. failed: no driver has read its power state, for whatever reason.
+        ipmi_port: where IPMI answers beside Redfish.
     """
 
     address: str
@@ -64,6 +69,8 @@ class Found:
     pin: str = ""
     system: str = ""
     refused: bool = False
+    failed: bool = False
+    ipmi_port: int = PORTS["ipmi"]
 
     @property
     def driver(self) -> str:
@@ -96,12 +103,13 @@ async def search(
     rate: float,
     heard: Callable[[int, Found | None], None],
     ports: Mapping[str, int] = PORTS,
+    told: Callable[[str], None] = lambda _: None,
 ) -> tuple[Found, ...]:
     """Search each address for IPMI, Redfish and SSDP, without a login. Each BMC is returned once.
 
     Args:
         rate: addresses per second.
-        heard: called after each address with the number done so far, and the BMC found there.
+        heard: called after each address with the number done so far, and the BMC found there. told: called with advice.
     """
     loop = asyncio.get_running_loop()
     turns = asyncio.Semaphore(AT_ONCE)
@@ -114,6 +122,8 @@ async def search(
         try:
             if answered := await _probe(place, ports):
                 found[place] = answered
+            if not (answered and answered.redfish) and (address := await _redfish_address(place, ports)):
+                told(f"warning: Redfish refuses the name {place.host}, but answers at {address}. Use that address.")
         finally:
             turns.release()
         done += 1
@@ -127,6 +137,15 @@ async def search(
             group.create_task(one(place), name=f"ask {place}")
     in_order = [found[place] for place in places if place in found]
     return tuple({(each.address, each.port, each.system): each for each in in_order}.values())
+
+
+async def _redfish_address(place: Place, ports: Mapping[str, int]) -> str:
+    """Return the address of a host name, if Redfish answers there. An iDRAC refuses unknown names with HTTP 400."""
+    with contextlib.suppress(NetworkError):
+        for address in await asyncio.to_thread(resolve, place.host) if place.named and place.driver != "ipmi" else ():
+            if address != place.host and await protocols.redfish(address, place.port or ports["redfish"]):
+                return address
+    return ""
 
 
 async def _probe(place: Place, ports: Mapping[str, int]) -> Found | None:
@@ -146,10 +165,10 @@ async def _probe(place: Place, ports: Mapping[str, int]) -> Found | None:
     if redfish is None or (place.needs_tls and redfish.key == "tls: false"):
         return Found(host, True, None, ipmi_port) if ipmi and not place.driver else None
     if not ipmi and ipmi_port != ports["ipmi"]:  # its console needs IPMI
-        ipmi = await protocols.ipmi(host, ports["ipmi"])
+        ipmi = await protocols.ipmi(host, ipmi_port := ports["ipmi"])
     shown = await fetch(host, at) if redfish.key != "tls: false" else None
     pin = shown.fingerprint if shown and not shown.trusted else ""
-    return replace(_described(Found(host, ipmi, redfish, at)), pin=pin, system=place.system)
+    return replace(_described(Found(host, ipmi, redfish, at)), pin=pin, system=place.system, ipmi_port=ipmi_port)
 
 
 def _described(found: Found) -> Found:
@@ -215,38 +234,53 @@ async def log_on(
     password: Secret,
     told: Callable[[str], None],
 ) -> tuple[Found, ...]:
-    """Add data from the hardware inventories, which requires logins. Each BMC gets one attempt; one with
-    several systems becomes several entries. After several refusals no further BMC is tried, since wrong passwords lock
-    accounts.
+    """Choose the driver that reads the power state, and add data from the hardware inventories. A BMC with several
+    systems becomes several entries. Wrong passwords lock accounts, so a refused login is not tried with the other
+    driver, and after several refusals no further BMC is tried.
 
     Args:
-        told: called with the reason if a BMC provides no data.
+        told: called with each reason why a driver has failed, or why data is left out.
     """
     turns = asyncio.Semaphore(REFUSALS)
     refused = 0
+    at_address = Counter(each.address for each in found)
 
     async def one(each: Found) -> list[Found]:
         nonlocal refused
         if refused >= REFUSALS:
-            return [each]
-        controller = _controller(each, user, password)
+            return [replace(each, failed=True)]
+        controller, works = _controller(each, user, password), False
         try:
+            if not (works := await controller.power() is not Power.UNKNOWN):
+                raise BmcError("unsupported", "it reports neither on nor off")
             return [described(each, await controller.inventory())]
         except SeveralSystemsError as error:
-            systems = error.ids[:MOST_SYSTEMS]
+            others = [replace(each, system=system) for system in error.ids[:MOST_SYSTEMS]]
         except BmcError as error:
             refused += error.id == "bmc-auth"
-            told(f"{each.label} does not report its machine's data: {error}")
-            return [replace(each, refused=error.id == "bmc-auth")]
+            what = "its machine's data" if works else "the power state"
+            told(f"{each.label} does not report {what} by {each.driver}: {error}")
+            # Where one address has several machines, nothing shows which of them IPMI would switch.
+            has_ipmi = each.redfish and each.ipmi and not each.system and at_address[each.address] == 1
+            if works or error.id in FINAL_ERRORS or not has_ipmi:
+                return [replace(each, refused=error.id == "bmc-auth", failed=not works)]
+            others = [replace(each, redfish=None, port=each.ipmi_port, pin="")]
         finally:
             await controller.close()
-        return [machine for system in systems for machine in await one(replace(each, system=system))]
+        return [machine for other in others for machine in await one(other)]
 
     async def in_turn(each: Found) -> list[Found]:
         async with turns:
             return await one(each)
 
-    return tuple(machine for machines in await asyncio.gather(*map(in_turn, found)) for machine in machines)
+    machines = [machine for machines in await asyncio.gather(*map(in_turn, found)) for machine in machines]
+    owners = Counter(mac for each in machines for mac in each.macs)
+    if sharing := [each.label for each in machines if any(owners[mac] > 1 for mac in each.macs)]:
+        told(
+            f"warning: {', '.join(sharing)} report the same MAC addresses, which are left out. "
+            "Check that these are different machines."
+        )
+    return tuple(replace(each, macs=tuple(mac for mac in each.macs if owners[mac] == 1)) for each in machines)
 
 
 def _controller(found: Found, user: str, password: Secret) -> Controller:
@@ -263,14 +297,16 @@ def described(found: Found, fields: Sequence[FruField]) -> Found:
     def of_system(*names: str) -> str:
         return next((each.value for each in fields if each.area == "System" and each.name.lower() in names), "")
 
-    cards = (parse_mac(each.value) for each in fields if each.name == "MAC address" and each.area.startswith("NIC"))
-    return Found(
-        found.address, found.ipmi, found.redfish, found.port,
+    to_bmc, macs = {each.area for each in fields if each.name == HOST_INTERFACE}, []
+    for each in fields:
+        if each.name == "MAC address" and each.area.startswith("NIC") and each.area not in to_bmc:
+            with contextlib.suppress(ValueError):  # zeros, or an address of InfiniBand
+                macs.append(values.mac(each.value))
+    return replace(
+        found,
         maker=of_system("manufacturer", "board manufacturer") or found.maker,
         model=of_system("model", "product name", "board product name") or found.model,
         serial=of_system("serial number", "board serial number") or found.serial,
         host=of_system("host name") or (of_system("name") if of_system("manufacturer") == SUSHY else found.host),
-        macs=tuple(dict.fromkeys(filter(None, cards))),
-        pin=found.pin,
-        system=found.system,
-    )  # fmt: skip
+        macs=tuple(dict.fromkeys(macs)),
+    )

@@ -79,10 +79,10 @@ def _place(word: str) -> Place:
 def first_public(places: Sequence[Place]) -> str:
     """Return the first host that has an address of the internet, or "". Raises NetworkError for an unknown name."""
     hosts = dict.fromkeys(place.host for place in places)
-    return next((host for host in hosts if any(ip_address(each).is_global for each in _resolve(host))), "")
+    return next((host for host in hosts if any(ip_address(each).is_global for each in resolve(host))), "")
 
 
-def _resolve(host: str) -> list[str]:
+def resolve(host: str) -> list[str]:
     try:
         return [str(ip_address(host))]
     except ValueError:

@@ -453,7 +453,9 @@ class RedfishHttp:
         if any(one.endswith(PASSWORD_CHANGE_MESSAGES) for one in ids):
             cure = f"it demands a new password. Run `plasmatui set-bmc-password {self._target.node}`"
             return PasswordChangeError("bmc-auth", f"{self.where}: {cure}{text}")
-        if answer.status in (401, 403) or any(one.endswith(_AUTH_IDS) for one in ids):
+        # Supermicro's X10 boards refuse all of Redfish without a licence, whatever the password.
+        unlicensed = answer.status == 403 and "licen" in f"{ids} {told}".lower()
+        if (answer.status in (401, 403) and not unlicensed) or any(one.endswith(_AUTH_IDS) for one in ids):
             user = clean_line(self._target.username, 40)
             return BmcError("bmc-auth", f"{self.where}: it refuses user {user} or the password{text}")
         return self._refused(answer, "login")

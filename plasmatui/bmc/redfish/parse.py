@@ -404,6 +404,8 @@ _IDENTITY: Final = (
     ("SKU", ("SKU",)),
     ("Asset tag", ("AssetTag",)),
 )
+HOST_INTERFACE: Final = "Host interface"
+"""The field of a card that leads only to the BMC, usually over USB (DMTF DSP0270)."""
 FIELDS: Final = {
     "System": (
         *_IDENTITY,
@@ -435,6 +437,7 @@ FIELDS: Final = {
         ("Permanent MAC address", ("PermanentMACAddress",)),
         ("Speed Mbit/s", ("SpeedMbps",)),
         ("Link", ("LinkStatus",)),
+        (HOST_INTERFACE, ("Links", "HostInterface", "@odata.id")),
     ),
 }
 """Fields that the hardware inventory shows for each kind of resource: label, and field in the resource."""

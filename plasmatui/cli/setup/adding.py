@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 from dataclasses import replace
 
+from plasmatui.cli.failure import USAGE, Failure
 from plasmatui.cli.output import clean, note
 from plasmatui.cli.setup.machines import ask_firmware, ask_machines, save_passwords
 from plasmatui.cli.setup.questions import Answers, Questions
@@ -24,7 +25,7 @@ from plasmatui.setup.files import Files
 def add_machines(inventory: Inventory, files: Files, answers: Answers, questions: Questions) -> bool:
     """Return False if something that the user named was left out. Nothing is written before the last answer."""
     if answers.machines is None:
-        _explain_unchanged(files, answers)
+        _explain_unchanged(inventory, files, answers)
         return True
     defaults, password = bmc_defaults(files.inventory), None
     with contextlib.suppress(SecretError):  # then the user is asked
@@ -44,14 +45,14 @@ def add_machines(inventory: Inventory, files: Files, answers: Answers, questions
     for text in (*notes.taken, *notes.open):
         note(clean(text))
     if not edit.nodes:
-        _explain_unchanged(files, answers)
-        return True
+        _explain_unchanged(inventory, files, answers)
+        return rack.complete
     save_passwords(references, files)
     edit.apply()
     note(clean(f"added {fold(sorted(edit.nodes))} to {files.inventory}"))
     if rack.card not in ("", inventory.pxe.interface):
         note(clean(f"warning: they are plugged into {rack.card}, and the boot servers answer only on pxe.interface."))
-    return not notes.open
+    return rack.complete and not notes.open
 
 
 def _virsh_settings(rack: Rack, files: Files) -> dict[str, Value]:
@@ -62,8 +63,12 @@ def _virsh_settings(rack: Rack, files: Files) -> dict[str, Value]:
     return {} if power is not None and rack.libvirt in power.status else {**virtual.defaults_of(rack.libvirt)}
 
 
-def _explain_unchanged(files: Files, answers: Answers) -> None:
+def _explain_unchanged(inventory: Inventory, files: Files, answers: Answers) -> None:
+    modes = {bmc.firmware for bmc in inventory.bmcs.values()}
+    if answers.firmware and any(modes) and answers.firmware not in modes:
+        raise Failure(
+            USAGE,
+            "--firmware is only for new machines, and those of the inventory have another firmware",
+            f"set `firmware: {answers.firmware}` in {files.inventory}, under bmc_defaults or at a node",
+        )
     note(clean(f"The machines in {files.inventory} stay as they are. To add more: plasmatui setup --machines WHERE"))
-    options = ("user", "password", "names", "firmware", "addresses", "gateway", "dns")
-    if unused := [f"--{name}" for name in options if getattr(answers, name) is not None]:
-        note(f"warning: no machine is new, so these options have no effect: {', '.join(unused)}")

@@ -39,6 +39,8 @@ def set_up_flake(settings: Settings, node_set: str, use: str | None, disks: Sequ
     is_clone = inventory.flake_directory == place_of(inventory) and was_rendered(files.flake)
     generated = not flake or is_generated(inventory) or is_clone
     lacking = [name for name in nodes if not inventory.nodes[name].disks]
+    if disks and (kept := [name for name in nodes if inventory.nodes[name].disks not in ((), tuple(disks))]):
+        note(f"warning: --disk has no effect on {fold(kept)}. To choose other disks, edit `disks` in the inventory.")
     chosen = {name: list(disks) for name in lacking} if disks else _ask_disks(settings, lacking, questions)
     with reported():
         if chosen:

@@ -19,7 +19,15 @@ from plasmatui.cli.output import LiveLine, clean, note
 from plasmatui.cli.setup.domains import ask_domains, list_domains
 from plasmatui.cli.setup.questions import NONE, Answers, Questions
 from plasmatui.cli.setup.rack import Rack, free_names, read_names
-from plasmatui.cli.site.discover import find_bmcs, host_name, machine_of, show_bmcs, unknown_bmcs
+from plasmatui.cli.site.discover import (
+    find_bmcs,
+    host_name,
+    machine_of,
+    show_bmcs,
+    unknown_bmcs,
+    without_shared_macs,
+    working,
+)
 from plasmatui.importing.files import read_source
 from plasmatui.importing.forms import machines_of_files
 from plasmatui.importing.join import domain_of, join
@@ -63,6 +71,7 @@ def ask_machines(
             return partial(_with_logins, _import(path), answers, questions, login)
         if site and _all_known(places, site, answers):  # a script that is run again asks no BMC
             return partial(Rack, [])
+        questions.used |= {"--public", "--ipmi-port", "--redfish-port"}
         return partial(_with_bmcs, _search(places, text, answers), answers, questions, site, login)
 
     if questions.interactive and answers.machines is None:
@@ -77,6 +86,8 @@ def ask_firmware(rack: Rack, answers: Answers, questions: Questions, usual: str 
             raise ValueError("expected uefi or bios")
         return text.lower()
 
+    if any(machine.bmc for machine in rack.machines):
+        questions.used.add("--firmware")
     if all(machine.bmc is None or machine.bmc.driver == "redfish" for machine in rack.machines):
         return answers.firmware or ""
     question = "Firmware of the machines, uefi or bios"
@@ -109,10 +120,12 @@ def _with_bmcs(
     located: Sequence[Found], answers: Answers, questions: Questions, site: Inventory | None, login: Login
 ) -> Rack:
     def unknown(found: Sequence[Found]) -> list[Found]:
-        return [each for each in found if not site or unknown_bmcs([machine_of(each, "")], site.bmcs)]
+        return [each for each in found if not site or unknown_bmcs([machine_of(each, "")], site)]
 
     def parse(text: str) -> list[str]:
         names = [name for name in read_names(text) if name.lower() not in taken]
+        if len(names) == len(tried):  # each name stays with its BMC
+            return [name for name, each in zip(names, tried, strict=True) if not each.failed]
         if len(names) != len(found):
             raise ValueError(f"found {len(names)} new names, expected {len(found)}: one for each machine")
         return names
@@ -120,15 +133,17 @@ def _with_bmcs(
     if not (located := unknown(located)):
         return Rack([])
     found, user, password = _log_in(located, answers, questions, login)
-    if not (found := unknown(found)):  # only a login shows the systems of a BMC that has several
+    if not (tried := unknown(found)):  # only a login shows the systems of a BMC that has several
         return Rack([])
-    show_bmcs(found)
+    show_bmcs(found := working(tried))
     nodes = site.nodes if site else {}
     taken = {name.lower() for name in nodes}
     names = questions.ask("Names", "--names", answers.names, parse, _usual_names(found, nodes))
     named = dict(zip(names, found, strict=True))
+    machines = [_logged_in(replace(machine_of(each, user), name=name), user, password) for name, each in named.items()]
     return Rack(
-        [_logged_in(replace(machine_of(each, user), name=name), user, password) for name, each in named.items()],
+        [without_shared_macs(machine, site) if site else machine for machine in machines],
+        complete=len(found) == len(tried),
         own={name: {"console": "none"} for name, each in named.items() if each.never_has_console},
         # Redfish has no console of its own.
         without_console=tuple(name for name, each in named.items() if each.never_has_console or not each.ipmi),
@@ -227,15 +242,20 @@ def _log_in(
     while True:
         user, password = _user(answers, questions, login), _password(answers, questions, login)
         line = LiveLine()
+        reasons: list[str] = []
         try:
             line.show("logging in")
-            described = run_async(log_on(found, user, password, lambda _: None))
+            described = run_async(log_on(found, user, password, reasons.append))
         finally:
             line.clear()
+        for reason in reasons:
+            note(clean(reason))
         if not (refused := [each.label for each in described if each.refused]):
             return described, user, password
         message = clean(f"the login of {user} is refused by {', '.join(refused)}")
         if not questions.interactive:
+            if not all(each.failed for each in described):
+                return described, user, password
             raise Failure(FAILED, f"{message}; nothing was written", "correct --user and --password")
         note(f"{message}. If each BMC has its own password, start again with a list that has them.")
         if not questions.confirm("Try another login?", default=True):
@@ -253,6 +273,7 @@ def _user(answers: Answers, questions: Questions, login: Login) -> str:
 
 
 def _password(answers: Answers, questions: Questions, login: Login) -> Secret:
+    questions.used.add("--password")
     if answers.password == NONE:
         return Secret(literal="")
     try:

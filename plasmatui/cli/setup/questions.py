@@ -18,6 +18,15 @@ T = TypeVar("T")
 NONE = "none"
 """The answer for no BMCs, no password, or no installer."""
 
+_PURPOSES = {
+    ("--user", "--password"): "new BMCs that have no login yet; the others have theirs in the inventory",
+    ("--firmware",): "new machines with a BMC; for the others, set `firmware` in the inventory",
+    ("--names",): "new machines that have no name yet",
+    ("--addresses",): "new machines that have no address yet; the others have their `provisioning_ip`",
+    ("--gateway", "--dns"): "a new site without DHCP; otherwise, edit `networks.provisioning` in the inventory",
+    ("--public", "--ipmi-port", "--redfish-port"): "the search for new BMCs by their addresses",
+}
+
 
 @dataclass(frozen=True)
 class Answers:
@@ -49,11 +58,14 @@ class Questions:
     def __init__(self, *, yes: bool = False) -> None:
         self._yes = yes
         self.interactive = not yes and sys.stdin.isatty() and sys.stderr.isatty()
+        self.used: set[str] = set()
+        """The options whose answers were needed."""
 
     def ask(
         self, question: str, option: str, given: str | None, parse: Callable[[str], T], default: str | None = None
     ) -> T:
         """Return the parsed answer. `parse` raises ValueError for a wrong one, and a person is then asked again."""
+        self.used.add(option)
         if given is not None or not self.interactive:
             if (answer := default if given is None else given) is None:
                 raise Failure(USAGE, f"{option} is missing: {question}", "plasmatui help setup")
@@ -66,6 +78,12 @@ class Questions:
                 return parse(click.prompt(question, default=default, show_default=bool(default), err=True).strip())
             except ValueError as error:
                 note(clean_text(f"  {error}"))
+
+    def report_unused(self, answers: Answers) -> None:
+        for options, purpose in _PURPOSES.items():
+            given = [each for each in options if getattr(answers, each[2:].replace("-", "_"))]
+            if unused := [each for each in given if each not in self.used]:
+                note(f"warning: these options have no effect: {', '.join(unused)}. They are only for {purpose}.")
 
     def secret(self, question: str, option: str, *, may_be_empty: bool = False) -> str:
         if not self.interactive:

@@ -22,6 +22,7 @@ class Rack:
         own: further fields of the inventory, by node. libvirt: the URI of their hypervisor, or "".
         without_console: nodes whose console cannot be read. card: this host's card in their network, if it is known.
         has_dhcp: whether another server gives out addresses on that card; None if it is not known.
+        complete: no BMC was left out because it has not worked.
     """
 
     machines: Sequence[Machine]
@@ -32,6 +33,7 @@ class Rack:
     without_console: tuple[str, ...] = ()
     card: str = ""
     has_dhcp: bool | None = None
+    complete: bool = True
 
 
 def free_names(count: int, taken: Collection[str] = ()) -> str:

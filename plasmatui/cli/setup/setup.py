@@ -5,11 +5,13 @@ from __future__ import annotations
 from typing import Any
 
 import click
+from click.core import ParameterSource
 
 from plasmatui.cli.completion import complete_set
 from plasmatui.cli.engine_link import refresh_running_engine, require_writable, run_async
 from plasmatui.cli.failure import DONE, SOME_FAILED
 from plasmatui.cli.images.images import SOURCE_VARIABLE
+from plasmatui.cli.output import note
 from plasmatui.cli.sets import ALL
 from plasmatui.cli.settings import Settings
 from plasmatui.cli.setup.questions import Answers, Questions
@@ -77,6 +79,12 @@ def setup(context: click.Context, /, no_screen: bool, yes: bool, **given: Any) -
     if settings.sim is not None:
         raise click.UsageError("a simulated rack needs no set-up")
     if context.invoked_subcommand is not None:
+        for option in context.command.params:
+            if (
+                option.name in (*given, "yes")
+                and context.get_parameter_source(option.name or "") is ParameterSource.COMMANDLINE
+            ):
+                note(f"warning: {option.opts[-1]} has no effect before `{context.invoked_subcommand}`.")
         return DONE
     from plasmatui.cli.setup.steps import set_up
 

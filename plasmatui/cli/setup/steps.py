@@ -15,6 +15,7 @@ from plasmatui.certs.sshkeys import KeyFileError, default_keys
 from plasmatui.cli.engine_link import refresh_running_engine, run_async
 from plasmatui.cli.failure import FAILED, USAGE, Failure
 from plasmatui.cli.images.fetch import fetch_images
+from plasmatui.cli.images.images import SOURCE_VARIABLE
 from plasmatui.cli.inventories import refuse_wrong_inventory
 from plasmatui.cli.output import clean, note, table
 from plasmatui.cli.settings import NoInventoryError, Settings
@@ -49,12 +50,12 @@ def set_up(settings: Settings, answers: Answers, questions: Questions) -> tuple[
     files = Files(inventory_place(settings))
     settings = replace(settings, inventory=files.inventory)
     with reported():
-        complete = True
         if is_there(files.inventory):
             _follow_move(files, answers, questions)
             complete = _extend_inventory(files, answers, questions)
         else:
-            _create_inventory(files, answers, questions)
+            complete = _create_inventory(files, answers, questions)
+        questions.report_unused(answers)
         inventory = refuse_wrong_inventory(files.inventory)
         take_over_host_keys(inventory)
         files.ignore_secrets(inventory)
@@ -98,8 +99,8 @@ def reported() -> Iterator[None]:
         raise Failure(FAILED, f"{error.filename}: {error.strerror}") from None
 
 
-def _create_inventory(files: Files, answers: Answers, questions: Questions) -> None:
-    """Nothing is written before the last question is answered."""
+def _create_inventory(files: Files, answers: Answers, questions: Questions) -> bool:
+    """Return False if a machine was left out. Nothing is written before the last question is answered."""
     rack = ask_machines(answers, questions)
     firmware = ask_firmware(rack, answers, questions)
     bmcs = [machine.bmc.address for machine in rack.machines if machine.bmc]
@@ -128,6 +129,7 @@ def _create_inventory(files: Files, answers: Answers, questions: Questions) -> N
     files.create_inventory(text)
     for path in (files.inventory, *references.files, *([files.key] if own_key else [])):
         note(clean(f"wrote {path}"))
+    return rack.complete
 
 
 def _follow_move(files: Files, answers: Answers, questions: Questions) -> None:
@@ -283,6 +285,8 @@ def _fetch_installer(inventory: Inventory, answers: Answers) -> bool:
     for message in repair_installers(Store(Path(inventory.pxe.assets))):
         note(clean(message))
     if answers.installer == NONE or not (find_missing(inventory).image or not usable_images(inventory)):
+        if answers.installer not in (None, NONE, os.environ.get(SOURCE_VARIABLE)):
+            note("warning: --installer has no effect, because no image is missing. Use `plasmatui images fetch`.")
         return True
     note("fetching the NixOS installer")
     try:

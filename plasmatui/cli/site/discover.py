@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter, defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -19,7 +19,7 @@ from plasmatui.cli.site.imports import put_into
 
 if TYPE_CHECKING:
     from plasmatui.importing.machine import Bmc, Machine
-    from plasmatui.inventory.inventory import BmcEntry
+    from plasmatui.inventory.inventory import BmcEntry, Inventory
     from plasmatui.inventory.secrets import Secret
     from plasmatui.offline.discovery import Found
     from plasmatui.offline.places import Place
@@ -88,6 +88,7 @@ def discover(
         raise Failure(FAILED, f"none of {len(hosts)} addresses answers as a BMC")
     if user is not None:
         found = run_async(log_on(found, user, Secret(env=PASSWORD), note))
+        found = working(found)
     show_bmcs(found)
     machines = [machine_of(each, user or "", Secret(env=PASSWORD) if user else None) for each in found]
     if into is None:
@@ -103,6 +104,7 @@ async def find_bmcs(hosts: Sequence[str | Place], ports: dict[str, int], rate: i
 
     line = LiveLine()
     count = 0
+    advice: list[str] = []
 
     def heard(done: int, found: Found | None) -> None:
         nonlocal count
@@ -110,10 +112,21 @@ async def find_bmcs(hosts: Sequence[str | Place], ports: dict[str, int], rate: i
         line.show(f"asked {done} of {len(hosts)} addresses, {count} BMCs")
 
     try:
-        found = await search(hosts, rate, heard, ports)
+        found = await search(hosts, rate, heard, ports, advice.append)
     finally:
         line.clear()
+    for text in advice:
+        note(text)
     return _with_virtual_bmc(found)
+
+
+def working(found: Sequence[Found]) -> tuple[Found, ...]:
+    """Return the BMCs that have worked after a login, and name the others. Raises Failure if none has."""
+    if all(each.failed for each in found):
+        raise Failure(FAILED, "no BMC has reported its power state, so nothing was written")
+    if failed := [each.label for each in found if each.failed]:
+        note(f"warning: these have not worked, and are left out: {', '.join(failed)}")
+    return tuple(each for each in found if not each.failed)
 
 
 def _with_virtual_bmc(found: tuple[Found, ...]) -> tuple[Found, ...]:
@@ -191,14 +204,14 @@ def _unknown(machines: list[Machine], into: Path) -> list[Machine]:
     from plasmatui.inventory.loader import load
 
     try:
-        return unknown_bmcs(machines, load(into).bmcs)
+        return unknown_bmcs(machines, load(into))
     except InventoryError:
         return machines  # reported where it is inserted
 
 
-def unknown_bmcs(machines: list[Machine], known: Mapping[str, BmcEntry]) -> list[Machine]:
+def unknown_bmcs(machines: list[Machine], site: Inventory) -> list[Machine]:
     """Return the machines whose BMC no node has, and name the others."""
-    at_address = defaultdict(list)
+    known, at_address = site.bmcs, defaultdict(list)
     for node, entry in known.items():
         at_address[entry.address].append(node)
     unknown = []
@@ -208,20 +221,28 @@ def unknown_bmcs(machines: list[Machine], known: Mapping[str, BmcEntry]) -> list
         if owner := next((node for node in at_address[bmc.address] if _is_same(bmc, known[node])), ""):
             note(f"{machine.place} is {owner}'s")
         else:
-            unknown.append(machine)
+            unknown.append(without_shared_macs(machine, site))
     addresses = {machine.bmc.address for machine in unknown if machine.bmc}
     return _named_apart(unknown, [node for address in addresses for node in at_address[address]])
 
 
+def without_shared_macs(machine: Machine, site: Inventory) -> Machine:
+    """Leave out MAC addresses that a node has, too. Unless both have others, they may be one machine."""
+    own = set(machine.macs)
+    others = (set(node.macs) for node in site.nodes.values())
+    shared = {mac for macs in others if own - macs and macs - own for mac in macs & own}
+    return replace(machine, macs=tuple(mac for mac in machine.macs if mac not in shared))
+
+
 def _named_apart(machines: list[Machine], taken: Sequence[str] = ()) -> list[Machine]:
-    """Add the BMC's port to a name that is not unique, as happens with several BMCs at one address."""
-    counts = Counter((*taken, *(machine.name for machine in machines)))
-    return [
-        replace(machine, name=f"{machine.name[:57]}-{machine.bmc.port}")
-        if machine.bmc and counts[machine.name] > 1
-        else machine
-        for machine in machines
-    ]
+    """Add the BMC's port to a name that is not unique, and then a number if the ports are the same, too."""
+    counts, given = Counter((*taken, *(machine.name for machine in machines))), Counter(taken)
+    named = []
+    for machine in machines:
+        name = f"{machine.name[:57]}-{machine.bmc.port}" if machine.bmc and counts[machine.name] > 1 else machine.name
+        given[name] += 1
+        named.append(replace(machine, name=name if given[name] == 1 else f"{name[:58]}-{given[name]}"))
+    return named
 
 
 def _is_same(found: Bmc, entry: BmcEntry) -> bool:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import sys
+from dataclasses import replace
 from ipaddress import IPv4Interface
 from pathlib import Path
 
@@ -31,6 +32,7 @@ class Host:
         self.status = Status(Mode.PROXY, routers=("192.0.2.1",), ready=True)
         self.logins: list[str] = []
         self.output = ""
+        self.odd = ""  # the address of a BMC with another password
         self.bmcs, self.password = BMCS, PASSWORD
         self.taken_ports: set[int] = set()
         self._patch, self._capfd = patch, capfd
@@ -82,7 +84,8 @@ def host(tmp_path, monkeypatch, capfd):
 
     async def log_on(found, user, password, _):
         host.logins.append(user)
-        return tuple(Found(**vars(each) | {"refused": password.reveal() != host.password}) for each in found)
+        wrong = {each.address: password.reveal() != host.password or each.address == host.odd for each in found}
+        return tuple(replace(each, refused=wrong[each.address], failed=wrong[each.address]) for each in found)
 
     monkeypatch.chdir(tmp_path / "home")
     monkeypatch.setenv("HOME", str(tmp_path / "home"))

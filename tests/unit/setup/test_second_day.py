@@ -51,7 +51,10 @@ def test_a_new_bmc_keeps_its_own_login_and_firmware(host, monkeypatch):
     [
         ((*BOTH, "--names", "NODE01"), 2, "found 0 new names"),
         ((*BOTH, "--password", "env:HOME"), 1, "is refused by"),
-        ((*BASIC, "--firmware", "bios", "--password", "none"), 0, "have no effect: --password, --firmware"),
+        ((*BASIC, "--firmware", "bios"), 2, "set `firmware: bios`"),
+        ((*FIRST, "--firmware", "uefi"), 0, "have no effect: --firmware"),
+        ((*BASIC, "--user", "root", "--password", "none"), 0, "have no effect: --user, --password"),
+        ((*BASIC, "--public", "--ipmi-port", "624"), 0, "have no effect: --public, --ipmi-port"),
         ((*BASIC, "--machines", "none"), 0, "--names"),
     ],
 )
