@@ -9,6 +9,7 @@ from plasmatui.model.operation import InstallOrder, ProvisionOrder
 from plasmatui.model.words import OperationState
 from plasmatui.operations.install import anywhere
 from plasmatui.sim import toyflake
+from plasmatui.sim.host.commands import erase
 from plasmatui.sim.host.disk import Partition
 from tests.support.operator import Operator, node_of, told
 from tests.support.quicksite import quick_site
@@ -20,6 +21,11 @@ def with_the_labels_on_another_disk(site) -> None:
     site.rack.rack.nodes["node01"].machine.disks[1].partitions = [Partition(1, "disk-main-root", "ext4", 10**10)]
 
 
+def with_a_pool_on_both_disks(site) -> None:
+    for disk in site.rack.rack.nodes["node01"].machine.disks[:2]:
+        disk.partitions = [Partition(1, "tank", "zfs_member", 10**10)]
+
+
 def with_a_network_on_another_card(site) -> None:
     directory = site.inventory.parent / "flake"
     flake = toyflake.load(directory)
@@ -29,7 +35,11 @@ def with_a_network_on_another_card(site) -> None:
 
 @pytest.mark.parametrize(
     ("make_awkward", "finding"),
-    [(with_the_labels_on_another_disk, "disk-label-taken"), (with_a_network_on_another_card, "install-card-unused")],
+    [
+        (with_the_labels_on_another_disk, "disk-label-taken"),
+        (with_a_pool_on_both_disks, "disk-group-shared"),
+        (with_a_network_on_another_card, "install-card-unused"),
+    ],
 )
 def test_nothing_is_wiped_and_the_next_plan_leaves_the_node_out(make_awkward, finding) -> None:
     with quick_site(nodes=1, on=0) as site:
@@ -60,3 +70,21 @@ def test_installer_builds_the_system_of_a_profile_that_builds_on_its_nodes(monke
         assert record.state is OperationState.DONE, told(record)
         assert not any("--no-substitute-on-destination" in call for call in calls), "it needs its binary caches"
         assert "Building the system closure" in str(operator.ask(wire.AskOperationLog(number, "node01", -1)))
+
+
+def test_disko_does_not_run_if_the_confirmed_disk_cannot_be_cleared(monkeypatch) -> None:
+    cleared = []
+
+    async def busy(call, words):
+        cleared.extend(words[1::4])
+        return call.fail("it is in use by /dev/bcache0")
+
+    monkeypatch.setattr(erase, "run_script", busy)
+    with quick_site(nodes=1, on=0) as site:
+        site.engine()
+        site.consoles_open(1)
+        operator = Operator(site)
+        record = operator.ended(operator.start(ProvisionOrder(), "node01"))
+        disk = site.rack.rack.nodes["node01"].machine.disks[0]
+        assert (cleared, disk.wipes) == ([disk.path], 0)
+        assert "bcache0" in node_of(record, "node01").message

@@ -98,6 +98,17 @@ findings:
     example:
       - 'node07: The disk /dev/disk/by-id/ata-WDC_A1 (WDC (A1) 960 GB) has partitions with labels of the new layout: disk-main-root.'
 
+  - id: disk-group-shared
+    severity: error
+    cause: The installation would change another disk through a volume group, md array, ZFS pool or Btrfs file system.
+    remedy: >-
+      If that data is not needed, run the message's commands in the installer. Otherwise rename its group (`vgrename`,
+      `zpool import OLD NEW`), or take the wiped disk out of the group (`pvmove` and `vgreduce`, `zpool detach`,
+      `btrfs device remove`). Then `plasmatui ops retry NUMBER`.
+    seen: A disk that is not wiped is in one group with a wiped disk, or in a group that has a name of the layout.
+    example:
+      - 'node07: The disk /dev/sdb (WDC (A1) 960 GB) is not to be wiped. But it belongs to the volume group pve, which also lies on /dev/sda.'
+
   - id: install-card-unused
     severity: error
     cause: The new system would not set up the network card through which the installer is reached.

@@ -6,6 +6,7 @@ Run `LSBLK_ARGV` and `LINKS_ARGV` in the installer. lsblk(8) of util-linux 2.37 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from enum import StrEnum
 from typing import Final
 
 import msgspec
@@ -17,8 +18,10 @@ from plasmatui.text import clean_line
 
 LSBLK_ARGV: Final = (
     *("lsblk", "--json", "--bytes", "--output"),
-    "NAME,PATH,TYPE,SIZE,MODEL,SERIAL,WWN,TRAN,ROTA,RM,RO,MOUNTPOINTS,FSTYPE,PTTYPE,LABEL,PARTLABEL,PARTTYPE",
+    "NAME,PATH,TYPE,SIZE,MODEL,SERIAL,WWN,TRAN,ROTA,RM,RO,MOUNTPOINTS,FSTYPE,PTTYPE,LABEL,PARTLABEL,PARTTYPE,UUID",
 )
+PVS_ARGV: Final = ("pvs", "--readonly", "--reportformat", "json", "--options", "pv_name,vg_name,vg_uuid")
+"""List the volume groups, also inactive ones. Without `--readonly`, LVM may repair their metadata."""
 LINKS_ARGV: Final = ("find", "/dev/disk/by-id", "/dev/disk/by-path", "-type", "l", "-printf", r"%p\t%l\n")
 """List persistent disk names. It fails if one of the directories is missing; its output is still valid."""
 
@@ -31,6 +34,7 @@ INSTALLED_AT: Final = "/mnt"
 """Mount point at which disko mounts the new system. A disk that is mounted only there is from an earlier attempt."""
 
 _VIRTUAL: Final = ("virtual", "idrac", "aten", "lenovo xclarity", "ilo ")
+"""Words in the models of a BMC's media. They count only on USB: RAID volumes and disks of VMs have them, too."""
 
 _SHARED: Final = {
     **dict.fromkeys(("gfs", "gfs2"), "GFS2"),
@@ -39,6 +43,32 @@ _SHARED: Final = {
     "37affc90-ef7d-4e96-91c3-2d7ae055b174": "GPFS",
 }
 """File systems that several machines mount at once, by libblkid's signature or by the type of their GPT partition."""
+
+
+class GroupKind(StrEnum):
+    LVM = "volume group"
+    MD = "md array"
+    ZFS = "ZFS pool"
+    BTRFS = "Btrfs file system"
+    OTHER = "volume"
+
+
+_GROUPS: Final = {
+    "linux_raid_member": GroupKind.MD,
+    "zfs_member": GroupKind.ZFS,
+    "btrfs": GroupKind.BTRFS,
+    "bcachefs": GroupKind.OTHER,
+}
+
+
+class Group(msgspec.Struct, frozen=True):
+    """Storage that may span disks. `id` is the same on all of them, or "" if it is not known. `member` is the path of
+    the partition, or of the whole disk, through which a disk belongs to it."""
+
+    kind: GroupKind
+    name: str
+    id: str
+    member: str
 
 
 class Disk(msgspec.Struct, frozen=True):
@@ -72,6 +102,8 @@ class Disk(msgspec.Struct, frozen=True):
     parts: tuple[tuple[str, str], ...] = ()
     transport: str = ""
     shared: str = ""
+    wwn: str = ""
+    groups: tuple[Group, ...] = ()
 
     @property
     def title(self) -> str:
@@ -95,6 +127,9 @@ class _Block(msgspec.Struct):
     partlabel: str | None = None
     parttype: str | None = None
     tran: str | None = None
+    wwn: str | None = None
+    label: str | None = None
+    uuid: str | None = None
     children: list[_Block] = []
 
 
@@ -102,18 +137,42 @@ class _Listing(msgspec.Struct):
     blockdevices: list[_Block]
 
 
-def parse_disks(lsblk: bytes, links: str = "") -> tuple[Disk, ...]:
+def parse_disks(lsblk: bytes, links: str = "", pvs: bytes = b"") -> tuple[Disk, ...]:
     """Return the disks, without loop devices, CD-ROMs and RAM disks. Raises OutputError."""
     try:
         listing = msgspec.json.decode(lsblk, type=_Listing)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
         raise OutputError("lsblk's JSON", lsblk) from error
-    names = parse_links(links)
+    names, volumes = parse_links(links), _parse_pvs(pvs)
     return tuple(
-        _disk(block, names)
+        _disk(block, names, volumes)
         for block in listing.blockdevices
         if block.type == "disk" and not block.name.startswith(("zram", "ram", "nbd", "fd"))
     )
+
+
+def _parse_pvs(output: bytes) -> dict[str, tuple[str, str]]:
+    """Return the name and the UUID of each physical volume's group, by the volume's path."""
+    try:
+        rows = msgspec.json.decode(output)["report"][0]["pv"]
+        return {row["pv_name"]: (str(row["vg_name"]), str(row["vg_uuid"])) for row in rows}
+    except (ValueError, LookupError, TypeError, RecursionError, msgspec.DecodeError):
+        return {}
+
+
+def _groups(block: _Block, member: str, volumes: dict[str, tuple[str, str]]) -> Iterator[Group]:
+    if block.fstype == "LVM2_member":
+        name, uuid = volumes.get(block.path or "", ("", ""))
+        if name or block.path not in volumes:
+            yield Group(GroupKind.LVM, clean_line(name, 130), uuid or name, member)
+    elif kind := _GROUPS.get(block.fstype or ""):
+        label = clean_line(block.label or "", 130)  # that of an array is HOST:NAME
+        yield Group(kind, label.rpartition(":")[2] if kind is GroupKind.MD else label, block.uuid or label, member)
+    for child in block.children:
+        path = clean_line(child.path or "", 120)
+        if child.type not in ("part", "mpath"):  # such as a RAID of the firmware; lsblk lists it below each disk
+            yield Group(GroupKind.OTHER, path, path, member)
+        yield from _groups(child, path if (block.type, child.type) == ("disk", "part") else member, volumes)
 
 
 def parse_links(output: str) -> dict[str, tuple[str, ...]]:
@@ -134,17 +193,23 @@ def lasting_name(disk: Disk) -> str:
     return links[0] if links else ""
 
 
+def is_lasting(name: str) -> bool:
+    """Whether a name means the same disk in every boot. One that is no path is a serial number."""
+    return name.startswith(LASTING) or not name.startswith("/")
+
+
 def _is_number(link: str) -> bool:
     return link.removeprefix(LASTING).startswith(("wwn-", "nvme-eui.", "nvme-nvme.", "scsi-"))
 
 
-def _disk(block: _Block, names: dict[str, tuple[str, ...]]) -> Disk:
+def _disk(block: _Block, names: dict[str, tuple[str, ...]], volumes: dict[str, tuple[str, str]]) -> Disk:
+    path = clean_line(block.path or f"/dev/{block.name}", 120)
     model = clean_line((block.model or "").strip(), 80)
     parts = list(_below(block))
     marks = ((mark or "").lower() for part in (block, *parts) for mark in (part.fstype, part.parttype))
     return Disk(
         name=clean_line(block.name, 80),
-        path=clean_line(block.path or f"/dev/{block.name}", 120),
+        path=path,
         links=names.get(block.name, ()),
         model=model,
         serial=clean_line((block.serial or "").strip(), 80),
@@ -153,7 +218,7 @@ def _disk(block: _Block, names: dict[str, tuple[str, ...]]) -> Disk:
         read_only=_flag(block.read_only),
         mounted=tuple(clean_line(at, 200) for part in (block, *parts) for at in part.mountpoints if at),
         contents=_contents(block),
-        virtual=any(word in f"{model.lower()} " for word in _VIRTUAL),
+        virtual=block.tran == "usb" and any(word in f"{model.lower()} " for word in _VIRTUAL),
         signature=clean_line(block.fstype or "", 80),
         table=clean_line(block.table or "", 80),
         parts=tuple(
@@ -161,6 +226,8 @@ def _disk(block: _Block, names: dict[str, tuple[str, ...]]) -> Disk:
         ),
         transport=clean_line(block.tran or "", 20),
         shared=next((_SHARED[mark] for mark in marks if mark in _SHARED), ""),
+        wwn=clean_line(block.wwn or "", 80),
+        groups=tuple(_groups(block, path, volumes)),
     )
 
 
@@ -249,8 +316,9 @@ def _objections(name: str, disk: Disk) -> Iterator[DiskProblem]:
     if foreign:
         message = f"{name} ({disk.title}) is in use at {', '.join(foreign[:4])}"
         yield _problem("mounted", name, message, "disko-device-busy")
-    if disk.virtual or (disk.removable and disk.size < SMALLEST):
-        yield _problem("virtual", name, f"{name} ({disk.title}) is a medium of the BMC or removable, not a disk")
+    if disk.virtual and not is_lasting(name):
+        message = f"{name} ({disk.title}) looks like a medium of the BMC. If it is a disk, name it by /dev/disk/by-id"
+        yield _problem("virtual", name, message)
     if disk.read_only:
         yield _problem("read-only", name, f"{name} ({disk.title}) is read-only", "disko-device-busy")
     if disk.size < SMALLEST:

@@ -4,6 +4,7 @@
 #   erase.sh start [PATH SERIAL BYTES METHOD,... TITLE]...   begins a job for each disk; only once in a boot
 #   erase.sh status                                          prints STATE, METHOD, PERCENT, TITLE, REMARKS for each job
 #   erase.sh stop                                            ends overwriting; a drive's own command cannot be ended
+#   erase.sh clear [PATH SERIAL BYTES START+BYTES,...]...    removes signatures, and zeros these ranges, before disko
 #
 # The jobs outlive the SSH connection, since a drive that loses its ATA erase halfway stays locked.
 
@@ -57,6 +58,7 @@ remark() {
 
 end() {
     report "$1" "$method" -
+    [ "$1" = erased ]
     exit
 }
 
@@ -235,7 +237,40 @@ work() {
     end failed
 }
 
+# An earlier attempt may have imported a pool. It is found by its GUID, since another disk's pool may have its name.
+export_pools() {
+    local pool guid
+    while read -r pool guid; do
+        if grep -qx "$guid" <(lsblk -nro UUID "$disk"); then try zpool export "$pool" || return 1; fi
+    done < <(zpool list -H -o name,guid 2>/dev/null)
+}
+
+# It calls itself for the other disks, so that none is written before all are checked and released.
+clear_disks() {
+    [ $# -ge 4 ] || return 0
+    local disk=$1 serial=$2 bytes=$3 device range
+    check_disk
+    {
+        try flock --verbose -w 300 8 || return 1 # also waits for a call whose connection was lost
+        # The container of a firmware RAID stops only after its arrays, which may take a second round.
+        export_pools && { release || release; } >&2 && clear_disks "${@:5}" || return 1
+        for device in $(lsblk -npro NAME "$disk" | tac); do try wipefs --all --force "$device" || return 1; done
+        for range in ${4//,/ }; do
+            try dd if=/dev/zero of="$disk" bs=4M seek="${range%+*}" count="${range#*+}" \
+                iflag=count_bytes oflag=seek_bytes conv=notrunc,nocreat,fsync status=none || return 1
+        done
+        blockdev --rereadpt "$disk" || true # disko reads the table again, too
+    } 8<"$disk"
+}
+
+clear() {
+    job=$(mktemp -d) method=clear
+    trap 'cat "$job/remarks"; rm -r "$job"' EXIT
+    umount -R /mnt
+    clear_disks "$@" && { udevadm settle || true; }
+}
+
 case ${1:-} in
-start | status | stop | work) "$@" ;;
+start | status | stop | work | clear) "$@" ;;
 *) exit 2 ;;
 esac

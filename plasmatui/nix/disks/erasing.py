@@ -11,7 +11,7 @@ from typing import Final
 import msgspec
 
 from plasmatui.model import system
-from plasmatui.nix.disks.disks import LASTING, Disk, find_disk
+from plasmatui.nix.disks.disks import Disk, find_disk, is_lasting
 from plasmatui.text import clean_line
 
 SCRIPT: Final = "/run/plasmatui-erase/erase.sh"
@@ -100,11 +100,6 @@ def choose(
     return Choice(tuple(named), tuple(unsure), others, outside, tuple(problems), missing)
 
 
-def is_lasting(name: str) -> bool:
-    """Whether a name means the same disk in every boot. One that is no path is a serial number."""
-    return name.startswith(LASTING) or not name.startswith("/")
-
-
 def _compared(there: Sequence[Disk], earlier: Iterable[system.Disk]) -> tuple[list[Disk], tuple[Disk, ...]]:
     """Return the disks that are there, and those that are gone. The running system may have seen a shared file system
     inside a volume that the installer has not opened."""
@@ -124,15 +119,14 @@ def _identity(disk: Disk) -> object:
 
 def is_disk(device: Disk) -> bool:
     """Whether a device can hold the site's data, unlike a virtual medium of the BMC or an empty card reader."""
-    return not (device.transport == "usb" and device.virtual) and bool(device.size or not device.removable)
+    return not device.virtual and bool(device.size or not device.removable)
 
 
 def _objection(disk: Disk, *, sure: bool) -> str:
     """Return why a device must not be erased. `sure`: a person has named it by more than its place."""
     if disk.transport in _NETWORK:
         return f"is reached over the network ({disk.transport}), where other machines may use it"
-    # Volumes of RAID controllers and disks of virtual machines are called virtual, too, but are not on USB.
-    if disk.transport == "usb" and disk.virtual:
+    if disk.virtual:
         return "is a virtual medium of the BMC"
     if not disk.size:
         return "reports a size of 0"

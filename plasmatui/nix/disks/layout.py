@@ -5,6 +5,7 @@ From disko's options (lib/types of 1.6 to 1.13).
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import Final
 
 import msgspec
@@ -15,6 +16,7 @@ APPLY: Final = """(devices: let
     each = v: if b.isList v then map part v else b.mapAttrs (_: part) v;
     part = v:
       only [ "type" "device" "destroy" "size" "start" "end" "priority" "vg" "lvm_type" "format" "label" ] v
+      // only [ "name" "pool" ] v // { arguments = b.unsafeDiscardStringContext (toString (v.extraArgs or "")); }
       // b.mapAttrs (_: part) (only [ "content" ] v)
       // b.mapAttrs (_: each) (only [ "partitions" "lvs" ] v);
   in b.mapAttrs (_: each) (only [ "disk" "lvm_vg" "mdadm" ] devices))"""
@@ -40,6 +42,9 @@ class Part(msgspec.Struct, frozen=True):
     end: str | int = ""
     priority: int = 1000
     vg: str = ""
+    name: str = ""
+    pool: str = ""
+    arguments: str = ""
     lvm_type: str = ""
     format: str | None = ""
     label: str | None = ""
@@ -47,11 +52,12 @@ class Part(msgspec.Struct, frozen=True):
     partitions: dict[str, Part] | tuple[Part, ...] = ()
     lvs: dict[str, Part] = {}
 
-    @property
-    def has_luks(self) -> bool:
+    def walk(self) -> Iterator[Part]:
+        """Yield this part, and all that lie inside it."""
+        yield self
         partitions = self.partitions.values() if isinstance(self.partitions, dict) else self.partitions
-        inside = (self.content, *partitions, *self.lvs.values())
-        return self.type == "luks" or any(part.has_luks for part in inside if part is not None)
+        for part in filter(None, (self.content, *partitions, *self.lvs.values())):
+            yield from part.walk()
 
 
 class Layout(msgspec.Struct, frozen=True):
@@ -61,9 +67,13 @@ class Layout(msgspec.Struct, frozen=True):
     lvm_vg: dict[str, Part] = {}
     mdadm: dict[str, Part] = {}
 
+    def walk(self) -> Iterator[Part]:
+        for part in (*self.disk.values(), *self.lvm_vg.values(), *self.mdadm.values()):
+            yield from part.walk()
+
     @property
     def has_luks(self) -> bool:
-        return any(part.has_luks for kind in (self.disk, self.lvm_vg, self.mdadm) for part in kind.values())
+        return any(part.type == "luks" for part in self.walk())
 
     @property
     def devices(self) -> tuple[DiskoDevice, ...]:

@@ -42,7 +42,7 @@ def shortage(layout: Layout, sizes: Mapping[str, int]) -> str:
     return ""
 
 
-def _by_priority(parts: Mapping[str, Part]) -> list[tuple[str, Part]]:
+def by_priority(parts: Mapping[str, Part]) -> list[tuple[str, Part]]:
     return sorted(parts.items(), key=lambda item: (item[1].priority, item[0]))
 
 
@@ -53,7 +53,7 @@ def _partitioned(disk: str, part: Part, size: int | None, groups: dict[str, int 
         _give(table, size, groups)
         return ""
     left = size - TABLE if size is not None else None
-    for name, partition in _by_priority(table.partitions):
+    for name, partition in by_priority(table.partitions):
         wanted = _extent(partition, left) if left is not None else None
         if left is not None and wanted is not None and not 0 < wanted <= left:
             takes = f"takes {units.size(wanted)}" if wanted > 0 else "takes what is left"
@@ -95,7 +95,7 @@ def _divided(group: str, part: Part, extents: int | None) -> str:
     if extents is None or any(volume.lvm_type for volume in part.lvs.values()):
         return ""
     left = extents
-    for name, volume in _by_priority(part.lvs):
+    for name, volume in by_priority(part.lvs):
         size = str(volume.size)
         share, wanted = _SHARE.fullmatch(size), _bytes(size)
         if share is not None:

@@ -24,6 +24,8 @@ from plasmatui.nix.anywhere import (
     parse_mounted,
     phase_argv,
 )
+from plasmatui.nix.disks.disks import Disk
+from plasmatui.nix.disks.layout import Layout
 from plasmatui.nix.failures import Failure, explain, find_ignored, lines_of
 from plasmatui.nix.flake import Built
 from plasmatui.nix.job import Ending
@@ -31,6 +33,7 @@ from plasmatui.nix.lines import LineSplitter, shown
 from plasmatui.nix.progress import AnywhereProgress
 from plasmatui.operations.install import boot_order
 from plasmatui.operations.install.closures import pinned_ssh
+from plasmatui.operations.install.disks import clear_disks
 from plasmatui.operations.install.first_boot import fitted
 from plasmatui.operations.install.flake import Tools, build, read_configuration
 from plasmatui.operations.install.nix_calls import Nix
@@ -129,14 +132,15 @@ class Calls:
         log = self.work.site.jobs / str(self.work.number) / self.work.node / "copy.json"
         self._copy = SystemCopy(self.tools, self.built.toplevel, log, self.work.progress)
 
-    async def wipe(self) -> None:
+    async def wipe(self, layout: Layout, confirmed: tuple[Disk, ...]) -> None:
         run = self._run(Phase.DISKO)
-        await self.work.act(
-            "disko",
-            lambda: self._call(run, Phase.DISKO),
-            seen=lambda: self._seen(run, Phase.DISKO),
-            stop=run.stop,
-        )
+
+        async def call() -> None:
+            self.work.progress("removing old signatures")
+            await clear_disks(installer(self.work), layout, confirmed)
+            await self._call(run, Phase.DISKO)
+
+        await self.work.act("disko", call, seen=lambda: self._seen(run, Phase.DISKO), stop=run.stop)
 
     async def mount(self) -> None:
         """Mount the new root again after a restart of the installer."""

@@ -4,6 +4,7 @@ confirmation."""
 from __future__ import annotations
 
 import asyncio
+import shlex
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
@@ -12,7 +13,10 @@ from plasmatui.model.command import CommandError
 from plasmatui.model.system import Disk
 from plasmatui.nix.anywhere import INSTALLER_ARGV, parse_installer
 from plasmatui.nix.disks import disks as nix_disks
+from plasmatui.nix.disks import erasing
+from plasmatui.nix.disks.clearing import clear_arguments
 from plasmatui.nix.disks.disks import LASTING, LINKS_ARGV, LSBLK_ARGV, DiskProblem, Match, find_disk, match, parse_disks
+from plasmatui.nix.disks.groups import disks_in_arguments, group_clashes
 from plasmatui.nix.disks.kept import objection
 from plasmatui.nix.disks.labels import label_clashes
 from plasmatui.nix.disks.layout import Layout
@@ -24,6 +28,7 @@ from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import installer, installer_host
 from plasmatui.operations.runner.work import NodeWork
 from plasmatui.remote.asking import ask
+from plasmatui.text import last_lines
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
@@ -31,6 +36,8 @@ if TYPE_CHECKING:
 LIMIT = 30.0
 RUNNING_LIMIT = 10.0
 """Seconds for a running system to list its disks for a plan."""
+CLEAR_LIMIT = 600.0
+"""Seconds to write some hundred megabytes to each disk of a machine."""
 
 WIPE = "wipe"
 """Answer that allows wiping disks whose device names may change."""
@@ -68,8 +75,9 @@ async def read_disks(node: str, host: Host) -> tuple[nix_disks.Disk, ...]:
     """
     listed = await ask(host, LSBLK_ARGV, limit=LIMIT)
     links = await ask(host, LINKS_ARGV, limit=LIMIT)
+    pvs = (await ask(host, nix_disks.PVS_ARGV, limit=LIMIT)).out if b"LVM2_member" in listed.out else b""
     try:
-        return parse_disks(listed.out, links.out.decode(errors="replace"))
+        return parse_disks(listed.out, links.out.decode(errors="replace"), pvs)
     except OutputError as error:
         raise NodeFailedError("install-failed", f"{node}: its disks cannot be read: {error}") from error
 
@@ -129,7 +137,7 @@ async def check_disks(
     wanted = tuple(name for name in named if not any(disk in kept.values() for disk in find_disk(name, there)))
     found = match(wanted, there, layout.devices)
     _refuse(work.node, found.problems)
-    check_labels(work.node, layout, there)
+    check_other_disks(work.node, layout, there)
     check_room(work.node, layout, {name: disk.size for disk in there for name in (disk.path, disk.serial, *disk.links)})
     now = _named(wanted, found)
     for disk in now:
@@ -149,13 +157,26 @@ async def check_disks(
     return found.disks
 
 
-def check_labels(node: str, layout: Layout, there: tuple[nix_disks.Disk, ...]) -> None:
-    """Refuse a layout whose partition labels another disk has, too. disko could format that disk, and the new system
-    could mount it.
+def check_other_disks(node: str, layout: Layout, there: tuple[nix_disks.Disk, ...]) -> None:
+    """Refuse a layout that could change a disk which is not to be wiped.
 
     Raises:
-        NodeFailedError: "disk-label-taken".
+        NodeFailedError: "disk-group-shared", "disk-order-differs" or "disk-label-taken".
     """
+    for disk, group, danger in group_clashes(layout, there):
+        name = nix_disks.lasting_name(disk) or disk.path
+        title = f"the {group.kind} {group.name}" if group.name else f"a {group.kind}"
+        number = group.member.removeprefix(disk.path).lstrip("p")
+        member = group.member if name == disk.path else f"{name}{number and '-part'}{number}"
+        raise NodeFailedError(
+            "disk-group-shared",
+            f"{node}: The disk {name} ({disk.title}) is not to be wiped. But it belongs to {title}, {danger}. Nothing "
+            "was wiped. To keep that data, give its group a name and disks of its own. To give it up, run "
+            f"`vgchange -an; mdadm --stop --scan; wipefs --all {shlex.quote(member)}` in the installer.",
+        )
+    for disk in disks_in_arguments(layout, there):
+        text = f"The layout writes to {disk.path} ({disk.title}), which is none of its disks. Nothing was wiped"
+        raise NodeFailedError("disk-order-differs", f"{node}: {text}. Add it to `disko.devices.disk` and to `disks`.")
     for disk, labels in label_clashes(layout, there):
         name = nix_disks.lasting_name(disk) or disk.path
         raise NodeFailedError(
@@ -164,6 +185,17 @@ def check_labels(node: str, layout: Layout, there: tuple[nix_disks.Disk, ...]) -
             f"{', '.join(labels)}. disko and the new system could use that disk by mistake. Nothing was wiped. In the "
             "installer, rename these partitions with `sgdisk --change-name`, or run `wipefs --all` on that disk if its "
             "data is not needed.",
+        )
+
+
+async def clear_disks(host: Host, layout: Layout, confirmed: Sequence[nix_disks.Disk]) -> None:
+    """Make the confirmed disks blank for disko, which then has no old group to remove by its name, either."""
+    argv = ("bash", "-s", "clear", *clear_arguments(layout, confirmed))
+    ran = await ask(host, argv, input=erasing.script(), limit=CLEAR_LIMIT)
+    if ran.status != 0:
+        reason = " ".join(last_lines(ran.out or ran.err))
+        raise NodeFailedError(
+            "install-failed", f"{host.node}: A disk could not be wiped: {reason}", last_lines(ran.err)
         )
 
 

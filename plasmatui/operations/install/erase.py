@@ -119,7 +119,7 @@ async def with_erased_disks(plan: NodePlan, site: Site, seen: dict[str, tuple[Di
             there = await read_disks(node, site.hosts().system(node))
     except (CommandError, NodeFailedError, TimeoutError):
         note = "its disks are read in the installer. If there are more than these, you are asked about them"
-        asks = about_names([name for name in names if not erasing.is_lasting(name)])
+        asks = about_names([name for name in names if not nix_disks.is_lasting(name)])
         return msgspec.structs.replace(plan, disks=tuple(map(Disk, names)), notes=(*plan.notes, note), asks=asks)
     disks = tuple(_shown(name, nix_disks.find_disk(name, there)) for name in names)
     choice = choose(names, disks, there)

@@ -23,7 +23,13 @@ from plasmatui.nix.disks import disks as nix_disks
 from plasmatui.nix.flake import Built
 from plasmatui.operations.install.anywhere import Calls, call_steps
 from plasmatui.operations.install.boot_order import bios_warning, boot_from
-from plasmatui.operations.install.disks import check_disks, check_installer, check_labels, installer_disks, read_disks
+from plasmatui.operations.install.disks import (
+    check_disks,
+    check_installer,
+    check_other_disks,
+    installer_disks,
+    read_disks,
+)
 from plasmatui.operations.install.flake import BUILD_LIMIT, Tools, build, check_steps, find_tools, read_configuration
 from plasmatui.operations.install.hardware import Seen, before_build, check_hardware, doubts, look_at, note, take_in
 from plasmatui.operations.install.kexec import kexec_steps, look_at_running, start_installer
@@ -118,7 +124,7 @@ async def look(order: InstallOrder, plans: tuple[NodePlan, ...], site: Site) -> 
 
     def hardware(plan: NodePlan, configuration: Configuration) -> tuple[str, ...]:
         found, there = seen[plan.node]
-        check_labels(plan.node, configuration.layout, there)
+        check_other_disks(plan.node, configuration.layout, there)
         check_card(site.inventory().nodes[plan.node], configuration, found.hardware)
         return (
             *doubts(plan.node, configuration, found, _kernel_names(plan.disks)),
@@ -243,7 +249,7 @@ async def install_prepared(work: NodeWork, prepared: Prepared, confirmed: tuple[
         work.log("disks: " + "; ".join(disk.title for disk in disks))
         prepared = await _fit(work, prepared, _kernel_names(disks))
     calls = Calls(work, prepared.tools, prepared.built, prepared.source)
-    await calls.wipe()
+    await calls.wipe(prepared.configuration.layout, disks)
     await record_layout(work)
     await calls.mount()
     await calls.install()

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -23,7 +24,7 @@ LSBLK = json.dumps({"blockdevices": [
         {"name": "sda1", "path": "/dev/sda1", "type": "part", "mountpoints": [None], "children": [
             {"name": "vg-data", "path": "/dev/mapper/vg-data", "type": "lvm", "mountpoints": ["/data"]}]}]},
     {"name": "sdb", "path": "/dev/sdb", "type": "disk", "size": 500000000, "model": "Virtual HDisk", "serial":
-     "AAAA", "rm": True, "ro": False, "mountpoints": [None]},
+     "AAAA", "tran": "usb", "rm": True, "ro": False, "mountpoints": [None]},
     {"name": "sr0", "path": "/dev/sr0", "type": "rom", "size": 1000, "mountpoints": [None]},
 ]}).encode()  # fmt: skip
 LINKS = """/dev/disk/by-id/nvme-SAMSUNG_MZ_S1\t../../nvme0n1
@@ -98,3 +99,19 @@ def test_nothing_but_output_errors(devices: object, links: str) -> None:
         return
     assert all(is_clean(disk.title) and is_clean(disk.contents) for disk in found)
     match(["/dev/x"], found)
+
+
+@pytest.mark.parametrize(
+    ("model", "transport", "name", "accepted"),
+    [
+        ("Virtual disk", "spi", "/dev/sda", True),
+        ("VMware Virtual NVMe Disk", "nvme", "/dev/sda", True),
+        ("VIRTUAL DISK", None, "/dev/sda", True),
+        ("Virtual HDisk0", "usb", "/dev/sda", False),
+        ("Virtual HDisk0", "usb", "/dev/disk/by-id/usb-A", True),
+    ],
+)
+def test_a_model_alone_never_rules_a_disk_out(model, transport, name, accepted):
+    row = {"name": "sda", "type": "disk", "size": 10**11, "model": model, "tran": transport}
+    there = parse_disks(json.dumps({"blockdevices": [row]}).encode(), "/dev/disk/by-id/usb-A\t../../sda")
+    assert (match([name], there).problems == ()) is accepted

@@ -35,7 +35,7 @@ def disk(name, transport="sata", **more):
 
 
 SATA, SECOND = disk("sda"), disk("sdb")
-RAID = disk("sdc", "", model="PERC Virtual Disk", virtual=True)
+RAID = disk("sdc", "", model="PERC Virtual Disk")
 STICK, MEDIUM, LUN = disk("sdd", "usb"), disk("sde", "usb", virtual=True), disk("sdf", "fc")
 ALL = (SATA, SECOND, RAID, STICK, MEDIUM, LUN, disk("sdg", size=0))
 
@@ -132,6 +132,7 @@ STAND_INS = {
         esac""",
     "scramble": f'head -c {SIZE} /dev/urandom >"$1"',
     "mdadm": "exit 1",
+    **dict.fromkeys(("umount", "zpool", "wipefs", "blockdev", "udevadm"), ""),
     # Not every file system for temporary files has O_DIRECT.
     "dd": """set -- "${@/=direct,/=}"; exec /bin/dd "${@/?flag=direct/status=none}" """,
 }
@@ -244,3 +245,19 @@ def test_the_audit_says_why_an_nvme_drive_is_overwritten(controller, why):
 def test_a_confirmed_disk_that_is_gone_is_named_by_its_serial_number():
     confirmed = system.Disk("/dev/sdx", model="Model", serial="GONE", size=1)
     assert choose(["/dev/sdx"], [confirmed], ALL).problems == ("/dev/sdx (Model, serial GONE) is not in the machine",)
+
+
+def test_clearing_zeros_only_its_ranges(installer):
+    assert installer.run("clear", installer.disk, "S1", str(SIZE), "0+8,16+8").returncode == 0
+    assert installer.disk.read_bytes() == bytes(8) + OLD[:8] + bytes(8) + OLD[24:]
+
+
+@pytest.mark.parametrize(
+    ("serial", "variables"), [("S2", {}), ("S1", {"MOUNT": "/srv"}), ("S1", {"HOLDER": "/dev/md0 raid1"})]
+)
+def test_no_disk_is_cleared_if_one_has_changed_or_is_in_use(installer, serial, variables):
+    (second := installer.directory / "second").write_bytes(OLD)
+    ran = installer.run("clear", installer.disk, "S1", str(SIZE), "0+8", second, serial, str(SIZE), "0+8", **variables)
+    assert (ran.returncode, b"was not touched" in ran.stdout) == (1, True)
+    assert installer.disk.read_bytes() == second.read_bytes() == OLD
+    assert "wipefs" not in installer.calls()

@@ -226,9 +226,9 @@ def test_a_site_with_servers_of_its_own_lacks_only_a_flake(host):
 async def test_disks_are_offered_by_names_that_last():
     disks = [
         {"name": "sda", "type": "disk", "size": 10**12, "model": "SSD", "serial": "S1"},
-        {"name": "sdb", "type": "disk", "size": 10**12, "model": "Virtual CD"},
+        {"name": "sdb", "type": "disk", "size": 10**12, "model": "Virtual CD", "tran": "usb"},
         {"name": "sdc", "type": "disk", "size": 10**6},
-        {"name": "vda", "type": "disk", "size": 10**11},
+        {"name": "vda", "type": "disk", "size": 10**11, "model": "VIRTUAL DISK"},
     ]
     links = "/dev/disk/by-id/wwn-0x5\t../../sda\n/dev/disk/by-id/ata-SSD_S1\t../../sda"
     ssh = ("sh", "-c", 'case $2 in lsblk*) echo "$0";; *) echo "$1";; esac', json.dumps({"blockdevices": disks}), links)

@@ -66,11 +66,12 @@ def _row(host: Host, disk: Disk, partition: Partition | None) -> dict[str, objec
     if partition is not None:
         path = disk.partition_path(partition)
         name = path.rpartition("/")[2]
+        volume = partition.label if partition.filesystem == "zfs_member" else f"{disk.serial}{name}"
         row |= {
             "name": name, "kname": name, "path": path, "maj:min": f"{number}:{partition.number}",
             "size": partition.size, "type": "part", "mountpoints": [partition.mountpoint or None],
             "mountpoint": partition.mountpoint or None, "fstype": partition.filesystem,
-            "partlabel": partition.label, "uuid": str(uuid.uuid5(uuid.NAMESPACE_OID, f"{disk.serial}{name}")),
+            "partlabel": partition.label, "uuid": str(uuid.uuid5(uuid.NAMESPACE_OID, volume)),
             "model": None, "serial": None, "tran": disk.transport if disk.transport == "nvme" else None,
             "pttype": "gpt", "pkname": disk.kernel, "state": None,
         }  # fmt: skip

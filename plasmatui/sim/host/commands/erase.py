@@ -13,6 +13,12 @@ _SECONDS = 10.0
 
 
 async def run_script(call: Call, words: list[str]) -> int:
+    if words[:1] == ["clear"]:
+        await call.input()  # the script
+        for cleared in (each for each in call.host.visible_disks if each.path in words[1::4]):
+            cleared.partitions, cleared.system = [], None
+        call.host.target.clear()
+        return 0
     files = call.files
     files.read(SCRIPT)
     if words[:1] == ["start"]:

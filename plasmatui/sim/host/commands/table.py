@@ -98,7 +98,7 @@ async def _shell(call: Call) -> int:
             return await hardware.show_drivers(call)
         if _FENCE in script:
             return await _fenced(call, int(arguments[3]), arguments[4:])
-    elif arguments[:1] == [erase.SCRIPT]:
+    elif arguments[:1] in ([erase.SCRIPT], ["clear"]):
         return await erase.run_script(call, call.arguments[1:])
     elif arguments:
         script = call.files.read(arguments[0]).decode(errors="replace")

@@ -1,0 +1,70 @@
+"""Find where an old signature would show through in a new partition. `erase.sh clear` writes zeros there.
+
+disko wipes only the partitions that a disk has now, and skips `mkfs` where a new one shows any signature. A hook of
+the layout would come too late, since udev assembles an old array as soon as its partition appears. It would also run
+in disko's mode `format`, which must keep data.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from plasmatui.nix.disks.disks import Disk, find_disk
+from plasmatui.nix.disks.layout import Layout, Part
+from plasmatui.nix.disks.room import by_priority
+
+MARGIN: Final = 16 << 20
+"""Bytes around each edge of a partition. libblkid reads up to 4 MiB from one (LUKS2); the rest is for alignment."""
+MD_OFFSET: Final = 256 << 20
+"""An array's data begins within these bytes of each member: mdadm leaves up to 128 MiB and a bitmap before it."""
+
+
+def clear_arguments(layout: Layout, confirmed: Sequence[Disk]) -> Iterator[str]:
+    """Yield the script's arguments for those of the confirmed disks that the layout wipes."""
+    for part in layout.disk.values():
+        for disk in find_disk(part.device, confirmed) if part.destroy else ():
+            edges = sorted(set(_edges(layout, part, 0, disk.size)))
+            spans = ((max(first - MARGIN, 0), min(last + MARGIN, disk.size)) for first, last in edges)
+            ranges = ",".join(f"{start}+{end - start}" for start, end in spans if start < end)
+            yield from (disk.path, disk.serial, str(disk.size), ranges)
+
+
+def _edges(layout: Layout, part: Part, start: int, end: int) -> Iterator[tuple[int, int]]:
+    """Yield the first and the last possible place of each edge. lvcreate wipes its new volumes itself."""
+    yield from ((start, start), (end, end))
+    content = part.content or Part()
+    if content.type == "mdraid":
+        inside = _edges(layout, layout.mdadm.get(content.name, Part()), start, end)
+        yield from ((first, min(last + MD_OFFSET, end)) for first, last in inside)
+    for partition, first, last in _partitions(content, end - start):
+        yield from _edges(layout, partition, start + first, start + last)
+
+
+def _partitions(table: Part, size: int) -> Iterator[tuple[Part, int, int]]:
+    """Yield the partitions with their first and last byte, by the rules of parted(8) or sgdisk(8)."""
+    if not isinstance(table.partitions, dict):
+        for part in table.partitions:
+            yield part, _position(part.start, 0, size, parted=True), _position(part.end, 0, size, parted=True)
+        return
+    free = [(0, size)]
+    for _, part in by_priority(table.partitions):
+        low, high = max(free, key=lambda block: block[1] - block[0])
+        start = _position(part.start, low, high) or low
+        low, high = next((block for block in free if block[0] <= start < block[1]), (low, high))
+        end = _position(part.end, start, high) or high
+        free.remove((low, high))
+        free += [(low, start), (end, high)]
+        yield part, start, end
+
+
+def _position(text: str | int, low: int, high: int, *, parted: bool = False) -> int:
+    found = re.fullmatch(r"([+-]?)(\d+(?:\.\d+)?) ?([KMGTPBS%]?)(I?)B?", str(text).upper())
+    if found is None:
+        return 0
+    sign, number, unit, binary = found.groups()
+    base = 1000 if parted and not binary else 1024
+    factors = {letter: base**power for power, letter in enumerate("BKMGTP")} | {"S": 512, "%": high / 100}
+    amount = int(float(number) * factors[unit or ("M" if parted else "S")])
+    return {"+": low + amount, "-": high - amount, "": amount}[sign]

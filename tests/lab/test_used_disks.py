@@ -1,0 +1,132 @@
+"""disko's real script installs our layouts in a virtual machine whose disks have had LVM, md, Btrfs and ZFS.
+
+It runs on request, as root, with nix 2.18 or newer. Its first run builds a Debian with the disk tools:
+
+    PLASMATUI_LAB_DISKS=1 PLASMATUI_NIXPKGS=~/nixpkgs PLASMATUI_DISKO=~/disko pytest tests/lab/test_used_disks.py
+
+Debian's kernel has no ZFS. zfs-fuse makes the old pools, and the layout `zfs` meets only the guard. Each test leaves
+what lsblk and pvs printed in rows.jsonl of its directory; tests/unit/nix/captures/used-disks.jsonl is made of these.
+"""
+
+import json
+import os
+import re
+
+import pytest
+
+from plasmatui.nix.disks.disks import LSBLK_ARGV, PVS_ARGV
+from plasmatui.operations.install.disks import check_other_disks, clear_disks, read_disks
+from plasmatui.operations.runner.endings import NodeFailedError
+from tests.lab.disko.guest import LAYOUTS, boot, evaluate
+
+VARIABLE = "PLASMATUI_LAB_DISKS"
+pytestmark = [
+    pytest.mark.lab,
+    pytest.mark.timeout(3600),
+    pytest.mark.skipif(VARIABLE not in os.environ, reason=f"on request: {VARIABLE} is not set"),
+]
+
+ONE, TWO = '[ "/dev/vda" ]', '[ "/dev/vda" "/dev/vdc" ]'
+"""The other disk is vdb."""
+MODULES = {name: f"import {LAYOUTS}/{name}.nix {{ disks = {ONE}; }}" for name in ("single", "lvm", "luks", "zfs")}
+MODULES["raid1"] = f"import {LAYOUTS}/mirror.nix {{ layout = import {LAYOUTS}/raid1.nix; disks = {TWO}; }}"
+
+TOOLS = """set -e
+fill() { mount $1 /mnt; touch /mnt/old; umount /mnt; }
+ext4() { mkfs.ext4 -qF $1 32M; fill $1; }
+old_lvm() { vgcreate -y pool "$@"; lvcreate -y -n root -L 64M pool ${@: -1}; ext4 /dev/pool/root; }
+old_md() {
+    mdadm -C /dev/md/root -R -f -l 1 -n $# --homehost=any --assume-clean -b none "$@"; udevadm settle
+    mkfs.btrfs -qfK /dev/md/root; fill /dev/md/root; udevadm settle; mdadm --readonly /dev/md/root
+}
+old_btrfs() { mkfs.btrfs -qfK "$@"; fill $1; }
+old_zfs() { zfs-fuse -n >/dev/null 2>&1 & until zpool list; do kill -0 $!; sleep 1; done
+    zpool create -f -m none rpool "$@"; zpool export rpool; kill $!; wait; }
+stop() { umount -R /mnt || :; udevadm settle; dmsetup remove_all; mdadm --stop --scan; btrfs device scan --forget; }
+blank() {
+    stop; rm -rf /dev/pool; echo secret >/tmp/disk.key
+    for disk in /dev/vd?; do blkdiscard -f $disk; flock $disk blockdev --rereadpt $disk; done
+    # The old partitions begin where our layouts put the root.
+    for disk in /dev/vd[ab]; do flock $disk sgdisk -I -n 1:1026M:0 $disk; done; udevadm settle
+}
+"""
+PLACES = {"same": "/dev/vda1", "other": "/dev/vdb1", "both": "/dev/vda1 /dev/vdb1"}
+NAMESAKES = {"lvm": "lvm", "raid1": "md", "zfs": "zfs"}
+
+
+async def prepare(guest, script):
+    await guest.shell(f"{TOOLS}\nblank; {script}; sync; udevadm trigger -s block; udevadm settle")
+
+
+async def install(guest, layout, script):
+    """Do what an order does, and check that the other disk is as before and that all file systems are new."""
+    before = guest.checksum("B")
+    try:
+        there = await read_disks("node01", guest.host)
+        check_other_disks("node01", layout, there)
+        await clear_disks(guest.host, layout, there)
+        await guest.shell(script)
+        found = await guest.shell("findmnt -Rrno FSTYPE /mnt; find /mnt -type f; sync")
+        assert sorted(found.split()) == sorted(part.format for part in layout.walk() if part.format)
+    finally:
+        assert guest.checksum("B") == before
+
+
+async def record(guest, case):
+    lsblk, pvs = [json.loads(await guest.shell(" ".join(argv))) for argv in (LSBLK_ARGV, PVS_ARGV)]
+    with (guest.directory / "rows.jsonl").open("a") as rows:
+        rows.write(json.dumps({"case": case, "lsblk": lsblk, "pvs": pvs}, separators=(",", ":")) + "\n")
+
+
+@pytest.mark.parametrize("old", ["lvm", "md", "btrfs", "zfs"])
+@pytest.mark.parametrize("place", PLACES)
+async def test_each_layout_is_refused_or_gets_new_file_systems(tmp_path, old, place):
+    async with boot(tmp_path, "ABC") as guest:
+        await prepare(guest, history := f"old_{old} {PLACES[place]}")
+        await record(guest, f"{old} {place}")
+        changed = False
+        for name, module in MODULES.items():
+            refused = place == "both" or (place == "other" and NAMESAKES.get(name) == old)
+            if name == "zfs" and not refused:
+                continue
+            if changed:
+                await prepare(guest, history)
+            if changed := not refused:
+                await install(guest, *evaluate(module))
+            else:
+                with pytest.raises(NodeFailedError, match="virtio-B") as refusal:
+                    await install(guest, *evaluate(module))
+        if place == "both":
+            await guest.shell(re.search("run `(.*?)`", refusal.value.message)[1] + " && udevadm settle")
+            await install(guest, *evaluate(MODULES["single"]))
+
+
+@pytest.mark.parametrize(
+    ("name", "history"),
+    [
+        ("single", "ext4 /dev/vda1"),
+        ("raid1", "old_md /dev/vda1"),
+        ("single", "old_btrfs /dev/vda1 /dev/vdb1"),
+        ("lvm", "old_lvm /dev/vda1"),
+    ],
+)
+async def test_contents_without_a_partition_table_do_not_come_back(tmp_path, name, history):
+    async with boot(tmp_path, "ABC") as guest:
+        await prepare(guest, f"{history}; stop; wipefs --all --lock /dev/vda")
+        await install(guest, *evaluate(MODULES[name]))
+        await guest.shell("touch /mnt/from-the-first-attempt")
+        await install(guest, *evaluate(MODULES[name]))
+
+
+async def test_disko_alone_keeps_old_files(tmp_path):
+    async with boot(tmp_path, "ABC") as guest:
+        await prepare(guest, "ext4 /dev/vda1; wipefs --all --lock /dev/vda")
+        await guest.shell(evaluate(MODULES["single"])[1])
+        assert await guest.shell("find /mnt -type f") == "/mnt/old\n"
+
+
+async def test_a_group_whose_name_begins_like_the_wiped_one_survives(tmp_path):
+    """disko cuts a group's name at its first hyphen, and would run `lvremove -fy pool/`."""
+    async with boot(tmp_path, "ABC") as guest:
+        await prepare(guest, "old_lvm /dev/vda1; vgrename pool pool-OLD; old_lvm /dev/vdb1")
+        await install(guest, *evaluate(MODULES["single"]))
