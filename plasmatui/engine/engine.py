@@ -24,6 +24,7 @@ from plasmatui.engine.health.system_looks import SystemLooks
 from plasmatui.engine.health.systems import Systems
 from plasmatui.engine.health.undeclared import UndeclaredMembers
 from plasmatui.engine.health.workloads import WorkloadWatch
+from plasmatui.engine.identity.belongings import Belongings
 from plasmatui.engine.identity.known import KnownMachines
 from plasmatui.engine.identity.survey import Survey
 from plasmatui.engine.operations.amendments import Amendments
@@ -157,6 +158,7 @@ class Engine:
         self._logs = OperationLogs(paths.operations)
         self._ledger = JournalLedger(self._store, journal, self._logs, self._touched)
         self._systems = Systems(inventory, paths)
+        self._belongings = Belongings(self._store, self._memory, self._systems.keys)
         self._known = KnownMachines(self._store, in_use, self._memory)
         self._survey = Survey(self._store, self._known, self._backend, self._systems)
         self._store.on_identity, self._watch.boots.on_signal = self._survey.on_facts, self._known.on_signal
@@ -342,6 +344,7 @@ class Engine:
         self._store.recall(reversed(events), reversed(operations))
         await self._memory.recall()
         await self._forwarder.retarget(self._inventory.current.policy.syslog)
+        await self._belongings.follow(self._inventory.latest, self._inventory.current)
         self._heritage.recall()
         self._failed.recall()
         self._marks.recall()
@@ -455,6 +458,9 @@ class Engine:
         self._consoles.always = inventory.policy.consoles == "always"
         await self._backend.retarget(inventory)
         await self._systems.retarget(inventory)
+        if await self._belongings.follow(self._inventory.latest, inventory):
+            self._marks.recall()
+            self._known.retarget()
         self._lifecycles.adopt(await self._systems.take_over_keys())
         await self._consoles.replace(inventory.with_console)
         await self._watch.replace(inventory)

@@ -40,14 +40,14 @@ def create_key_store(inventory: Path) -> Path:
 
 def node_secrets(inventory: Inventory) -> list[Path]:
     """Return the directories that have a folder of secrets for each node. New keys go into the first one."""
-    places = filter(None, (inventory.secrets, key_store(inventory.path)))
+    places = filter(None, (inventory.secrets, str(key_store(inventory.path) or "")))
     return list(dict.fromkeys(Path(os.path.realpath(each)) for each in places))
 
 
 def secret_paths(inventory: Inventory) -> list[Path]:
     """Return the real paths of the files and directories for secrets, whether they exist yet or not."""
     site, private = inventory.path.resolve().parent, private_folder(inventory.path)
-    paths = [*inventory.secret_files, *node_secrets(inventory), site / "secrets" / "bmc"]
+    paths = [*map(Path, inventory.secret_files), *node_secrets(inventory), site / "secrets" / "bmc"]
     paths += [private / name for name in ("id_ed25519", "passwords", "environment", "secrets")]
     # Inside a flake, a folder of this name may as well hold the user's modules and scripts.
     flake, backups = inventory.flake_directory, site / "backups"

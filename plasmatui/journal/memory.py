@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sqlite3
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import TypeVar
 
 import msgspec
@@ -12,6 +12,7 @@ from plasmatui.journal.records import UNREADABLE
 from plasmatui.journal.sqlite import SqliteJournal
 
 _PUT = "INSERT OR REPLACE INTO memory VALUES (?,?)"
+_DELETE = "DELETE FROM memory WHERE key = ?"
 
 
 T = TypeVar("T")
@@ -62,6 +63,13 @@ class Memory:
                 if key.startswith(prefix):
                     found[key[len(prefix) :]] = value
             self._journal.put_rows([(_PUT, (key, value))])
+
+    def rename(self, keys: Mapping[str, str]) -> None:
+        """Give facts their new keys, all at once."""
+        moved = {new: self._known.pop(old) for old, new in keys.items() if old in self._known}
+        self._known |= moved
+        self._under.clear()
+        self._journal.put_rows([*((_DELETE, (old,)) for old in keys), *((_PUT, row) for row in moved.items())])
 
 
 def decoded(value: bytes, decode: Callable[[bytes], T], otherwise: T) -> T:

@@ -176,4 +176,4 @@ def second_day(lab: JumpLab, terminal: Terminal, answers: dict[str, str]) -> Non
     assert runs(1)
     succeeds("decommission node01 --confirm node01")
     assert not yaml.safe_load(lab.ssh("cat site/inventory.yaml").stdout)["nodes"]
-    assert "node01" not in lab.ssh("cat site/inventory.known_hosts").stdout
+    assert "node01" not in lab.ssh("sed /^#/d site/inventory.known_hosts").stdout

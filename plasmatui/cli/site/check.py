@@ -35,11 +35,12 @@ def check(settings: Settings, online: bool, only: tuple[str, ...], dhcp_probe: s
     if only or dhcp_probe is not None:
         raise click.UsageError("--only and --dhcp-probe need --online")
     from plasmatui.inventory.report import check as check_file
+    from plasmatui.offline.host_keys import HOST_KEYS
     from plasmatui.pxe.render.ignored_keys import KEYS
     from plasmatui.pxe.render.lint import RENDERABLE
     from plasmatui.watch.console.own_findings import read_own_findings
 
-    report = check_file(settings.inventory_path(), (KEYS, RENDERABLE))
+    report = check_file(settings.inventory_path(), (KEYS, HOST_KEYS, RENDERABLE))
     for problem in read_own_findings(report.path).problems:
         note(f"plasmatui: warning: {problem}")
     if as_json:

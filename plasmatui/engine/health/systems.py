@@ -24,7 +24,7 @@ class Systems:
     def __init__(self, inventory: Inventory, paths: EnginePaths) -> None:
         self._inventory = inventory
         self._paths = paths
-        self._keys = HostKeyFile(paths.known_hosts, inventory)
+        self.keys = HostKeyFile(paths.known_hosts, inventory)
         self._hosts: Hosts | None = None
         self._cluster: ClusterClients | None = None
 
@@ -34,7 +34,7 @@ class Systems:
         if self._hosts is None:
             from plasmatui.remote.hosts import Hosts
 
-            self._hosts = Hosts(self._inventory, self._keys, offers=self._paths.agents)
+            self._hosts = Hosts(self._inventory, self.keys, offers=self._paths.agents)
         return self._hosts
 
     @property
@@ -49,8 +49,8 @@ class Systems:
     async def take_over_keys(self) -> frozenset[str]:
         """Bring the host keys in the site's folder and the engine's together. Return the systems that have one."""
         try:
-            await self._keys.store()
-            return self._keys.names()
+            await self.keys.store()
+            return self.keys.names()
         except CommandError:  # each login to a node reports it
             return frozenset()
 
@@ -66,7 +66,7 @@ class Systems:
 
     async def retarget(self, inventory: Inventory) -> None:
         """Switch to the nodes and addresses of `inventory`."""
-        self._inventory = self._keys.inventory = inventory
+        self._inventory = self.keys.inventory = inventory
         if self._hosts is not None:
             self._hosts.retarget(inventory)
         if self._cluster is not None:

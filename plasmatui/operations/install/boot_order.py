@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 from collections.abc import Sequence
 from typing import Final
@@ -75,7 +76,8 @@ async def boot_from(work: NodeWork, disks: Sequence[str], configuration: Configu
         work.done_before(STEP.id)
     else:
         await work.act(STEP.id, arrange)
-    work.update(message=arranged(work).problems)
+    unsaved = await asyncio.to_thread(work.site.hosts().keys.problem)
+    work.update(message=f"{arranged(work).problems} {unsaved}".strip())
 
 
 async def _order_firmware(work: NodeWork, disks: Sequence[str], configuration: Configuration) -> tuple[str, ...]:

@@ -113,7 +113,7 @@ def leftovers(inventory: Inventory, node: str) -> tuple[str, ...]:
         if certificate.node == node and not certificate.problem:
             found.append(f"revoke the certificate {certificate.place}")
     if inventory.secrets:
-        found.append(f"delete its secrets in {inventory.secrets}/{node}, whose key works until then")
+        found.append(f"delete its secrets in {inventory.secrets}/_retired, whose key works until then")
     return tuple(found)
 
 

@@ -154,7 +154,9 @@ async def read_secrets(
     places = configuration.places if configuration is not None and not later else None
     try:
         extra = {} if later else await site_files(node, site.inventory())
-        return await asyncio.to_thread(inspect, node, site.inventory(), keys, reads, places, extra, create_key=True)
+        return await asyncio.to_thread(
+            inspect, node, site.inventory(), keys, reads, places, extra, create_key=not site.read_only
+        )
     except SecretsError as error:
         raise NodeFailedError("secrets", f"{node}: {'; '.join(error.problems)}", error.problems) from error
 

@@ -310,6 +310,8 @@ async def _wait_report(work: NodeWork) -> None:
         raise NodeFailedError("installer-failed", f"{node}: its installer reports that it has failed", lines)
     keys = host_keys(offer.report)
     await work.site.hosts().keys.replace(node, keys)
+    if unsaved := await asyncio.to_thread(work.site.hosts().keys.problem):
+        work.update(message=unsaved)
     work.log(f"the installer is done; host keys: {', '.join(str(fingerprint_of(key)) for key in keys) or 'none'}")
 
 

@@ -147,6 +147,8 @@ def generate_again(
     if (wiping or replace_edits) and (lines := differences(inventory, directory)):
         notes.append(f"This host's network has changed ({'; '.join(lines)}). Run `plasmatui setup` to choose.")
     staying = [node for node in node_configs.nodes_of(inventory) if node.name not in wiping]
+    if stray := _left_behind(inventory):
+        notes.append(f"No node is built with {_some(stray)}. If its node was renamed, move it to the new folder.")
     notes += layout_notes(inventory, staying, look(directory))
     try:
         others = (f"nodes/{name}/{file}" for name in inventory.nodes for file in ("hardware.nix", RECORD))
@@ -199,6 +201,17 @@ def unchecked_copies(inventory: Inventory, nodes: Collection[str]) -> tuple[str,
     return tuple(clean_line(copy) for copy in copies if os.path.exists(directory.parent / copy))
 
 
+def _left_behind(inventory: Inventory) -> list[str]:
+    """Return each `local.nix` that may not have followed a rename. Version 0.6.0 left it without a configuration."""
+    directory, found = place_of(inventory), []
+    for file in sorted(directory.glob("nodes/*/local.nix")):
+        if file.parent.name not in inventory.nodes:
+            text = text_of(file.with_name("configuration.nix"))
+            if not text or any(f'"{mac}"' in text for node in inventory.nodes.values() for mac in node.macs):
+                found.append(str(file.relative_to(directory)))
+    return found
+
+
 def _some(paths: Collection[str]) -> str:
     more = f" and {len(paths) - 3} more" if len(paths) > 3 else ""
     return clean_line(", ".join(itertools.islice(paths, 3))) + more
@@ -218,7 +231,7 @@ def _copy(file: Path, copy: Path) -> None:
 def tell_git(directory: Path, paths: Collection[str]) -> list[str]:
     """Make git track these files, if the directory lies in a repository: nix sees no others there. Return the other
     Nix files that git does not track. Raises OSError."""
-    if not any((each / ".git").exists() for each in (directory, *directory.parents)):
+    if not _is_in_git(directory):
         return []
     untracked = _git(directory, "ls-files", "--others", "-z").split("\0")
     # Version 0.6.0 used --intent-to-add. `git stash` refuses such files, and `git restore` empties them.
@@ -226,6 +239,19 @@ def tell_git(directory: Path, paths: Collection[str]) -> list[str]:
     if new := [path for path in (*untracked, *announced.split("\0")) if path in paths]:
         _git(directory, "add", "--force", "--", *new)
     return [path for path in untracked if path.endswith(".nix") and path not in paths]
+
+
+def tell_git_of_moves(directory: Path, moves: Mapping[str, str]) -> None:
+    """Make git track the files of moved folders under their new names, or no longer for "". Raises OSError."""
+    if moves and directory.is_dir() and _is_in_git(directory):
+        tracked = [path.partition("/") for path in _git(directory, "ls-files", "-z", "--", *moves).split("\0") if path]
+        tell_git(directory, {f"{moves[old]}/{path}" for old, _, path in tracked})
+        if tracked:
+            _git(directory, "add", "--update", "--", *{old for old, _, _ in tracked})
+
+
+def _is_in_git(directory: Path) -> bool:
+    return any((each / ".git").exists() for each in (directory, *directory.parents))
 
 
 def _git(directory: Path, *words: str) -> str:

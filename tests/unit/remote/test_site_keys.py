@@ -92,3 +92,42 @@ async def test_a_key_follows_its_machine(tmp_path, nodes, expected):
         after = keys_of(tmp_path, nodes)
         assert {name: after.keys(name)[0] for name in after.names()} == expected
         await after.store()
+
+
+@pytest.mark.parametrize("dated", [True, False], ids=["dated", "of version 0.6.0"])
+async def test_an_older_copy_of_the_folder_changes_no_key(tmp_path, dated):
+    nodes, file = f"a: {FIRST}, b: {SECOND}, c: {{}}", tmp_path / "site/inventory.known_hosts"
+    keys = keys_of(tmp_path, nodes)
+    await keys.replace("a", [A])
+    await keys.replace("c", [A])
+    older = file.read_text() if dated else f"a {A}\nc {A}\n"
+    await keys.replace("a", [B])
+    await keys.replace("b", [B])
+    await keys.remove("c")
+    newer = file.read_text()
+    file.write_text(older)
+    assert "lacks the host key of a" in keys.problem()
+    await keys_of(tmp_path, nodes).store()
+    assert (file.read_text(), keys.problem()) == (newer, "")
+    assert [keys.keys(name) for name in "abc"] == [(B,), (B,), ()]
+
+
+async def test_a_person_can_change_and_remove_a_key_in_the_file(tmp_path):
+    keys, file = keys_of(tmp_path), tmp_path / "site/inventory.known_hosts"
+    await keys.replace("a", [A])
+    await keys.replace("b", [A])
+    lines = file.read_text().replace(f"a {A}", f"a {B}").splitlines(keepends=True)
+    file.write_text("".join(line for line in lines if not line.startswith("b ")))
+    await keys.store()
+    assert (keys.keys("a"), keys.keys("b")) == ((B,), ())
+    assert f"#former b {A}" in file.read_text()
+
+
+@pytest.mark.parametrize(("ours", "theirs", "expected"), [(1, 2, B), (2, 1, A)])
+async def test_a_merge_conflict_is_reported_with_its_line_and_stops_no_login(tmp_path, ours, theirs, expected):
+    keys, file = keys_of(tmp_path), tmp_path / "site/inventory.known_hosts"
+    text = f"b {A}\n<<<<<<< HEAD\n#changed a {ours}\na {A}\n=======\n#changed a {theirs}\na {B}\n>>>>>>> other\n"
+    file.write_text(text)
+    await keys.store()
+    assert (keys.keys("a"), keys.keys("b"), file.read_text()) == ((expected,), (A,), text)
+    assert "known_hosts:2 has a conflict marker" in keys.problem()

@@ -1,0 +1,22 @@
+"""The check of the site's file of host keys."""
+
+from __future__ import annotations
+
+import contextlib
+from typing import Final
+
+from plasmatui.inventory.checks import Check, place_of
+from plasmatui.inventory.fields import Problems
+from plasmatui.inventory.inventory import Inventory
+from plasmatui.inventory.sections.nodes import Places
+from plasmatui.paths import NoHomeError, engine_paths
+from plasmatui.remote.installed_keys import HostKeyFile
+
+
+def _report(inventory: Inventory, places: Places, problems: Problems) -> None:
+    with contextlib.suppress(NoHomeError):
+        if problem := HostKeyFile(engine_paths(inventory.path).known_hosts, inventory).problem():
+            problems.warning(place_of(places, "nodes"), problem)
+
+
+HOST_KEYS: Final = Check("known-hosts", "the site's folder has the host keys of its installed nodes", _report)

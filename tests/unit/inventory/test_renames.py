@@ -1,0 +1,31 @@
+"""Which edits of the inventory are renames."""
+
+import pytest
+
+from plasmatui.inventory.renames import Machine, new_names
+
+
+def machines(text):
+    entries = (each.split() for each in text.split(","))
+    return {name.lstrip("#"): Machine(frozenset(marks), name.startswith("#")) for name, *marks in entries}
+
+
+CASES = {
+    "renamed": ("a mac=1", "x mac=1", {"a": "x"}),
+    "renamed, without a MAC": ("a address=1", "x address=1", {"a": "x"}),
+    "exchanged names": ("a mac=1 disk=0, b mac=2 disk=0", "b mac=1 disk=0, a mac=2 disk=0", {"a": "b", "b": "a"}),
+    "takes the name of another": ("a mac=1, b mac=2", "b mac=1", {"a": "b", "b": ""}),
+    "corrected MAC lines": ("a mac=1 bmc=1, b mac=2 bmc=2", "a mac=2 bmc=1, b mac=1 bmc=2", {}),
+    "replaced": ("a mac=1 bmc=1", "a mac=2 bmc=2", {}),
+    "the card of an absent node": ("#a mac=1, b mac=2 bmc=2", "b mac=1 bmc=2", {}),
+    "back": ("#a mac=1", "a mac=1", {}),
+    "back with a new board": ("#a mac=1 disk=1", "a mac=2 disk=1", {}),
+    "back under another name": ("#a mac=1", "x mac=1", {"a": "x"}),
+    "new machine with an old name": ("#a mac=1 bmc=1 address=1", "a mac=2 bmc=1 address=1", {"a": ""}),
+    "new machine at an old address": ("a mac=1 bmc=1", "x mac=2 bmc=1", {}),
+}
+
+
+@pytest.mark.parametrize(("before", "now", "expected"), CASES.values(), ids=CASES)
+def test_new_names(before, now, expected):
+    assert new_names(machines(before), machines(now)) == expected
