@@ -30,7 +30,9 @@ async def lock(tmp_path, reference):
         f"version: 1\ncluster: {{name: c}}\nflake: {reference}\nnodes: {{n1: {{}}}}\n"
     )
     inventory, memory = load(tmp_path / "inventory.yaml"), SimpleNamespace(put=lambda *_: None)
-    site = SimpleNamespace(inventory=lambda: inventory, progress=None, memory=memory, evaluated={})
+    site = SimpleNamespace(
+        inventory=lambda: inventory, progress=None, latest=None, read_only=False, memory=memory, evaluated={}
+    )
     site.jobs, site.writing = tmp_path / "jobs", asyncio.Lock()
     order, note = await locked(UpdateOrder(), ("n1",), site)
     assert note == ""

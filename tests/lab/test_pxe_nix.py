@@ -334,6 +334,6 @@ def test_nodes_of_a_converted_flake_evaluate_as_before(tmp_path: Path, version: 
     replace_in(flake / "flake.nix", "disko.nixosModules.disko ", f"disko.nixosModules.disko {edit}")
     nodes = f"builtins.mapAttrs (name: _: ({EVALUATED.format(nixpkgs=NIXPKGS)}).${{name}}) (builtins.readDir ./nodes)"
     before = evaluate(flake, nodes)
-    assert "flake.nix is yours" in generate_again(load(path))[1]
+    assert "flake.nix is yours" in " ".join(generate_again(load(path)))
     assert evaluate(flake, nodes) == before
     assert {"mine" in node for node in before.values()} == {bool(edit)}
