@@ -22,6 +22,7 @@ from plasmatui.cli.settings import NoInventoryError, Settings
 from plasmatui.cli.setup.adding import add_machines
 from plasmatui.cli.setup.domains import default_lines
 from plasmatui.cli.setup.machines import ask_firmware, ask_machines, save_passwords
+from plasmatui.cli.setup.network import offer_network
 from plasmatui.cli.setup.nix import finish_nix, offer_nix
 from plasmatui.cli.setup.questions import NONE, Answers, Questions
 from plasmatui.cli.setup.rack import Rack
@@ -58,6 +59,7 @@ def set_up(settings: Settings, answers: Answers, questions: Questions) -> tuple[
         questions.report_unused(answers)
         inventory = refuse_wrong_inventory(files.inventory)
         take_over_host_keys(inventory)
+        offer_network(inventory, questions)
         files.ignore_secrets(inventory)
         run_async(refresh_running_engine(settings))
         complete &= _fetch_installer(inventory, answers)

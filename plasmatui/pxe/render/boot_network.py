@@ -22,7 +22,7 @@ from plasmatui.pxe.builtin.observed import without_sightings
 from plasmatui.pxe.builtin.status import Mode, last_status
 from plasmatui.pxe.render.deployed import look
 from plasmatui.pxe.render.earlier import DEFAULTS_LINE, STATIC_ADDRESS
-from plasmatui.pxe.render.records import BootNetwork, read_record
+from plasmatui.pxe.render.records import BootNetwork, read_record, write_record
 
 _STATIC_UNIT: Final = re.compile(r'(?s)UseDNS = (\w+);\s*AllowList = "([\d.]+)"(.*?)(?:"\d\d-|networking\.)')
 _FIREWALL_SOURCE: Final = re.compile(r"ip saddr \{ ([\d./]+)")
@@ -60,13 +60,24 @@ def with_recorded_network(inventory: Inventory, flake: Path | None) -> Inventory
     return replace(inventory, networks=networks, pxe=replace(pxe, server=server, proxy=proxy))
 
 
+def _recorded_and_present(inventory: Inventory, flake: Path) -> tuple[BootNetwork | None, BootNetwork | None]:
+    recorded, present = network_of(with_recorded_network(inventory, flake)), network_of(inventory)
+    if recorded and present and present.proxy is None:  # the servers have not run on this host yet
+        present = structs.replace(present, proxy=recorded.proxy)
+    return recorded, present
+
+
+def record_present_network(inventory: Inventory, flake: Path) -> None:
+    """Give the nodes this host's network from now on. Raises OSError."""
+    _, present = _recorded_and_present(inventory, flake)
+    write_record(flake, structs.replace(read_record(flake, strict=True), network=present))
+
+
 def differences(inventory: Inventory, flake: Path) -> list[str]:
     """Return a line for each value in which this host's network differs from that of the nodes."""
-    recorded, present = network_of(with_recorded_network(inventory, flake)), network_of(inventory)
+    recorded, present = _recorded_and_present(inventory, flake)
     if recorded is None or present is None:
         return []
-    if present.proxy is None:
-        present = structs.replace(present, proxy=recorded.proxy)
     return [
         f"{label}: {_shown(getattr(recorded, name))} in the flake, {_shown(getattr(present, name))} here"
         for name, label in _LABELS.items()
