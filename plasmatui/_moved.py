@@ -195,7 +195,7 @@ _MOVES = {
             health systems hardware nodes timeline logs people ops ops_acts ops_log
         """,
         "console": """
-            console console_keys=keys console_terminal=terminal passthrough
+            console console_terminal=terminal passthrough
         """,
         "site": """
             check online imports discover render certs sshkeys=ssh_keys
@@ -284,6 +284,8 @@ _ELSEWHERE = {
     "plasmatui.ui.screens.navigation": "plasmatui.ui.screens.main",
     "plasmatui.ui.screens.opening": "plasmatui.ui.screens.main",
     "plasmatui.ui.screens.tasks": "plasmatui.ui.screens.main",
+    "plasmatui.cli.console_keys": "plasmatui.client.console_keys",
+    "plasmatui.cli.console.keys": "plasmatui.client.console_keys",
     "plasmatui.ui.timeline": "plasmatui.report.boot",
 }
 

@@ -40,6 +40,18 @@ _UNSTEADY: Final = re.compile("[\ufe00-\ufe0f\U000e0100-\U000e01ef\U0001f3fb-\U0
 _SUSPECT: Final = re.compile(r"[^ -~]")
 _TAB: Final = 8
 
+UTF8_CHARACTER: Final = rb"[\xc2-\xdf][\x80-\xbf]|[\xe0-\xef][\x80-\xbf]{2}|[\xf0-\xf4][\x80-\xbf]{3}"
+UTF8_INCOMPLETE: Final = rb"[\xc2-\xdf]|[\xe0-\xef][\x80-\xbf]?|[\xf0-\xf4][\x80-\xbf]{0,2}"
+"""Patterns for a character of several bytes, and for its beginning (RFC 3629, section 3)."""
+
+DEC_GRAPHICS: Final = str.maketrans("`abcdefghijklmnopqrstuvwxyz{|}~_", "◆▒␉␌␍␊°±␤␋┘┐┌└┼⎺⎻─⎼⎽├┤┴┬│≤≥π≠£· ")
+"""DEC Special Graphics, VT220 Programmer Reference table 2-4."""
+
+_UTF8: Final = re.compile(rb"[\x00-\x7f]+|(?:%b)+" % UTF8_CHARACTER)
+_INCOMPLETE: Final = re.compile(UTF8_INCOMPLETE)
+_BOX: Final = re.compile(rb"[\xb0-\xdf]+")  # the lines and blocks of code page 437
+_BOX_END: Final = re.compile(rb"[\xc4\xc8\xc9\xcd\xda][\xb3-\xbf]|[\xdb-\xdf][\xb0-\xbf]")
+
 
 def clean_line(text: str, limit: int = LINE_LIMIT, *, own: bool = False) -> str:
     """Return one line of untrusted text as printable characters, at most `limit` of them.
@@ -102,6 +114,39 @@ class StreamDecoder:
         rest = self._decoder.decode(b"", final=True)
         self._decoder.reset()
         return rest
+
+
+class ConsoleDecoder:
+    """Decodes a console: UTF-8, and code page 437 where firmware sends that. Bytes may be split anywhere.
+
+    Some bytes are valid in both: the corner "─┐" is "Ŀ" in UTF-8. They count as a box if they continue one, or if they
+    look like the end of one and no UTF-8 has come since the last box.
+    """
+
+    def __init__(self) -> None:
+        self._held = b""
+        self._in_box = self._after_box = False
+
+    def feed(self, data: bytes) -> str:
+        """Return the characters that this chunk completes. They are not cleaned yet."""
+        data = self._held + data
+        pieces, at = [], 0
+        while at < len(data):
+            is_box = self._in_box or (self._after_box and _BOX_END.match(data, at))
+            if is_box and (match := _BOX.match(data, at)):
+                piece, encoding = match[0], "cp437"
+            elif match := _UTF8.match(data, at):
+                piece, encoding = match[0], "utf-8"
+            elif _INCOMPLETE.fullmatch(data, at):
+                break
+            else:
+                piece, encoding = data[at : at + 1], "cp437"
+            self._in_box = encoding == "cp437" and _BOX.match(piece) is not None
+            self._after_box = self._in_box or (self._after_box and piece.isascii())
+            pieces.append(piece.decode(encoding, "replace"))
+            at += len(piece)
+        self._held = data[at:]
+        return "".join(pieces)
 
 
 def printable(text: str) -> str:

@@ -54,6 +54,7 @@ def prepare_environment() -> None:
     """Set defaults that the user's own settings override."""
     forget_stale_size()
     os.environ.setdefault("TEXTUAL_FPS", "120")
+    os.environ["TEXTUAL_DISABLE_KITTY_KEY"] = "1"  # no machine understands the keys of that protocol
     os.environ.setdefault("ESCDELAY", "50")
     if "SSH_CONNECTION" in os.environ:
         os.environ.setdefault("TEXTUAL_ANIMATIONS", "none")

@@ -34,6 +34,7 @@ from tests.bench import (
     screen,
     service,
     twelve,
+    typing_echo,
     watch,
     workloads,
 )
@@ -55,6 +56,7 @@ BENCHES: dict[str, Callable[[Report], Awaitable[None]]] = {
     "tcp": consolepeers.tcp,
     "sol": consolepeers.sol,
     "echo": consoles.echo,
+    "typing": typing_echo.echo,
     "emulator": emulator.throughput,
     "redfish": redfish.rounds,
     "health": health.cycle,

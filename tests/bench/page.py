@@ -58,6 +58,10 @@ ROWS = {
         "a change of view at 120x40, the dearest": "a change of view, at most",
         "key at 256 kbit/s and 150 ms while 16 nodes boot: p50": "key to paint while 16 nodes boot",
     },
+    "typing": {
+        "echo in the command: p50": "echo of a key in `console`, over TCP",
+        "echo in the pane: p50": "the same on the screen",
+    },
     "tcp": {"16 TCP consoles: CPU per MB": "16 TCP consoles at full rate: CPU per MB"},
     "sol": {"6 SOL consoles, 3 % loss: CPU per MB": "6 SOL consoles, 3 % packet loss: CPU per MB"},
     "consoles": {

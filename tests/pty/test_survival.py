@@ -170,7 +170,7 @@ def test_stopped_screen_comes_back_whole(quiet: Site) -> None:
     screen.see("connected  ")
     leave(screen)
     assert termios.tcgetattr(screen.fd) == before
-    assert bytes(screen.output).count(b"\x1b[>25u") == bytes(screen.output).count(b"\x1b[<u") == 4
+    assert screen.output.count(b"\x1b[?1049h") == screen.output.count(b"\x1b[?1049l") == 4
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGHUP])

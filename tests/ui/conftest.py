@@ -22,10 +22,18 @@ from plasmatui.ui.dialogs.act import ActDialog
 from plasmatui.ui.lines import Line
 from plasmatui.ui.options import TuiOptions
 from plasmatui.ui.screens.main import MainScreen
+from plasmatui.ui.terminal.internals import make_keyboard
 from tests.support.rackengine import printing
 from tests.support.rackworld import RackWorld, rack_world
 from tests.ui import clocks, quick
 from tests.ui.fake import FakeWorld, make_app
+
+
+def send(app: Any, data: bytes) -> None:
+    """Deliver the bytes of a terminal. Pilot's keys have only names, which a console does not use."""
+    keyboard = make_keyboard()
+    for event in (*keyboard.feed(data), *keyboard.feed(b"")):
+        app._driver.process_message(event)
 
 
 class Cockpit:
@@ -61,6 +69,10 @@ class Cockpit:
             event = events.Key(_character_to_key(character), character)
             event.set_sender(self.app)
             self.app._driver.send_message(event)
+        await self.settle()
+
+    async def send(self, data: bytes) -> None:
+        send(self.app, data)
         await self.settle()
 
     async def find(self, words: str) -> None:

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from textual import events
+import pytest
 
 from plasmatui.model import wire
 from plasmatui.model.node import ConsoleState, PenHolder
 from plasmatui.model.operation import PowerOrder
 from plasmatui.model.words import ConsoleStatus, PowerAction
-from plasmatui.ui.dialogs.base import ConfirmDialog
 from tests.ui.fake import NOW, FakeWorld
 
 
@@ -57,11 +56,9 @@ async def test_typing_and_the_prefix(cockpit) -> None:
         await ui.press("c", "i")
         await ui.settle(lambda: ui.main.view.tile.console.writing)
         assert "TYPING" in ui.text()
-        await ui.press("q", "1", "P", "ctrl+c", "enter", "ctrl+q", "escape")
-        await ui.press("ctrl+e", "e")
-        await ui.press("ctrl+e", "b")
+        await ui.send(b"q1P\x03\r\x11\x1b\x05e\x05b")
         await ui.settle(lambda: ui.world.of(wire.ConsoleBreak))
-        await ui.press("ctrl+e", "full_stop")
+        await ui.send(b"\x05.")
         await ui.settle(lambda: not ui.main.view.tile.console.writing)
         await ui.settle(lambda: ui.world.of(wire.ConsolePen)[-1:] == [wire.ConsolePen("node01", take=False)])
         sent = b"".join(body.data for body in ui.world.of(wire.ConsoleWrite))
@@ -99,22 +96,18 @@ async def test_leaving_the_view_ends_typing(cockpit) -> None:
         await ui.settle(lambda: ui.world.of(wire.ConsolePen)[-1] == wire.ConsolePen("node01", take=False))
 
 
-async def test_a_paste_of_several_lines_is_asked_about(cockpit) -> None:
+@pytest.mark.parametrize("end", [b"\r", b"\n", b"\r\n"])
+async def test_a_paste_of_several_lines_is_asked_about(cockpit, end) -> None:
     async with cockpit() as ui:
         await ui.press("c", "i")
         await ui.settle(lambda: ui.main.view.tile.console.writing)
-        console = ui.main.view.tile.console
-        console.post_message(events.Paste("one line"))
-        await ui.settle(lambda: ui.world.of(wire.ConsoleWrite))
-        console.post_message(events.Paste("rm -rf /\nyes\n"))
-        await ui.settle(lambda: isinstance(ui.dialog, ConfirmDialog))
-        await ui.press("enter")
-        assert len(ui.world.of(wire.ConsoleWrite)) == 1
-        console.post_message(events.Paste("a\nb"))
-        await ui.settle(lambda: isinstance(ui.dialog, ConfirmDialog))
-        await ui.press("y")
+        await ui.send(b"\x1b[200~one \xfc\x05. line\x1b[201~")
+        for answer in ("enter", "y"):
+            await ui.send(b"\x1b[200~%b%bb%b\x1b[201~" % (answer.encode(), end, end))
+            await ui.settle(lambda: "node01 will get 2 lines" in ui.text())
+            await ui.press(answer)
         await ui.settle(lambda: len(ui.world.of(wire.ConsoleWrite)) == 2)
-        assert ui.world.of(wire.ConsoleWrite)[1].data == b"a\rb"
+        assert [each.data for each in ui.world.of(wire.ConsoleWrite)] == [b"one \xfc\x05. line", b"y\rb\r"]
 
 
 async def test_search_and_save(cockpit, private_directories) -> None:
@@ -130,9 +123,9 @@ async def test_search_and_save(cockpit, private_directories) -> None:
         await ui.press("slash")
         await ui.type("nowhere")
         await ui.press("enter")
-        assert "not found" in ui.text()
+        await ui.settle(lambda: "not found" in ui.text())
         await ui.press("escape", "ctrl+s")
-        await ui.settle(lambda: ui.toasts())
+        await ui.settle(lambda: "saved" in ui.toasts()[-1])
         (path,) = (private_directories / "state" / "plasmatui" / "saved").iterdir()
         assert path.read_bytes() == world.recording["node01"]
         assert path.stat().st_mode & 0o777 == 0o600

@@ -39,7 +39,7 @@ async def begin(ui: Cockpit, scope: str) -> None:
     if isinstance(ui.main.view, ConsolesView):
         await ui.settle(lambda: ui.app.grab is None or ui.main.view.tile.console.writing)
         ui.main.view.writer.leave()
-        ui.main.view.writer.armed = False
+        ui.main.view.writer.feed(b" ")
     await ui.settle(lambda: ui.app.grab is None)
     if scope == "node":
         await ui.main.open_node("node02")

@@ -354,7 +354,7 @@ async def test_typing_on_all_consoles_in_sight(cockpit, hands: Hands, monkeypatc
         for each in ui.world.of(wire.ConsoleWrite):
             sent[each.node] = sent.get(each.node, b"") + each.data
         assert sent == dict.fromkeys(("node01", "node02", "node03", "node04"), b"ls")
-        await ui.press("ctrl+e", "full_stop")
+        await ui.send(b"\x05.")
         await ui.settle(lambda: not any(state.console.pen for state in ui.world.states.values()))
 
 

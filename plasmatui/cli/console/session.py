@@ -9,13 +9,13 @@ import sys
 from collections import deque
 
 from plasmatui import units
-from plasmatui.cli.console.keys import HELP, Command, PrefixParser
 from plasmatui.cli.console.passthrough import ConsoleFilter
 from plasmatui.cli.console.terminal import Input, Output
 from plasmatui.cli.engine_link import Watcher, expect
 from plasmatui.cli.failure import DONE, INTERRUPTED
 from plasmatui.cli.output import clean, note
 from plasmatui.client import EngineClient, EngineError
+from plasmatui.client.console_keys import HELP, Command, PrefixParser
 from plasmatui.model import wire
 from plasmatui.model.node import ConsoleState, PenHolder
 from plasmatui.model.words import ConsoleStatus
@@ -45,7 +45,7 @@ class Session:
         self.node = node
         self.output = Output()
         self._interactive = interactive
-        self._filter = ConsoleFilter(sys.stdout.encoding)
+        self._filter = ConsoleFilter(sys.stdout.encoding, modes=self.output.terminal)
         self._keys = PrefixParser()
         self._writing = False
         self._typing_since = 0.0

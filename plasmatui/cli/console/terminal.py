@@ -5,17 +5,20 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import os
+import select
 import stat
 import sys
 import termios
 import tty
 from collections.abc import Callable, Iterator
 
+from plasmatui.cli.console.passthrough import RESET
+
 PIPE_PIECE = 4096
 """Bytes that a writable pipe accepts without blocking (PIPE_BUF of Linux)."""
 
-CLEAN_UP = b"\x1b[0m\r\n"
-"""Reset colours, which the filter lets through, and put the shell's prompt on its own line."""
+CLEAN_UP = f"{RESET}\r\n".encode()
+"""Reset modes and colours, which the filter lets through, and put the shell's prompt on its own line."""
 
 
 @contextlib.contextmanager
@@ -89,9 +92,10 @@ class Output:
             loop.remove_writer(self._descriptor)
 
     def finish(self) -> None:
-        """Reset colours if the terminal accepts the bytes at once, and close what we opened."""
+        """Reset the terminal if it accepts the bytes within half a second, and close what we opened."""
         if self.terminal:
             with contextlib.suppress(OSError):
+                select.select([], [self._descriptor], [], 0.5)
                 os.write(self._descriptor, CLEAN_UP)
         if self._own >= 0:
             os.close(self._own)

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
+from collections.abc import AsyncIterator, Callable
 from typing import Protocol
 
 from plasmatui.client import EngineError, EngineUnreachableError
@@ -96,6 +97,25 @@ class ConsoleHub:
             feed.queue.append(data)
             feed.wake.set()
 
+    async def backwards(self, node: str, progress: Callable[[int], None]) -> AsyncIterator[bytes]:
+        """Yield the recording in chunks of whole lines, from what was delivered last to its beginning. `progress` gets
+        the number of bytes so far. Raises as `Link.ask`."""
+        newest = end = self._feeds[node].end or 0
+        while end > 0:
+            start = max(0, end - CHUNK)
+            data, at = b"", start
+            while at < end:  # an answer ends where a file of the recording ends
+                chunk = await self._link.ask(wire.ConsoleHistory(node, at, end - at))
+                assert isinstance(chunk, wire.ConsoleChunk)
+                data += chunk.data[: max(0, end - chunk.offset)]
+                at = chunk.offset + len(chunk.data) if chunk.data else end
+            if not data and start <= self._link.store.state(node).console.start:
+                return
+            cut = data.find(b"\n", 0, CHUNK // 2) + 1 if start and len(data) == CHUNK else 0
+            yield data[cut:]
+            end = start + cut
+            progress(newest - end)
+
     def rewind(self) -> None:
         """Read every console again, up to the moment that is now shown."""
         for feed in self._feeds.values():
@@ -150,6 +170,7 @@ class ConsoleHub:
         if past is not None:
             chunk = await self._link.ask(wire.ConsoleAt(feed.node, past.at, HISTORY))
             assert isinstance(chunk, wire.ConsoleChunk)
+            feed.end = chunk.offset + len(chunk.data)
             feed.deliver(chunk.data)
             return
         history = HISTORY if feed.end is None else 0

@@ -5,6 +5,8 @@ from __future__ import annotations
 import os
 from collections.abc import Callable
 
+from textual.worker import Worker
+
 from plasmatui import units
 from plasmatui.model import wire
 from plasmatui.paths import UnsafeDirectoryError, make_private, state_root
@@ -12,8 +14,10 @@ from plasmatui.report.conditions import Condition, sign_of
 from plasmatui.report.standing import standing
 from plasmatui.ui.commands.actions import STOP_TYPING, TYPING
 from plasmatui.ui.console.feeds import ConsoleHub
+from plasmatui.ui.console.recorded import MOST_ROWS, excerpts
 from plasmatui.ui.context import context_of
 from plasmatui.ui.nodes.facts import console_notice, console_trouble
+from plasmatui.ui.screens import work
 from plasmatui.ui.widgets.console import ConsoleView
 
 SMALL_HZ = 2.0
@@ -32,6 +36,9 @@ class Tile:
         self._others = 0
         self.node: str | None = None
         self.pattern = ""
+        self.searched = ""
+        """How far the search of the recording has come, "" if none runs."""
+        self._searching: Worker[None] | None = None
         self.here = False
         self._held = bytearray()
         self._failed = ""
@@ -63,10 +70,37 @@ class Tile:
             self._others = count
             self.retitle()
 
-    def search(self, pattern: str) -> int:
-        """Search for a pattern. "" ends the search. Return the number of hits."""
-        self.pattern = pattern
-        return self.console.search(pattern)
+    def search(self, pattern: str, changed: Callable[[], None] = lambda: None) -> None:
+        """Search the scrollback at once, and then the recording. "" ends the search. `changed` is called as it goes."""
+        if self._searching is not None:
+            self._searching.cancel()
+        self.pattern, self.searched = pattern, ""
+        self.console.search(pattern)
+        if pattern:
+            self._searching = work.spawn(self.console, self._search_recording(changed), "search the recording")
+
+    async def _search_recording(self, changed: Callable[[], None]) -> None:
+        def progress(size: int) -> None:
+            self.searched = units.size(size) if size else ""
+            changed()
+
+        console, found = self.console, self.console.found
+        if self.node is None or found.pattern is None:
+            return
+        lines, rows = [], 0
+        chunks = context_of(console).hub.backwards(self.node, progress)
+        try:
+            async for line in excerpts(chunks, found.pattern, len(found.hits)):
+                lines.append(line)
+                rows += len(line) // console.vt.cols + 1
+                if rows >= MOST_ROWS:
+                    work.tell(console, "There are too many hits to show the oldest. Narrow the search.", "warning")
+                    break
+            console.show_older(lines[::-1])
+        finally:
+            progress(0)
+        if not found.hits:
+            work.tell(console, f"{self.pattern} was not found in the stored output.", "warning")
 
     def retitle(self) -> None:
         """Show node, writer and console state in the border."""
@@ -112,6 +146,7 @@ class Tile:
         self._failed = ""
         self._held.clear()
         self.console.clear()
+        self.search("")
 
     def console_error(self, message: str) -> None:
         """Implements `Sink`."""

@@ -10,9 +10,8 @@ from textual.containers import Container
 
 from plasmatui.model.words import Power
 from plasmatui.report.lines import Part
-from plasmatui.ui.commands.actions import ACTIONS
 from plasmatui.ui.console.tile import Tile
-from plasmatui.ui.console.writer import Writer
+from plasmatui.ui.console.writer import COMMANDS, Writer
 from plasmatui.ui.prompt import PromptUse
 from plasmatui.ui.screens.base import View
 from plasmatui.ui.screens.messages import (
@@ -21,12 +20,10 @@ from plasmatui.ui.screens.messages import (
     ViewRequested,
 )
 from plasmatui.ui.state.store import Dirt, Topic
+from plasmatui.ui.terminal.keyboard import bytes_of
 from plasmatui.ui.widgets.console import ConsoleView
 
 LAYOUTS = (1, 2, 4, 6, 9)
-
-WRITING = frozenset(key for action in ACTIONS if action.scope == "writing" for key in action.keys)
-"""Keys after the prefix."""
 
 
 class ConsolesView(View):
@@ -150,6 +147,17 @@ class ConsolesView(View):
         if self._shown and not self.context.frozen:
             for tile in self.tiles:
                 tile.retitle()
+        self.make_room()
+
+    def make_room(self) -> None:
+        """Give the whole view, without a frame, to the one console that is typed on if it does not fit. Other tiles
+        only yield to a menu or an editor."""
+        area, console = self.query_one("#tiles"), self.tile.console
+        is_cut = console.size.width < console.vt.cols or console.size.height < console.vt.rows
+        if sum(tile.console.writing for tile in self.tiles) != 1:
+            area.remove_class("alone")
+        elif is_cut and (self.tiles[1].node is None or console.vt.full_screen):
+            area.add_class("alone")
 
     def update_view(self, dirt: Dirt) -> None:
         if Topic.NODES in dirt.topics:
@@ -210,6 +218,8 @@ class ConsolesView(View):
         if self.tile.pattern:
             parts.append((f"  /{self.tile.pattern}", "role-busy"))
             parts.append((f"  hit {self.tile.console.hit_text}", "role-mark"))
+        if self.tile.searched:
+            parts.append((f"  searched {self.tile.searched}", "role-muted"))
         return parts + self.writer.parts()
 
     def targets(self) -> tuple[str, ...]:
@@ -277,8 +287,8 @@ class ConsolesView(View):
         tile = self.tile
 
         def accept(text: str) -> str:
-            hits = tile.search(text)
-            return "" if hits or not text else "not found in the stored output"
+            tile.search(text, self.refresh_bars)
+            return ""
 
         def undo() -> None:
             tile.search("")
@@ -316,10 +326,10 @@ class ConsolesView(View):
         self.writer.take()
 
     def press_writing(self, key: str) -> bool:
-        if key not in WRITING:
+        if key not in COMMANDS:
             self.writer.leave()
             return False
-        self.writer.command(key, key)
+        self.writer.command(COMMANDS[key])
         return True
 
     def action_write_all(self) -> None:
@@ -333,7 +343,7 @@ class ConsolesView(View):
         if self.writer.armed and not self.tile.console.writing:
             event.stop()
             event.prevent_default()
-            self.writer.command(event.key, event.character)
+            self.writer.feed(bytes_of(event))
 
     def on_descendant_focus(self, event: events.DescendantFocus) -> None:
         for place, tile in enumerate(self.tiles):
@@ -346,7 +356,3 @@ class ConsolesView(View):
     def on_console_view_console_input(self, event: ConsoleView.ConsoleInput) -> None:
         event.stop()
         self.writer.key(event)
-
-    def on_console_view_console_paste(self, event: ConsoleView.ConsolePaste) -> None:
-        event.stop()
-        self.writer.paste(event.text)

@@ -19,8 +19,8 @@ from typing import Final
 
 from rich.cells import get_character_cell_size
 
-from plasmatui.text import StreamDecoder, is_clean, printable
-from plasmatui.ui.console.vt_screen import Screen
+from plasmatui.text import DEC_GRAPHICS, ConsoleDecoder, is_clean, printable
+from plasmatui.ui.console.vt_screen import Row, Screen
 
 _TOKEN: Final = re.compile(
     r"([^\x00-\x1f\x7f-\x9f]+)"  # 1: text
@@ -33,9 +33,11 @@ _TOKEN: Final = re.compile(
     r"|\x1b([ -/]{0,4})([0-~])"  # 6, 7: a short escape
     r"|[\x00-\x1f\x7f-\x9f]"
 )
-# DEC Special Graphics, VT220 Programmer Reference table 2-4.
-_GRAPHICS: Final = str.maketrans("`abcdefghijklmnopqrstuvwxyz{|}~_", "◆▒␉␌␍␊°±␤␋┘┐┌└┼⎺⎻─⎼⎽├┤┴┬│≤≥π≠£· ")
 _LARGEST: Final = 9999
+
+_USUAL, _LARGE = (80, 25), (100, 31)
+"""The text modes of firmware. It does not say which one it uses, so a page is large once the cursor is sent there."""
+_PAGE_LIMIT: Final = 8192  # characters since the screen was erased that are kept, to draw them again in the large mode
 
 
 class Vt(Screen):
@@ -43,7 +45,8 @@ class Vt(Screen):
 
     def __init__(self, cols: int = 80, rows: int = 25, scrollback: int = 5000) -> None:
         super().__init__(cols, rows, scrollback)
-        self._decoder = StreamDecoder()
+        self.first_size = self.size
+        self._decoder = ConsoleDecoder()
         self._pending = ""
 
     def _switch_on(self) -> None:
@@ -54,7 +57,8 @@ class Vt(Screen):
         self._last = ""
         self.cursor_visible = True
         self.application_cursor = False
-        self._saved = self._cursor_state()
+        self._saved = self._page_cursor = self._cursor_state()
+        self._page: str | None = ""
 
     def feed(self, data: bytes) -> None:
         """Process bytes from the console. Sequences may be split anywhere."""
@@ -62,7 +66,12 @@ class Vt(Screen):
         if self._pending:
             text = self._pending + text
             self._pending = ""
+        self._interpret(text)
+
+    def _interpret(self, text: str) -> None:
         for match in _TOKEN.finditer(text):
+            if self._page is not None and match[5] is None:
+                self._page = self._page + match[0] if len(self._page) < _PAGE_LIMIT else None
             run = match[1]
             if run is not None:
                 self._write(run)
@@ -84,7 +93,7 @@ class Vt(Screen):
 
     def _write(self, text: str) -> None:
         if self._graphics[self._shift]:
-            text = text.translate(_GRAPHICS)
+            text = text.translate(DEC_GRAPHICS)
         self._last = text[-1]
         if text.isascii():
             self._place(text)
@@ -119,7 +128,7 @@ class Vt(Screen):
         if intermediate in ("(", ")"):
             self._graphics["()".index(intermediate)] = final == "0"
         elif intermediate == "#" and final == "8":
-            self._ch = [["E"] * self.cols for _ in range(self.rows)]
+            self._ch = [Row("E" * self.cols) for _ in range(self.rows)]
         elif not intermediate and (action := _ESCAPES.get(final)) is not None:
             action(self)
 
@@ -143,7 +152,24 @@ class Vt(Screen):
             self._ch, self._at = self._main
             self._main = None
         self._keep_screen()
+        self.cols, self.rows = self.first_size
         self._switch_on()
+
+    def _begin_page(self) -> None:
+        """Return to the usual size when the screen is empty: Linux follows a boot loader without a reset."""
+        if self.size != self.first_size and self._main is None:
+            self._resize(*self.first_size)
+        self._page, self._page_cursor = "", self._cursor_state()
+
+    def _grow(self) -> None:
+        """Draw the page again in the large mode. GRUB draws the top of its box before the cursor shows the width."""
+        page, self._page = self._page, None
+        self._resize(*_LARGE)
+        if page is not None:
+            self._saved = self._page_cursor
+            self._restore_cursor()
+            self._blank_screen()
+            self._interpret(page)
 
     def _cursor_state(self) -> tuple[int, int, int, int, bool, tuple[bool, bool], int]:
         graphics = (self._graphics[0], self._graphics[1])
@@ -164,6 +190,8 @@ class Vt(Screen):
             if parameters[0] == "?" and final in "hl" and not intermediate:
                 for mode in parameters[1:].split(";"):
                     self._private_mode(mode, final == "h")
+            elif parameters[0] == "=" and final == "h":  # firmware sets its video mode; an editor may have left margins
+                self._top, self._bottom = 0, self.rows - 1
         elif intermediate:
             if intermediate == "!" and final == "p":
                 self._soft_reset()
@@ -171,7 +199,8 @@ class Vt(Screen):
             self._attr = self._attributes.after_sgr(self._attr, parameters)
             self._erased = self._attributes.erased(self._attr)
         elif (action := _SEQUENCES.get(final)) is not None:
-            action(self, [min(int(v[:5]), _LARGEST) if v.isdecimal() else 0 for v in parameters.split(";")])
+            values = parameters.replace(";:0", ";100").split(";")  # EDK II writes column 100 with two "digits"
+            action(self, [min(int(v[:5]), _LARGEST) if v.isdecimal() else 0 for v in values])
 
     def _private_mode(self, mode: str, on: bool) -> None:
         if mode == "1":
@@ -187,6 +216,7 @@ class Vt(Screen):
             self._alternate(on, save=mode == "1049")
 
     def _alternate(self, on: bool, save: bool) -> None:
+        self._page = None
         if on and self._main is None:
             if save:
                 self._save_cursor()
@@ -210,9 +240,13 @@ class Vt(Screen):
             self._insert = on
 
     def _move_to(self, values: list[int]) -> None:
-        self._note_jump((values[1:] or [1])[0] - 1, max(1, values[0]) - 1)
-        self._row_to(values)
-        self._column_to(values[1:] or [1])
+        row, column = [*values, 1][:2]
+        # A program that asks for the size sends the cursor much further, to 999;999.
+        if self.size == _USUAL and (column > self.cols or row > self.rows) and column <= _LARGE[0] and row <= _LARGE[1]:
+            self._grow()
+        self._note_jump(column - 1, max(1, row) - 1)
+        self._row_to([row])
+        self._column_to([column])
 
     def _row_to(self, values: list[int]) -> None:
         low, high = (self._top, self._bottom) if self._origin else (0, self.rows - 1)
@@ -269,6 +303,8 @@ class Vt(Screen):
             if self._main is None:
                 self._keep_screen()
             self._erase_rows(range(self.rows))
+        if values[0] == 2 or (values[0] == 0 and self.cursor == (0, 0)):
+            self._begin_page()
 
     def _erase_characters(self, values: list[int]) -> None:
         x, y = self.cursor

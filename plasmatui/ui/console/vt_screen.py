@@ -6,7 +6,7 @@ A wide character is stored in its first cell; the second cell is empty. All text
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
 from plasmatui.ui.console.vt_style import Attribute, Attributes
@@ -17,6 +17,18 @@ Runs = tuple[tuple[str, int], ...]
 _JUMPS: Final = 3  # moves of the cursor that show a menu
 _FEEDS: Final = 8  # line feeds after the last of them that show its end
 _COMBINED: Final = 4  # characters in one cell: a letter and a few accents
+
+
+class Row(list[str]):
+    """The characters of a row on the screen. `wrapped`: its line goes on in the next row."""
+
+    wrapped = False
+
+
+class WrappedRuns(tuple[tuple[str, int], ...]):
+    """A row of the scrollback whose line goes on in the next row."""
+
+    __slots__ = ()
 
 
 class Screen:
@@ -34,7 +46,8 @@ class Screen:
         self.top_line = 0
         self.keeps_lines = False
         """Wrap output in lines even if wrapping is switched off, as SeaBIOS leaves it: its ends would be lost."""
-        self._continued: dict[int, None] = {}
+        self.scrollback = scrollback
+        self._first_own = 0  # the lines before this one come from `prepend`
         self._attributes = Attributes()
         self._switch_on()
 
@@ -46,12 +59,28 @@ class Screen:
         self._top, self._bottom = 0, self.rows - 1
         self._wrap, self._insert = True, False
         self._tabs = set(range(8, self.cols, 8))
-        self._main: tuple[list[list[str]], list[list[int]]] | None = None
+        self._main: tuple[list[Row], list[list[int]]] | None = None
         self._blank_screen()
 
     def _blank_screen(self) -> None:
-        self._ch = [[" "] * self.cols for _ in range(self.rows)]
+        self._ch = [Row([" "] * self.cols) for _ in range(self.rows)]
         self._at = [[self._erased] * self.cols for _ in range(self.rows)]
+
+    def _resize(self, cols: int, rows: int) -> None:
+        """Change the size. Text keeps its place."""
+        for characters, attributes in filter(None, ((self._ch, self._at), self._main)):
+            characters[:] = [Row((row + [" "] * cols)[:cols]) for row in (characters + [Row()] * rows)[:rows]]
+            attributes[:] = [(row + [0] * cols)[:cols] for row in (attributes + [[]] * rows)[:rows]]
+        self.cols, self.rows = cols, rows
+        self._x, self._y = min(self._x, cols), min(self._y, rows - 1)
+        self._top, self._bottom = 0, rows - 1
+        self._tabs = set(range(8, cols, 8))
+
+    def prepend(self, rows: Sequence[Runs]) -> None:
+        """Put rows before the scrollback, in place of those of the last call. New output drops them only later."""
+        own = list(self.history)[max(0, self._first_own - self.first_line) :][-self.scrollback :]
+        self._first_own = self.top_line - len(own)
+        self.history = deque([*rows, *own], len(rows) + self.scrollback * (2 if rows else 1))
 
     @property
     def size(self) -> tuple[int, int]:
@@ -73,14 +102,29 @@ class Screen:
         """Return whether a program places its text all over the screen, as menus do, instead of printing lines."""
         return self._main is not None or (self._jumps >= _JUMPS and self._feeds < _FEEDS)
 
+    @property
+    def is_menu(self) -> bool:
+        """Return whether the full screen is a fixed page. Editors set scroll margins or use the alternate screen."""
+        return self.full_screen and self._main is None and self._bottom == self.rows - 1
+
     def continues(self, number: int) -> bool:
         """Return whether a line was too long, and goes on in the next one."""
-        return number in self._continued
+        if 0 <= number - self.top_line < self.rows:
+            return self._ch[number - self.top_line].wrapped
+        return isinstance(self.absolute_line(number), WrappedRuns)
 
-    def _note_wrap(self) -> None:
-        self._continued[self.top_line + self._y] = None
-        if len(self._continued) > 2 * (len(self.history) + self.rows):
-            self._continued = {number: None for number in self._continued if number >= self.first_line}
+    def whole_lines(self, first: int, end: int) -> Iterator[dict[int, str]]:
+        """Yield the lines that have a row from `first` up to `end`, each as the texts of its rows by number."""
+        number = first
+        while self.continues(number - 1):
+            number -= 1
+        while number < end:
+            rows = {}
+            while self.continues(number):
+                rows[number] = "".join([text for text, _ in self.absolute_line(number)])
+                number += 1
+            yield rows | {number: self.line_text(number)}
+            number += 1
 
     def _note_jump(self, x: int, y: int) -> None:
         """Count a move of the cursor that output in lines has no use for."""
@@ -134,7 +178,7 @@ class Screen:
             if x >= cols:
                 if self._wrap or (self.keeps_lines and not self.full_screen):
                     x = 0
-                    self._note_wrap()
+                    self._ch[self._y].wrapped = True
                     self._line_feed()
                 else:  # each further character replaces the one in the last column
                     x = cols - 1
@@ -192,7 +236,7 @@ class Screen:
     def _erase_cells(self, y: int, start: int, end: int) -> None:
         row = self._ch[y]
         if end == self.cols:
-            self._continued.pop(self.top_line + y, None)
+            row.wrapped = False
         self._mend(row, start, end)
         row[start:end] = " " * (end - start)
         self._at[y][start:end] = [self._erased] * (end - start)
@@ -222,7 +266,7 @@ class Screen:
         lost = min(abs(count), size)
         out, into = (top, bottom + 1 - lost) if count > 0 else (bottom + 1 - lost, top)
         del self._ch[out : out + lost], self._at[out : out + lost]
-        self._ch[into:into] = [[" "] * self.cols for _ in range(lost)]
+        self._ch[into:into] = [Row([" "] * self.cols) for _ in range(lost)]
         self._at[into:into] = [[self._erased] * self.cols for _ in range(lost)]
 
     def _keep(self, count: int) -> None:
@@ -230,7 +274,9 @@ class Screen:
         for y in range(count):
             runs = self.line(y)
             text, number = runs[-1]
-            if number == 0:
+            if self._ch[y].wrapped:
+                runs = WrappedRuns(runs)
+            elif number == 0:
                 text = text.rstrip(" ")
                 runs = (*runs[:-1], (text, 0)) if text else runs[:-1]
             self.history.append(runs)

@@ -15,13 +15,14 @@ from textual.screen import Screen
 from textual.worker import Worker
 
 from plasmatui.client import EngineError, EngineUnreachableError
+from plasmatui.client.console_keys import Command, PrefixParser
 from plasmatui.inventory.ranges import fold
 from plasmatui.model import wire
 from plasmatui.model.words import ConsoleStatus
 from plasmatui.report.lines import Part
+from plasmatui.text import clean_line, decode
 from plasmatui.ui.commands.actions import ACTIONS, BY_ID, PREFIX, STOP_TYPING, TYPING
 from plasmatui.ui.commands.key_pause import PAUSE, KeyPause
-from plasmatui.ui.commands.keymap import typed
 from plasmatui.ui.console.typing_stopped import Stop, Stopped, characters
 from plasmatui.ui.context import Context
 from plasmatui.ui.dialogs.base import ConfirmDialog
@@ -35,6 +36,8 @@ if TYPE_CHECKING:
 
 PREFIX_BYTE = b"\x05"
 HELP = "   ".join(f"{action.keys[0]} {action.footer}" for action in ACTIONS if action.scope == "writing")
+COMMANDS = {BY_ID[f"writing.{command}"].keys[0]: command for command in Command}
+"""The keys after the prefix."""
 
 _SHUT = (ConsoleStatus.CLOSED, ConsoleStatus.WAITING, ConsoleStatus.HELD, ConsoleStatus.UNAVAILABLE)
 
@@ -57,6 +60,7 @@ class Tiles(Protocol):
     def tell(self, text: str, severity: str = "information") -> None: ...
     def spawn(self, coroutine: Work, name: str) -> Worker[None]: ...
     def refresh_bars(self) -> None: ...
+    def make_room(self) -> None: ...
     def go_to(self, node: str) -> None: ...
     def action_reopen(self) -> None: ...
     def action_search(self) -> None: ...
@@ -65,7 +69,7 @@ class Tiles(Protocol):
 
 
 class Writer:
-    """The write permission of this screen. `armed` is set after the prefix, until the next key.
+    """The write permission of this screen.
 
     If the user types on several consoles, typing ends for all of them when it ends for one.
     """
@@ -75,13 +79,18 @@ class Writer:
         self._tile: Tile | None = None
         self._node = ""
         self._all: tuple[tuple[Tile, str], ...] = ()
-        self._queue: asyncio.Queue[bytes] | None = None
+        self._queue: asyncio.Queue[bytes | Command] | None = None
         self._early: list[Typed] = []
         self._welcome: wire.Welcome | None = None
         self._question: Screen[object] | None = None
         self._stopped: Stopped | None = None
         self._last = 0.0
-        self.armed = False
+        self._prefix = PrefixParser(COMMANDS)
+
+    @property
+    def armed(self) -> bool:
+        """Return whether the next key may be a command."""
+        return self._prefix.armed
 
     @property
     def _app(self) -> TypeAheadApp:
@@ -208,6 +217,7 @@ class Writer:
         for each, _ in places:
             each.console.writing = True
             each.retitle()
+        self._view.make_room()
         tile.console.focus()
         self._app.grab = self._astray
         for event in self._early:
@@ -228,16 +238,17 @@ class Writer:
 
     def _put_down(self) -> None:
         tile, self._tile = self._tile, None
-        self.armed = False
+        self._prefix = PrefixParser(COMMANDS)
         if tile is None:
             return
         if self._queue is not None:
-            self._queue.put_nowait(b"")
+            self._queue.put_nowait(Command.LEAVE)
             self._queue = None
         for each, _ in self._all:
             each.console.writing = False
             each.retitle()
         self._all = ()
+        self._view.make_room()
         self._view.refresh_bars()
 
     def check(self) -> None:
@@ -307,20 +318,21 @@ class Writer:
         self._view.go_to(stop.node)
         await self._take((stop.node,), steal=stop.steal)
 
-    async def _send(self, nodes: tuple[str, ...], queue: asyncio.Queue[bytes]) -> None:
-        """Send typed keys in order. Keys typed while sending are sent together. b"" ends typing and releases the
-        permission."""
+    async def _send(self, nodes: tuple[str, ...], queue: asyncio.Queue[bytes | Command]) -> None:
+        """Send keys and breaks in order, which SysRq depends on. Keys typed while sending are sent together. `LEAVE`
+        ends typing and releases the permission."""
         link = self._view.context.link
         try:
-            while data := await queue.get():
-                end = False
-                while not queue.empty() and not end:
-                    more = queue.get_nowait()
-                    data, end = data + more, not more
-                for node in nodes:
-                    await link.ask(wire.ConsoleWrite(node, data))
-                if end:
-                    break
+            item = None
+            while item is not Command.LEAVE:
+                item, data = await queue.get(), bytearray()
+                while isinstance(item, bytes):
+                    data += item
+                    item = None if queue.empty() else queue.get_nowait()
+                for node in nodes if data else ():
+                    await link.ask(wire.ConsoleWrite(node, bytes(data)))
+                if item is Command.BREAK:
+                    await self._break(nodes)
             await self._stop_typing(nodes)
         except (EngineError, EngineUnreachableError) as error:
             if nodes[1:]:
@@ -340,57 +352,68 @@ class Writer:
         return self._stopped is not None and self._stopped.typed(event)
 
     def key(self, event: ConsoleView.ConsoleInput) -> None:
-        """Handle a key while typing."""
+        """Handle a key or a paste while typing."""
         if self._tile is None or event.console is not self._tile.console:
             return
-        if self.armed:
-            self.command(event.key, event.data.decode("ascii", "ignore") or None)
-        elif event.key == PREFIX:
-            self.arm()
-        elif event.data and self._queue is not None:
-            self._queue.put_nowait(event.data)
+        if event.pasted:
+            self._paste(event.data)
+        else:
+            self.feed(event.data)
+
+    def feed(self, data: bytes) -> None:
+        """Obey the commands among typed bytes. Send the rest, if the user types on a console."""
+        was_armed = self.armed
+        for item in self._prefix.feed(data):
+            if isinstance(item, Command):
+                self.command(item)
+            elif self._queue is not None:
+                self._queue.put_nowait(item)
+        if self.armed != was_armed:
+            self._view.refresh_bars()
 
     def arm(self) -> None:
         """Handle the prefix key."""
-        self.armed = True
-        self._view.refresh_bars()
+        self.feed(PREFIX_BYTE)
 
-    def command(self, key: str, character: str | None) -> None:
-        """Handle the key after the prefix."""
-        self.armed = False
-        word = typed(key, character)
-        node = self._view.tile.node
-        if word == ".":
+    def command(self, command: Command) -> None:
+        """Obey a command that was typed after the prefix, or clicked."""
+        self._prefix = PrefixParser(COMMANDS)
+        if command is Command.LEAVE:
             self.leave()
-        elif word in ("e", PREFIX) and self._queue is not None:
+        elif command is Command.LITERAL and self._queue is not None:
             self._queue.put_nowait(PREFIX_BYTE)
-        elif word == "b" and node is not None and self._tile is not None:
-            self._view.spawn(self._break(tuple(each for _, each in self._all)), f"break {node}")
-        elif word == "o" and not self._view.context.disabled(BY_ID["consoles.reopen"]):
+        elif command is Command.BREAK and self._queue is not None:
+            self._queue.put_nowait(command)
+        elif command is Command.REOPEN and not self._view.context.disabled(BY_ID["consoles.reopen"]):
             self._view.action_reopen()
             self._question = self._app.screen
-        elif word == "/":
+        elif command is Command.SEARCH:
             self.leave()
             self._view.action_search()
-        elif word == "l":
+        elif command is Command.SAVE:
             self._view.action_save()
-        elif word == "?":
+        elif command is Command.HELP:
             self._view.tell(f"{PREFIX}: {HELP}")
         self._view.refresh_bars()
 
     async def _break(self, nodes: tuple[str, ...]) -> None:
-        for node in nodes:
-            await self._view.context.link.ask(wire.ConsoleBreak(node))
-        self._view.tell(f"{fold(nodes)}: a break was sent")
+        try:
+            for node in nodes:
+                await self._view.context.link.ask(wire.ConsoleBreak(node))
+        except EngineError as error:  # typing goes on if the line has no break
+            self._view.tell(error.problem.message, "error")
+        else:
+            self._view.tell(f"{fold(nodes)}: a break was sent")
 
-    def paste(self, text: str) -> None:
-        """Handle pasted text while typing. Ask before sending several lines."""
+    def _paste(self, pasted: bytes) -> None:
+        """Ask before sending a line end. Terminals paste it as CR, LF or both."""
         queue = self._queue
-        if queue is None or self._tile is None or not text:
+        if queue is None:
             return
-        data = text.replace("\r\n", "\r").replace("\n", "\r").encode()
-        lines = text.count("\n") + 1
-        if lines == 1:
+        if self.armed:  # ctrl-e was meant for the machine, to paste at the end of the line
+            self.command(Command.LITERAL)
+        data = pasted.replace(b"\r\n", b"\r").replace(b"\n", b"\r")
+        if b"\r" not in data:
             queue.put_nowait(data)
             return
 
@@ -398,12 +421,12 @@ class Writer:
             if yes and self._queue is queue:
                 queue.put_nowait(data)
 
+        lines, names = data.splitlines(), fold(node for _, node in self._all)
+        count = "1 line" if len(lines) == 1 else f"{len(lines)} lines"
         question = (
-            f"{lines} lines, {len(data)} bytes. A shell runs every line of it at once.",
+            f"{names} will get {count}, {len(data)} bytes. A shell runs every line at once.",
             "",
-            *text.splitlines()[:8],
+            *(clean_line(decode(line)) for line in lines[:8]),
         )
-        self._view.app.push_screen(
-            ConfirmDialog(f"Paste into {fold(node for _, node in self._all)}", question, level=1), answered
-        )
+        self._view.app.push_screen(ConfirmDialog(f"Paste into {names}", question, level=1), answered)
         self._question = self._app.screen

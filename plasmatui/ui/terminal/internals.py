@@ -6,6 +6,10 @@ override.
 
 from __future__ import annotations
 
+import os
+import select
+import signal
+import time
 from collections.abc import Callable, Iterable, Iterator
 from functools import cached_property
 from typing import Any
@@ -14,6 +18,7 @@ from rich.color import ColorSystem
 from rich.console import COLOR_SYSTEMS, Console, RenderableType
 from textual import events
 from textual._compositor import ChopsUpdate, Compositor, CompositorUpdate, LayoutUpdate
+from textual._xterm_parser import XTermParser
 from textual.app import App, ReturnType
 from textual.driver import Driver
 from textual.drivers.linux_driver import LinuxDriver
@@ -27,6 +32,45 @@ from textual.widget import Widget
 from textual.widgets import Input
 
 from plasmatui.ui.terminal.frames import Frames, Piece
+from plasmatui.ui.terminal.keyboard import Keyboard
+
+
+def make_keyboard() -> Keyboard:
+    """Return a keyboard whose keys have Textual's names."""
+    parser = XTermParser()
+
+    def keys(sequence: str) -> list[events.Key]:
+        known = list(parser._sequence_to_key_events(sequence))
+        return known or list(parser._sequence_to_key_events(sequence.removeprefix("\x1b"), alt=True))
+
+    return Keyboard(keys, parser.feed)
+
+
+class KeyboardDriver(LinuxDriver):
+    """Reads the terminal with `Keyboard`. Textual's own reader fails at a byte that is no UTF-8, and spins when the
+    terminal is gone."""
+
+    def _run_input_thread(self) -> None:
+        try:
+            self.run_input_thread()
+        except (EOFError, OSError):  # the kernel sends this signal only if it was our controlling terminal
+            os.kill(os.getpid(), signal.SIGHUP)
+        except Exception as error:  # noqa: BLE001 - the boundary of a thread
+            self._app.call_later(self._app._handle_exception, error)
+
+    def run_input_thread(self) -> None:
+        keyboard, deadline = make_keyboard(), 0.0
+        while not self.exit_event.is_set():
+            data, left = b"", deadline - time.monotonic()
+            if select.select([self.fileno], [], [], left if 0 < left < 0.1 else 0.1)[0]:
+                if not (data := os.read(self.fileno, 4096)):
+                    raise EOFError
+            elif time.monotonic() < deadline:
+                continue
+            for event in keyboard.feed(data):
+                self.process_message(event)
+            if data:
+                deadline = time.monotonic() + keyboard.timeout
 
 
 class _Output(CompositorUpdate):
@@ -97,6 +141,9 @@ class HookedApp(App[ReturnType]):
 
     away = False
     """Whether another program uses the terminal. Nothing is drawn then."""
+
+    def get_driver_class(self) -> type[Driver]:
+        return KeyboardDriver
 
     @cached_property
     def frames(self) -> Frames:

@@ -7,6 +7,8 @@ and a label counts new ones.
 
 from __future__ import annotations
 
+import re
+import time
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import ClassVar, Final
@@ -22,20 +24,23 @@ from textual.strip import Strip
 from textual.widget import Widget
 
 from plasmatui.text import clean_line
+from plasmatui.ui.console.recorded import MOST_ROWS
 from plasmatui.ui.console.vt import Vt
 from plasmatui.ui.terminal.internals import forget_lines
+from plasmatui.ui.terminal.keyboard import bytes_of
 from plasmatui.ui.widgets.backlog import Backlog
 from plasmatui.ui.widgets.cells import changed_cells
 from plasmatui.ui.widgets.drag import Drag
 from plasmatui.ui.widgets.drawing import Flush
-from plasmatui.ui.widgets.keys import encode_key
 from plasmatui.ui.widgets.picture import Painter, Picture, place_notice
-from plasmatui.ui.widgets.place import Place
+from plasmatui.ui.widgets.place import Place, menu_rows
 from plasmatui.ui.widgets.search import Search
 from plasmatui.ui.widgets.wrapping import text_width, wrap
 
 _WHEEL: Final = 3  # lines per turn of the wheel
 _PREVIEW_DEPTH: Final = 200  # lines searched for ones that hold text
+_ECHO: Final = 0.5  # seconds after a key in which output is drawn without delay
+_ARROW: Final = re.compile(rb"\x1b\[[A-DFH]")
 
 
 class ConsoleView(Widget, can_focus=True):
@@ -91,18 +96,13 @@ class ConsoleView(Widget, can_focus=True):
     """Show only the last lines that contain text."""
 
     class ConsoleInput(Message):
-        """A key typed while writing. `data` is empty if the machine has no such key. The owner looks for its prefix
-        in `key` and sends the rest."""
+        """The bytes of a key or a paste while writing."""
 
-        def __init__(self, console: ConsoleView, key: str, data: bytes) -> None:
+        def __init__(self, console: ConsoleView, data: bytes, *, pasted: bool = False) -> None:
             super().__init__()
             self.console = console
-            self.key = key
             self.data = data
-
-        @property
-        def control(self) -> ConsoleView:
-            return self.console
+            self.pasted = pasted
 
     class Selected(Message):
         """The user has dragged the mouse over this text."""
@@ -110,18 +110,6 @@ class ConsoleView(Widget, can_focus=True):
         def __init__(self, text: str) -> None:
             super().__init__()
             self.text = text
-
-    class ConsolePaste(Message):
-        """Text pasted while writing. The owner asks before it sends several lines."""
-
-        def __init__(self, console: ConsoleView, text: str) -> None:
-            super().__init__()
-            self.console = console
-            self.text = text
-
-        @property
-        def control(self) -> ConsoleView:
-            return self.console
 
     def __init__(
         self,
@@ -141,9 +129,10 @@ class ConsoleView(Widget, can_focus=True):
         self.flush = Flush(self, self._draw_new, hz)
         self._place = Place()
         self._pan = 0
+        self._echo_until = 0.0
         self._drag: Drag | None = None
         self._drawn: list[Picture] = []
-        self._search = Search()
+        self.found = Search()
         self._notice: tuple[str, ...] = ()
         self._notice_stays = False
         self._painter = Painter(self)
@@ -155,18 +144,23 @@ class ConsoleView(Widget, can_focus=True):
 
     def feed(self, data: bytes) -> None:
         """Add bytes from the machine. They appear with the next update, or when the widget becomes visible."""
-        if data:
-            self.backlog.add(data)
+        if not data:
+            return
+        is_echo = not self.backlog and time.monotonic() < self._echo_until
+        self.backlog.add(data)
+        if is_echo:
+            self.flush.now()
+        else:
             self._schedule()
 
     def clear(self) -> None:
         """Clear the widget before it shows another console."""
-        self.vt = Vt(self.vt.cols, self.vt.rows, self.vt.history.maxlen or 0)
+        self.vt = Vt(*self.vt.first_size, self.vt.scrollback)
         self.vt.keeps_lines = True
         self.backlog.clear()
         self._pan = 0
         self._place.follow()
-        self._search = Search()
+        self.found = Search()
         self._painter.forget_runs()
         self._redraw()
 
@@ -177,12 +171,14 @@ class ConsoleView(Widget, can_focus=True):
 
     def visible_text(self) -> str:
         """Return the visible lines, without trailing blanks."""
-        return "\n".join(self.vt.line_text(number) for number in self._lines())
+        return self._text(self._top(), max((each.number + 1 for each in self._drawn if each.runs), default=0))
 
     def all_text(self) -> str:
         """Return scrollback and screen, as far as they are stored."""
-        last = self.vt.top_line + self.vt.rows
-        return "\n".join(self.vt.line_text(number) for number in range(self.vt.first_line, last)).rstrip("\n")
+        return self._text(self.vt.first_line, self.vt.top_line + self.vt.rows)
+
+    def _text(self, first: int, end: int) -> str:
+        return "\n".join("".join(rows.values()).rstrip() for rows in self.vt.whole_lines(first, end)).rstrip("\n")
 
     def explain(self, notice: tuple[Sequence[str], bool]) -> None:
         """Show why there is no output. With True, also show it below earlier output. The text must be clean; it is
@@ -219,7 +215,7 @@ class ConsoleView(Widget, can_focus=True):
 
     def scroll_to_line(self, number: int) -> None:
         """Show this absolute line at the top and stay there. After the last page, follow again."""
-        self._place.go_to(self.vt, number, self._height())
+        self._place.go_to(self.vt, number, self._height(), self._fewest())
         self._redraw()
 
     def action_scroll_view(self, lines: int) -> None:
@@ -267,7 +263,8 @@ class ConsoleView(Widget, can_focus=True):
         self.release_mouse()
         self.refresh()
         drag.end = self._cell_at(event)
-        if text := drag.text([self.render_line(y) for y in range(self.size.height)]):
+        wrapped = [each.end and each.end - each.left for each in self._drawn]
+        if text := drag.text([self.render_line(y) for y in range(len(wrapped))], wrapped):
             self.post_message(self.Selected(text))
 
     def _cell_at(self, event: events.MouseEvent) -> tuple[int, int]:
@@ -275,7 +272,15 @@ class ConsoleView(Widget, can_focus=True):
         return max(0, y), max(0, x)
 
     def _top(self) -> int:
-        return self._place.top(self.vt, self._height())
+        top = self._place.top(self.vt, self._height())
+        return min(top, self._pictures()[0].number) if self.following and self._joins else top
+
+    @property
+    def _joins(self) -> bool:
+        """Return whether a wide widget has wrapped rows in sight, which it shows as one line."""
+        if self.size.width <= self.vt.cols or self.writing or self.preview or self.vt.full_screen:
+            return False
+        return any(map(self.vt.continues, self._lines()))
 
     @property
     def _wraps(self) -> bool:
@@ -307,7 +312,10 @@ class ConsoleView(Widget, can_focus=True):
     def _left(self) -> int:
         """Return the first visible column: where the user panned to, or while writing one that shows the cursor."""
         if self.writing and self.following:
-            return max(0, self.vt.cursor[0] - self.size.width + 2) if self.size.width < self.vt.cols else 0
+            x, y = self.vt.cursor
+            if self.vt.is_menu:  # firmware parks the cursor far behind the text
+                x = min(x, len(self.vt.line_text(self.vt.top_line + y)[: x + 1].rstrip(" |│║")) + 1)
+            return max(0, min(x + 2, self.vt.cols) - self.size.width)
         return 0 if self._wraps else min(self._pan, max(0, self.vt.cols - self.size.width))
 
     # Search
@@ -318,28 +326,39 @@ class ConsoleView(Widget, can_focus=True):
         Return the number of hits. An empty pattern ends the search.
         """
         self.catch_up()
-        self._search.begin(self.vt, pattern)
+        self.vt.prepend(())
+        self.found.begin(self.vt, pattern)
         self._show_hit()
-        return len(self._search.hits)
+        return len(self.found.hits)
+
+    def show_older(self, lines: Sequence[str]) -> None:
+        """Put lines of the recording before the scrollback, until the next search, and search them too."""
+        older = Vt(self.vt.cols, 1, 2 * MOST_ROWS)
+        older.feed("".join(f"{line}\r\n" for line in lines).encode())
+        self.vt.prepend(older.history)
+        shown = self.found.current
+        self.found.step(self.vt, 0)
+        if shown is None and not self.writing:
+            self._show_hit()
 
     @property
     def hit_text(self) -> str:
         """Return the number of the current hit and of all hits."""
-        return self._search.place
+        return self.found.place
 
     def search_next(self, step: int = 1) -> bool:
         """Go to the next newer hit (older with -1). Wraps around. Return False if there is none."""
         self.catch_up()
-        self._search.step(self.vt, step)
+        self.found.step(self.vt, step)
         self._show_hit()
-        return self._search.current is not None
+        return self.found.current is not None
 
     def _show_hit(self) -> None:
-        hit = self._search.current
+        hit = self.found.current
         if hit is not None:
             top, height = self._top(), self._height() if self.following else self._fewest()
-            if not top <= hit[0] < top + height:
-                self.scroll_to_line(hit[0] - height // 2)
+            if not top <= hit[0][0] <= hit[-1][0] < top + height:
+                self.scroll_to_line(hit[0][0] - height // 2)
             else:
                 self._place.hold(self.vt, self._height())
         self._redraw()
@@ -354,14 +373,17 @@ class ConsoleView(Widget, can_focus=True):
         event.prevent_default()
         if not self.following:
             self.action_follow()
-        data = encode_key(event.key, event.character, self.vt.application_cursor)
-        self.post_message(self.ConsoleInput(self, event.key, data))
+        data = bytes_of(event)
+        if self.vt.application_cursor and _ARROW.fullmatch(data):  # the user's terminal is not told of this mode
+            data = data.replace(b"[", b"O")
+        self._echo_until = time.monotonic() + _ECHO
+        self.post_message(self.ConsoleInput(self, data))
 
     def on_paste(self, event: events.Paste) -> None:
         """Pass pasted text to the owner while writing."""
         event.stop()
         if self.writing:
-            self.post_message(self.ConsolePaste(self, event.text))
+            self.post_message(self.ConsoleInput(self, bytes_of(event), pasted=True))
 
     # Border
 
@@ -436,22 +458,28 @@ class ConsoleView(Widget, can_focus=True):
         vt = self.vt
         height = self.size.height
         left = self._left()
-        cursor_line = vt.top_line + vt.cursor[1] if self.writing and self.following and vt.cursor_visible else -1
-        current = self._search.current
-        pictures, numbers = [], self._lines()
-        for number in numbers:
-            pictures.append(
-                Picture(
-                    vt.absolute_line(number),
-                    left,
-                    vt.cursor[0] if number == cursor_line else -1,
-                    self._search.in_line(number),
-                    current if current is not None and current[0] == number else None,
-                )
+        cursor_line = vt.top_line + vt.cursor[1] if self.writing and self.following and vt.cursor_visible else None
+        current = self.found.current or ()
+        numbers, joins = self._lines(), self._joins
+        if joins:  # more rows fit
+            more = height * self.size.width // vt.cols
+            first = max(vt.first_line, numbers[0] - more) if self.following else numbers[0]
+            numbers = list(range(first, numbers[-1] + 1 + (0 if self.following else more)))
+        pictures = [
+            Picture(
+                vt.absolute_line(number),
+                left,
+                vt.cursor[0] if number == cursor_line else -1,
+                self.found.in_line(number),
+                tuple(piece for piece in current if piece[0] == number),
+                end=vt.cols if vt.continues(number) else None,
+                number=number,
             )
-        if self._wraps:
-            pieces = wrap(zip(numbers, pictures, strict=True), vt, self.size.width)
-            while self.following and len(pieces) > height and not text_width(pieces[-1]):
+            for number in numbers
+        ]
+        if self._wraps or joins:
+            pieces = wrap(pictures, vt, self.size.width)
+            while self.following and not joins and len(pieces) > height and not text_width(pieces[-1]):
                 pieces.pop()
             pictures = pieces[-height:] if self.following and height else pieces[:height]
         elif self.size.width < vt.cols:
@@ -469,6 +497,8 @@ class ConsoleView(Widget, can_focus=True):
     def _lines(self) -> list[int]:
         """Return the absolute numbers of the visible lines, from the top."""
         height = self.size.height
+        if self.writing and self.following and self.vt.is_menu and (rows := menu_rows(self.vt, height)):
+            return rows
         if not self.preview:
             top = self._place.top(self.vt, height)  # while following, a wrapped line may begin above the widget
             return list(range(top, top + height))

@@ -33,6 +33,10 @@ class Drag:
         selected = Strip(Segment.apply_style(line.crop(left, right), post_style=_SELECTED))
         return Strip.join([line.crop(0, left), selected, line.crop(right, line.cell_length)])
 
-    def text(self, lines: Sequence[Strip]) -> str:
-        parts = (line.crop(*self._columns(y, line.cell_length)).text.rstrip() for y, line in enumerate(lines))
-        return "\n".join(parts).strip("\n")
+    def text(self, lines: Sequence[Strip], wrapped: Sequence[int | None]) -> str:
+        """`wrapped`: for each line, the column after which it goes on in the next one, if it does."""
+        parts = []
+        for y, (line, end) in enumerate(zip(lines, wrapped, strict=True)):
+            text = line.crop(*self._columns(y, end or line.cell_length)).text
+            parts.append(text if end else text.rstrip() + "\n")
+        return "".join(parts).strip("\n")

@@ -112,6 +112,12 @@ class Flush:
             wait = SOONEST if at_once else max(SOONEST, self._at + self._period - time.monotonic())
             self._timer = self.set_timer(wait, self._call)
 
+    def now(self) -> None:
+        """Call without delay, in place of a scheduled call."""
+        if self._timer is not None:
+            self._timer.stop()
+        self._call()
+
     def _call(self) -> None:
         self._timer = None
         self._at = time.monotonic()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import textwrap
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field
 
 from rich.segment import Segment
 from rich.style import Style
@@ -13,12 +13,19 @@ from textual.widget import Widget
 
 from plasmatui.ui.console.vt import Vt
 from plasmatui.ui.console.vt_screen import Runs
+from plasmatui.ui.console.vt_style import Attribute, Colour
 from plasmatui.ui.widgets.cells import index_of_cell, restyle, rich_colour
 from plasmatui.ui.widgets.drawing import Styles
 from plasmatui.ui.widgets.search import Hit
 
 BLACK, GREY, WHITE = 0, 7, 15
 """Colours of plain text on a VGA screen. In a light theme they would be dark stripes."""
+
+_VGA: dict[Colour, Colour] = dict(enumerate((
+    (0, 0, 0), (170, 0, 0), (0, 170, 0), (170, 85, 0), (0, 0, 170), (170, 0, 170), (0, 170, 170), (170, 170, 170),
+    (85, 85, 85), (255, 85, 85), (85, 255, 85), (255, 255, 85), (85, 85, 255), (255, 85, 255), (85, 255, 255),
+    (255, 255, 255),
+)))  # fmt: skip
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,13 +36,14 @@ class Picture:
     left: int = 0
     cursor: int = -1
     hits: tuple[Hit, ...] = ()
-    current: Hit | None = None
+    current: tuple[Hit, ...] = ()
     chip: str = ""
     notice: str = ""
     cut: tuple[bool, bool] = (False, False)
     """Whether text is out of sight at the left and at the right."""
     end: int | None = None
     """Where this piece of a wrapped line ends."""
+    number: int = field(default=0, compare=False)
 
 
 def place_notice(pictures: list[Picture], notice: Sequence[str], width: int, *, blank: bool) -> None:
@@ -44,7 +52,23 @@ def place_notice(pictures: list[Picture], notice: Sequence[str], width: int, *, 
     lines = [piece for line in notice for piece in textwrap.wrap(line, room) or [""]][: len(pictures)]
     top = max(0, len(pictures) // 3 - len(lines) // 2) if blank else len(pictures) - len(lines)
     for place, line in enumerate(lines):
-        pictures[top + place] = Picture(notice=line)
+        pictures[top + place] = Picture(notice=line, number=pictures[top + place].number)
+
+
+def _colours(look: Attribute, *, dark: bool) -> tuple[Colour, Colour]:
+    """Return foreground and background: VGA's where the machine sets a background, else those of the theme."""
+    fg, bg = look.fg, look.bg
+    if bg == BLACK and not dark and fg not in (BLACK, WHITE):
+        bg = None
+    if fg in (None, GREY) and (bg is None or (bg == BLACK and not look.bold)):  # what firmware sends for "no colour"
+        return None, None
+    if fg is None and bg in range(8):
+        fg = BLACK if bg == GREY and not look.bold else GREY
+    if look.bold and isinstance(fg, int) and fg < 8:
+        fg += 8
+    if bg is None:
+        return fg, None
+    return _VGA.get(fg, fg), None if bg == BLACK and dark else _VGA.get(bg, bg)
 
 
 class Painter:
@@ -76,7 +100,7 @@ class Painter:
             return Strip([Segment(f"  {picture.notice}", style)]).crop_extend(0, width, base)
         segments = [Segment(text, self._run_style(number, vt)) for text, number in picture.runs]
         for hit in picture.hits:
-            name = "console--current-hit" if hit == picture.current else "console--hit"
+            name = "console--current-hit" if hit in picture.current else "console--hit"
             segments = restyle(segments, hit[1], hit[2], self._partial(name))
         if picture.cursor >= 0:
             x = index_of_cell("".join([text for text, _ in picture.runs]), picture.cursor)
@@ -100,13 +124,11 @@ class Painter:
         style = self._run_styles.get(number)
         if style is None:
             look = vt.attribute(number)
-            if look.fg in (None, GREY) and look.bg in (None, BLACK):  # what firmware sends for "no colour"
-                look = replace(look, fg=None, bg=None)
-            elif look.bg == BLACK and look.fg not in (BLACK, WHITE):
-                look = replace(look, bg=None)
+            theme = self._widget.app.current_theme
+            fg, bg = _colours(look, dark=theme.dark and not theme.ansi)
             style = self._run_styles[number] = self._looks.base() + Style(
-                color=rich_colour(look.fg),
-                bgcolor=rich_colour(look.bg),
+                color=rich_colour(fg),
+                bgcolor=rich_colour(bg),
                 bold=look.bold or None,
                 dim=look.dim or None,
                 italic=look.italic or None,

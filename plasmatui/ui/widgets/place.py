@@ -35,13 +35,27 @@ class Place:
             self._seen_end = _end(vt)
             self._top = _follow_top(vt, height)
 
-    def go_to(self, vt: Vt, number: int, height: int) -> None:
-        """Show this line at the top and stay there. After the last page, follow again."""
-        if number >= _follow_top(vt, height):
+    def go_to(self, vt: Vt, number: int, height: int, fewest: int) -> None:
+        """Show this line at the top and stay there. After the last page, follow again, unless that would hide rows
+        below the cursor. `fewest` rows fit even if all are wrapped."""
+        top = _follow_top(vt, height)
+        end = vt.top_line + len(vt.text().rstrip().splitlines())
+        if number == top or (number > top and end <= top + height):
             self._top = None
         else:
             self.hold(vt, height)
-            self._top = max(vt.first_line, number)
+            self._top = max(vt.first_line, min(number, max(top, end - fewest)))
+
+
+def menu_rows(vt: Vt, height: int) -> list[int]:
+    """Return the rows of a menu that is too tall, without as many empty ones as it takes. Return none if it has too
+    few. The lowest go first, so that the entries stay in place."""
+    texts = vt.text().split("\n")
+    empty = [y for y, text in enumerate(texts) if not text.strip(" |│║") and y != vt.cursor[1]]
+    extra = vt.rows - height
+    if not 0 < extra <= len(empty):
+        return []
+    return [vt.top_line + y for y in range(vt.rows) if y not in empty[-extra:]]
 
 
 def _end(vt: Vt) -> int:

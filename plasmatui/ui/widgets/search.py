@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import re
+from bisect import bisect_left, bisect_right
+from itertools import accumulate
 
+from plasmatui.ui.console.recorded import spans
 from plasmatui.ui.console.vt import Vt
 
 Hit = tuple[int, int, int]
@@ -14,10 +17,11 @@ class Search:
     """A search: its pattern, hits, and the current hit."""
 
     def __init__(self) -> None:
-        self._pattern: re.Pattern[str] | None = None
+        self.pattern: re.Pattern[str] | None = None
         self._by_line: dict[int, tuple[Hit, ...]] = {}
-        self.hits: list[Hit] = []
-        self.current: Hit | None = None
+        self.hits: list[tuple[Hit, ...]] = []
+        """Each has a piece for every row that it lies in."""
+        self.current: tuple[Hit, ...] | None = None
 
     def begin(self, vt: Vt, pattern: str) -> None:
         """Search for a regular expression, or for plain text if it is not a valid one.
@@ -26,13 +30,13 @@ class Search:
         """
         flags = re.IGNORECASE if pattern == pattern.lower() else 0
         try:
-            self._pattern = re.compile(pattern, flags) if pattern else None
+            self.pattern = re.compile(pattern, flags) if pattern else None
         except re.error:
-            self._pattern = re.compile(re.escape(pattern), flags)
+            self.pattern = re.compile(re.escape(pattern), flags)
         self._find(vt)
         self.current = self.hits[-1] if self.hits else None
 
-    def step(self, vt: Vt, count: int) -> Hit | None:
+    def step(self, vt: Vt, count: int) -> None:
         """Move the current hit by `count` to newer ones (older if negative). Wraps around.
 
         Repeats the search first, because lines may have been added or dropped.
@@ -42,7 +46,6 @@ class Search:
             self.current = self.hits[(self.hits.index(self.current) + count) % len(self.hits)]
         else:
             self.current = self.hits[-1] if self.hits else None
-        return self.current
 
     @property
     def place(self) -> str:
@@ -58,11 +61,15 @@ class Search:
     def _find(self, vt: Vt) -> None:
         self.hits = []
         self._by_line = {}
-        if self._pattern is None:
+        if self.pattern is None:
             return
-        for number in range(vt.first_line, vt.top_line + vt.rows):
-            text = vt.line_text(number)
-            hits = tuple((number, m.start(), m.end()) for m in self._pattern.finditer(text) if m.end() > m.start())
-            if hits:
-                self.hits.extend(hits)
-                self._by_line[number] = hits
+        for rows in vt.whole_lines(vt.first_line, vt.top_line + vt.rows):
+            first, edges = min(rows), [0, *accumulate(map(len, rows.values()))]
+            for start, end in spans(self.pattern, "".join(rows.values())):
+                pieces = tuple(
+                    (first + row, max(start - edges[row], 0), min(end, edges[row + 1]) - edges[row])
+                    for row in range(bisect_right(edges, start) - 1, bisect_left(edges, end))
+                )
+                self.hits.append(pieces)
+                for piece in pieces:
+                    self._by_line[piece[0]] = (*self.in_line(piece[0]), piece)

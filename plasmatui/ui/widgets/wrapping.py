@@ -1,4 +1,4 @@
-"""Console lines in a widget that is narrower than the console."""
+"""Console lines in a widget that is narrower or wider than the console."""
 
 from __future__ import annotations
 
@@ -15,16 +15,16 @@ def text_width(picture: Picture) -> int:
     return cell_len("".join([text for text, _ in picture.runs]).rstrip())
 
 
-def wrap(rows: Iterable[tuple[int, Picture]], vt: Vt, width: int) -> list[Picture]:
-    """Return numbered rows of a console as pieces of `width` cells. What the console has wrapped is joined first."""
+def wrap(rows: Iterable[Picture], vt: Vt, width: int) -> list[Picture]:
+    """Return rows of a console as pieces of `width` cells. What the console has wrapped is joined first."""
     lines: list[Picture] = []
-    before = -2
-    for number, row in rows:
-        if number == before + 1 and vt.continues(before):
-            lines[-1] = _joined(lines[-1], row, vt.cols)
+    before = 0
+    for row in rows:
+        if lines and row.number == before + 1 and vt.continues(before):
+            lines[-1] = _joined(lines[-1], row)
         else:
             lines.append(row)
-        before = number
+        before = row.number
     return [piece for line in lines for piece in _pieces(line, width)]
 
 
@@ -37,13 +37,11 @@ def _pieces(line: Picture, width: int) -> Iterator[Picture]:
         end = blank + 1 if blank >= 0 and text[left + width] != " " else left + width
         yield replace(line, left=left, end=end)
         left = end
-    yield replace(line, left=left)
+    yield replace(line, left=left, end=None)
 
 
-def _joined(line: Picture, row: Picture, columns: int) -> Picture:
-    blanks = " " * (-sum(cell_len(text) for text, _ in line.runs) % columns)  # the scrollback drops them
-    runs = (*line.runs, (blanks, 0))
-    shift = sum(len(text) for text, _ in runs)
+def _joined(line: Picture, row: Picture) -> Picture:
+    shift = sum(len(text) for text, _ in line.runs)
     moved = {hit: (hit[0], hit[1] + shift, hit[2] + shift) for hit in row.hits}
-    current = moved.get(row.current) if row.current is not None else line.current
-    return replace(line, runs=runs + row.runs, hits=(*line.hits, *moved.values()), current=current)
+    current = (*line.current, *(moved[hit] for hit in row.current))
+    return replace(line, runs=line.runs + row.runs, hits=(*line.hits, *moved.values()), current=current)

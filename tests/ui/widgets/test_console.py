@@ -20,6 +20,7 @@ from plasmatui.ui.console.vt import Vt
 from plasmatui.ui.widgets import backlog
 from plasmatui.ui.widgets.backlog import RAW_LIMIT
 from plasmatui.ui.widgets.console import ConsoleView
+from tests.ui.conftest import send
 
 
 class Watched(ConsoleView):
@@ -52,9 +53,6 @@ class ConsoleApp(App[None]):
         yield Horizontal(*self.views)
 
     def on_console_view_console_input(self, message: ConsoleView.ConsoleInput) -> None:
-        self.seen.append(message)
-
-    def on_console_view_console_paste(self, message: ConsoleView.ConsolePaste) -> None:
         self.seen.append(message)
 
 
@@ -213,33 +211,8 @@ async def test_search_marks_hits_and_walks_through_them() -> None:
         assert "an error" in shown(view)
 
 
-@pytest.mark.parametrize(
-    ("key", "data"),
-    [
-        ("a", b"a"),
-        ("enter", b"\r"),
-        ("backspace", b"\x7f"),
-        ("tab", b"\t"),
-        ("escape", b"\x1b"),
-        ("ctrl+c", b"\x03"),
-        ("ctrl+e", b"\x05"),
-        ("ctrl+z", b"\x1a"),
-        ("ctrl+backslash", b"\x1c"),
-        ("shift+tab", b"\x1b[Z"),
-        ("shift+up", b"\x1b[1;2A"),
-        ("alt+enter", b"\x1b\r"),
-        ("é", "é".encode()),
-        ("up", b"\x1b[A"),
-        ("ctrl+right", b"\x1b[1;5C"),
-        ("f1", b"\x1bOP"),
-        ("f12", b"\x1b[24~"),
-        ("delete", b"\x1b[3~"),
-        ("pageup", b"\x1b[5~"),
-        ("space", b" "),
-        ("alt+x", b"\x1bx"),
-    ],
-)
-async def test_keys_go_to_the_owner_only_while_writing(key: str, data: bytes) -> None:
+@pytest.mark.parametrize("data", [b"a", b"\t", b"\x03", b"\x08", b"\x1b", b"\x1b2", b"\x1b[Z", b"\x1b[5~", b"\xe9"])
+async def test_keys_go_to_the_owner_only_while_writing(data: bytes) -> None:
     view = Watched("n1")
     app = ConsoleApp(view)
     async with app.run_test(size=(40, 10)) as pilot:
@@ -247,7 +220,8 @@ async def test_keys_go_to_the_owner_only_while_writing(key: str, data: bytes) ->
         await pilot.press("a")
         assert app.seen == []
         view.writing = True
-        await pilot.press(key)
+        send(app, data)
+        await settle(pilot)
         (message,) = app.seen
         assert isinstance(message, ConsoleView.ConsoleInput)
         assert (message.console, message.data) == (view, data)
@@ -333,8 +307,7 @@ async def test_a_paste_goes_to_the_owner_only_while_writing() -> None:
         app.post_message(Paste("two\nlines"))
         await pilot.pause()
         (message,) = app.seen
-        assert isinstance(message, ConsoleView.ConsolePaste)
-        assert message.text == "two\nlines"
+        assert (message.pasted, message.data) == (True, b"two\nlines")
 
 
 async def test_arrows_follow_the_mode_that_the_machine_set() -> None:
@@ -345,7 +318,8 @@ async def test_arrows_follow_the_mode_that_the_machine_set() -> None:
         view.writing = True
         view.focus()
         await settle(pilot)
-        await pilot.press("up")
+        send(app, b"\x1b[A")
+        await settle(pilot)
         assert isinstance(app.seen[0], ConsoleView.ConsoleInput)
         assert app.seen[0].data == b"\x1bOA"
 

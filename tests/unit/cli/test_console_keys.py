@@ -5,7 +5,7 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from plasmatui.cli.console.keys import Command, PrefixParser
+from plasmatui.client.console_keys import Command, PrefixParser
 
 
 def parse(*pieces: bytes) -> list[bytes | Command]:

@@ -77,6 +77,7 @@ def test_hostile_corpus(data: bytes) -> None:
         b"\x1b7\x1b8\x1bM",
         b"50%\b\b\b60%",
         b"a\tb",
+        b"\x1b[1;23r\x1b[2S\x1b[T\x1b[4hx\x1b[4l\x1b[?1h",
     ],
 )
 def test_what_consoles_need_passes_unchanged(data: bytes) -> None:
@@ -95,12 +96,11 @@ def test_what_consoles_need_passes_unchanged(data: bytes) -> None:
         b"\x1b[8;1;1t",
         b"\x1b[99999A",
         b"\x1b[1;2;3H",
-        b"\x1bc",
         b"\x1b(0",
-        b"\x1b[!p",
         b"\x1b[2 q",
         b"\x1b[5i",
-        b"\x1b[1;5r",
+        b"\x1b[?1;1000h",
+        b"\x1b[?1000r",
         b"\x1b[>4;1m",
         b"\x1b[=1u",
         b"\x00\x07\x0e\x0f\x7f",
@@ -126,9 +126,18 @@ def test_control_characters_inside_a_sequence_act_and_a_new_sequence_wins() -> N
     assert filtered(b"\x1b[12\x18A") == b"A"
 
 
-def test_direction_overrides_and_stray_bytes_become_placeholders() -> None:
+def test_direction_overrides_and_stray_bytes_become_harmless_text() -> None:
     assert filtered("a\u202eb".encode()) == "a\ufffdb".encode()
-    assert filtered(b"\xff\x9b6n") == "\ufffd\ufffd6n".encode()
+    assert filtered(b"\xff\x9b6n") == " ¢6n".encode()
+
+
+def test_line_drawing_is_translated_until_a_reset() -> None:
+    assert filtered(b"\x1b(0lqk\x1b(Bq\x1b)0\x0eq\x0fq").decode() == "┌─┐q─q"
+    assert filtered(b"\x1b(0\x1bcq").endswith(b"\x1b[H\x1b[2Jq")
+
+
+def test_a_pipe_gets_no_modes_because_nothing_would_reset_them() -> None:
+    assert ConsoleFilter(modes=False).feed(b"\x1b[1;5r\x1b[4h\x1b[?1h\x1bc") == b""
 
 
 def test_terminal_without_utf8_gets_ascii() -> None:

@@ -10,7 +10,16 @@ from hypothesis import given
 from hypothesis import strategies as st
 from rich.cells import cell_len, get_character_cell_size
 
-from plasmatui.text import ELLIPSIS, PLACEHOLDER, StreamDecoder, clean_line, clean_text, decode, is_clean
+from plasmatui.text import (
+    ELLIPSIS,
+    PLACEHOLDER,
+    ConsoleDecoder,
+    StreamDecoder,
+    clean_line,
+    clean_text,
+    decode,
+    is_clean,
+)
 
 FORBIDDEN = {"Cc", "Cf", "Cs", "Co", "Cn", "Zl", "Zp"}
 ANY_TEXT = st.text(alphabet=st.characters(min_codepoint=0, max_codepoint=0x10FFFF), max_size=300)
@@ -106,3 +115,12 @@ def test_a_stream_cut_anywhere_decodes_like_the_whole(data: bytes, cuts: list[in
     edges = [0, *sorted(min(c, len(data)) for c in cuts), len(data)]
     pieces = [decoder.feed(data[a:b]) for a, b in pairwise(edges)]
     assert "".join([*pieces, decoder.finish()]) == decode(data)
+
+
+@pytest.mark.parametrize("box", ["┌─ Setup ─┐ │ é │ ├┼┤ └─┘", "╔═╦═╗ ═╗ █▓▒░ ╚═╝"])
+@pytest.mark.parametrize("text", [" ü 40°C", " да Ŀ", "┌─┐漢😀"])
+def test_consoles_mix_code_page_437_and_utf8_however_they_are_split(box: str, text: str) -> None:
+    data = (box.encode("cp437") + text.encode()) * 2
+    for size in range(1, len(data) + 1):
+        decoder = ConsoleDecoder()
+        assert "".join(decoder.feed(data[at : at + size]) for at in range(0, len(data), size)) == (box + text) * 2

@@ -1,12 +1,12 @@
-"""Escape keys of `plasmatui console`, as in conserver: ctrl-e c and a letter. ctrl-e . also leaves."""
+"""Escape keys of a console, on the screen and in the command, as in conserver: ctrl-e c and a letter."""
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from enum import StrEnum
 
 PREFIX = 0x05  # ctrl-e
 _COMMAND = ord("c")
-_LEAVE = ord(".")
 
 HELP = (
     "ctrl-e c .   leave (also ctrl-e .)",
@@ -24,6 +24,9 @@ class Command(StrEnum):
     BREAK = "break"
     REOPEN = "reopen"
     HELP = "help"
+    LITERAL = "literal"
+    SEARCH = "search"
+    SAVE = "save"
 
 
 _COMMANDS = {ord("."): Command.LEAVE, ord("b"): Command.BREAK, ord("o"): Command.REOPEN, ord("?"): Command.HELP}
@@ -34,10 +37,19 @@ class PrefixParser:
 
     A prefix without a command is sent together with the next key, so that ctrl-e still works in a shell. An unknown
     command shows the list and sends nothing.
+
+    Args:
+        short: the commands that need no `c`, by their key. By default, only ctrl-e . leaves.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, short: Mapping[str, Command] | None = None) -> None:
+        self._short = short or {".": Command.LEAVE}
         self._held = b""
+
+    @property
+    def armed(self) -> bool:
+        """Return whether the next key may be a command."""
+        return bool(self._held)
 
     def feed(self, data: bytes) -> list[bytes | Command]:
         """Return bytes to send and commands, in the order typed."""
@@ -64,8 +76,8 @@ class PrefixParser:
             return None
         if len(held) == 2:
             return _COMMANDS.get(byte, Command.HELP)
-        if byte == _LEAVE:
-            return Command.LEAVE
+        if chr(byte) in self._short:
+            return self._short[chr(byte)]
         if byte == _COMMAND:
             self._held = b"\x05c"
         elif byte == PREFIX:

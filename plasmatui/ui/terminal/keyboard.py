@@ -1,0 +1,92 @@
+"""Divide a terminal's input into keys, pastes and the terminal's own reports.
+
+Keys and pastes keep their bytes for consoles. A key's name does not tell them: ctrl-h and DEL are both "backspace".
+
+Protocol: xterm's `ctlseqs`.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterable, Iterator
+from typing import Final
+
+from textual import constants, events
+from textual.message import Message
+
+from plasmatui.text import UTF8_CHARACTER, UTF8_INCOMPLETE, decode
+
+_PASTE_START, _PASTE_END = b"\x1b[200~", b"\x1b[201~"
+_REPORT: Final = re.compile(
+    rb"\x1b\[(?:<?\d+;-?\d+;-?\d+[Mm]|M[ -\xff]{3}"  # the mouse
+    rb"|[IO]"  # the focus
+    rb"|\?\d+;\d\$y|48(?:;[\d:]+){4}t)"  # answers to our queries for modes and for the size
+)
+_KEY: Final = re.compile(
+    rb"\x1b\[(?:\[[A-E]|[0-?]{0,32}[$@-~])|\x1bO\d?[@-~]|\x1b?(?:%b|[^\x1b])|\x1b" % UTF8_CHARACTER
+)
+_INCOMPLETE: Final = re.compile(
+    rb"\x1b(?:\[(?:\[|M[ -\xff]{0,2}|[-0-?]{0,32}|\?[\d;]{1,32}\$)|O\d?)?|\x1b?(?:%b)" % UTF8_INCOMPLETE
+)
+_SEQUENCE_TIMEOUT: Final = 1.0  # seconds; the rest of a report that a slow link has split must not become keys
+
+
+class TypedKey(events.Key):
+    """A key with the bytes that the terminal sent for it."""
+
+    def __init__(self, key: events.Key, data: bytes) -> None:
+        super().__init__(key.key, key.character)
+        self.data = data
+
+
+class TypedPaste(events.Paste):
+    """A paste with the bytes that the terminal sent for it."""
+
+    def __init__(self, data: bytes) -> None:
+        super().__init__(decode(data).replace("\0", ""))
+        self.data = data
+
+
+# Textual names the handler of a message after its class.
+TypedKey.handler_name, TypedPaste.handler_name = events.Key.handler_name, events.Paste.handler_name
+
+
+def bytes_of(event: events.Key | events.Paste) -> bytes:
+    """Return what the terminal sent. An event that came from no terminal has only its text."""
+    if isinstance(event, TypedKey | TypedPaste):
+        return event.data
+    return (event.text if isinstance(event, events.Paste) else event.character or "").encode()
+
+
+class Keyboard:
+    """Turns bytes that may be split anywhere into events. `keys` and `reports` interpret one whole sequence."""
+
+    def __init__(self, keys: Callable[[str], list[events.Key]], reports: Callable[[str], Iterable[Message]]) -> None:
+        self._keys = keys
+        self._reports = reports
+        self._buffer = bytearray()
+
+    @property
+    def timeout(self) -> float:
+        """Return the seconds of silence after which an incomplete sequence counts as keys."""
+        return _SEQUENCE_TIMEOUT if self._buffer.startswith(b"\x1b[") else constants.ESCAPE_DELAY
+
+    def feed(self, data: bytes) -> Iterator[Message]:
+        """Yield the events that `data` completes. No data means that `timeout` has passed."""
+        buffer = self._buffer
+        buffer += data
+        while buffer and not (data and _INCOMPLETE.fullmatch(buffer)):
+            if buffer.startswith(_PASTE_START):
+                end = buffer.find(_PASTE_END, -len(data) - len(_PASTE_END))
+                if end < 0:
+                    return
+                yield TypedPaste(bytes(buffer[len(_PASTE_START) : end]))
+                del buffer[: end + len(_PASTE_END)]
+            elif match := _REPORT.match(buffer):
+                yield from self._reports(match[0].decode("latin-1"))
+                del buffer[: match.end()]
+            elif match := _KEY.match(buffer):
+                first, *others = self._keys(decode(match[0])) or [events.Key("unknown", None)]
+                yield TypedKey(first, match[0])
+                yield from (TypedKey(other, b"") for other in others)
+                del buffer[: match.end()]
