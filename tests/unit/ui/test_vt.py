@@ -235,3 +235,23 @@ def test_lines_keep_their_absolute_numbers() -> None:
     assert terminal.absolute_line(299)[0][0].rstrip() == "line 299"
     terminal.feed(b"more\r\n")
     assert terminal.absolute_line(200) == (("line 200", 0),)
+
+
+@pytest.mark.parametrize("erase", [b"\x1bc", b"\x1b[2J", b"\x1b[H\x1b[J"])
+def test_the_screen_is_large_only_for_a_page_that_needs_it(erase: bytes) -> None:
+    terminal = Vt()
+    terminal.feed(b"\x1b[999;999H\x1b[6n")
+    assert terminal.size == (80, 25)
+    terminal.feed(b"\x1b[H" + b"-" * 98 + b"\x1b[31;:0H+")
+    assert rows(terminal) == ["-" * 98, *[""] * 29, " " * 99 + "+"]
+    terminal.feed(erase)
+    assert terminal.size == (80, 25)
+
+
+@given(st.lists(PIECES | st.sampled_from([b"\x1b[31;99H", b"\x1b[2J", b"\x1b[H\x1b[J"]), max_size=60))
+def test_a_change_of_size_keeps_the_screen_consistent(pieces: list[bytes]) -> None:
+    terminal = vt(b"", 80, 25)
+    for piece in pieces:
+        terminal.feed(piece)
+    assert list(all_text(terminal)) == list(all_text(vt(b"".join(pieces), 80, 25)))
+    assert len(rows(terminal)) == terminal.rows
