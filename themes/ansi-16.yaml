@@ -1,13 +1,14 @@
 # The terminal's own sixteen colours and its own background. NO_COLOR uses this theme, too.
+# That background may be white, on which yellow cannot be read.
 name: ansi-16
 dark: true
 ansi: true
 colors:
   primary: ansi_blue
   secondary: ansi_cyan
-  accent: ansi_yellow
+  accent: ansi_magenta
   success: ansi_green
-  warning: ansi_yellow
+  warning: ansi_magenta
   error: ansi_red
   foreground: ansi_default
   background: ansi_default
@@ -17,14 +18,14 @@ colors:
 roles:
   ok: ansi_green
   down: ansi_default
-  unknown: ansi_magenta
+  unknown: ansi_default
   busy: ansi_cyan
-  warning: ansi_yellow
+  warning: ansi_magenta
   error: ansi_red
   muted: ansi_default
-  mark: ansi_yellow
+  mark: ansi_bright_blue
   write: ansi_magenta
-  cursor: ansi_blue
+  cursor: ansi_default
   address: ansi_cyan
   path: ansi_default
   word: ansi_default

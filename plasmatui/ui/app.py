@@ -74,7 +74,7 @@ class PlasmatuiApp(ContextApp, inherit_bindings=False):  # a priority ctrl+q wou
 
     def _theme_changed(self, theme: Theme) -> None:
         """Reverse the grid's cursor on terminals with few colours, where its background may look like any other."""
-        self.set_class(self._few and not theme.ansi, "few")
+        self.set_class(self._few or theme.name == themes.SIXTEEN, "few")
 
     def get_default_screen(self) -> Screen[object]:
         return MainScreen(id="main")

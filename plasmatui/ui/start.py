@@ -64,13 +64,29 @@ def prepare_environment() -> None:
 def only_ascii(environment: Mapping[str, str]) -> bool:
     """Return whether the locale's character set lacks our symbols: it is not UTF-8, or `LC_ALL` names none.
 
-    `LANG=C` alone does not count, because it is the default of unconfigured hosts. Python uses UTF-8 there (PEP 538).
+    `LANG=C` alone does not count, because it is the default of unconfigured hosts. Python uses UTF-8 there (PEP 538),
+    and sets `LC_CTYPE` to C.UTF-8. But tmux and GNU screen believe such a locale, and replace our symbols.
     """
+    if environment.get("TMUX") or environment.get("STY"):
+        own = environment.get("LC_CTYPE", "").removeprefix("C.UTF-8")
+        if (environment.get("LC_ALL") or own or environment.get("LANG") or "C") in ("C", "POSIX"):
+            return not (environment.get("TMUX") and _tmux_sends_utf8())
     name = environment.get("LC_ALL") or environment.get("LC_CTYPE") or environment.get("LANG") or ""
     _, dot, charset = name.partition("@")[0].partition(".")
     if dot:
         return charset.lower().replace("-", "") != "utf8"
     return environment.get("LC_ALL", "") in ("C", "POSIX")
+
+
+def _tmux_sends_utf8() -> bool:
+    """Return whether tmux says that its client has UTF-8. `tmux -u` has it in any locale."""
+    import subprocess
+
+    command = ("tmux", "display-message", "-p", "#{client_utf8}")
+    try:
+        return subprocess.run(command, capture_output=True, timeout=2, check=False).stdout.strip() == b"1"
+    except (OSError, subprocess.TimeoutExpired):
+        return False
 
 
 def start(options: TuiOptions) -> int:

@@ -114,11 +114,13 @@ class Tour:
             installs = kinds is LESSONS[0][0]
             if given and kinds in (LESSONS[1][0], LESSONS[3][0]):  # the next lesson is about the node that was chosen
                 self._worker = next((row.node for row in given[-1].nodes), self._worker)
-            # An installation goes on beside the other lessons.
-            if any(each.state.ended or installs for each in given):
+            # An installation goes on beside the other lessons, once the user has moved the cursor away from it.
+            watched = not self._worker and any(row.node == context.current for each in given for row in each.nodes)
+            if any(each.state.ended or (installs and not watched) for each in given):
                 continue
             if given:
-                return _line(f"The {order_words(given[0].order)} runs.", (first("global.operations"), "see its phases"))
+                text = f"The {order_words(given[0].order)} runs.{' Select another node to go on.' if installs else ''}"
+                return _line(text, (first("global.operations"), "see its phases"))
             node = self._nodes[-1] if installs else self._choose_worker()
             if kinds is LESSONS[2][0]:
                 node = next((name for name, state in context.store.states.items() if state.is_drained), "")

@@ -95,6 +95,8 @@ async def test_few_colours_take_the_theme_that_has_no_others(cockpit, monkeypatc
     monkeypatch.setattr(themes, "few_colours", lambda: True)
     async with cockpit() as ui:
         assert ui.app.theme == themes.SIXTEEN
+        assert ui.main.query_one("#grid").get_component_rich_style("nodegrid--cursor").reverse
+        assert "yellow" not in ui.app.theme_variables["role-warning"], "the terminal may be white"
         ui.app.set_theme("light")
         await ui.settle()
         cursor = ui.main.query_one("#grid").get_component_rich_style("nodegrid--cursor")

@@ -77,6 +77,8 @@ async def test_the_bottom_line_alone_leads_through_install_drain_and_rollback(
             with printing():
                 await follow("boot it again")
                 await follow("install NixOS")
+                await ui.settle(lambda: "The install runs" in _line(ui))
+                assert ui.context.current == nodes[-1]
                 await follow("drain it:")
                 await follow("undrain it")
                 await follow("update it")

@@ -60,4 +60,5 @@ def copy(app: App[Any], text: str) -> str:
     if not osc:
         return f"too long for the terminal's clipboard; {where}"
     write_to_terminal(app, osc)
-    return f"copied; also {where}"
+    hint = " (tmux passes it on only with `set -g set-clipboard on`)" if os.environ.get("TMUX") else ""
+    return f"copied{hint}; also {where}"
