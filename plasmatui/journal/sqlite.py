@@ -22,7 +22,7 @@ from dataclasses import dataclass
 from itertools import groupby
 from operator import itemgetter
 from pathlib import Path
-from typing import TypeVar
+from typing import Any, TypeVar
 
 import msgspec
 
@@ -325,12 +325,12 @@ class SqliteJournal:
             if node:
                 where.append("node = ?")
                 values.insert(1, node)  # type: ignore[arg-type]
-            query = f"SELECT number, wall, node, source, kind, text FROM events WHERE {' AND '.join(where)}"  # noqa: S608
+            query = f"SELECT * FROM events WHERE {' AND '.join(where)}"  # noqa: S608
             rows = connection.execute(f"{query} ORDER BY number DESC LIMIT ?", values)
-            return tuple(EventLine(*row) for row in rows)
+            return tuple(map(_event_line, rows))
 
         kept = await self.read(read, tuple[EventLine, ...]())
-        waiting = (EventLine(*row[:6]) for row in self._unwritten(_EVENT))  # type: ignore[arg-type]
+        waiting = map(_event_line, self._unwritten(_EVENT))
         fits = [
             line
             for line in waiting
@@ -498,3 +498,11 @@ def _newest(kept: tuple[T, ...], waiting: list[T], limit: int, number: Callable[
     wins."""
     by_number = {number(each): each for each in (*kept, *waiting)}
     return tuple(by_number[key] for key in sorted(by_number, reverse=True)[:limit])
+
+
+def _event_line(row: tuple[Any, ...]) -> EventLine:
+    line = EventLine(*row[:6])
+    with contextlib.suppress(msgspec.DecodeError, ValueError, TypeError):  # the text of a damaged event is still shown
+        if line.kind == "operation" and msgspec.msgpack.decode(row[6], type=Event).failed:
+            return msgspec.structs.replace(line, failed=True)
+    return line

@@ -7,7 +7,7 @@ from plasmatui.model.facts import Identity, SystemFacts, WorkloadFacts
 from plasmatui.model.health import GroupState, NodeServices
 from plasmatui.model.node import BmcState, ConsoleState, Finding, NodeLock, NodeNote, NodeState, StageState
 from plasmatui.model.operation import NodeRecord
-from plasmatui.model.words import Health, Lifecycle, Power
+from plasmatui.model.words import Health, Lifecycle, OperationState, Power
 
 
 class PowerSeen(msgspec.Struct, frozen=True, tag="power"):
@@ -176,8 +176,13 @@ class Event(msgspec.Struct, frozen=True):
     def kind(self) -> str:
         return str(self.payload.__struct_config__.tag)
 
+    @property
+    def failed(self) -> bool:
+        """Whether it says that its node has failed in an operation."""
+        return isinstance(self.payload, OperationTouched) and self.payload.record.state is OperationState.FAILED
 
-class EventLine(msgspec.Struct, frozen=True):
+
+class EventLine(msgspec.Struct, frozen=True, omit_defaults=True):
     """An event as a line of clean text, for screens, `nodes --watch` and the journal's reader."""
 
     number: int
@@ -186,6 +191,7 @@ class EventLine(msgspec.Struct, frozen=True):
     source: str
     kind: str
     text: str
+    failed: bool = False
 
 
 class AuditLine(msgspec.Struct, frozen=True):

@@ -44,6 +44,8 @@ class Context(Struct, eq=False):
     hidden: frozenset[str] = frozenset()
     current: str = ""
     ordered: tuple[str, ...] = ()
+    left_out: tuple[str, ...] = ()
+    """The nodes that the last confirmed plan left out."""
     started: int = 0
     """Number of the last operation that this screen began."""
     order: tuple[str, ...] = ()

@@ -182,7 +182,7 @@ class Store:
 
     def _keep(self, event: Event, text: str) -> EventLine:
         """Write an event to the journal. Clients only get events that have text."""
-        line = EventLine(self._next_event, event.wall, event.node, event.source, event.kind, text)
+        line = EventLine(self._next_event, event.wall, event.node, event.source, event.kind, text, event.failed)
         self._next_event += 1
         self._on_line(line, event)
         self._kept_since += 1

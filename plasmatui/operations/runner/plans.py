@@ -72,7 +72,8 @@ async def _plan(
         found = iter(looked)
         off = () if kind.powers else await is_off([plan.node for plan in looked if plan.skipped], site)
         plans = tuple(
-            plan if plan.skipped else in_use(_if_off(next(found), off, kind), claims[plan.node]) for plan in plans
+            plan if plan.skipped else in_use(_if_no_system(next(found), off, kind, site), claims[plan.node])
+            for plan in plans
         )
     plans = tuple(_objected(plan, contract.objection(plan.node)) if plan.node in taking else plan for plan in plans)
     boot_notes: tuple[str, ...] = ()
@@ -211,10 +212,15 @@ async def is_off(nodes: Sequence[str], site: Site) -> tuple[str, ...]:
     return tuple(node for node, each in zip(asked, powers, strict=True) if each is Power.OFF)
 
 
-def _if_off(plan: NodePlan, off: tuple[str, ...], kind: Kind) -> NodePlan:
-    """Say that a node is off, instead of what SSH makes of that. Other reasons stay."""
-    if plan.node not in off or (plan.error or plan.cause) not in _UNREACHED:
+def _if_no_system(plan: NodePlan, off: tuple[str, ...], kind: Kind, site: Site) -> NodePlan:
+    """Say that a node is off or in its installer, instead of what SSH makes of that. Other reasons stay."""
+    if (plan.error or plan.cause) not in _UNREACHED:
         return plan
+    if plan.node not in off:
+        if not (kind.on_system and site.state(plan.node).runs_installer):
+            return plan
+        text = f"{plan.node}: it runs the installer, and this order needs an installed system"
+        return NodePlan(plan.node, skipped=text, error=plan.error)
     goal, command = ("start its installer", "boot") if kind.vacant else ("switch it on", "power on")
     text = f"{plan.node}: it is off. To {goal}, run `plasmatui {command} {plan.node}`"
     return NodePlan(plan.node, skipped=text, error=plan.error)

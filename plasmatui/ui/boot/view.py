@@ -45,11 +45,10 @@ NAME = 14
 def _event_line(line: EventLine, names: int) -> TextLine:
     """`names`: width of the column of nodes. The source follows the text, unless that names it."""
     time, text = f" {units.clock(line.wall)} ", line.text.replace(f": {line.node}: ", ": ", 1)
-    failed = line.kind == "operation" and " failed" in text.partition(":")[0]
     return text_line(
         (time, "role-muted"),
         (f"{line.node or 'engine':<{names}}  ", "bold"),
-        (text, "role-error" if failed else _ROLES.get(line.kind, "")),
+        (text, "role-error" if line.failed else _ROLES.get(line.kind, "")),
         ("" if text.startswith(line.source) or line.source == "watch" else f"  {line.source}", "role-muted"),
         hang=len(time) + names + 2,
     )

@@ -431,6 +431,7 @@ class OrderDialog(Confirm[Outcome]):
                 self.phrase_input.value = ""
                 self._show_plan(plan)
                 return
+        self.context.left_out = tuple(each.node for each in plan.nodes if each.skipped)
         self.dismiss(self.request(plan, "" if self._guards else self._override))
 
 
