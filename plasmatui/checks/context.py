@@ -85,8 +85,8 @@ class Context:
 
     @property
     def running(self) -> tuple[str, ...]:
-        """Return the nodes whose system should answer: those that are on and do not wait in an installer, and
-        installed ones that are not known to be off."""
+        """Return the nodes whose system should answer: those that are neither known to be off, nor wait in an
+        installer. The power of a node without a BMC is never known."""
         return tuple(node.name for node in self.nodes if self._runs(node))
 
     def installed(self, node: str) -> bool:
@@ -98,4 +98,4 @@ class Context:
         state = self.states.get(node.name)
         if state is None or state.power.value is Power.OFF:
             return False
-        return (state.power.value is Power.ON and not state.runs_installer) or self.installed(node.name)
+        return not state.runs_installer or self.installed(node.name)

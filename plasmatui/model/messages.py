@@ -37,7 +37,9 @@ class Group:
         if len(self.messages) == 1:
             return self.messages[0][1]
         text = _LITERAL.sub(lambda found: found[0].replace(_OWN_NAME, "NODE"), self.pattern)
-        return text.replace(_OWN_NAME, "the node")
+        return text.replace(
+            _OWN_NAME, "the file" if "/" in self.messages[0][0] else "the node"
+        )  # checks group files too
 
 
 def group_messages(messages: Iterable[tuple[str, str]], *, addresses: bool = False) -> list[Group]:

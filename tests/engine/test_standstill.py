@@ -40,6 +40,16 @@ def test_a_gap_between_two_looks_is_a_standstill(boot: bool) -> None:
     assert standstills.since(clock.wall) == 0.0, "it was over by then"
 
 
+def test_clock_that_jumps_forward_and_back_explains_no_later_failure() -> None:
+    clock = Clock()
+    standstills = Standstills(lambda _: None, lambda: clock.boot, lambda: clock.wall)
+    for jump in (7200.0, -7200.0):
+        clock.pass_by(jump, boot=False)
+        assert standstills.since(0.0) == 7200.0
+    clock.pass_by(0.3)
+    assert standstills.since(clock.wall) == 0.0
+
+
 class Shaky:
     """One step that changes the node and one that looks, each of which loses its first connection."""
 

@@ -56,6 +56,8 @@ class Standstills:
         boot, wall = self._boot(), self._wall()
         before_boot, before_wall = self._last
         self._last = (boot, wall)
+        if (set_back := (boot - before_boot) - (wall - before_wall)) >= LEAST:  # else they would end in the future
+            self._found = deque(((end - set_back, seconds) for end, seconds in self._found), maxlen=KEPT)
         gap = max(boot - before_boot, wall - before_wall)
         if gap >= LEAST:
             self._found.append((wall, gap))

@@ -24,3 +24,9 @@ def test_a_machine_that_waits_in_its_installer_is_not_asked_for_services(tmp_pat
     states = {"n1": NodeState("n1", PowerState(Power.ON), stage=stage, lifecycle=lifecycle)}
     context = Context(load(tmp_path / "inventory.yaml"), states, None, None, None, {}, "", tmp_path)
     assert context.running == expected
+
+
+def test_node_whose_power_is_unknown_is_asked(tmp_path):
+    (tmp_path / "inventory.yaml").write_text("version: 1\ncluster: {name: lab}\nnodes: {n1: {}, n2: {}}\n")
+    states = {"n1": NodeState("n1"), "n2": NodeState("n2", PowerState(Power.OFF))}
+    assert Context(load(tmp_path / "inventory.yaml"), states, None, None, None, {}, "", tmp_path).running == ("n1",)

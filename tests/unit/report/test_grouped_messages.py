@@ -47,3 +47,8 @@ def test_own_addresses_are_merged_on_request_and_a_servers_address_stays():
         ("n1,n2", "BMC ADDRESS is silent"),
         ("n3,n4", "the node cannot reach 10.0.0.9"),
     ]
+
+
+def test_files_are_not_called_nodes():
+    (group,) = group_messages((path, f"{path} does not exist yet") for path in ("/var/log/a.log", "/var/log/b.log"))
+    assert group.text == "the file does not exist yet"
