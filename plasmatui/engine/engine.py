@@ -206,6 +206,7 @@ class Engine:
             latest=lambda: self._inventory.latest,
             workloads=workloads,
             console=self._consoles.tail,
+            console_until=self._consoles.until,
         )
         self._runner = Runner(site, locks, pace=self._pace, first_number=numbers.operation + 1)
         self._team_consoles = TeamConsoles(

@@ -55,8 +55,8 @@ def store_arguments(host: str) -> tuple[str, ...]:
 
 
 def were_collected(derivations: Iterable[str], printed: str) -> bool:
-    """Whether a build failed because the garbage collector has deleted one of its derivations since the evaluation."""
-    gone = r"['\"]?(?:: No such file| is not valid| does not exist)"
+    """Whether nix failed because the garbage collector has deleted one of these paths since it was made."""
+    gone = r"['\"]?(?:: No such file| is not valid| does not exist| is required, but)"
     return any(re.search(re.escape(path) + gone, printed) for path in derivations)
 
 

@@ -41,7 +41,8 @@ class Outcome(msgspec.Struct, frozen=True):
     Attributes:
         units: those of the system that have failed, or whose job has.
         unstarted: those of them of which only a job has failed. systemd does not show that afterwards.
-        other_causes: the lines about failures that belong to no such unit, such as those of a user's units.
+        other_causes: the lines about failures that belong to no such unit, such as those of an activation script.
+        warning: names the logged-in users whose own units have failed. Those say nothing about the system.
     """
 
     result: Result
@@ -49,6 +50,7 @@ class Outcome(msgspec.Struct, frozen=True):
     units: tuple[str, ...] = ()
     other_causes: tuple[str, ...] = ()
     unstarted: tuple[str, ...] = ()
+    warning: str = ""
 
     def is_excused(self, failed_before: Collection[str]) -> bool:
         """Whether `UNITS_FAILED` has only causes that were there before. Without a named cause it has not."""
@@ -70,10 +72,10 @@ _UNITS: Final = re.compile(
     r"|^(?:Failed to (?:start|restart|reload|stop)|(?:A dependency job|Job) for) (\S+\.[a-z]+)(?=$|: | failed)",
     re.MULTILINE,
 )
-_OTHER: Final = re.compile(
-    r"^(?:Failed to run activate script|Activation script snippet '.*' failed.*|Failed to \w+ user unit .*"
-    r"|warning: (?:user activation for .* failed|the following user units failed.*))$",
-    re.MULTILINE,
+_OTHER: Final = re.compile(r"^(?:Failed to run activate script|Activation script snippet '.*' failed.*)$", re.MULTILINE)
+_USER: Final = re.compile(r"^warning: user activation for (.*) failed$", re.MULTILINE)
+_USER_UNIT: Final = re.compile(
+    r"^Failed to (?:\w+ user unit |restart (?=nixos-activation\.service))([^\s:]+).*", re.MULTILINE
 )
 
 
@@ -98,15 +100,32 @@ def read_outcome(code: int, output: str) -> Outcome:
         return Outcome(Result.NEEDS_REBOOT, f"{NOT_LIVE}: it has a different init")
     if code != 4:
         return Outcome(Result.FAILED)
-    found = _UNITS.findall(output)
+    found = _UNITS.findall(_USER_UNIT.sub("", output))
     named = (name.strip() for failed, job in found for name in (failed.split(",") if failed else [job]))
     units = tuple(dict.fromkeys(clean_line(name, 120) for name in named if name))
     listed = {name.strip() for failed, _ in found for name in failed.split(",")}
     unstarted = tuple(name for name in units if name not in listed)
     others = tuple(dict.fromkeys(clean_line(line, 200) for line in _OTHER.findall(output)))
+    warning = _of_users(output)
+    if warning and not units and not others:
+        return Outcome(Result.DONE, warning=warning)
     causes = ", ".join((*units, *others)[:12]) or "it names none"
     message = f"the system is activated, but parts of it failed: {causes}"
-    return Outcome(Result.UNITS_FAILED, message, units, others, unstarted)
+    return Outcome(Result.UNITS_FAILED, message, units, others, unstarted, warning)
+
+
+def _of_users(output: str) -> str:
+    names = dict.fromkeys((*(f"user {name}" for name in _USER.findall(output)), *_USER_UNIT.findall(output)))
+    return f"Warning: units of logged-in users have failed ({clean_line(', '.join(names), 200)})" if names else ""
+
+
+JOBS_ARGV: Final = ("systemctl", "list-jobs", "--no-legend", "--full", "--no-pager")
+
+
+def running_jobs(output: str) -> tuple[str, ...]:
+    """Return the units that systemd is starting or stopping, from the output of `JOBS_ARGV`."""
+    rows = (line.split() for line in output.splitlines())
+    return tuple(clean_line(row[1], 120) for row in rows if row[3:] == ["running"])
 
 
 _BROKER: Final = "etc/systemd/system/dbus-broker.service"

@@ -6,6 +6,7 @@ systemd.unit(5) ("After="). The rollback that is prepared first follows deploy-r
 
 from __future__ import annotations
 
+import shlex
 from typing import Final
 
 ARM_DELAY: Final = 30
@@ -29,7 +30,7 @@ def activate_argv(unit: str, toplevel: str, action: str) -> tuple[str, ...]:
     )
 
 
-def back_argv(unit: str, trial: str, toplevel: str, confirm: int) -> tuple[str, ...]:
+def back_argv(unit: str, trial: str, toplevel: str, confirm: int, new: str = "") -> tuple[str, ...]:
     """Arm the rollback: unless it is disarmed, the node activates `toplevel` `confirm` seconds after the trial's
     end.
 
@@ -38,14 +39,19 @@ def back_argv(unit: str, trial: str, toplevel: str, confirm: int) -> tuple[str, 
 
     Args:
         unit: NAME.service of the rollback; its timer is NAME.timer. trial: NAME.service of the trial.
+        new: the system on trial. If it is given, a third system that somebody has activated meanwhile is left alone.
     """
+    command: tuple[str, ...] = (_script(toplevel), "test")
+    if new:
+        ours = " || ".join(f"test /run/current-system/init -ef {shlex.quote(each)}/init" for each in (new, toplevel))
+        command = ("/bin/sh", "-c", f"{ours} || exit 0; exec {shlex.join(command)}")
     sleep = f"{toplevel}/sw/bin/sleep {confirm}"
     return (
         *("systemd-run", f"--unit={unit}", f"--on-active={ARM_DELAY}", "--timer-property=AccuracySec=1s"),
         # Skip pre-switch checks: they must not keep the node in a broken system.
         *("--quiet", "--no-ask-password", "--service-type=oneshot", "--setenv=NIXOS_NO_CHECK=1"),
         *(f"--property=After={trial}", f"--property=ExecStartPre={sleep}"),
-        *(_script(toplevel), "test"),
+        *command,
     )
 
 

@@ -35,9 +35,16 @@ def test_good_system_is_activated_without_reboot(container: Node) -> None:
         new = container.lab.next_system(activationSeconds=f"{2 * number / count:.2f}")
         container.check("restart")
         container.assert_runs(new)
+        assert container.activated().count(new) == 1
     container.check("rollback")
     assert container.boot_id() == boot
     assert int(container.ssh("journalctl --output=cat | grep -c '^restarting systemd'")) >= count
+
+
+def test_system_that_reboots_its_machine_is_not_kept(shared_container: Node) -> None:
+    """With the default soak of 45 seconds. The old system is healthy again long before `--settle` has passed."""
+    broken = shared_container.lab.next_system(extraService='ExecStart=/bin/sh -c "sleep 40; systemctl reboot"')
+    assert_undone(shared_container, broken, "restarted without an order", settle=LONG)
 
 
 def test_unhealthy_service_is_undone(shared_container: Node) -> None:

@@ -60,6 +60,20 @@ def test_kernel_that_panics_ends_on_the_old_system_under_nested_menus_and_an_ent
 
 
 @ON_REQUEST
+@pytest.mark.vm
+def test_kernel_that_panics_after_sshd_has_started_is_not_kept(vm: Node) -> None:
+    """It panics a while after the first login, and resets by itself, as a generated system does."""
+    login = "until journalctl -b -u sshd | grep -q Accepted; do sleep 5; done"
+    crash = f'ExecStart=/bin/sh -c "{login}; sleep 40; echo c >/proc/sysrq-trigger"'
+    vm.lab.next_system(kernelParams="panic=5", extraService=crash)
+    assert vm.update("--reboot", "instead", "--soak", "120", settle=300) == 1
+    assert "restarted without an order" in vm.output
+    assert "Kernel panic - not syncing: sysrq triggered crash" in vm.output
+    assert (vm.booted(), vm.lab.bmc.power_cuts()) == (FIRST, 0)
+    vm.assert_runs(FIRST)
+
+
+@ON_REQUEST
 @pytest.mark.vm(loader="grub", mirror=True)
 def test_mirror_goes_back_from_a_bad_kernel_and_boots_without_its_first_disk(vm: Node) -> None:
     """The firmware prefers the disk of /boot-1, whose GRUB must find the choice, and leaves the one in /boot."""

@@ -7,13 +7,16 @@ import pytest
 
 from plasmatui.model import wire
 from plasmatui.model.consequences import Change, Reboot, WayBack
-from plasmatui.model.operation import RebootOrder, RollbackOrder, UpdateOrder
+from plasmatui.model.operation import RebootOrder, RollbackOrder, UndrainOrder, UpdateOrder
 from plasmatui.model.system import Mark
 from plasmatui.model.words import OperationState, RebootRule
 from plasmatui.nix import history
 from plasmatui.operations.members.gate import SOAK
+from plasmatui.operations.runner.endings import NodeFailedError
+from plasmatui.operations.update import boot_entries, reboots
 from plasmatui.sim import toyflake
 from plasmatui.sim.host import ssh_session
+from plasmatui.sim.host.commands import nixos
 from plasmatui.sim.tools import nix
 from tests.support.operator import Operator, step_of, told
 from tests.support.quicksite import quick_site
@@ -207,6 +210,74 @@ def test_unit_that_does_not_start_fails_the_update_although_no_unit_has_failed(r
     assert "backup.service" in part.message
 
 
+@pytest.mark.parametrize("fault", ["start-job-fails", "switch-fails=4"])
+def test_unit_that_needs_the_new_kernel_is_judged_after_the_reboot(rack, node, fault, monkeypatch):
+    actions, switch = [], nixos._Switch.run
+    monkeypatch.setattr(nixos._Switch, "run", lambda own, action: actions.append(action) or switch(own, action))
+    new_system(rack, node, kernel=True)
+    rack.rack.fault(node, fault)
+    record = update(rack, node)
+    assert record.state is DONE, told(record)
+    assert actions == ["test", "boot", "boot"], "the system is activated once"
+
+
+@pytest.mark.parametrize("obstacle", ["refused", "no way back"])
+def test_system_with_a_failed_unit_does_not_stay_without_its_trial_boot(rack, node, obstacle, monkeypatch):
+    async def refuse(*_):
+        raise NodeFailedError("refused", "another voter is lost")
+
+    async def cannot_choose(*_):
+        return "its EFI variables are read-only"
+
+    if obstacle == "refused":
+        monkeypatch.setattr(reboots, "reboot", refuse)
+    else:
+        monkeypatch.setattr(boot_entries, "_choose", cannot_choose)
+    system = system_of(rack, node)
+    was = system.current
+    new_system(rack, node, kernel=True)
+    rack.rack.fault(node, "update-crash-loop" if obstacle == "refused" else "start-job-fails")
+    (part,) = update(rack, node, without_way_back=True).nodes
+    assert (part.error, step_of(part, "boot-once") is not None) == ("activation-failed", True), part.message
+    assert system.current == system.generations[system.chosen].build == was
+
+
+def test_unit_of_a_logged_in_user_gives_a_warning(rack, node, monkeypatch):
+    def end(switch):
+        switch._say("Failed to start user unit sync.service", "warning: user activation for guest failed")
+        return 4
+
+    monkeypatch.setattr(nixos._Switch, "_end", end)
+    new_system(rack, node)
+    (part,) = update(rack, node).nodes
+    assert part.state is DONE
+    assert "user guest, sync.service" in part.message
+
+
+def test_node_that_is_back_with_a_failed_unit_is_known_to_be_back(rack, node):
+    new_system(rack, node)
+    rack.rack.fault(node, "switch-fails=4")
+    (part,) = update(rack, node).nodes
+    assert (part.state, part.after) == (FAILED, f"{part.before} again")
+    assert "is unhealthy" in part.message.partition("again, but")[2]
+    rack.rack.clear(node)
+    assert Operator(rack).run(UndrainOrder(), node).state is DONE
+
+
+def test_system_that_is_collected_before_its_copy_is_built_again(rack, node, monkeypatch):
+    copy, copies = nix._copy, []
+
+    async def after_collection(store, *arguments):
+        if not copies:
+            store._file("store.json").unlink()
+        copies.append(arguments)
+        return await copy(store, *arguments)
+
+    monkeypatch.setattr(nix, "_copy", after_collection)
+    new_system(rack, node)
+    assert (update(rack, node).state, len(copies)) == (DONE, 2)
+
+
 @pytest.mark.parametrize(
     ("fault", "next_boot"), [("switch-locked", False), ("switch-fails=1", False), ("switch-fails=1", True)]
 )
@@ -223,7 +294,7 @@ def test_activation_that_is_not_begun_rejects_nothing_and_leaves_no_cordon(rack,
 
 
 @pytest.mark.slow
-def test_update_evaluates_once_and_needs_at_most_26_commands(rack, node, monkeypatch):
+def test_update_evaluates_once_and_needs_at_most_34_commands(rack, node, monkeypatch):
     evaluations, commands = [], []
     evaluated, run_command = nix.evaluated, ssh_session._Session._command
 
@@ -249,7 +320,7 @@ def test_update_evaluates_once_and_needs_at_most_26_commands(rack, node, monkeyp
     assert len(evaluations) == 2
     # How often a wait polls depends on the moment, so it counts once.
     commands = [line for line, _ in itertools.groupby(line.split(" ", 2)[2] for line in commands)]
-    assert len(commands) <= 26, "\n".join(repr(line[:160]) for line in commands)
+    assert len(commands) <= 34, "\n".join(repr(line[:160]) for line in commands)
     assert not [unit.name for unit in system_of(rack, node).units.all() if unit.name.startswith("plasmatui-")]
 
 

@@ -97,7 +97,7 @@ LEFT_OUT = (
 )
 
 LONGEST = (
-    *_files("sim", "unanswered"),
+    *_files("sim", "unanswered disturbed_trial"),
     *_files("lab", "cluster_ceph cluster_kubernetes cluster_slurm node_update node_rollback node_drain pxe_boots"),
     *_files("sim", "engine_killed_anywhere mistakes bad_days two_engines new_rack engine_killed change_system"),
     *_files("sim", "site_life provision way_back etcd update update_boots boot_watch voters_die"),

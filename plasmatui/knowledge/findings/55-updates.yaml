@@ -20,6 +20,16 @@ findings:
     example:
       - 'node04: another activation is running on the node; nothing was changed on it'
 
+  - id: unordered-reset
+    severity: error
+    cause: The node restarted without an order while its system was being checked, so that system has not passed.
+    remedy: >-
+      Read why it restarted, on its console or with `journalctl --boot=-1` on the node. If a person or a power cut was
+      the cause, give the order again.
+    seen: The node answers with another boot id than the one in which its check began.
+    example:
+      - node04 restarted without an order while its system was being checked
+
   - id: no-way-back
     severity: error
     cause: The new system needs a reboot, and the node could not return to its old one if that fails. It was not rebooted.

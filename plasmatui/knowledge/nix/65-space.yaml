@@ -42,7 +42,16 @@ rules:
 
   - id: install-no-space
     match: No space left on device|database or disk is full
-    places: [root-build, disks, copy, files, install, reboot]
+    places: [copy]
+    cause: 'the disk of the node is full during this: {what}'
+    remedy: >-
+      On a running node, see `df -h /nix` and run `nix-collect-garbage --delete-older-than 14d`. In an installation, see
+      `df -h /mnt` and enlarge the partition of / or /nix in the disko layout.
+    example: 'error: writing to file: No space left on device'
+
+  - id: install-no-space
+    match: No space left on device|database or disk is full
+    places: [root-build, disks, files, install, reboot]
     cause: 'the new disk is full during this: {what}'
     remedy: 'Check it on the node: `df -h /mnt`. Then enlarge the partition of / or /nix in the disko layout.'
     example: 'error: writing to file: No space left on device'

@@ -92,15 +92,16 @@ rules:
 
   - id: build-failed
     match: a '(?P<system>[\w-]+)' (?:with features \{[^}]*\} )?is required to build ${DERIVATION}
-    cause: this host and its remote builders cannot build for {system}, which {drv} needs
+    cause: this host cannot build for {system}, which {drv} needs
     remedy: &add-remote-builder >-
       Add a remote builder for {system} to HERE (`builders` in nix.conf), or emulate it: `boot.binfmt.emulatedSystems =
-      [ "{system}" ];`. Or build on the node: `nixos-anywhere --build-on remote`.
+      [ "{system}" ];`. Or build on the node: `nixos-anywhere --build-on remote`. Nix ignores the inventory's
+      `builders` unless your user is in `trusted-users` of nix.conf.
     example: 'error: a ''aarch64-linux'' with features {} is required to build ''/nix/store/0-etc.drv'', but I am a ''x86_64-linux'''
 
   - id: build-failed
     match: 'Required system: ''(?P<system>[\w-]+)'''
-    cause: this host and its remote builders cannot build for {system}
+    cause: this host cannot build for {system}
     remedy: *add-remote-builder
     example: '       Required system: ''aarch64-linux'' with features {}'
 

@@ -11,7 +11,7 @@ from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import Stage
 from plasmatui.nix import flake
 from plasmatui.nix.copying import Pace, of_log
-from plasmatui.nix.derivations import SYSTEM
+from plasmatui.nix.derivations import SYSTEM, were_collected
 from plasmatui.nix.jsonlog import BuildLog
 from plasmatui.nix.tools import find_tool, tool_path
 from plasmatui.operations.install.flake import BUILD_LIMIT, environment, where
@@ -122,6 +122,10 @@ async def _copy(work: NodeWork, run: JobRun, log: BuildLog, toplevel: str, subst
     work.progress("waits for other copies")
     async with work.site.copies.slot(max(1, work.pace.parallel)):
         ending = await run.start(argv, env)
+        if ending.code != 0 and were_collected((toplevel,), log.printed):
+            work.log("the garbage collector of this host has deleted the system, so it is built again")
+            await Nix.of(work).build(SYSTEM)
+            ending = await run.start(argv, env)
     log.finish()
     if ending.uncertain:
         raise NodeFailedError("uncertain", f"{work.node}: nix copy was killed by another process on this host")

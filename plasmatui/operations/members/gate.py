@@ -16,6 +16,7 @@ from plasmatui.model.command import CommandError
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Case, Phase
 from plasmatui.operations.members.own import health_hooks, healthy
+from plasmatui.operations.members.subject import Subject, require_subject
 from plasmatui.operations.members.verdict import (
     NodeHealth,
     Problem,
@@ -160,15 +161,19 @@ class _Restarts:
         return [Problem("activation-failed", f"unit {name} restarts in a loop", name) for name in names]
 
 
-async def wait_healthy(work: NodeWork, before: NodeHealth, settle: int, soak: int = 0, judge: Judge = problems) -> str:
+async def wait_healthy(
+    work: NodeWork, subject: Subject, before: NodeHealth, settle: int, soak: int = 0, judge: Judge = problems
+) -> str:
     """Wait until the node is healthy and has stayed so. Return what was seen, in words.
 
     Args:
+        subject: the system and the boot that are judged.
         settle: seconds that it may take to become healthy, from the end of its boot.
         soak: seconds that it must stay healthy. A node on which a unit was restarted is watched like a canary.
 
     Raises:
-        NodeFailedError: "service-unhealthy", "quorum-at-risk", "activation-failed" ... with what is wrong.
+        NodeFailedError: "service-unhealthy", "quorum-at-risk", "activation-failed" ... with what is wrong; or as
+            `require_subject`.
     """
     loop = asyncio.get_running_loop()
     begin = healthy_since = loop.time()
@@ -183,6 +188,9 @@ async def wait_healthy(work: NodeWork, before: NodeHealth, settle: int, soak: in
         try:
             sample = await sample_of(work.node, work.site, known)
             found = [*judge(sample, before), *restarts.since_last(sample.units)]
+            # A reset or another switch shows as a problem now or in the last sample, and ends the wait at once.
+            if found or (not passed and healthy_since != begin):
+                await require_subject(work, subject)
             if sample.units.booting and not before.boot:
                 found.append(
                     Problem(
@@ -200,6 +208,7 @@ async def wait_healthy(work: NodeWork, before: NodeHealth, settle: int, soak: in
         stays = max(soak, soak_of(0, settle) if restarts.seen else 0)
         if passed >= STEADY and loop.time() - healthy_since >= stays and known is None:
             if not (why := await _own_check(work) if before.checks else ""):
+                await require_subject(work, subject)
                 return _summary(sample, stays)
             found, passed = [Problem("activation-failed", why)], 0
         if found:

@@ -51,6 +51,10 @@ async def _no_console(node: str, since: float, limit: int) -> bytes:
     return b""
 
 
+async def _no_recording(node: str, until: float, limit: int) -> tuple[int, bytes]:
+    return 0, b""
+
+
 @dataclass(frozen=True)
 class Site:
     """The engine and the external systems, as operations use them.
@@ -77,6 +81,7 @@ class Site:
         output: while a plan is made, takes what its programs print.
         read_only: the plan is for a client that may change nothing, so it writes no file of the site.
         console: returns what a node's console printed since a Unix time; at most so many bytes, the last ones.
+        console_until: the same up to a Unix time, after the offset of the first byte.
         told: what programs of this host reported about themselves, by path and modification time. `asking` is held
             during the query, so that each program is asked only once.
         building: held while a system is built. Evaluations have their own queue, `nix.turns`.
@@ -116,6 +121,9 @@ class Site:
     evaluated: dict[str, dict[tuple[str, ...], bytes]] = field(default_factory=dict)
     copies: Copies = field(default_factory=Copies)
     console: Callable[[str, float, int], Awaitable[bytes]] = field(default=_no_console, kw_only=True)
+    console_until: Callable[[str, float, int], Awaitable[tuple[int, bytes]]] = field(
+        default=_no_recording, kw_only=True
+    )
     told: dict[tuple[str, int], str] = field(default_factory=dict)
     asking: asyncio.Lock = field(default_factory=asyncio.Lock)
     writing: asyncio.Lock = field(default_factory=asyncio.Lock)

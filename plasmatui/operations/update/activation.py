@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import signal
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from typing import Final
@@ -40,6 +41,9 @@ BUSY_INTERVAL, BUSY_TIMEOUT = 5.0, 300.0
 NOT_BEGUN: Final = "activation-refused"
 """Id of the error of an activation that ended before it changed anything. It says nothing about how the system runs."""
 
+_TIMED_OUT: Final = 128 + signal.SIGTERM
+"""The exit code of an activation that systemd has ended after `trials.TRIAL_LIMIT`."""
+
 Argvs = Sequence[Sequence[str]]
 
 
@@ -59,7 +63,7 @@ def unit_of(work: NodeWork, toplevel: str, action: str) -> str:
 
 
 async def activate(work: NodeWork, toplevel: str, action: str) -> Activation:
-    """Let a system write the boot loader ("boot"), activate it ("test"), or both ("switch"), and wait for the end. If
+    """Let a system write the boot loader ("boot") or activate it ("test"), and wait for the end. If
     the node refuses to activate it live, nothing is changed.
 
     Raises: as `activate_between`.
@@ -205,6 +209,11 @@ async def require_success(work: NodeWork, done: Activation, excused: Collection[
     if outcome.result in (Result.BUSY, Result.REFUSED):
         text = f"{work.node}: {outcome.message or failure.message}"
         raise NodeFailedError(NOT_BEGUN, text, failure.evidence, failure.remedy)
+    if done.code == _TIMED_OUT:
+        jobs = await ask(system(work), switching.JOBS_ARGV, limit=LIMIT)
+        if units := switching.running_jobs(jobs.out.decode(errors="replace"))[:5]:
+            text = f"{work.node}: the activation was stopped while it waited for {', '.join(units)}"
+            raise NodeFailedError("activation-failed", text, failure.evidence)
     if outcome.result is Result.FAILED:
         raise failed(work.node, failure)
     text = f"{work.node}: {outcome.message}"

@@ -9,9 +9,10 @@ from plasmatui.nix.loader import Kind, Loader
 from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
-from plasmatui.operations.update.activation import Activation, Argvs, activate_between, unit_of
+from plasmatui.operations.update.activation import Argvs, activate_between, unit_of
 from plasmatui.operations.update.boot_state import NO_WAY_BACK, BootState, refusal
 from plasmatui.operations.update.generations import LIMIT
+from plasmatui.operations.update.judging import judge_units_now
 from plasmatui.operations.update.method import Change, Target
 from plasmatui.remote.asking import ask
 from plasmatui.remote.batch import Required, ask_batch
@@ -34,11 +35,7 @@ async def read_loader(work: NodeWork, default: str, before: Argvs = ()) -> Loade
 
 async def _write_loader(work: NodeWork, default: str, before: Argvs) -> Loader:
     """Run programs, let a system write the boot loader with itself as the default, and read that back."""
-    return loader_after(await activate_between(work, default, "boot", before, loader.ARGVS), default)
-
-
-def loader_after(done: Activation, default: str) -> Loader:
-    """Return the boot loader that an activation has read with `loader.ARGVS`."""
+    done = await activate_between(work, default, "boot", before, loader.ARGVS)
     return loader.parse_loader([each.out for each in done.after], default) if done.after else Loader()
 
 
@@ -65,6 +62,7 @@ async def boot_once(work: NodeWork, change: Change, state: BootState) -> None:
             return
     if not change.method.may_go_without_way_back:
         raise NodeFailedError(NO_WAY_BACK, f"{work.node} was not rebooted: {refusal(why)}")
+    await judge_units_now(work, change)
     written = await _write_loader(work, new.system, (*marks, profile_argv(new), *undoing_choices(work)))
     await verify_default(work, written, new, change.runs)
     work.update(

@@ -15,37 +15,37 @@ import msgspec
 from plasmatui.model import consequences
 from plasmatui.model.command import CommandError, shown
 from plasmatui.model.consequences import Reboot
+from plasmatui.model.facts import SystemFacts
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Effect, Phase
 from plasmatui.model.system import Mark
-from plasmatui.model.words import RebootRule, StepResult
-from plasmatui.nix import generations, history, loader, trials
+from plasmatui.model.words import RebootRule
+from plasmatui.nix import generations, history, trials
 from plasmatui.nix.generations import PROFILE
-from plasmatui.operations.members.gate import before_step, gate_step, remember_health, sample_of, wait_healthy
+from plasmatui.operations.members.gate import before_step, gate_step, remember_health, sample_of
 from plasmatui.operations.members.passphrase import DISK_LOCKED
-from plasmatui.operations.members.verdict import NodeHealth, Problem, Sample, ailments, problems, regressions
+from plasmatui.operations.members.verdict import NodeHealth, ailments
 from plasmatui.operations.runner.endings import NodeFailedError, NodeLeftError
-from plasmatui.operations.runner.rolling import LeftOutError, back_step, in_maintenance, out_steps, was_drained
+from plasmatui.operations.runner.rolling import LeftOutError, back_step, in_maintenance, out_steps
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
-from plasmatui.operations.update.activation import NOT_BEGUN, Argvs, activate_between, require_success, unit_of
+from plasmatui.operations.update.activation import NOT_BEGUN
 from plasmatui.operations.update.boot_entries import (
-    loader_after,
     make_default,
     profile_argv,
-    undoing_choices,
-    verify_default,
 )
 from plasmatui.operations.update.boot_state import NO_WAY_BACK, BootState, read_boot_state, refusal
-from plasmatui.operations.update.generations import LIMIT, mark, observe_nixos, read_history
+from plasmatui.operations.update.generations import LIMIT, mark, read_history
 from plasmatui.operations.update.go_back import back_steps, go_back, restore_loader
 from plasmatui.operations.update.initrd_key import initrd_key_steps, send_initrd_key
-from plasmatui.operations.update.method import NO_HELP, Change, Method, OldSystem, Purpose, Target
+from plasmatui.operations.update.judging import pass_gate
+from plasmatui.operations.update.method import Change, Method, OldSystem, Purpose, Target
+from plasmatui.operations.update.on_trial import observe_own, require_on_trial
 from plasmatui.operations.update.reboots import boot_new, only_if, reboot_steps
-from plasmatui.operations.update.trial import disarm, not_live, trial_steps, try_new
+from plasmatui.operations.update.trial import disarm, live_trial, not_live, trial_steps, try_new
 from plasmatui.remote.asking import ask
-from plasmatui.remote.batch import Required, ask_batch
+from plasmatui.remote.batch import Required
 
 _DISTURBING = ("arm", "boot-once", "switch")
 
@@ -56,6 +56,8 @@ class Start(msgspec.Struct, frozen=True):
     old: OldSystem
     runs: str
     boot_changes: tuple[consequences.Change, ...] = ()
+    found: SystemFacts | None = None
+    boots_on_trial: bool = False
 
     def __str__(self) -> str:
         return str(self.old)
@@ -83,7 +85,6 @@ def change_steps(method: Method, node: str, site: Site) -> tuple[Step, ...]:
         f"{ssh}realpath /run/current-system/init",
         LIMIT,
     )
-    action = "boot" if method.next_boot else "switch"
     permanent = (
         *_delete_step(node, site),
         Step(
@@ -91,7 +92,7 @@ def change_steps(method: Method, node: str, site: Site) -> tuple[Step, ...]:
             "Make the new system the default for the next boot"
             if method.next_boot
             else "Make the new system permanent",
-            f"{ssh}nix-env -p {PROFILE} --set TOPLEVEL; {ssh}TOPLEVEL/bin/switch-to-configuration {action}",
+            f"{ssh}nix-env -p {PROFILE} --set TOPLEVEL; {ssh}TOPLEVEL/bin/switch-to-configuration boot",
             3.0 * trials.TRIAL_LIMIT,
             proof="the boot loader reports the new system as its default",
             effect=Effect.HARMLESS,
@@ -190,7 +191,7 @@ async def change_system(
     start = await _remember_start(work, method, target, state, entry_limit)
     await send_initrd_key(work)
     if method.next_boot:
-        change = Change(method, start.old, target, start.runs, NodeHealth())
+        change = Change(method, start.old, target, start.runs, NodeHealth(), found=start.found)
         try:
             await _make_permanent(work, change, live=False)
         except NodeFailedError as error:
@@ -201,7 +202,9 @@ async def change_system(
             raise
         return
     before = await remember_health(work, method.ignore_units)
-    change = Change(method, start.old, target, start.runs, before, start.boot_changes)
+    change = Change(
+        method, start.old, target, start.runs, before, start.boot_changes, start.found, start.boots_on_trial
+    )
     async with in_maintenance(work, method, method.lifecycle, insist=method.purpose is Purpose.CHANGE):
         if work.history.was_begun("check-why"):
             raise await go_back(work, change, None)
@@ -237,9 +240,10 @@ async def _remember_start(
             raise NodeFailedError("generation-drift", text)
         if reboots := method.reboots(state.changes) is Reboot.YES:
             work.spare_own_host("reboot")
-        if reboots and not method.may_go_without_way_back and (why := state.no_way_back(old, entry_limit)):
+        why = state.no_way_back(old, entry_limit) if reboots else ""
+        if why and not method.may_go_without_way_back:
             raise NodeFailedError(NO_WAY_BACK, f"{work.node} was not changed: {refusal(why)}")
-        return Start(old, state.runs, state.changes)
+        return Start(old, state.runs, state.changes, state.facts, boots_on_trial=reboots and not why)
 
     return await work.remember("read-running", read, Start)
 
@@ -261,56 +265,18 @@ async def _try(work: NodeWork, change: Change) -> str:
         elif work.history.was_begun("check-reboot"):  # it may be rebooting
             work.done_before("see-health")
         else:
-            unhealthy = await work.look("see-health", lambda: _gate(work, change, last=False))
+            unhealthy = await pass_gate(work, change, "see-health", last=False)
     if await boot_new(work, change):
-        unhealthy = await work.look("see-health-again", lambda: _gate(work, change, last=True))
+        unhealthy = await pass_gate(work, change, "see-health-again", last=True)
     elif method.reboot is not RebootRule.NEVER:
         work.skip("see-health-again", "it was not rebooted")
     return unhealthy
 
 
 async def _keep_old(work: NodeWork, change: Change) -> None:
-    old = change.old
-    good = change.before.works and (old.specialisation or old.running == old.default)
+    old, facts = change.old, await observe_own(work, change)
+    good = change.before.works and facts.running == old.running and (old.specialisation or old.running == old.default)
     await mark(work, {old.default: Mark.GOOD} if good else {}, (Required(history.pin_argv(old.running, "old")),))
-
-
-async def _gate(work: NodeWork, change: Change, *, last: bool) -> str:
-    """Wait until the node is healthy. Return what is still wrong on a node that is being rescued, or ""."""
-    method = change.method
-    last = last or method.reboots(change.boot_changes, live=not not_live(work)) is Reboot.NO
-    if was_drained(work.node, work.site):
-        await _start_services(work)
-    if method.purpose is Purpose.CHANGE or not last:
-        judge = problems if method.purpose is Purpose.CHANGE else regressions
-        work.log(await wait_healthy(work, change.before, method.settle, method.soak if last else 0, judge))
-        return ""
-    await _start_services(work)
-    try:
-        work.log(await wait_healthy(work, change.before, method.settle, judge=_not_cured))
-    except NodeFailedError as error:
-        sample = await sample_of(work.node, work.site)
-        if regressions(sample, change.before) or not (left := ailments(sample)):
-            raise
-        if method.purpose is Purpose.ATTEMPT:
-            raise NodeFailedError(
-                NO_HELP, f"{work.node}: the rollback to the previous system did not help", error.evidence
-            ) from None
-        return "; ".join(each.text for each in left[:3])
-    return ""
-
-
-def _not_cured(sample: Sample, before: NodeHealth) -> list[Problem]:
-    return list(dict.fromkeys((*regressions(sample, before), *ailments(sample))))
-
-
-async def _start_services(work: NodeWork) -> None:
-    """Start the profile's services, so that the gate can judge them: an activation leaves a unit alone that had
-    stopped before and has not changed."""
-    sample = await sample_of(work.node, work.site)
-    if units := [unit for name, unit in sample.services.items() if sample.unit_state(name) in ("inactive", "failed")]:
-        programs = (("systemctl", "reset-failed", "--", *units), ("systemctl", "start", "--no-block", "--", *units))
-        await ask_batch(system(work), programs, limit=LIMIT)
 
 
 async def _after_failure(work: NodeWork, change: Change, error: NodeFailedError) -> NodeFailedError:
@@ -324,9 +290,13 @@ async def _after_failure(work: NodeWork, change: Change, error: NodeFailedError)
         return await _leave_unchanged(work, change, error)
     if error.id != "refused":
         return await go_back(work, change, error)
-    tried = work.history.last("see-health")
-    if tried is not None and tried.result is StepResult.DONE:
-        await _make_permanent(work, change, live=True)
+    if work.history.begun("see-health"):
+        try:
+            await pass_gate(work, change, "see-health", last=True)  # it has left units and the soak to the reboot
+            await _make_permanent(work, change, live=True)
+        except NodeFailedError as failure:
+            text = f"{failure.message}. Its reboot was refused: {error.message}"
+            return await go_back(work, change, NodeFailedError(failure.id, text, failure.evidence, failure.remedy))
         text = (
             f"{error.message}. The node runs the new system, but still needs a reboot. Run `plasmatui reboot "
             f"{work.node}`."
@@ -346,6 +316,7 @@ async def _leave_unchanged(work: NodeWork, change: Change, error: NodeFailedErro
         if work.history.begun("arm"):
             await disarm(work)
         if work.history.begun("boot-once") or work.history.begun("switch"):
+            await observe_own(work, change)
             await ask(system(work), profile_argv(Target(old.default, old.number)), limit=LIMIT, check=True)
     except (CommandError, NodeFailedError) as failure:
         work.log(failure.message)
@@ -360,13 +331,16 @@ async def _make_permanent(work: NodeWork, change: Change, *, live: bool) -> None
     if keep := work.site.inventory().policy.keep_generations:
         await work.act("delete-old", lambda: _delete_old(work, change, keep))
     await work.act("switch", lambda: _switch(work, change, live=live))
-    await work.look("verify-system", lambda: _verify(work, change, live=live))
+    if work.history.was_done("verify-system"):  # see `pass_gate`
+        work.done_before("verify-system")
+    else:
+        await work.look("verify-system", lambda: _verify(work, change, live=live))
 
 
 async def _delete_old(work: NodeWork, change: Change, keep: int) -> None:
     host = system(work)
     known = await read_history(host)
-    facts = await observe_nixos(work.node, work.site)
+    facts = await observe_own(work, change)
     own = [each for each in reversed(known) if not each.profile]
     keep -= all(each.system != change.new.system for each in own)  # the next step adds it as a generation
     never = (change.old.default, change.new.system, facts.base, facts.booted, facts.profile)
@@ -376,26 +350,18 @@ async def _delete_old(work: NodeWork, change: Change, keep: int) -> None:
 
 
 async def _switch(work: NodeWork, change: Change, *, live: bool) -> None:
-    """Raises: NodeFailedError: "activation-failed": a unit has failed since the gate; "bootloader-failed"."""
+    """Write the boot loader. The system is not activated again: that would repeat its scripts and one-time jobs.
+
+    Raises:
+        NodeFailedError: "bootloader-failed", and as `require_on_trial`.
+    """
     work.commit()
-    new = change.new
-    if not live:
-        await make_default(work, new, change.runs)
-        return
-    before: Argvs = (profile_argv(new), *undoing_choices(work))
-    units = [unit_of(work, change.runs, "switch")]
-    if change.runs != new.system:  # older releases cannot make a specialisation the default
-        await activate_between(work, new.system, "boot", before)
-        before = ()
-        units.append(unit_of(work, new.system, "boot"))
-    done = await activate_between(work, change.runs, "switch", before, loader.ARGVS)
-    await require_success(work, done, tuple(filter(change.before.excuses, done.outcome.units)))
-    await verify_default(work, loader_after(done, new.system), new, change.runs)
-    marks = {}
-    if change.before.works or not ailments(await sample_of(work.node, work.site)):
+    good = live and (change.before.works or not ailments(await sample_of(work.node, work.site)))
+    await (require_on_trial if live else observe_own)(work, change)
+    await make_default(work, change.new, change.runs)
+    if good:
         cured = change.method.purpose is not Purpose.CHANGE
-        marks = {**({change.old.default: Mark.REJECTED} if cured else {}), new.system: Mark.GOOD}
-    await mark(work, marks, tuple(map(generations.release_argv, units)))
+        await mark(work, {**({change.old.default: Mark.REJECTED} if cured else {}), change.new.system: Mark.GOOD})
 
 
 async def _verify(work: NodeWork, change: Change, *, live: bool) -> None:
@@ -404,8 +370,10 @@ async def _verify(work: NodeWork, change: Change, *, live: bool) -> None:
     Raises:
         NodeFailedError: "generation-drift".
     """
-    facts = await observe_nixos(work.node, work.site)
-    if facts.profile != change.new.system or (live and facts.running != change.runs):
+    facts = await observe_own(work, change)
+    if live:
+        await require_on_trial(work, change, facts)
+    if facts.profile != change.new.system:
         raise NodeFailedError(
             "generation-drift",
             f"{work.node} does not run, or would not boot, the new system",
@@ -415,4 +383,6 @@ async def _verify(work: NodeWork, change: Change, *, live: bool) -> None:
         work.update(message=f"{why}. The node runs its old system until you run `plasmatui reboot {work.node}`")
     elif live and facts.reboot_needed:
         work.update(message="reboot to use its kernel")
+    if (warning := live_trial(work).warning) not in work.record.message:
+        work.update(message="; ".join(filter(None, (work.record.message, warning))))
     work.update(after=f"generation {facts.generation}{'' if live else ' at the next boot'}")

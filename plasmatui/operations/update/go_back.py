@@ -5,6 +5,8 @@ from __future__ import annotations
 import msgspec
 
 from plasmatui.bmc.controller import BmcError
+from plasmatui.model.command import CommandError
+from plasmatui.model.facts import SystemFacts
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Case, Effect
 from plasmatui.model.system import Mark
@@ -20,6 +22,7 @@ from plasmatui.operations.members.silence import (
     restart_by_bmc,
     wait_for_life,
 )
+from plasmatui.operations.members.subject import Subject, lines_before_boot, reset_error
 from plasmatui.operations.members.verdict import regressions
 from plasmatui.operations.power.boot_after import boot_after
 from plasmatui.operations.runner.endings import NodeFailedError
@@ -28,10 +31,11 @@ from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
 from plasmatui.operations.update.activation import NOT_BEGUN, activate
-from plasmatui.operations.update.boot_entries import make_default, profile_argv
+from plasmatui.operations.update.boot_entries import make_default, profile_argv, read_loader, verify_default
 from plasmatui.operations.update.boot_state import NO_WAY_BACK, read_changes
 from plasmatui.operations.update.generations import LIMIT, mark, observe_nixos, read_history
 from plasmatui.operations.update.method import NO_HELP, Change, Method, Purpose, Target
+from plasmatui.operations.update.on_trial import observe_own, on_trial, overtaken_error
 from plasmatui.operations.update.reboots import BACK_LIMIT, back_up, read_boot_id, reboot, rebooted
 from plasmatui.operations.update.trial import disarm, silence
 from plasmatui.remote.batch import Required, ask_batch
@@ -152,27 +156,61 @@ async def go_back(work: NodeWork, change: Change, why: NodeFailedError | None) -
         why: the reason; None after a restart of the engine, which reads it from the journal.
     """
     reason = await work.remember("check-why", lambda: _why(why), Reason)
-    id_, text = reason.id, reason.message
-    evidence = why.evidence if why is not None else work.record.evidence
-    remedy = why.remedy if why is not None else work.record.remedy
-    work.update(evidence=evidence, remedy=remedy, message="")
-    old = f"generation {change.old.number}"
-    # A system that did not help an unhealthy node is not known to be broken.
-    rejected = id_ not in _NOT_THE_SYSTEMS_FAULT and id_ != NO_HELP
+    if why is not None:
+        work.update(evidence=why.evidence, remedy=why.remedy)
+    work.update(message="")
     try:
         if not work.history.was_begun("reboot-back"):
             await _reach(work, change.method)
-        await work.act("go-back", lambda: _restore(work, change, id_, rejected=rejected), restores=True)
+            reason = await _with_hindsight(work, change, reason)
+        await work.act("go-back", lambda: _restore(work, change, reason.id), restores=True)
         if boot := await work.remember("check-back", lambda: _boot_to_end(work, change), str):
             await work.act("reboot-back", lambda: reboot(work, boot), seen=lambda: rebooted(work, boot), restores=True)
             await work.look("wait-old", lambda: back_up(work, boot, "reboot-back"))
         work.log(await work.look("see-back", lambda: _see_back(work, change)))
     except NodeFailedError as error:
-        work.update(after="not known")
-        return LeftOutError(id_, f"{text}; going back to {old} failed: {error.message}", evidence, remedy)
+        return await _left_out(work, change, reason, error)
+    old = f"generation {change.old.number}"
     work.update(after=f"{old} again")
     state = "healthy again" if change.method.purpose is Purpose.CHANGE else "as it was before"
-    return NodeFailedError(id_, f"{text.rstrip('.')}. Rolled back to {old}; {state}", evidence, remedy)
+    text = f"{reason.message.rstrip('.')}. Rolled back to {old}; {state}"
+    return NodeFailedError(reason.id, text, work.record.evidence, work.record.remedy)
+
+
+async def _facts_if_reached(work: NodeWork) -> SystemFacts | None:
+    try:
+        return await observe_nixos(work.node, work.site) if system(work).connected else None
+    except (CommandError, NodeFailedError):
+        return None
+
+
+async def _with_hindsight(work: NodeWork, change: Change, reason: Reason) -> Reason:
+    """Return the reason now that the node answers. A machine that has crashed is only silent at first."""
+    if work.history.begun("power-cycle"):
+        work.update(evidence=tuple(dict.fromkeys((*work.record.evidence, *await lines_before_boot(work)))))
+    elif (facts := await _facts_if_reached(work)) is not None and on_trial(work, change).was_reset(facts):
+        reset = await reset_error(work)
+        earlier = () if reason.id == reset.id else (reason.message,)
+        reason = Reason(reset.id, reset.message)
+        work.keep("check-why", reason, message=reason.message)
+        work.update(evidence=(*earlier, *reset.evidence), remedy="")
+    return reason
+
+
+async def _left_out(work: NodeWork, change: Change, reason: Reason, error: NodeFailedError) -> LeftOutError:
+    """Return the error of a node whose way back has ended with `error`, and record what it runs."""
+    facts, old = await _facts_if_reached(work), f"generation {change.old.number}"
+    if facts is not None and change.is_overtaken(facts):
+        work.update(after="somebody else's system")
+        error = overtaken_error(work, facts)
+        return LeftOutError(error.id, error.message, (*error.evidence, reason.message), error.remedy)
+    if facts is not None and facts.running == change.old.running and work.history.begun("see-back"):
+        work.update(after=f"{old} again")
+        text = f"{reason.message.rstrip('.')}. It runs {old} again, but {error.message}"
+    else:
+        work.update(after="not known")
+        text = f"{reason.message}; going back to {old} failed: {error.message}"
+    return LeftOutError(reason.id, text, work.record.evidence, work.record.remedy)
 
 
 async def _why(why: NodeFailedError | None) -> Reason:
@@ -205,14 +243,15 @@ async def _cycled(work: NodeWork) -> bool:
     return boot_after(work, "power-cycle") is not None
 
 
-async def _restore(work: NodeWork, change: Change, cause: str, *, rejected: bool) -> None:
+async def _restore(work: NodeWork, change: Change, cause: str) -> None:
     """Undo what was changed. The old system is activated first, since that needs no free space. That is done even if
     the node already runs it, because a failed activation may have left services stopped."""
     old = change.old
     await disarm(work)
-    if rejected and change.new.system != old.default:
-        await mark(work, {change.new.system: Mark.REJECTED})
     try:
+        await observe_own(work, change)
+        if _rejects(change, cause):
+            await mark(work, {change.new.system: Mark.REJECTED})
         await activate(work, old.running, "test")
     except NodeFailedError:
         await restore_loader(work, change, cause)  # so that a reboot still leads back
@@ -220,10 +259,21 @@ async def _restore(work: NodeWork, change: Change, cause: str, *, rejected: bool
     await restore_loader(work, change, cause)
 
 
+def _rejects(change: Change, cause: str) -> bool:
+    """Whether an error speaks against the new system. One that did not help an unhealthy node need not be broken."""
+    return cause not in ("", NO_HELP, *_NOT_THE_SYSTEMS_FAULT) and change.new.system != change.old.default
+
+
 async def restore_loader(work: NodeWork, change: Change, cause: str = "") -> None:
-    """Make the old system the profile's and the boot default again, if either was touched. `cause`: the id of the
-    change's error."""
-    if not (work.history.begun("boot-once") or work.history.begun("switch")):
+    """Make the old system the profile's and the boot default again, if either was touched, or names a rejected system.
+    A default that somebody else has set stays. `cause`: the id of the change's error."""
+    facts = await observe_nixos(work.node, work.site)
+    boots_new = facts.next == change.new.system
+    if not (work.history.begun("boot-once") or work.history.begun("switch") or (boots_new and _rejects(change, cause))):
+        return
+    if change.is_overtaken(facts) and not boots_new:  # only our choice for one boot must go
+        theirs = Target(facts.next, facts.generation)
+        await verify_default(work, await read_loader(work, facts.next), theirs, facts.running)
         return
     old = Target(change.old.default, change.old.number)
     if cause == LOADER_FAILED:
@@ -250,7 +300,7 @@ async def _delete_added(work: NodeWork, change: Change, old: Target) -> bool:
 async def _boot_to_end(work: NodeWork, change: Change) -> str:
     """Return the id of the present boot if the old system needs another: the node refused to activate it, or runs
     the kernel that this operation booted. Else return ""."""
-    facts = await observe_nixos(work.node, work.site)
+    facts = await observe_own(work, change)
     new_kernel = work.history.begun("reboot") and facts.booted in (change.new.system, change.runs)
     needed = facts.running != change.old.running or (
         new_kernel and await read_changes(system(work), change.old.running)
@@ -272,4 +322,4 @@ async def _see_back(work: NodeWork, change: Change) -> str:
     if facts.running != old.running:
         text = f"{work.node} does not run the old system"
         raise NodeFailedError("generation-drift", text, (f"{facts.running} instead of {old.running}",))
-    return await wait_healthy(work, change.before, change.method.settle, judge=regressions)
+    return await wait_healthy(work, Subject.of(facts), change.before, change.method.settle, judge=regressions)

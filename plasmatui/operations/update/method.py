@@ -127,6 +127,8 @@ class Change:
         runs: what is activated: the target's system, or its specialisation of the name that ran before.
         before: the node's health before the change.
         boot_changes: what a boot of `runs` would have changed when the change began.
+        found: the node when the change began; None if a version up to 0.6.0 began it.
+        boots_on_trial: a reboot with a way back follows.
     """
 
     method: Method
@@ -135,3 +137,18 @@ class Change:
     runs: str
     before: NodeHealth
     boot_changes: tuple[consequences.Change, ...] = ()
+    found: SystemFacts | None = None
+    boots_on_trial: bool = False
+
+    @property
+    def before_live(self) -> NodeHealth:
+        """What the live trial is compared with. A unit may need the new kernel, as those of a GPU's driver do, so
+        units are judged after the reboot if the node can return from it."""
+        return msgspec.structs.replace(self.before, ignored=("*",)) if self.boots_on_trial else self.before
+
+    def is_overtaken(self, facts: SystemFacts) -> bool:
+        """Whether somebody else has activated a third system, or has put one into the profile."""
+        own = (self.old.running, self.old.default, self.new.system, self.runs)
+        found = self.found or facts
+        chosen_by_loader = facts.running == facts.booted and facts.boot_id != found.boot_id
+        return facts.profile not in (*own, found.profile) or not (facts.running in own or chosen_by_loader)

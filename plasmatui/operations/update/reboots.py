@@ -11,12 +11,14 @@ import msgspec
 from plasmatui.model.boot import BootTimeline
 from plasmatui.model.command import CommandError
 from plasmatui.model.consequences import Reboot
+from plasmatui.model.facts import SystemFacts
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Case, Effect, Phase
 from plasmatui.model.words import RebootRule, Stage
 from plasmatui.nix import trials
 from plasmatui.operations.members.passphrase import wait_for_system
 from plasmatui.operations.members.silence import SILENCE, has_ended, kernel_started
+from plasmatui.operations.members.subject import Subject, lines_before_boot, reset_error
 from plasmatui.operations.power.boot import why_stopped
 from plasmatui.operations.power.boot_after import boot_after, remember_boot
 from plasmatui.operations.runner.endings import NodeFailedError
@@ -25,8 +27,9 @@ from plasmatui.operations.runner.work import NodeWork
 from plasmatui.operations.update.activation import activate, require_activated
 from plasmatui.operations.update.boot_entries import boot_once, read_loader
 from plasmatui.operations.update.boot_state import BootState, read_boot_state
-from plasmatui.operations.update.generations import LIMIT, observe_nixos
+from plasmatui.operations.update.generations import LIMIT
 from plasmatui.operations.update.method import Change, Method
+from plasmatui.operations.update.on_trial import observe_own, require_on_trial
 from plasmatui.operations.update.trial import not_live
 from plasmatui.remote.answers import is_unanswered, until_answered
 from plasmatui.remote.batch import Guard, run_batch
@@ -139,15 +142,22 @@ async def boot_new(work: NodeWork, change: Change) -> bool:
     async def check() -> Need:
         nonlocal state
         state = await read_boot_state(work.node, work.site, change.runs)
+        await _require_undisturbed(work, change, state.facts)
         reasons = tuple(filter(None, (*(each.part for each in state.changes), not_live(work))))
         return Need(change.method.reboots(state.changes, live=not not_live(work)) is Reboot.YES, reasons)
 
     async def choose() -> None:
         work.commit()
+        await _require_undisturbed(work, change)
         await boot_once(work, change, state or await read_boot_state(work.node, work.site, change.runs))
 
     async def read_boot() -> str:
         return (state.facts.boot_id if state is not None else "") or await read_boot_id(work)
+
+    async def order_reboot() -> None:
+        if (await _require_undisturbed(work, change)).boot_id != before:  # that boot may have used the choice up
+            raise await reset_error(work)
+        await reboot(work, before)
 
     if not (await work.remember("check-reboot", check, Need)).reboots:
         for id_ in ("boot-once", "read-boot", "reboot", "wait-system", "check-system"):
@@ -155,11 +165,19 @@ async def boot_new(work: NodeWork, change: Change) -> bool:
         return False
     await work.act("boot-once", choose)
     before = await work.remember("read-boot", read_boot, str)
-    await work.act("reboot", lambda: reboot(work, before), seen=lambda: rebooted(work, before))
+    await work.act("reboot", order_reboot, seen=lambda: rebooted(work, before))
     await work.look("wait-system", lambda: back_up(work, before, "reboot"))
-    await work.look("check-system", lambda: _check(work, change))
+    await work.remember("check-system", lambda: _check(work, change), Subject)
     work.site.boots.stage(work.node, Stage.DISK_BOOT, "done", "the new system answers on SSH")
     return True
+
+
+async def _require_undisturbed(work: NodeWork, change: Change, facts: SystemFacts | None = None) -> SystemFacts:
+    """Return what the node runs before its reboot. Raises: as `require_on_trial`."""
+    facts = await observe_own(work, change, facts)
+    if work.history.begun("see-health"):
+        await require_on_trial(work, change, facts)
+    return facts
 
 
 async def read_boot_id(work: NodeWork) -> str:
@@ -255,15 +273,17 @@ def _grace(boot: BootTimeline) -> float:
     return SILENCE if kernel_started(boot) else BACK_LIMIT
 
 
-async def _check(work: NodeWork, change: Change) -> None:
+async def _check(work: NodeWork, change: Change) -> Subject:
     """Check that the new system was booted, and activate its specialisation if the boot menu had none."""
-    facts = await observe_nixos(work.node, work.site)
+    facts = await observe_own(work, change)
     if facts.booted not in (change.new.system, change.runs):
         evidence = (f"{facts.booted} instead of {change.new.system}",)
         left = (await read_loader(work, change.old.default)).next_entries
         if left and all(left):  # on a mirror, only the GRUB that was started has cleared its own
             text = f"{work.node}: GRUB has not tried the new system. The machine may be booting from a copy of /boot"
             raise NodeFailedError("bootloader-failed", text, evidence)
-        raise NodeFailedError("generation-drift", f"{work.node} did not boot the new system", evidence)
+        text = f"{work.node} did not boot the new system, or restarted before that could be checked"
+        raise NodeFailedError("generation-drift", text, (*evidence, *await lines_before_boot(work)))
     if facts.running != change.runs:
         await require_activated(work, await activate(work, change.runs, "test"), change.before)
+    return Subject(change.runs, facts.boot_id)

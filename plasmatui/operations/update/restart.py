@@ -16,6 +16,7 @@ from plasmatui.model.words import Stage
 from plasmatui.nix.generations import PROFILE
 from plasmatui.operations.kind import does
 from plasmatui.operations.members.gate import before_step, gate_step, remember_health, sample_of, soak_of, wait_healthy
+from plasmatui.operations.members.subject import Subject, require_subject
 from plasmatui.operations.members.verdict import NodeHealth, ailments
 from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.facts import observe_system
@@ -117,9 +118,9 @@ async def _reboot(work: NodeWork, order: RebootOrder, before: NodeHealth, soak: 
     try:
         await work.act("reboot", lambda: reboot(work, boot), seen=lambda: rebooted(work, boot))
         await work.look("wait-system", lambda: back_up(work, boot, "reboot"))
-        await work.look("check-system", lambda: _check(work))
+        subject = await work.remember("check-system", lambda: _check(work), Subject)
         work.site.boots.stage(work.node, Stage.DISK_BOOT, "done", "the system answers on SSH")
-        await work.look("see-health-again", lambda: _gate(work, order, before, soak))
+        await work.look("see-health-again", lambda: _gate(work, order, subject, before, soak))
     except NodeFailedError as error:
         if not work.committed or error.id == "refused":
             raise
@@ -131,7 +132,7 @@ async def _read(work: NodeWork) -> str:
     return facts.next or facts.name
 
 
-async def _check(work: NodeWork) -> None:
+async def _check(work: NodeWork) -> Subject:
     """Check that NixOS booted what its profile names. On other systems the new boot id is all that can be known."""
     facts = await observe_system(work.node, work.site)
     if facts.kind is SystemKind.NIXOS and facts.next and facts.next not in (facts.booted, facts.base):
@@ -140,10 +141,12 @@ async def _check(work: NodeWork) -> None:
             f"{work.node} did not boot the system that its system profile points to",
             (f"{facts.booted} instead of {facts.next}",),
         )
+    return Subject.of(facts)
 
 
-async def _gate(work: NodeWork, order: RebootOrder, before: NodeHealth, soak: int) -> None:
-    work.log(await wait_healthy(work, before, order.settle, soak))
-    facts = await observe_system(work.node, work.site)
-    if facts.kind is SystemKind.NIXOS and not ailments(await sample_of(work.node, work.site)):
+async def _gate(work: NodeWork, order: RebootOrder, subject: Subject, before: NodeHealth, soak: int) -> None:
+    work.log(await wait_healthy(work, subject, before, order.settle, soak))
+    if subject.system and not ailments(await sample_of(work.node, work.site)):
+        facts = await observe_system(work.node, work.site)
+        await require_subject(work, subject, facts)
         await mark(work, {facts.base: Mark.GOOD})

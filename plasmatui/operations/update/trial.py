@@ -5,6 +5,8 @@ from __future__ import annotations
 import asyncio
 import time
 
+import msgspec
+
 from plasmatui.model.command import CommandError, Completed
 from plasmatui.model.facts import SystemFacts
 from plasmatui.model.operation import Step
@@ -12,6 +14,7 @@ from plasmatui.model.step import Effect, Phase
 from plasmatui.nix import generations, trials
 from plasmatui.nix.switching import Outcome, Result
 from plasmatui.nix.tools import OutputError
+from plasmatui.operations.members.subject import Subject, reset_error
 from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.polling import Polls
 from plasmatui.operations.runner.ssh import system
@@ -19,6 +22,7 @@ from plasmatui.operations.runner.work import NodeWork
 from plasmatui.operations.update.activation import Activation, ended, require_activated, start
 from plasmatui.operations.update.generations import LIMIT, nixos_facts
 from plasmatui.operations.update.method import Change, Method
+from plasmatui.operations.update.on_trial import observe_own, on_trial, require_on_trial
 from plasmatui.remote.answers import is_silent
 from plasmatui.remote.batch import Guard, Question, Required, ask_batch
 from plasmatui.remote.facts import FACTS_ARGV
@@ -49,9 +53,23 @@ def silence(method: Method) -> float:
     return trials.ARM_DELAY + method.confirm + SILENCE
 
 
+class LiveTrial(msgspec.Struct, frozen=True):
+    """What later steps need to know of the activation; see `not_live` and `Outcome`."""
+
+    refusal: str = ""
+    unstarted: tuple[str, ...] = ()
+    warning: str = ""
+
+
+def live_trial(work: NodeWork) -> LiveTrial:
+    """Return what the step `test` has stored. Versions up to 0.6.0 stored the refusal alone."""
+    stored = work.recall("test", object) or ""
+    return LiveTrial(stored) if isinstance(stored, str) else msgspec.convert(stored, LiveTrial)
+
+
 def not_live(work: NodeWork) -> str:
     """Return why the new system can only be booted, or "" if it was activated live."""
-    return work.recall("test", str) or ""
+    return live_trial(work).refusal
 
 
 def trial_steps(method: Method, node: str) -> tuple[Step, ...]:
@@ -122,7 +140,8 @@ async def _try_once(work: NodeWork, change: Change, begin: float) -> None:
     await work.act("test", lambda: _test(work, change, outcomes, begin), seen=lambda: _tested(work, change, outcomes))
     for outcome in outcomes:
         why = outcome.message if outcome.result is Result.NEEDS_REBOOT else ""
-        work.keep("test", why, message=f"left to the health gate: {', '.join(outcome.units)}" if outcome.units else why)
+        message = f"left to the health gate: {', '.join(outcome.units)}" if outcome.units else why
+        work.keep("test", LiveTrial(why, outcome.unstarted, outcome.warning), message=message)
     if not_live(work):
         work.skip("see-ssh", "it runs its old system")
     elif work.history.was_done("disarm"):  # it may be rebooting
@@ -133,12 +152,13 @@ async def _try_once(work: NodeWork, change: Change, begin: float) -> None:
 
 
 async def _went_back(work: NodeWork, change: Change) -> bool:
-    """Whether the node runs the old system again."""
+    """Whether the node runs the old system again, and not because it was reset."""
     try:
         async with asyncio.timeout(trials.TRIAL_LIMIT):
-            return (await _settled(work)).running == change.old.running
+            facts = await _settled(work)
     except (CommandError, TimeoutError):
         return False
+    return facts.running == change.old.running and not on_trial(work, change).was_reset(facts)
 
 
 async def _void(work: NodeWork, change: Change) -> None:
@@ -155,13 +175,15 @@ async def _void(work: NodeWork, change: Change) -> None:
 
 async def _arm(work: NodeWork, change: Change) -> None:
     work.commit()
-    argv = trials.back_argv(back_unit(work), trial_unit(work), change.old.running, change.method.confirm)
+    work.keep("arm", Subject.of(await observe_own(work, change)))
+    argv = trials.back_argv(back_unit(work), trial_unit(work), change.old.running, change.method.confirm, change.runs)
     await _disarm(work, Required(argv))
 
 
 async def _test(work: NodeWork, change: Change, outcomes: list[Outcome], begin: float) -> None:
+    timer_is_lost = on_trial(work, change).was_reset(await observe_own(work, change))
     # The guard may have made the node wait, or this host stood still: the timer may fire before the trial begins.
-    if work.site.stood_still(begin) or time.time() - work.history.begun("arm") > REARM:
+    if timer_is_lost or work.site.stood_still(begin) or time.time() - work.history.begun("arm") > REARM:
         await _arm(work, change)
     done = await start(work, trial_unit(work), change.runs, "test", silence=silence(change.method))
     await _judge(work, change, done, outcomes)
@@ -179,8 +201,10 @@ async def _judge(work: NodeWork, change: Change, done: Activation | None, outcom
     A trial does not wait for another tool's activation: after that, the timer would lead back to the wrong system.
     """
     if done is not None:
-        await require_activated(work, done, change.before)
+        await require_activated(work, done, change.before_live)
         outcomes.append(done.outcome)
+    elif on_trial(work, change).was_reset(await observe_own(work, change)):
+        raise await reset_error(work)
 
 
 async def _answers(work: NodeWork, change: Change) -> None:
@@ -200,16 +224,11 @@ async def _answers(work: NodeWork, change: Change) -> None:
     except CommandError as error:
         text = f"{work.node} does not answer on SSH since the new system was activated: {error.message}"
         raise NodeFailedError("ssh-lost", text, (error.message,)) from error
-    if state.running == change.old.running != change.runs:
+    if state.running == change.old.running != change.runs and not on_trial(work, change).was_reset(state):
         seconds = f"{change.method.confirm} to {trials.ARM_DELAY + change.method.confirm} s"
         text = f"{work.node} did not answer on SSH with the new system, and rolled back by itself {seconds} later"
         raise NodeFailedError("ssh-lost", text)
-    if state.running != change.runs:
-        raise NodeFailedError(
-            "generation-drift",
-            f"{work.node} runs neither the old nor the new system",
-            (f"{state.running} instead of {change.runs}",),
-        )
+    await require_on_trial(work, change, state)
 
 
 async def _settled(work: NodeWork) -> SystemFacts:

@@ -258,7 +258,7 @@ async def _copy(site: Site, options: Options, words: list[str], log: NixLog) -> 
     for word in words:
         path = word if word.startswith(STORE) else to_build(await evaluated(site, word, log)).path
         if path not in known:
-            raise ToolError(f"error: path '{path}' is not valid")
+            raise ToolError(f"error: path '{path}' is required, but there is no substituter that can build it")
         builds.append(known[path])
     await _send(builds, options.get("to"), log)
     return 0

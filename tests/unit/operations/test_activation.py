@@ -6,8 +6,10 @@ from types import SimpleNamespace
 
 import pytest
 
+from plasmatui.model.command import Completed
 from plasmatui.nix.switching import Result, last_run, read_outcome
 from plasmatui.operations.runner.endings import NodeFailedError
+from plasmatui.operations.update import activation
 from plasmatui.operations.update.activation import Activation, require_success
 
 BEGUN = "activating the configuration...\n"
@@ -42,7 +44,7 @@ async def judge(code, output):
         (4, f"{BEGUN}Failed to start app.service\n", "activation-failed", "app.service", "journalctl -u app.service"),
         (4, f"{BEGUN}Failed to reload a.service: It is masked.\n{UNITS}", "activation-failed", "a.service", ""),
         (4, f"{BEGUN}A dependency job for a.service failed. See\n{UNITS}", "activation-failed", "a.service", ""),
-        (4, f"{BEGUN}warning: user activation for ann failed\n{UNITS}", "activation-failed", "for ann", ""),
+        (4, f"{BEGUN}warning: user activation for ann failed\n{SECRET}", "activation-failed", "agenix", ""),
         (4, f"{BEGUN}{SECRET}{UNITS}", "activation-failed", "before that a secret of agenix", "agenix --rekey"),
         (4, f"{BEGUN}Failed to run activate script\n{UNITS}", "activation-failed", "activate script", ""),
         (4, BEGUN, "activation-failed", "it names none", ""),
@@ -70,6 +72,24 @@ async def test_system_that_needs_a_reboot_is_no_failure(code, output, reason):
     outcome = await judge(code, output)
     assert outcome.result is Result.NEEDS_REBOOT
     assert reason in outcome.message
+
+
+async def test_activation_of_a_user_is_no_unit_of_the_system():
+    output = f"{BEGUN}Failed to restart nixos-activation.service: gone\nwarning: user activation for guest failed\n"
+    outcome = await judge(4, output)
+    assert (outcome.result, outcome.units) == (Result.DONE, ())
+    assert "guest" in outcome.warning
+
+
+async def test_activation_that_hangs_names_the_unit(monkeypatch):
+    async def list_jobs(*_, **__):
+        return Completed(0, b"912 multi-user.target start waiting\n977 migrate.service   start running\n", b"")
+
+    monkeypatch.setattr(activation, "ask", list_jobs)
+    monkeypatch.setattr(activation, "system", lambda _: None)
+    with pytest.raises(NodeFailedError) as error:
+        await judge(143, BEGUN)
+    assert error.value.message.endswith("waited for migrate.service")
 
 
 def test_earlier_runs_of_the_unit_do_not_count():

@@ -197,6 +197,8 @@ _COMPARISONS: dict[str, Callable[[int, int], bool]] = {
 def _holds(files: FileTree, words: list[str]) -> bool:
     if len(words) == 3 and words[1] in ("=", "==", "!="):
         return (words[0] == words[2]) is not (words[1] == "!=")
+    if len(words) == 3 and words[1] == "-ef":
+        return files.find(words[0]) is not None and files.resolve(words[0]) == files.resolve(words[2])
     if len(words) == 3 and words[1] in _COMPARISONS:
         numbers = [int(word) if word.strip().lstrip("-").isdigit() else 0 for word in (words[0], words[2])]
         return _COMPARISONS[words[1]](*numbers)
