@@ -217,7 +217,12 @@ class EngineClient:
     @overload
     def stream(self, body: wire.VerifyImage) -> AsyncIterator[wire.ImageProgress | wire.ImageVerified]: ...
 
-    async def stream(self, body: wire.Query | wire.AskChecks | wire.VerifyImage) -> AsyncIterator[wire.ItemBody]:
+    @overload
+    def stream(self, body: wire.RunCommand) -> AsyncIterator[wire.CommandResult]: ...
+
+    async def stream(
+        self, body: wire.Query | wire.AskChecks | wire.VerifyImage | wire.RunCommand
+    ) -> AsyncIterator[wire.ItemBody]:
         """Send a request whose answer has several parts, and yield each. Leaving the loop early cancels the request.
 
         Raises: as `ask`.

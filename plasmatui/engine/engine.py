@@ -48,6 +48,7 @@ from plasmatui.engine.process.rivals import engine_id, other_engine
 from plasmatui.engine.process.standstill import Standstills
 from plasmatui.engine.process.tasks import Tasks
 from plasmatui.engine.pxe import PxeRequests, boot_servers_notice
+from plasmatui.engine.remote_commands import RemoteCommands
 from plasmatui.engine.router_addresses import with_router_addresses
 from plasmatui.engine.server.access import Gatekeeper
 from plasmatui.engine.server.requests import RequestHandler
@@ -266,6 +267,7 @@ class Engine:
             looks=self._looks,
             pending=self._pending,
             failed=self._failed,
+            commands=RemoteCommands(self._store, self._marks, lambda: self._systems.hosts),
             shells=ShellRequests(self._store, in_use, lambda: self._systems.hosts, self._watch.boots.fingerprints),
         )
         gate = Gatekeeper(lambda: in_use().policy.access, self._refused)

@@ -297,6 +297,17 @@ class Shell(msgspec.Struct, frozen=True, tag="shell"):
     installer: bool = False
 
 
+class CommandResult(msgspec.Struct, frozen=True, tag="command-result"):
+    """One node's answer to `RunCommand`, as in `Completed`, but cleaned. With a `problem`, the status is not known."""
+
+    node: str
+    status: int | None = None
+    stdout: str = ""
+    stderr: str = ""
+    left_out: int = 0
+    problem: Problem | None = None
+
+
 class Replications(msgspec.Struct, frozen=True, tag="replications"):
     groups: tuple[Replication, ...]
 
@@ -332,7 +343,7 @@ ReplyBody = (
     | Shell
 )
 
-ItemBody = NodeAnswer | CheckAnswer | ImageProgress | ImageVerified | PlanProgress
+ItemBody = NodeAnswer | CheckAnswer | ImageProgress | ImageVerified | PlanProgress | CommandResult
 
 
 class Row(msgspec.Struct, frozen=True):

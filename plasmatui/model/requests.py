@@ -396,6 +396,16 @@ class AskShell(msgspec.Struct, frozen=True, tag="shell"):
     node: str
 
 
+class RunCommand(msgspec.Struct, frozen=True, tag="run-command"):
+    """Run a line of `sh` on the installed systems of nodes, for at most `timeout` seconds each. No guard applies.
+    Items: a `CommandResult` for each node. Reply: `Done`; Problem "locked"."""
+
+    nodes: tuple[str, ...]
+    command: str
+    timeout: float
+    break_lock: bool = False
+
+
 class LookSystems(msgspec.Struct, frozen=True, tag="look-systems"):
     """Query the systems of these nodes over SSH now (of all that are on if none is named). Reply: `Done` when all
     have answered or timed out; the results come with `Changes`.
@@ -458,4 +468,5 @@ RequestBody = (
     | LookSystems
     | AskJournal
     | AskShell
+    | RunCommand
 )

@@ -62,6 +62,7 @@ BENCHES: dict[str, Callable[[Report], Awaitable[None]]] = {
     "health": health.cycle,
     "kubernetes": workloads.poll,
     "ssh": remote.beside_ssh,
+    "ssh-set": remote.command_on_a_set,
     "steps": operations.steps,
     "installations": operations.streams,
     "start": screen.first_frame,

@@ -37,6 +37,10 @@ ROWS = {
         "power status, 1000 BMCs, engine running": "`power status`, 1000 BMCs, engine running",
         "power status, 1000 BMCs, no engine yet": "no engine: CPU",
     },
+    "ssh-set": {
+        "ssh SET true, new logins": "`ssh SET true`, 64 new logins to sshd",
+        "ssh SET true, again": "the same again",
+    },
     "run": {"run of echo: CPU per node": "`run` of `echo`: CPU per node"},
     "systemd": {"under systemd, run of echo: CPU per node": "the same as a service"},
     "help": {

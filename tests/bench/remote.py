@@ -5,15 +5,20 @@ from __future__ import annotations
 import asyncio
 import os
 import shutil
+import sys
 import tempfile
 import time
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 from pathlib import Path
 
+import yaml
+
 from plasmatui.inventory.inventory import Ssh, SshEntry
 from plasmatui.remote.hosts import Hosts
+from tests.bench.consoles import stop_engine
 from tests.bench.report import Figure, LagProbe, Report, median, own_cpu, percentile, timed
+from tests.bench.used import own_directories, used_engine
 from tests.unit.remote.opensshd import OpenSshd
 from tests.unit.remote.rig import inventory
 
@@ -29,6 +34,36 @@ async def beside_ssh(report: Report, sizes: tuple[int, ...] = (64, 256)) -> None
     async with _node() as node:
         for size in sizes:
             await _one_size(report, node, size)
+
+
+async def command_on_a_set(report: Report) -> None:
+    """The whole command beside pdsh. Each round has a new engine, which has not logged in yet."""
+    addresses = [f"127.62.0.{n + 1}" for n in range(64)]
+    first, again, peer = [], [], []
+    async with _node() as node:
+        known_hosts, file = node.directory / "known_hosts", node.directory / "inventory.yaml"
+        known_hosts.write_text("".join(f"[{address}]:{node.port} {node.public_key}\n" for address in addresses))
+        login = {"user": node.user, "key": str(node.key_file), "port": node.port, "known_hosts": str(known_hosts)}
+        nodes = {f"n{n}": {"ssh": {"address": address}} for n, address in enumerate(addresses)}
+        file.write_text(yaml.safe_dump({"version": 1, "cluster": {"name": "bench"}, "ssh": login, "nodes": nodes}))
+
+        async def command() -> None:
+            argv = (sys.executable, "-m", "plasmatui", "-i", str(file), "ssh", "-y", "@all", "true")
+            process = await asyncio.create_subprocess_exec(*argv, stdout=asyncio.subprocess.DEVNULL)
+            assert await process.wait() == 0
+
+        for _ in range(ROUNDS):
+            with own_directories():
+                logins, client = node.connections, await used_engine(file)
+                try:
+                    assert node.connections == logins
+                    first.append(await timed(command))
+                    again.append(await timed(command))
+                finally:
+                    await stop_engine(client)
+            peer.append(await timed(lambda: _pdsh(node, addresses)))
+    report.add(Figure("ssh SET true, new logins", median(first), "s", median(peer), "pdsh", 1.0, True))
+    report.add(Figure("ssh SET true, again", median(again), "s", median(peer), "pdsh"))
 
 
 async def _one_size(report: Report, node: OpenSshd, size: int) -> None:

@@ -35,6 +35,7 @@ ROLES = {kind.__name__.removesuffix("Order"): role for kind, role in ORDER_ROLES
         (Role.OPERATOR, "run own commands and open shells", "Own AskShell"),
         (Role.OPERATOR, "type on consoles", "ConsolePen ConsoleWrite ConsoleBreak"),
         (Role.OPERATOR, "lock", "LockNodes UnlockNodes"),
+        (Role.ADMIN, "run any command with the site's key", "RunCommand"),
         (Role.ADMIN, "wipe disks", "Install Provision Reprovision Decommission"),
         (Role.ADMIN, "change members", "Add Replace RecoverCluster"),
         (Role.ADMIN, "change BIOS settings and credentials", "SetBios SetBmcPassword CertsRotate SshKeysRotate"),

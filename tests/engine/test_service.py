@@ -181,6 +181,7 @@ async def test_every_request_is_answered(start: Start, tmp_path: Path) -> None:
         wire.ReleaseOperation(99),
         wire.RetryOperation(99),
         wire.DismissOperation(99),
+        wire.RunCommand(("unknown",), "true", 1.0),
         wire.KeepPlan(),
         wire.AskPlan(99),
         wire.AskPlanOutput(99),

@@ -3,29 +3,79 @@
 from __future__ import annotations
 
 import os
+import re
 import shlex
 
 import click
 
 from plasmatui.cli.completion import complete_node
+from plasmatui.cli.console.ssh_set import run_on_set
 from plasmatui.cli.engine_link import engine, expect, run_async
 from plasmatui.cli.failure import DONE, FAILED, Failure
 from plasmatui.cli.output import verbatim
-from plasmatui.cli.sets import pick_one
+from plasmatui.cli.sets import pick, pick_one
 from plasmatui.cli.settings import Settings
 from plasmatui.model import wire
 
+TIMEOUT = 60
+"""Seconds that a command on a set may take by default."""
 
-@click.command(context_settings={"allow_interspersed_args": False})
-@click.argument("node", metavar="NODE", shell_complete=complete_node)
+
+class _OptionsAfterSet(click.Command):
+    """Takes our options also between a set and its command. After a node's name they belong to ssh."""
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        words = {name: 1 if getattr(each, "is_flag", False) else 2 for each in self.params for name in each.opts}
+        options: list[str] = []
+        rest, node_set = list(args), list[str]()
+        while rest:
+            name, equals, _ = rest[0].partition("=")
+            if name.startswith("-") and name in words:
+                count = 1 if equals else words[name]
+                options, rest = options + rest[:count], rest[count:]
+            elif not node_set and re.search(r"[@,*?\[]", rest[0]):
+                node_set = [rest.pop(0)]
+            else:
+                break
+        return super().parse_args(ctx, [*options, *node_set, *rest])
+
+
+@click.command(cls=_OptionsAfterSet, context_settings={"allow_interspersed_args": False})
+@click.argument("node", metavar="SET", shell_complete=complete_node)
 @click.argument("command", metavar="[COMMAND]...", nargs=-1)
-@click.option("--show", is_flag=True, help="Print the ssh command and do not run it.")
+@click.option("--show", is_flag=True, help="Print the ssh command for one node, and do not run it.")
+@click.option("-y", "--yes", is_flag=True, help="Do not ask before COMMAND runs on a set.")
+@click.option("--json", "as_json", is_flag=True, help="Machine-readable output.")
+@click.option(
+    "--timeout", type=click.IntRange(1, 86400), metavar="SECONDS", help=f"End COMMAND after this time ({TIMEOUT})."
+)
+@click.option("--break-lock", is_flag=True, help="Run COMMAND although somebody else has locked a node.")
 @click.pass_obj
-def ssh(settings: Settings, node: str, command: tuple[str, ...], show: bool) -> int:
-    """Open a shell on a node, or run COMMAND there, with ssh.
+def ssh(
+    settings: Settings,
+    node: str,
+    command: tuple[str, ...],
+    show: bool,
+    yes: bool,
+    as_json: bool,
+    timeout: int | None,
+    break_lock: bool,
+) -> int:
+    """Open a shell on a node, or run COMMAND on a set of nodes.
 
-    User, key, port, jump host and host keys come from the inventory. The exit code is that of ssh.
+    User, key, port, jump host and host keys come from the inventory. For one node and no options, this runs ssh, and
+    has its exit code. Otherwise it asks first, since no guard applies, and shows equal answers once. Options go before
+    COMMAND.
     """
+    line = " ".join(command[1:] if command[:1] == ("--",) else command)
+    as_set = yes or as_json or timeout or break_lock
+    if line and not show:
+        names = run_async(_pick(settings, node))
+        if as_set or len(names) > 1:
+            request = wire.RunCommand(names, line, timeout or TIMEOUT, break_lock)
+            return run_on_set(settings, request, yes=yes, as_json=as_json)
+    elif as_set:
+        raise click.UsageError("--yes, --json, --timeout and --break-lock need a COMMAND, and no --show")
     argv = (*run_async(_ask(settings, node)), *command)
     if (remote := settings.remote) is not None:  # the node's address only has its meaning on the engine's host
         argv = remote.command(argv, *(("-t",) if not command and os.isatty(0) else ()))
@@ -36,6 +86,11 @@ def ssh(settings: Settings, node: str, command: tuple[str, ...], show: bool) -> 
         os.execvp(argv[0], argv)  # noqa: S606 - runs without a local shell
     except OSError as error:
         raise Failure(FAILED, f"ssh cannot be started: {error.strerror}", "install OpenSSH's client") from error
+
+
+async def _pick(settings: Settings, node_set: str) -> tuple[str, ...]:
+    async with engine(settings, notices=False) as client:
+        return pick(node_set, client.welcome.nodes)
 
 
 async def _ask(settings: Settings, name: str) -> tuple[str, ...]:

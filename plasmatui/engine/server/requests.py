@@ -20,6 +20,7 @@ from plasmatui.engine.operations.withheld import Withheld
 from plasmatui.engine.ports import ProblemError, known_nodes
 from plasmatui.engine.process.lost_journal import LostJournal
 from plasmatui.engine.pxe import PxeRequests
+from plasmatui.engine.remote_commands import RemoteCommands
 from plasmatui.engine.server.session import Session
 from plasmatui.engine.server.watch_requests import WatchRequests
 from plasmatui.engine.shells import ShellRequests
@@ -60,6 +61,7 @@ _ACTING = (
     wire.UnlockNodes,
     wire.CheckReplication,
     wire.AskShell,
+    wire.RunCommand,
 )
 """Requests that are refused to clients started with --read-only."""
 
@@ -126,6 +128,7 @@ class RequestHandler:
         marks: MarkRequests,
         looks: SystemLooks,
         shells: ShellRequests,
+        commands: RemoteCommands,
         pending: PendingPlans,
         failed: FailedOperations,
     ) -> None:
@@ -161,6 +164,7 @@ class RequestHandler:
             wire.RefreshInventory: self._refresh,
             wire.AcknowledgeLoss: self._acknowledge,
             wire.Here: self._here,
+            wire.RunCommand: commands.run,
             **marks.handlers,
             **self._operation_requests.handlers,
             **checks.handlers,
