@@ -251,6 +251,7 @@ async def test_every_request_is_answered(start: Start, tmp_path: Path) -> None:
         **dict.fromkeys(unsupported, "unsupported"),
         **dict.fromkeys(inventory, "inventory"),
         wire.AskShell: "ssh-refused",
+        wire.RunCommand: "unknown-node",
     }
     assert running.engine.stopped.is_set()
     assert running.backend.keeper.written == [("n1", b"x")]
