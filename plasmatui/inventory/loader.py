@@ -35,7 +35,7 @@ MOST_VALUES = 500_000
 """Most values in the file: 25 for each of the most nodes."""
 TOP_KEYS = (
     "version", "cluster", "networks", "pxe", "logs", "bmc_defaults", "ssh", "flake", "builders", "tools", "secrets",
-    "policy", "profiles", "services", "actions", "hooks", "install", "render", "nodes",
+    "policy", "profiles", "services", "actions", "hooks", "install", "render", "keep_generations", "nodes",
 )  # fmt: skip
 CLUSTER_KEYS = ("name", "domain", "environment", "ca", "token")
 

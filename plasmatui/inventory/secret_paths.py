@@ -9,6 +9,9 @@ from typing import Final
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.paths import NoHomeError, config_dir, engine_paths, make_directory
 
+ROTATED_KEYS: Final = "id_ed25519-*"
+"""The names that `sshkeys rotate` gives to later keys of a site."""
+
 _KEY_STORE_MARK: Final = ".plasmatui-host-keys"
 
 
@@ -49,6 +52,7 @@ def secret_paths(inventory: Inventory) -> list[Path]:
     site, private = inventory.path.resolve().parent, private_folder(inventory.path)
     paths = [*map(Path, inventory.secret_files), *node_secrets(inventory), site / "secrets" / "bmc"]
     paths += [private / name for name in ("id_ed25519", "passwords", "environment", "secrets")]
+    paths += private.glob(ROTATED_KEYS)
     # Inside a flake, a folder of this name may as well hold the user's modules and scripts.
     flake, backups = inventory.flake_directory, site / "backups"
     is_in_flake = flake is not None and backups.is_relative_to(flake)

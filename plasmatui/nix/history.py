@@ -67,10 +67,15 @@ def entries(links: Links, systems: Mapping[str, str]) -> tuple[Entry, ...]:
     for profile, number, path in sorted((match[1] or "", int(match[2]), path) for path, match in matches if match):
         # A higher number is newer, also where the clock was wrong for a while.
         earlier = found[-1].created if found and found[-1].profile == profile else 0.0
-        marked, word = links.get(_mark_path(systems[path]), (0.0, ""))
-        mark = Mark(word) if word in tuple(Mark) else Mark.NONE
+        marked, mark = mark_of(links, systems[path])
         found.append(Entry(profile, number, max(earlier, links[path][0]), systems[path], mark, marked))
     return tuple(found)
+
+
+def mark_of(links: Links, system: str) -> tuple[float, Mark]:
+    """Return when a system was marked, and as what."""
+    marked, word = links.get(_mark_path(system), (0.0, ""))
+    return marked, Mark(word) if word in tuple(Mark) else Mark.NONE
 
 
 def entry_of(history: Sequence[Entry], system: str, current: int = 0) -> Entry | None:

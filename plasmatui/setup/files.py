@@ -17,7 +17,7 @@ from plasmatui.certs.sshkeys import make_key
 from plasmatui.inventory.checks import cross_check
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.loader import read, read_text
-from plasmatui.inventory.secret_paths import create_key_store, private_folder, secret_paths
+from plasmatui.inventory.secret_paths import ROTATED_KEYS, create_key_store, private_folder, secret_paths
 from plasmatui.inventory.text.edit import Edit, EditError
 from plasmatui.inventory.text.plain import read_plain
 from plasmatui.inventory.text.splice import Value, flow, spliced
@@ -88,7 +88,12 @@ class Files:
             return
         paths = (str(path.relative_to(folder)) for path in secret_paths(inventory) if folder in path.parents)
         patterns = ("/" + re.sub(r"[\\*?\[ ]", r"\\\g<0>", path) for path in paths)
-        lines = ("# Secrets. A clone lacks them, so back them up in another way.", *patterns, "/undone-*")
+        lines = (
+            "# Secrets. A clone lacks them, so back them up in another way.",
+            *patterns,
+            f"/{ROTATED_KEYS}",
+            "/undone-*",
+        )
         self.claim(file)
         write_atomic(file, os.fsencode("\n".join(lines) + "\n"))
 

@@ -242,6 +242,17 @@ def test_system_with_a_failed_unit_does_not_stay_without_its_trial_boot(rack, no
     assert system.current == system.generations[system.chosen].build == was
 
 
+def test_plan_says_that_the_same_system_has_failed_before(rack, node):
+    def warns():
+        return any("has failed here before" in note for note in Operator(rack).plan(UpdateOrder(), node).nodes[0].notes)
+
+    new_system(rack, node)
+    assert not warns()
+    rack.rack.fault(node, "start-job-fails")
+    assert update(rack, node).state is FAILED
+    assert warns()
+
+
 def test_unit_of_a_logged_in_user_gives_a_warning(rack, node, monkeypatch):
     def end(switch):
         switch._say("Failed to start user unit sync.service", "warning: user activation for guest failed")

@@ -45,6 +45,9 @@ from plasmatui.setup.services import ServiceError
 
 _ACCEPT_NEW: Final = "accept-new"
 
+KEPT_GENERATIONS = 10
+"""Garbage collection frees only the systems whose generations were deleted."""
+
 
 def set_up(settings: Settings, answers: Answers, questions: Questions) -> tuple[Settings, bool]:
     """Return the settings that select the inventory, and whether machines can boot now. Raises Failure."""
@@ -116,6 +119,8 @@ def _create_inventory(files: Files, answers: Answers, questions: Questions) -> b
     ssh: dict[str, Value] = {"key": files.portable(files.key)} if own_key else {}
     if ssh := ssh | _ask_trust(rack.without_console, answers, questions):
         settings["ssh"] = ssh
+    if not rack.imported:  # the generations of a fleet that is taken over are not ours to delete
+        settings["keep_generations"] = KEPT_GENERATIONS
     login = write.Login.of(rack.machines)
     references = write.References.of(rack.machines, login, files.passwords, files.inventory.parent)
     settings["pxe"] = _with_known_proxy(settings["pxe"], rack)

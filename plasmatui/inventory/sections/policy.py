@@ -38,6 +38,8 @@ def read_policy(top: Section, source: Source) -> Policy:
     section = source.section(top, "policy", _POLICY_KEYS)
     default = Policy()
     remote = section.get("metrics_remote", fields.boolean, False)
+    # `setup` writes this key at the top, because scripts append a `policy` of their own to its inventory.
+    keep = top.get("keep_generations", fields.integer(0, 1000), default.keep_generations)
     return Policy(
         parallel=section.get("parallel", fields.integer(1, 4096), default.parallel),
         stagger=section.get("stagger", fields.as_text(values.duration), default.stagger),
@@ -47,7 +49,7 @@ def read_policy(top: Section, source: Source) -> Policy:
         access=_access(section, source),
         metrics=section.get("metrics", fields.as_text(values.socket if remote else values.loopback), ""),
         metrics_remote=remote,
-        keep_generations=section.get("keep_generations", fields.integer(0, 1000), default.keep_generations),
+        keep_generations=section.get("keep_generations", fields.integer(0, 1000), keep),
         check=section.get("check", text, default.check),
         windows=tuple(found for found, _ in section.each("windows", fields.as_text(window))),
         shared=_shared(section, source),

@@ -5,11 +5,14 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from plasmatui.certs.authorized import has_key
+from plasmatui.base.files import write_atomic
+from plasmatui.certs.authorized import has_key, with_key, without_key
 from plasmatui.certs.sshkeys import KeyFileError, public_line
 from plasmatui.inventory.inventory import Inventory, SshEntry
 from plasmatui.nix.configuration import Configuration
-from plasmatui.pxe.images.store import Store, StoreError
+from plasmatui.pxe.images.store import Manifest, Store, StoreError
+from plasmatui.pxe.render.generated import is_generated, place_of
+from plasmatui.pxe.render.site import FALLBACK_IMAGE
 
 IMAGE_KEYS = "etc/ssh/authorized_keys.d/root"
 """Path below a system's store path where NixOS puts the authorized keys of its configuration."""
@@ -35,13 +38,13 @@ def shut_out(node: str, inventory: Inventory, configuration: Configuration | Non
     if let_in is not None and not has_key(let_in, public):
         return (
             f"{node}'s configuration does not accept ssh.key for {user}. Add {key} to {_keys_file(inventory)}. Then "
-            "run `plasmatui images build` and `plasmatui images deploy`"
+            f"run {_renew_image(inventory, node)}"
         )
     let_in = _of_image(inventory, node) if boots else None
     if let_in is not None and not has_key(let_in, public):
         return (
             f"the netboot image of {node} does not accept ssh.key. Make sure that {key} is in "
-            f"{_keys_file(inventory)}. Then run `plasmatui images build` and `plasmatui images deploy`"
+            f"{_keys_file(inventory)}. Then run {_renew_image(inventory, node)}"
         )
     return ""
 
@@ -58,7 +61,26 @@ def after_rotation(node: str, inventory: Inventory) -> str:
     if known and has_key(_of_image(inventory, node) or "", public):
         return ""
     add = "" if known else f"add {inventory.ssh.key}.pub to {_keys_file(inventory)}, and "
-    return f"no node can be installed until you {add}run `plasmatui images build` and `plasmatui images deploy`"
+    return f"no node can be installed until you {add}run {_renew_image(inventory, node)}"
+
+
+def replace_in_flake(inventory: Inventory, old: str, new: str) -> bool:
+    """Put the new key in the old one's place, and keep other keys. Return False for a flake that is the user's own.
+    Raises OSError."""
+    if not is_generated(inventory):
+        return False
+    file = (place_of(inventory) / "authorized_keys").resolve()
+    text = os.fsdecode(file.read_bytes())
+    if (changed := without_key(with_key(text, old, new), old)) != text:
+        write_atomic(file, os.fsencode(changed), 0o644)
+    return True
+
+
+def _renew_image(inventory: Inventory, node: str) -> str:
+    """Return the commands that give the node's installer the present key. Only a fetched image lists its keys."""
+    image = _image(inventory, inventory.nodes[node].profile) or _image(inventory, FALLBACK_IMAGE)
+    is_fetched = bool(image.authorized_keys) if image is not None else inventory.pxe.builtin
+    return "`plasmatui images fetch`" if is_fetched else "`plasmatui images build` and `plasmatui images deploy`"
 
 
 def _public(inventory: Inventory) -> str:
@@ -81,9 +103,17 @@ def _keys_file(inventory: Inventory) -> str:
 
 def _of_image(inventory: Inventory, node: str) -> str | None:
     """Return root's authorized keys on the image that the node boots, or None if the image was built elsewhere."""
+    active = _image(inventory, inventory.nodes[node].profile)
     try:
-        versions = Store(Path(inventory.pxe.assets)).versions(inventory.nodes[node].profile)
-        active = next((each.manifest for each in versions if each.active), None)
         return None if active is None else (Path(active.toplevel) / IMAGE_KEYS).read_text("utf-8", "replace")
+    except OSError:
+        return None
+
+
+def _image(inventory: Inventory, profile: str) -> Manifest | None:
+    try:
+        return next(
+            (each.manifest for each in Store(Path(inventory.pxe.assets)).versions(profile) if each.active), None
+        )
     except (StoreError, OSError):
         return None

@@ -25,11 +25,12 @@ from plasmatui.model.command import CommandError
 from plasmatui.model.operation import NodePlan, SshKeysRotateOrder
 from plasmatui.operations.credentials import sshkeys_plan
 from plasmatui.operations.credentials.authorized_keys import login, read_keys, tried, write_keys
-from plasmatui.operations.credentials.logins import after_rotation
+from plasmatui.operations.credentials.logins import after_rotation, replace_in_flake
 from plasmatui.operations.runner.endings import NodeFailedError, NodeLeftError
 from plasmatui.operations.runner.polling import Polls
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.work import NodeWork
+from plasmatui.pxe.render.generated import is_generated
 
 PACE = 0.5
 SWITCH, STOP = "switch", "stop"
@@ -97,6 +98,8 @@ async def _look(order: SshKeysRotateOrder, plan: NodePlan, site: Site) -> NodePl
 def _notes(order: SshKeysRotateOrder, site: Site, chosen: frozenset[str], silent: tuple[str, ...]) -> tuple[str, ...]:
     outside = [node for node in site.inventory().nodes if node not in chosen]
     notes = [f"put {order.new}.pub into the flake and the netboot images, or each installation brings the old key back"]
+    if is_generated(site.inventory()):
+        notes = ["the new key replaces the old one in flake/authorized_keys. Update the nodes afterwards"]
     if silent:
         notes.append(
             f"{fold(silent)}: left out, because SSH does not answer. You will be asked before ssh.key is switched"
@@ -134,10 +137,24 @@ async def rotate(work: NodeWork, order: SshKeysRotateOrder) -> None:
     await work.look("wait-others", lambda: _wait(work, order))
     await work.act("switch-inventory", lambda: _switch(work, order), seen=lambda: _is_switched(work, order))
     await work.act("remove-old", lambda: _remove(work, order, old))
-    notes = [await asyncio.to_thread(after_rotation, work.node, work.site.inventory())]
+    notes, update = [], f"`plasmatui update {fold(work.peers)}`"
+    in_flake = await _replace_in_flake(work, old, new)
     if await work.look("verify-removed", lambda: tried(work.site, work.node, order.old)):
-        notes.insert(0, "the node's configuration still accepts the old key. Remove that key from the flake")
+        way = f"Run {update}" if in_flake else f"Remove that key from the flake, and run {update}"
+        notes.append(f"the node's configuration still accepts the old key. {way}")
+    elif in_flake:
+        notes.append(f"the flake has the new key. Run {update}")
+    notes.append(await asyncio.to_thread(after_rotation, work.node, work.site.inventory()))
     work.update(after=read_key(order.new).fingerprint, message="; ".join(filter(None, notes)))
+
+
+async def _replace_in_flake(work: NodeWork, old: str, new: str) -> bool:
+    try:
+        async with work.site.writing:
+            return await asyncio.to_thread(replace_in_flake, work.site.inventory(), old, new)
+    except OSError as error:
+        work.log(f"the flake keeps the old key: {error}")
+        return False
 
 
 def _publics(order: SshKeysRotateOrder) -> tuple[str, str]:

@@ -9,13 +9,14 @@ from typing import TYPE_CHECKING, Final
 from plasmatui.model.command import Completed
 from plasmatui.model.consequences import Change
 from plasmatui.model.facts import SystemFacts
+from plasmatui.model.system import Mark
 from plasmatui.nix import bootparts, history, loader
 from plasmatui.nix.bootparts import BootParts
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.update.generations import LIMIT, nixos_facts, parse_history, systems_at
 from plasmatui.operations.update.method import OldSystem
 from plasmatui.remote.batch import ask_batch
-from plasmatui.remote.facts import FACTS_ARGV
+from plasmatui.remote.facts import FACTS_ARGV, parse_links
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
@@ -30,6 +31,7 @@ class BootState:
 
     Attributes:
         runs: the new system, or its specialisation of the name that runs now.
+        new_mark: that of the new system. One that has failed its live trial has a mark, but no generation.
     """
 
     facts: SystemFacts
@@ -37,6 +39,7 @@ class BootState:
     loader: loader.Loader
     changes: tuple[Change, ...]
     runs: str
+    new_mark: Mark = Mark.NONE
 
     @property
     def running(self) -> OldSystem:
@@ -88,4 +91,5 @@ async def read_boot_state(node: str, site: Site, new: str, parts: BootParts | No
         loader.parse_loader([each.out for each in results[len(history.ARGVS) : middle]], facts.next),
         changes,
         runs or new,
+        history.mark_of(parse_links(results[0].out.decode(errors="replace").splitlines()), new)[1],
     )

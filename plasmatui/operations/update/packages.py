@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from plasmatui.inventory.nodesets import fold
 from plasmatui.model.command import CommandError
 from plasmatui.model.operation import NodePlan, Step, UpdateOrder
-from plasmatui.model.system import flake_of
+from plasmatui.model.system import Mark, flake_of
 from plasmatui.model.words import without_node
 from plasmatui.nix import bootparts
 from plasmatui.nix.derivations import SYSTEM
@@ -163,6 +163,8 @@ class _Preview:
         if self._method.leaves_alone(state.facts, state.changes, new):
             self.details.setdefault(("nothing to change: it already runs the flake's system",), set()).add(plan.node)
             return replace(plan, consequences=replace(plan.consequences, restarts=(), packages=0, unchanged=True))
+        if state.new_mark is Mark.REJECTED:
+            self._note(plan.node, "this same system has failed here before, and was rejected")
         return plan
 
     async def _with_packages(self, plan: NodePlan, new: str) -> NodePlan:

@@ -29,6 +29,7 @@ from plasmatui.operations.update.activation import ended
 from plasmatui.operations.update.boot_state import read_boot_state
 from plasmatui.operations.update.change import change_steps, change_system, has_begun, pin_step, pinned
 from plasmatui.operations.update.consequences import with_consequences
+from plasmatui.operations.update.declared_keys import key_notes
 from plasmatui.operations.update.generations import LIMIT, observe_nixos, read_history
 from plasmatui.operations.update.method import Method, Purpose, Target
 from plasmatui.operations.update.reboots import BACK_LIMIT
@@ -121,6 +122,7 @@ async def _look(
         facts, entry = await _choose(node, site, order.to, stored)
         wrong = [] if _only_next_boot(order) or was_drained(node, site) else ailments(await sample_of(node, site))
         state = await read_boot_state(node, site, entry.system)
+        keys = await key_notes(node, site, facts.running, entry.system)
     except (CommandError, NodeFailedError) as error:
         return NodePlan(node, skipped=error.message, cause=error.id), stored, False
     if stored is not None and facts.base == facts.next == entry.system:
@@ -130,7 +132,7 @@ async def _look(
     to = entry if entry.profile else entry.number
     chosen = f"{node}: generation {facts.generation} to {to} ({entry.system.partition('-')[2]}; {_MARKS[entry.mark]})"
     doubtful = bool(entry.profile) or entry.mark in (Mark.REJECTED, Mark.UNTRIED)
-    notes = [chosen] if doubtful else []
+    notes = [chosen, *keys] if doubtful else keys
     if wrong:
         notes.append(f"{node} is unhealthy, so it goes first and at once: {wrong[0].text}")
     details = plan.details if doubtful else (*plan.details, chosen)

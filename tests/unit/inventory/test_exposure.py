@@ -12,14 +12,15 @@ from plasmatui.nix.flake import location
 def inventory(directory, text, flake=".", nodes="n1: {}"):
     for name in ("flake.nix", "secret"):
         (directory / name).touch(0o600)
+    (directory / "secret").write_text("an empty file is no secret")
     head = f"version: 1\ncluster: {{name: c}}\nflake: '{flake}'\nnodes: {{{nodes}}}\n"
     (directory / "inventory.yaml").write_text(head + text.replace("HERE", str(directory)))
     return load(directory / "inventory.yaml")
 
 
 def is_refused(loaded):
-    warned = any("/secret. Move them" in warning.message for warning in loaded.warnings)
-    with pytest.raises(ValueError, match=r"/secret\. Move them") if warned else contextlib.nullcontext():
+    warned = any("/secret. " in warning.message for warning in loaded.warnings)
+    with pytest.raises(ValueError, match=r"/secret\. (Move them|Run `git rm)") if warned else contextlib.nullcontext():
         location(loaded, "n1")
     return warned
 

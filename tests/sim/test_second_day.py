@@ -1,0 +1,74 @@
+"""The recipes of the second day's page, and a key that leaves the site."""
+
+import shlex
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from plasmatui.inventory.loader import load
+from tests.sim.test_site_life import LOGIN, install
+from tests.support import manual
+from tests.support.new_site import NewSite
+from tests.support.operator import Operator, told
+from tests.support.quicksite import quick_site
+
+pytestmark = pytest.mark.many
+
+PAGE = "second-day.md"
+OTHER_KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIOMqqnkVzrm0SdG6UOoqKLsabgH5C9okWi0dh2l9GKJl laptop\n"
+
+
+@pytest.fixture
+def site(capfd):
+    with NewSite(capfd, nodes=1) as made:
+        made.set_up(f"--machines {made.bmcs(1)} --names a {LOGIN}")
+        install(made, a=made.machines[0])
+        yield made
+
+
+def test_rack_is_shut_down_and_started():
+    with quick_site(nodes=4, on=4) as site:
+        site.engine()
+        operator = Operator(site)
+        operator.healthy(4)
+        for line, powered in zip(manual.commands(PAGE, "Shut the rack down, and start it"), (0, 4), strict=True):
+            done = site.cli(*shlex.split(line.replace(" lab", " sim"))[1:], "--detach", "--json")
+            record = operator.ended(done.json()["operation"])
+            assert (record.state, len(site.rack.powered())) == ("done", powered), told(record)
+        operator.healthy(4)
+
+
+def test_nightly_updates_of_a_new_site_delete_old_generations(site):
+    assert load(site.inventory).policy.keep_generations == 10
+    site.inventory.write_text(site.inventory.read_text() + "policy: {keep_generations: 1}\n")
+    service, _ = manual.files(PAGE, "Update every night")
+    for night in range(3):
+        (site.flake / "nodes/a/local.nix").write_text(f"{{ }} # {night}")
+        site.order(service.partition("/plasmatui ")[2].strip())
+    assert list(site.machines[0].system.generations) == [1, 3, 4], "it has booted the first"
+
+
+def test_rotated_key_leaves_the_flake_and_a_rollback_warns_of_it(site):
+    def declare():
+        """As NixOS does. The simulated systems have no such files of their own."""
+        system.files.put(f"{system.current.path}/etc/ssh/authorized_keys.d/root", keys.read_bytes())
+
+    keys, system = site.flake / "authorized_keys", site.machines[0].system
+    keys.write_text(f"{OTHER_KEY}no-pty {keys.read_text()}")
+    declare()
+    site.order("sshkeys rotate -y")
+    new = Path(load(site.inventory).ssh.key)
+    assert keys.read_text() == f"{OTHER_KEY}no-pty {new.with_suffix('.pub').read_text()}"
+    assert "`plasmatui update a`" in site.said[-1]
+    assert "`plasmatui images fetch`" in site.said[-1]
+    subprocess.run(["git", "init", "--quiet"], cwd=new.parent, check=True)
+    assert subprocess.run(["git", "check-ignore", "--quiet", new.name], cwd=new.parent).returncode == 0
+
+    (site.flake / "nodes/a/local.nix").write_text("{ }")
+    site.order("update a -y --soak 1")
+    declare()
+    plan = site.type("rollback a --plan").out
+    assert ("retired since" in plan, "laptop" in plan, "lock ssh.key out" in plan) == (True, False, False)
+    system.files.put("/root/.ssh/authorized_keys", b"")  # the engine's connection stays open
+    assert "lock ssh.key out" in site.type("rollback a --plan").out
