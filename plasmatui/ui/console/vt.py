@@ -46,6 +46,7 @@ class Vt(Screen):
     def __init__(self, cols: int = 80, rows: int = 25, scrollback: int = 5000) -> None:
         super().__init__(cols, rows, scrollback)
         self.first_size = self.size
+        self._growing = False
         self._decoder = ConsoleDecoder()
         self._pending = ""
 
@@ -157,7 +158,7 @@ class Vt(Screen):
 
     def _begin_page(self) -> None:
         """Return to the usual size when the screen is empty: Linux follows a boot loader without a reset."""
-        if self.size != self.first_size and self._main is None:
+        if self.size != self.first_size and self._main is None and not self._growing:
             self._resize(*self.first_size)
         self._page, self._page_cursor = "", self._cursor_state()
 
@@ -169,7 +170,9 @@ class Vt(Screen):
             self._saved = self._page_cursor
             self._restore_cursor()
             self._blank_screen()
+            self._growing = True
             self._interpret(page)
+            self._growing = False
 
     def _cursor_state(self) -> tuple[int, int, int, int, bool, tuple[bool, bool], int]:
         graphics = (self._graphics[0], self._graphics[1])

@@ -255,3 +255,8 @@ def test_a_change_of_size_keeps_the_screen_consistent(pieces: list[bytes]) -> No
         terminal.feed(piece)
     assert list(all_text(terminal)) == list(all_text(vt(b"".join(pieces), 80, 25)))
     assert len(rows(terminal)) == terminal.rows
+
+
+def test_a_page_is_drawn_again_only_once() -> None:
+    """These erasures begin at the first cell only in the large mode."""
+    assert vt(b"\x1b[1;80Hxx\r\x1b[J" * 500 + b"\x1b[31H", 80, 25).size == (100, 31)
