@@ -177,6 +177,11 @@ def check_other_disks(node: str, layout: Layout, there: tuple[nix_disks.Disk, ..
     for disk in disks_in_arguments(layout, there):
         text = f"The layout writes to {disk.path} ({disk.title}), which is none of its disks. Nothing was wiped"
         raise NodeFailedError("disk-order-differs", f"{node}: {text}. Add it to `disko.devices.disk` and to `disks`.")
+    check_labels(node, layout, there)
+
+
+def check_labels(node: str, layout: Layout, there: tuple[nix_disks.Disk, ...]) -> None:
+    """Refuse a layout whose partition labels another disk has, too."""
     for disk, labels in label_clashes(layout, there):
         name = nix_disks.lasting_name(disk) or disk.path
         raise NodeFailedError(
