@@ -30,7 +30,7 @@ from plasmatui.operations.runner.rolling import LeftOutError, back_step, in_main
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
-from plasmatui.operations.update.activation import NOT_BEGUN
+from plasmatui.operations.update.activation import NOT_BEGUN, activate
 from plasmatui.operations.update.boot_entries import (
     make_default,
     profile_argv,
@@ -359,6 +359,8 @@ async def _switch(work: NodeWork, change: Change, *, live: bool) -> None:
     good = live and (change.before.works or not ailments(await sample_of(work.node, work.site)))
     await (require_on_trial if live else observe_own)(work, change)
     await make_default(work, change.new, change.runs)
+    if live and change.runs != change.new.system:  # else the next boot would leave the specialisation that has passed
+        await activate(work, change.runs, "boot")
     if good:
         cured = change.method.purpose is not Purpose.CHANGE
         await mark(work, {**({change.old.default: Mark.REJECTED} if cured else {}), change.new.system: Mark.GOOD})
