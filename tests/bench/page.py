@@ -90,7 +90,6 @@ ROWS = {
         "after 365 days: CPU of nodes": "`nodes`: CPU",
     },
     "blank": {"first boot of 100 blank nodes: CPU per node": "first boot of 100 blank nodes at once: CPU per node"},
-    "provision": {"provision of 12 blank nodes": "`provision` of 12 blank nodes, on a simulated clock"},
     "initrds": {"300 MB to 64 clients: CPU time": "`serve` sends 300 MB to each of 64 clients: CPU"},
 }
 """By bench: the name of a figure, and its words on the page."""
