@@ -27,6 +27,9 @@ from plasmatui.pxe.images.check import Image, check_image
 from plasmatui.pxe.images.publishing import locked
 from plasmatui.pxe.images.store import BUILD, INITRD, KERNEL, SCRIPT, BuildRecord, StoreError, profile_name
 
+AT_ONCE = 2
+"""Images that are built at the same time. `nix.turns` lets only one run where memory is short."""
+
 Progress = Callable[[str, float | None], None]
 """Callback with the current activity and its percentage, None if it is not known."""
 
@@ -75,9 +78,21 @@ class Builder:
     async def build(
         self, profiles: Sequence[str], output: Path, on_progress: Callable[[str], Progress]
     ) -> AsyncIterator[ProfileBuild]:
-        """Build the profiles one after the other. If one fails, the others are still built."""
-        for profile in profiles:
-            yield await self._build(profile, output / profile, on_progress(profile))
+        """Build the profiles, and yield the results in their order. If one fails, the others are still built."""
+        slots = asyncio.Semaphore(AT_ONCE)
+
+        async def in_turn(profile: str) -> ProfileBuild:
+            async with slots:
+                return await self._build(profile, output / profile, on_progress(profile))
+
+        builds = [asyncio.create_task(in_turn(profile), name=f"build {profile}") for profile in dict.fromkeys(profiles)]
+        try:
+            for each in builds:
+                yield await each
+        finally:
+            for each in builds:
+                each.cancel()
+            await asyncio.gather(*builds, return_exceptions=True)
 
     async def _build(self, profile: str, directory: Path, on_progress: Progress) -> ProfileBuild:
         begin = time.monotonic()
