@@ -3,13 +3,17 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
+import sqlite3
 
 import pytest
 
 from plasmatui.client import EngineError
+from plasmatui.engine.server import requests
 from plasmatui.engine.server.access import Gatekeeper, Peer, RefusedError
 from plasmatui.inventory.inventory import Access
 from plasmatui.inventory.loader import load
+from plasmatui.journal import schema, sqlite
 from plasmatui.model import wire
 from plasmatui.model.access import ORDER_ROLES, REQUEST_ROLES, role_of_request
 from plasmatui.model.operation import PowerOrder
@@ -36,6 +40,8 @@ ROLES = {kind.__name__.removesuffix("Order"): role for kind, role in ORDER_ROLES
         (Role.OPERATOR, "type on consoles", "ConsolePen ConsoleWrite ConsoleBreak"),
         (Role.OPERATOR, "lock", "LockNodes UnlockNodes"),
         (Role.ADMIN, "run any command with the site's key", "RunCommand"),
+        (Role.OPERATOR, "control operations", "CancelOperation HoldOperation ReleaseOperation RetryOperation"),
+        (Role.ADMIN, "write files as the engine's user", "MakeBundle"),
         (Role.ADMIN, "wipe disks", "Install Provision Reprovision Decommission"),
         (Role.ADMIN, "change members", "Add Replace RecoverCluster"),
         (Role.ADMIN, "change BIOS settings and credentials", "SetBios SetBmcPassword CertsRotate SshKeysRotate"),
@@ -49,11 +55,36 @@ def test_the_lowest_role_that_may(role, may, kinds):
 
 @pytest.mark.parametrize(
     "request_",
-    [wire.StartOrder(ON, ("n1",), None, "lab"), wire.StartOrder(ON, ("n1",), None, "", True)],
-    ids=["a guard", "a lock"],
+    [
+        pytest.param(wire.StartOrder(ON, ("n1",), override_quorum="lab"), id="the quorum's guard"),
+        pytest.param(wire.StartOrder(ON, ("n1",), override=("ceph",)), id="a service's guard"),
+        pytest.param(wire.StartOrder(ON, ("n1",), break_lock=True), id="a lock"),
+        pytest.param(wire.RetryOperation(1, override=("ceph",)), id="in a retry"),
+    ],
 )
 def test_only_an_admin_overrides(request_):
     assert role_of_request(request_) is Role.ADMIN
+
+
+def test_read_only_refuses_all_that_a_viewer_may_not_do():
+    only_read = {wire.VerifyImage, wire.MakeBundle}
+    checks_itself = {wire.EnrolNode}
+    not_for_viewers = {kind for kind, role in REQUEST_ROLES.items() if role is not Role.VIEWER}
+    assert set(requests._ACTING) == not_for_viewers - only_read - checks_itself
+
+
+def test_intent_of_a_step_survives_a_power_cut(tmp_path, monkeypatch):
+    """In WAL mode, SQLite syncs a commit only with synchronous=FULL, which is 2."""
+
+    def write(connection, *_):
+        modes.extend(connection.execute(f"PRAGMA {name}").fetchone()[0] for name in ("journal_mode", "synchronous"))
+
+    modes = []
+    monkeypatch.setattr(sqlite.operations, "write", write)
+    with contextlib.closing(sqlite3.connect(tmp_path / "journal", isolation_level=None)) as connection:
+        schema.prepare(connection)
+        sqlite._commit(connection, sqlite._Work([], {1: None}, 0, closing=False))
+    assert modes == ["wal", 2]
 
 
 @pytest.mark.parametrize(
