@@ -66,6 +66,9 @@ def print_outcome(
         if any(node.phases[1:] for node in record.nodes):
             note(coloured(phase_lines(record)))
         result(collated({name: describe(node) for name, node in records.items()}))
+        for node in records.values():
+            if node.error == "unordered-reset" and node.evidence:  # only its console shows the cause
+                note("\n".join(f"{node.node}: {clean(line)}" for line in node.evidence))
         if failed:
             many = f"{_missed(records.values())}; details" if len(records) > 1 else "details"
             note(f"{many}: plasmatui ops show {record.number}")
