@@ -1,5 +1,5 @@
 # The terminal's own sixteen colours and its own background. NO_COLOR uses this theme, too.
-# That background may be white, on which yellow cannot be read.
+# That background may be white, on which yellow and cyan cannot be read.
 name: ansi-16
 dark: true
 ansi: true
@@ -19,14 +19,14 @@ roles:
   ok: ansi_green
   down: ansi_default
   unknown: ansi_default
-  busy: ansi_cyan
+  busy: ansi_bright_blue
   warning: ansi_magenta
   error: ansi_red
   muted: ansi_default
-  mark: ansi_bright_blue
+  mark: ansi_magenta
   write: ansi_magenta
   cursor: ansi_default
-  address: ansi_cyan
+  address: ansi_bright_blue
   path: ansi_default
   word: ansi_default
   number: ansi_default
