@@ -53,6 +53,19 @@ def test_example_is_valid(tmp_path: Path, profile: str, command: str) -> None:
     assert not re.search("(?i)warning|error|deprecated", ran.stdout + ran.stderr)
 
 
+@pytest.mark.needs("cloud-init")
+def test_cloud_init_accepts_what_ubuntu_gets_at_its_first_boot(tmp_path: Path) -> None:
+    def validate(data):
+        file.write_text(f"#cloud-config\n{yaml.safe_dump(data)}")
+        environment = {"PYTHONPATH": str(program.parents[1] / "lib/python3/dist-packages")}  # it may be only unpacked
+        return subprocess.run([program, "schema", "--config-file", file], env=environment, capture_output=True)
+
+    file, program = filled(tmp_path, "ubuntu"), Path(shutil.which("cloud-init"))
+    data = yaml.safe_load(file.read_text())["autoinstall"]["user-data"]
+    assert (ran := validate(data)).returncode == 0, ran.stdout + ran.stderr
+    assert validate(data | {"phone_home": {}}).returncode == 1
+
+
 def test_ubuntu_is_told_the_kernels_name_of_the_disk_and_reports_from_the_new_system(tmp_path: Path) -> None:
     file = filled(tmp_path, "ubuntu")
     before = yaml.safe_load(file.read_text())["autoinstall"]
