@@ -27,7 +27,8 @@ pytestmark = pytest.mark.usefixtures("services_without_tls")
 
 NODE, NEXT_NODE = "node04", "node05"
 OPTIONS = {"settle": 8, "soak": 2, "drain": False}
-LAST_WORDS = "watchdog: watchdog0: watchdog did not stop!"
+PANIC, LAST_WORDS = "Kernel panic - not syncing: Fatal exception", "Rebooting in 30 seconds.."
+CALL_TRACE = [f"[   61.141{number}]  vfs_write+0xf5/0x440" for number in range(100, 130)]
 LONG = 4000.0
 
 
@@ -101,7 +102,7 @@ class Node:
         await asyncio.sleep(1)
 
     async def goes_down(self):
-        self.machine.line.write(f"\r\n{LAST_WORDS}\r\n".encode())
+        self.machine.line.write("\r\n".join(("", PANIC, *CALL_TRACE, LAST_WORDS, "")).encode())
         await asyncio.sleep(0.5)
         self.machine.order(PowerAction.RESET)
 
@@ -183,6 +184,7 @@ def test_reset_fails_the_trial_and_shows_the_last_lines_before_it(order, step, e
     row = check_disturbed(order, step, event)
     assert (row.state, row.error) == (OperationState.FAILED, "unordered-reset"), row
     assert row.evidence[-1].endswith(LAST_WORDS)
+    assert f"console: {PANIC}" in row.evidence
 
 
 @pytest.mark.parametrize(("action", "step"), [("switch", "reboot"), ("test", "see-health"), ("boot", "switch")])

@@ -8,14 +8,14 @@ from typing import Final
 import msgspec
 
 from plasmatui.model.facts import SystemFacts
-from plasmatui.operations.runner.endings import NodeFailedError
+from plasmatui.operations.runner.endings import EVIDENCE, NodeFailedError
 from plasmatui.operations.runner.facts import observe_system
 from plasmatui.operations.runner.work import NodeWork
 from plasmatui.text import last_lines
 
 RESET: Final = "unordered-reset"
 CONSOLE_BYTES: Final = 64 * 1024
-CONSOLE_LINES: Final = 8
+CONSOLE_LINES: Final = EVIDENCE - 2  # an error also needs room for a panic, and for what was noticed first
 
 _OF_LINUX: Final = re.compile(rb"\[ *\d{1,9}\.\d{6}\]|login:")
 _CLEARS_SCREEN: Final = re.compile(rb"\x1b(?:c|\[2J)")
