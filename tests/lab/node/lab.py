@@ -62,6 +62,7 @@ class Setup:
         builtin: the inventory names the built-in boot servers, which a test starts if it needs them. The virtual
             machine has the network that plasmatui renders.
         luks: the file of `luks.build_initrd`. The root file system of that machine is then encrypted.
+        tpm: the virtual machine has a TPM, which is swtpm.
         mirror: GRUB is on two further disks. The first disk stands in for the array that has the root file system.
         tied: the lab ends with the process that started it, however that ends.
     """
@@ -73,6 +74,7 @@ class Setup:
     entry_limit: int = 100
     builtin: bool = False
     luks: str = ""
+    tpm: bool = False
     mirror: bool = False
     tied: bool = True
     debian: str = str(DEBIAN)

@@ -2,6 +2,7 @@
 # luks-initrd.sh DIR: an initrd like that of NixOS since 26.05, made of Debian 13's programs. Needs root,
 # and in LAB_NODE the directory of build.sh.
 #   DIR/initrd   systemd, udev, systemd-networkd, systemd-cryptsetup and sshd, without settings and keys
+#   DIR/tree     its files; the node's own Debian has no programs for a TPM
 set -euo pipefail
 umask 022
 out=$1
@@ -13,7 +14,7 @@ node=$LAB_NODE/root
 mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | sed -n 1p)
 { apt-config dump | grep -E '^Acquire::(https?::|Check-)' || true; echo 'Acquire::Retries "3";'; } >"$out/apt.conf"
 mmdebstrap --variant=essential --skip=check/qemu --aptopt="$out/apt.conf" --aptopt='Acquire::Languages "none"' \
-    --include=systemd,udev,systemd-cryptsetup,dmsetup,openssh-server --dpkgopt=force-unsafe-io \
+    --include=systemd,udev,systemd-cryptsetup,dmsetup,openssh-server,tpm2-tools --dpkgopt=force-unsafe-io \
     trixie "$root" ${mirror:+"$mirror"}
 rm "$out/apt.conf"
 
@@ -23,7 +24,8 @@ programs=(
     usr/bin/{bash,cat,chmod,env,mkdir,mount,sleep,systemctl,systemd-cryptsetup,udevadm} usr/sbin/{dmsetup,sshd}
     usr/lib/openssh/sshd-{auth,session} usr/lib/x86_64-linux-gnu/lib{cryptsetup.so.12,gcc_s.so.1}
     usr/lib/systemd/systemd{,-executor,-journald,-networkd,-reply-password,-sysroot-fstab-check,-udevd}
-    usr/bin/systemd-tty-ask-password-agent
+    usr/bin/systemd-{cryptenroll,tty-ask-password-agent} usr/bin/tpm2_pcrextend
+    usr/lib/x86_64-linux-gnu/{libtss2-{esys,mu,rc,tcti-device}.so.0,cryptsetup/libcryptsetup-token-systemd-tpm2.so}
     usr/lib/systemd/system-generators/systemd-{cryptsetup,fstab}-generator
 )
 units=(
@@ -70,4 +72,4 @@ ln -s -t $system/initrd.target.wants ../{sshd,systemd-networkd,usr}.service
 ln -s -t $system/sysinit.target.wants ../cryptsetup.target ../systemd-ask-password-console.path \
     ../systemd-{journald,udev-trigger,udevd}.service
 find . | cpio -o -H newc --quiet >"$out/initrd"
-rm -r "$root" "$tree"
+rm -r "$root"

@@ -30,6 +30,8 @@ HostKey {initrd.HOST_KEY_PATH}
 PASSPHRASE = "  two blanks, a \\ and a $quote' "
 SETTINGS = {"initrdFile": "/lab/luks-initrd", "kernelParams": "root=/dev/mapper/crypted rw"}
 """Of the lab's flake."""
+CHANGE_PCR = "lab.change-pcr"
+"""With this kernel parameter, the initrd extends PCR 7 before it opens the disk, as other Secure Boot keys would."""
 
 _SCRIPT = Path(plasmatui.__file__).parent / "pxe/render/templates/unlock/unlock-disk.sh"
 _RECIPE = debian.HERE / "luks-initrd.sh"
@@ -54,6 +56,9 @@ def write_keys_and_initrd(inventory: Path, built: Path) -> None:
     (secrets / initrd.DISK_KEY).write_text(f"{PASSPHRASE}\n")
     files = {
         "/etc/crypttab": CRYPTTAB,
+        "/etc/systemd/system/systemd-cryptsetup@.service.d/pcr.conf": "[Unit]\nWants=pcr.service\nAfter=pcr.service\n",
+        "/etc/systemd/system/pcr.service": f"[Unit]\nDefaultDependencies=no\nConditionKernelCommandLine={CHANGE_PCR}\n"
+        f"[Service]\nType=oneshot\nExecStart=tpm2_pcrextend -T device:/dev/tpmrm0 7:sha256={'1' * 64}\n",
         # An emulated processor needs many seconds for OpenSSH's first choice.
         "/etc/ssh/sshd_config": f"{SSHD_CONFIG}KexAlgorithms curve25519-sha256\n",
         "/etc/ssh/authorized_keys.d/root": Path("key.pub").read_text(),

@@ -156,6 +156,7 @@ class VirtualMachine:
         unplugged: int = 0,
         without_pxe: int = 0,
         serial_port: int = 0,
+        tpm: bool = False,
     ) -> None:
         """If `OLD_DISK` exists, it is the first disk.
 
@@ -165,6 +166,8 @@ class VirtualMachine:
             serial_port: the one that is connected to the BMC, from 0.
         """
         self._uefi = uefi
+        self._tpm = tpm
+        self._swtpm: subprocess.Popen[bytes] | None = None
         self._macs = macs
         self._unplugged = unplugged
         self._without_pxe = without_pxe
@@ -205,7 +208,20 @@ class VirtualMachine:
             {uefi if self._uefi else "-machine graphics=off"} -device virtio-rng-pci
             {old_disk} -drive if=none,id=disk,format=raw,cache=unsafe,file={DISK}
             -device virtio-blk-pci,drive=disk,serial=LAB1{disk} {boot_disks} {" ".join(cards)}
+            {self._start_tpm() if self._tpm else ""}
         """.split()
+
+    def _start_tpm(self) -> str:
+        """Start swtpm for one boot, with the state of the last. Returns QEMU's options."""
+        state = DISK.with_name("tpm")
+        state.mkdir(exist_ok=True)
+        path = state / "socket"
+        path.unlink(missing_ok=True)
+        command = f"swtpm socket --tpm2 --tpmstate dir={state} --ctrl type=unixio,path={path}"
+        self._swtpm = subprocess.Popen(command.split())
+        while not path.exists() and self._swtpm.poll() is None:
+            time.sleep(0.02)
+        return f"-chardev socket,id=tpm,path={path} -tpmdev emulator,id=tpm,chardev=tpm -device tpm-crb,tpmdev=tpm"
 
     def started(self, process: subprocess.Popen[bytes]) -> None:
         """Pull the cables, long before the firmware gets to the cards. QEMU has no option for that."""
@@ -232,7 +248,9 @@ class VirtualMachine:
         return exit_code == 0 and b"Power down" not in last_output
 
     def clean_up(self) -> None:
-        """QEMU leaves nothing."""
+        if self._swtpm:
+            self._swtpm.kill()
+            self._swtpm.wait()
 
 
 class Machine:
