@@ -4,7 +4,7 @@ import msgspec
 
 from plasmatui.model.bmc import BootDevice
 from plasmatui.model.facts import NodeFacts, SystemKind
-from plasmatui.model.words import BmcStatus, ConsoleStatus, Health, Lifecycle, Power, Severity, Stage
+from plasmatui.model.words import INSTALLED, BmcStatus, ConsoleStatus, Health, Lifecycle, Power, Severity, Stage
 
 
 class Node(msgspec.Struct, frozen=True):
@@ -193,6 +193,11 @@ class NodeState(msgspec.Struct, frozen=True):
         if self.stage is not None:
             return self.booted_installer
         return self.facts.system is not None and self.facts.system.kind is SystemKind.INSTALLER
+
+    @property
+    def in_rescue(self) -> bool:
+        """Whether it runs an installer, although its disks have a system that was in service."""
+        return self.lifecycle in INSTALLED and self.runs_installer
 
     @property
     def needs_reboot(self) -> bool:

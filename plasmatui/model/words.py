@@ -64,6 +64,18 @@ class Lifecycle(StrEnum):
         return self in _AT_WORK
 
 
+INSTALLED = frozenset(
+    (
+        Lifecycle.ACTIVE,
+        Lifecycle.DRAINING,
+        Lifecycle.DRAINED,
+        Lifecycle.MAINTENANCE,
+        Lifecycle.UPDATING,
+        Lifecycle.ROLLING_BACK,
+    )
+)
+"""The phases of a machine whose installation has gone into service."""
+
 _AT_WORK = frozenset(
     (Lifecycle.DEPLOYING, Lifecycle.JOINING, Lifecycle.DRAINING, Lifecycle.UPDATING, Lifecycle.ROLLING_BACK)
 )

@@ -17,7 +17,7 @@ APPLY: Final = """(config: let
     net = config.networking;
     networkd = config.systemd.network;
     words = v: b.filter (word: b.isString word && word != "") (b.split " +" (toString v));
-    networks = b.filter (each: each.enable or true) (b.attrValues networkd.networks);
+    networks = b.filter (each: each.enable or true) (b.attrValues (removeAttrs networkd.networks [ "zz-new-card" ]));
     units = b.filter (name: b.match ".*[.]network" name != null) (b.attrNames networkd.units);
     has = pattern: text: b.length (b.split pattern text) > 1;
     on = service: service.enable or false;
@@ -40,7 +40,8 @@ APPLY: Final = """(config: let
       || has "NAME *=" config.services.udev.extraRules;
   })"""
 """A nix function that returns `Networks` for a configuration, or null if it may set up any card by other means. `b`
-stands for nix's builtins."""
+stands for nix's builtins. The unit of the generated `emergency.nix` does not count, since it is off on a healthy node.
+"""
 
 
 class CardMatch(msgspec.Struct, frozen=True):

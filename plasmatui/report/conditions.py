@@ -183,7 +183,7 @@ def _resting(state: NodeState) -> Condition:
         return Condition.HEALTHY
     if state.power.value is Power.UNKNOWN:
         return Condition.UNKNOWN
-    return Condition.READY if state.runs_installer else Condition.ON
+    return Condition.READY if state.runs_installer and not state.in_rescue else Condition.ON
 
 
 def runs_installer(state: NodeState) -> bool:

@@ -119,6 +119,9 @@ def standing(state: NodeState, glyph: Glyphs, now: float, work: Work | None = No
     if work is not None and condition is Condition.QUEUED:
         why = work.node.message or f"{work.order}, operation {work.number}"
         return Standing(condition, "queued", "role-muted", cell(why, "muted"))
+    if state.in_rescue:
+        detail = f"It runs the installer. `plasmatui boot {state.name} --disk` starts its system."
+        return Standing(condition, "in rescue", "role-mark", Cell(reason(work.node) if work else detail))
     failed = condition is Condition.FAILED
     if worst is not None and glyphs.rank(worst.severity) == (
         3 if failed else 2 if condition is Condition.WARNING else 0

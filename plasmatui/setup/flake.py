@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import secrets
 import shlex
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -13,8 +14,10 @@ from plasmatui.base.files import write_atomic
 from plasmatui.certs.sshkeys import login_keys
 from plasmatui.nix.disks.disks import LINKS_ARGV, LSBLK_ARGV, SMALLEST, lasting_name, parse_disks
 from plasmatui.nix.tools import OutputError
-from plasmatui.paths import is_there
-from plasmatui.pxe.render.files import MANIFEST
+from plasmatui.paths import is_there, make_private
+from plasmatui.pxe.render.console_password import HASH_FILE, hash_password
+from plasmatui.pxe.render.deployed import text_of, was_rendered
+from plasmatui.pxe.render.files import MANIFEST, WriteError
 from plasmatui.pxe.render.generated import generate_again, tell_git
 from plasmatui.pxe.render.output import Request
 from plasmatui.pxe.render.rendering import prepare
@@ -56,7 +59,7 @@ async def read_candidates(ssh: Sequence[str]) -> list[Candidate]:
     ]
 
 
-def generate(files: Files) -> list[str]:
+def generate(files: Files, *, emergency_access: bool = False) -> list[str]:
     """Write the flake, or bring it up to date with the inventory. Return sentences for the user.
 
     Raises:
@@ -66,9 +69,26 @@ def generate(files: Files) -> list[str]:
     keys = login_keys(prepared.inventory)
     kept = Request(prepared.inventory, prepared.site).replacing(files.flake).notices(("flake",))
     files.claim(files.flake, files.flake.parent / MANIFEST)
-    notes = generate_again(prepared.inventory, replace_edits=True)
+    is_new = not was_rendered(files.flake) and not is_there(files.flake / "flake.nix")
+    notes = [_write_console_password(files)] if is_new or emergency_access else []
+    notes += generate_again(prepared.inventory, replace_edits=True)
     if not is_there(authorized := files.flake / "authorized_keys"):
         write_atomic(authorized, "".join(f"{key}\n" for key in keys).encode(), 0o644)
         with contextlib.suppress(OSError):  # the notes say so already
             tell_git(files.flake, [authorized.name])
     return [*notes, *map(str, kept)]
+
+
+def _write_console_password(files: Files) -> str:
+    """Create the password unless it exists, and put its hash into the flake. Return a sentence for the user."""
+    file, hashed = files.passwords / "console", files.flake / HASH_FILE
+    if not is_there(file):
+        make_private(files.passwords)
+        files.claim(file)
+        write_atomic(file, f"{secrets.token_hex(16)}\n".encode())
+    lines = file.read_bytes().splitlines()
+    if len(lines) != 1 or not lines[0].strip():
+        raise WriteError(f"{file} must have one line with a password. Delete it to get a random one")
+    files.flake.mkdir(exist_ok=True)
+    write_atomic(hashed, f"{hash_password(lines[0], text_of(hashed))}\n".encode(), 0o644)
+    return f"Root's password for the console is in {file}. Nodes get it with their next installation or update."

@@ -383,6 +383,10 @@ class Rack:
     async def _apply(self, name: str, fault: str) -> None:
         """Apply changed faults to parts that do not check them by themselves."""
         node = self.nodes[name]
+        first = node.entry.identity
+        if fault == "new-board" or node.machine.identity == first.with_new_board():
+            node.machine.identity = first.with_new_board() if "new-board" in node.machine.faults else first
+            node.ipmi.sessions.guid = node.machine.identity.guid.bytes_le
         node.sshd.faults_changed()
         self.provisioning.faults_changed(name, node.machine.faults)
         if fault == "sol-held":
@@ -399,7 +403,7 @@ class Rack:
         else:
             self._resets.pop(name, None)
         if node.redfish is not None:
-            await node.redfish.faults_changed()
+            await node.redfish.faults_changed(new_certificate=fault == "new-board")
         self.cluster.faults_changed(name)
 
     def _touched(self) -> None:

@@ -48,7 +48,7 @@ class NodeConfiguration(msgspec.Struct, omit_defaults=True):
         broken: its build fails. flaw: the built system has a problem: see `Toplevel`.
         options: values of further NixOS options by the name that is asked for, such as `services.openssh.ports`.
         parameters: of its kernel, in addition to the usual ones.
-        cards: MAC addresses of the only cards that it sets up; none for all cards.
+        cards: see `Toplevel`.
     """
 
     profile: str = "worker"
@@ -97,7 +97,8 @@ class Flake(msgspec.Struct):
         """Return the system of a node, or of a netboot image. `drivers`: see `drivers_of`."""
         node = self.configuration(name)
         version, kernel = node.version or self.version, node.kernel or self.kernel
-        return make_toplevel(name, version, kernel, tuple(node.services), node.flaw, drivers, node.parameters)
+        built = make_toplevel(name, version, kernel, tuple(node.services), node.flaw, drivers, node.parameters)
+        return msgspec.structs.replace(built, cards=node.cards)
 
     def disko(self, name: str, mode: str) -> DiskoScript:
         """Return the disko script of a node: `disko` wipes, `format` and `mount` do not."""

@@ -5,10 +5,15 @@ import json
 
 import pytest
 
+from plasmatui.certs.sshkeys import make_key
 from plasmatui.inventory import initrd
+from plasmatui.inventory.catalogue import DISK_LAYOUTS
 from plasmatui.inventory.loader import load
 from plasmatui.nix.configuration import configuration_argv, parse_configuration
 from plasmatui.nix.flake import Location
+from plasmatui.nix.networks import APPLY as NETWORKS
+from plasmatui.setup.files import Files
+from plasmatui.setup.flake import generate
 from tests.lab.node import luks
 from tests.lab.node.units import provisioning_unit
 from tests.lab.test_whole_nixpkgs import evaluate, pytestmark, rendered  # noqa: F401 - a fixture and the marks
@@ -98,3 +103,38 @@ def test_initrd_has_the_bond_and_vlan_of_the_system(system):
 def test_node_that_is_unlocked_on_the_console_has_no_sshd_and_no_secret_in_its_initrd(system):
     found = system("typed")
     assert (found["sshd"], found["secrets"]) == ("", {})
+
+
+@pytest.fixture
+def password_hash(tmp_path):
+    """Generate a new site, which has a node for each layout."""
+    lines = [INVENTORY.partition("profiles:")[0], "ssh: {key: key}", "profiles:"]
+    lines += [f"  {layout}: {{disk_layout: {layout}}}" for layout in DISK_LAYOUTS] + ["nodes:"]
+    for number, layout in enumerate(DISK_LAYOUTS):
+        disks = [f"/dev/disk/by-id/{layout}{each}" for each in ("ab" if layout in ("raid1", "zfs") else "a")]
+        lines.append(f'  {layout}: {{profile: {layout}, mac: "52:54:00:00:00:0{number}", disks: {disks}}}')
+    (tmp_path / "inventory.yaml").write_text("\n".join(lines))
+    make_key(str(tmp_path / "key"), "test")
+    generate(Files(tmp_path / "inventory.yaml"))
+    return (tmp_path / "flake/console.hash").read_text().strip()
+
+
+@pytest.mark.parametrize("layout", DISK_LAYOUTS)
+def test_new_site_has_the_password_on_the_console_only(evaluate, password_hash, layout):  # noqa: F811
+    drv, root, shadow, login, networks = evaluate(f"""let it = rendered.{layout}; b = builtins; in with it.config; [
+      (system it) users.users.root.hashedPassword boot.initrd.systemd.contents."/etc/shadow".text
+      services.openssh.settings.PermitRootLogin ({NETWORKS} it.config) ]""")
+    assert drv.endswith(".drv")
+    assert (root, shadow.split(":")[1], login) == (password_hash, password_hash, "prohibit-password")
+    assert [len(each["macs"]) for each in networks["matches"]] == [1]
+
+
+def test_new_site_lets_a_declared_password_win(evaluate, password_hash):  # noqa: F811
+    own = "$6$salt$own"
+    found = evaluate(f"""map (module: with (rendered.single.extendModules {{ modules = [ module ]; }}).config;
+      [ users.users.root.hashedPassword boot.initrd.systemd.emergencyAccess ] ++ warnings) [
+      {{ users.users.root.hashedPassword = nixpkgs.lib.mkDefault "{own}"; }}
+      {{ users.users.root.initialHashedPassword = "{own}"; users.mutableUsers = false; }}
+      {{ users.users.root.hashedPasswordFile = "/run/secrets/root"; }}
+      {{ services.userborn.enable = true; boot.initrd.systemd.emergencyAccess = false; }} ]""")
+    assert found == [[own, own], [own, own], [None, password_hash], [password_hash, False]]

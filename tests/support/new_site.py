@@ -39,13 +39,13 @@ CARD = Card("sim0", IPv4Interface(f"{BOOT_SERVER}/{PROVISIONING.prefixlen}"))
 class NewSite(QuickSite):
     """See the module. `said` has every command with all that it has printed."""
 
-    def __init__(self, capfd, nodes: int) -> None:
+    def __init__(self, capfd, nodes: int, **options) -> None:
         self._capfd = capfd
         self._listener = listen(str(BOOT_SERVER), 0)
         self._serving = contextlib.ExitStack()
         port = self._listener.getsockname()[1]
         boot = ServiceOptions(boot_url=f"http://{BOOT_SERVER}:{port}/boot.ipxe")
-        super().__init__(protocols=True, nodes=nodes, on=0, boot=boot, speed=60.0, port=0)
+        super().__init__(protocols=True, nodes=nodes, on=0, boot=boot, speed=60.0, port=0, **options)
         self.machines = list(self.rack.rack.machines.values())
         self.said: list[str] = []
         self.env["BMC_PASSWORD"] = self.rack.rack.password
@@ -173,6 +173,10 @@ def read_flake(directory: Path) -> toyflake.Flake:
     for node in (found[1] for name in names if (found := re.fullmatch(r"nodes/(.+)/disko\.nix", name))):
         own = [name for name in names if name.startswith((f"nodes/{node}/", "modules/")) or name == "flake.nix"]
         digest = hashlib.sha256(b"".join((directory / name).read_bytes() for name in own)).hexdigest()
-        disk = re.search(r'"(/dev/disk/[^"]+)"', (directory / f"nodes/{node}/disko.nix").read_text())[1]
-        nodes[node] = toyflake.NodeConfiguration("", disks={"main": disk}, version=f"25.11.20251115.{digest[:7]}")
+        found = re.findall(r'"(/dev/disk/[^"]+)"', (directory / f"nodes/{node}/disko.nix").read_text())
+        disks = dict(zip(("main", "mirror"), found, strict=False))
+        nodes[node] = toyflake.NodeConfiguration("", disks=disks, version=f"25.11.20251115.{digest[:7]}")
+        text = (directory / f"nodes/{node}/configuration.nix").read_text()
+        cards = re.findall(r'PermanentMACAddress = "(.+?)"', text)
+        nodes[node].cards = (*cards, "*") if "emergency.nix" in text else tuple(cards)
     return toyflake.Flake(nodes=nodes)

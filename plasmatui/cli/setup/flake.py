@@ -28,7 +28,15 @@ from plasmatui.setup.files import Files
 from plasmatui.setup.flake import Candidate, DisksError, generate, read_candidates
 
 
-def set_up_flake(settings: Settings, node_set: str, use: str | None, disks: Sequence[str], questions: Questions) -> int:
+def set_up_flake(
+    settings: Settings,
+    node_set: str,
+    use: str | None,
+    disks: Sequence[str],
+    questions: Questions,
+    *,
+    emergency_access: bool = False,
+) -> int:
     files = Files(settings.engine_inventory())
     inventory = refuse_wrong_inventory(files.inventory)
     nodes = [name for name in pick(node_set, tuple(inventory.nodes.values())) if not inventory.installer_of(name)]
@@ -49,7 +57,7 @@ def set_up_flake(settings: Settings, node_set: str, use: str | None, disks: Sequ
             editor.fill_nodes(fields)
             editor.edit().apply()
         if generated:
-            _generate(files)
+            _generate(files, emergency_access=emergency_access)
         if not inventory.flake:
             files.add_settings({"flake": flake or f"./{files.flake.name}"})
     for name, own in chosen.items():
@@ -68,9 +76,9 @@ def _flake(text: str) -> str:
     return text
 
 
-def _generate(files: Files) -> None:
+def _generate(files: Files, *, emergency_access: bool) -> None:
     try:
-        for sentence in generate(files):
+        for sentence in generate(files, emergency_access=emergency_access):
             note(clean(sentence))
     except InventoryError as error:
         raise WrongInventoryError(error.diagnostics) from None

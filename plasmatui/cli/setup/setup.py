@@ -102,9 +102,12 @@ def setup(context: click.Context, /, no_screen: bool, yes: bool, **given: Any) -
 @click.argument("node_set", metavar="[SET]", default=ALL, shell_complete=complete_set)
 @click.option("--use", metavar="FLAKE", help="Use this flake instead of generating one.")
 @click.option("--disk", "disks", metavar="DISK", multiple=True, help="The disk for the system. Give two for a mirror.")
+@click.option("--emergency-access", is_flag=True, help="Add a console password and DHCP on new cards to an old flake.")
 @_yes
 @click.pass_obj
-def flake(settings: Settings, node_set: str, use: str | None, disks: tuple[str, ...], yes: bool) -> int:
+def flake(
+    settings: Settings, node_set: str, use: str | None, disks: tuple[str, ...], emergency_access: bool, yes: bool
+) -> int:
     """Generate a flake, and choose the nodes' disks.
 
     Disks are read from the nodes that run the installer, and written into the inventory; nothing is wiped. Run it
@@ -112,7 +115,7 @@ def flake(settings: Settings, node_set: str, use: str | None, disks: tuple[str, 
     """
     from plasmatui.cli.setup.flake import set_up_flake
 
-    code = set_up_flake(settings, node_set, use, disks, Questions(yes=yes))
+    code = set_up_flake(settings, node_set, use, disks, Questions(yes=yes), emergency_access=emergency_access)
     run_async(refresh_running_engine(settings))
     return code
 

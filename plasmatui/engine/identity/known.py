@@ -167,7 +167,9 @@ class KnownMachines:
         accepted = self.rack.nodes[node].accepted
         kept = tuple(each for each in accepted.identities if each.source not in sources)
         self._memory.put(ACCEPTED + node, msgspec.msgpack.encode(Accepted(kept, accepted.routes)))
+        self._moving = True  # or the second source would be learned again while the first is dropped
         self._blank(node, sources)
+        self._moving = False
         self.update(node)
 
     def accept(self, node: str, before: Accepted) -> None:

@@ -126,8 +126,8 @@ findings:
     severity: error
     cause: 'A disk of a mirror failed or is missing: if another one fails, the data is lost.'
     remedy: >-
-      Replace the disk that the evidence names, partition the new one like the one that is left (`sfdisk -d /dev/LEFT |
-      sfdisk /dev/NEW`), and give the command of the evidence with that partition for NEW.
+      Follow "Replace a mirror's disk" in the manual's page "When something breaks" (docs/repair.md). The command in the
+      evidence only copies the data, and leaves the new disk unable to boot.
     seen: md, ZFS or btrfs reports a missing disk, or errors of a disk.
     example:
       - 'sdb2 (/dev/disk/by-id/ata-...) failed: md126 (raid1) has 1 of 2 disks; replace it, then: mdadm /dev/md126 --remove /dev/sdb2 --add /dev/NEW'

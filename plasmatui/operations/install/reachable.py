@@ -9,8 +9,7 @@ from plasmatui.operations.runner.endings import NodeFailedError
 
 
 def check_card(node: Node, configuration: Configuration, hardware: Hardware) -> None:
-    """Refuse a system that certainly leaves the card of this login without a network. Root has no password, so the
-    console would be no way in either.
+    """Refuse a system that certainly leaves the card of this login without a network.
 
     Raises:
         NodeFailedError: "install-card-unused".

@@ -35,7 +35,20 @@ async def look(order: AcceptOrder, plans: tuple[NodePlan, ...], site: Site) -> t
 def _notes(node: str, site: Site) -> tuple[str, ...]:
     verb = {False: "accepted although", True: "not accepted as long as"}
     waived = (f"{node}: {verb[each.proven]} {each.text}" for each in site.identities.contradictions(node))
-    return (f"{node}: {_machine(node, site)}", *waived)
+    return (f"{node}: {_machine(node, site)}", *waived, way_back(node, site, accepted=True))
+
+
+def way_back(node: str, site: Site, *, accepted: bool = False) -> str:
+    """Return the steps from a new board or card to an updated node."""
+    untrusted = site.state(node).bmc.finding == "certificate-untrusted"
+    commands = [f"`plasmatui pin {node} --replace --write`"] if untrusted else []
+    if untrusted or not accepted:
+        commands.append(f"`plasmatui accept {node}`")
+    commands.append(f"`plasmatui update {node}`")
+    return (
+        f"If {node} has a new board or card, replace its `mac` in the inventory, and run {', then '.join(commands)}. "
+        "That keeps its disks (docs/repair.md)."
+    )
 
 
 @does(AcceptOrder, steps, bmc=False, resumes=False, look=look)
@@ -52,7 +65,9 @@ async def accept(work: NodeWork, order: AcceptOrder) -> None:
             )
 
     await work.act("accept", read_again)
-    work.update(after=f"accepted: {_machine(work.node, work.site)}")
+    work.update(
+        after=f"accepted: {_machine(work.node, work.site)}", message=way_back(work.node, work.site, accepted=True)
+    )
 
 
 def _machine(node: str, site: Site) -> str:

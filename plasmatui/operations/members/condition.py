@@ -39,6 +39,9 @@ class Repair(StrEnum):
     UNIT = "unit"
     """Only units outside its profile have failed. The node does its work, so nothing that disturbs it is done."""
 
+    END_RESCUE = "end-rescue"
+    """Somebody may be working on its disks, so a person must order the boot."""
+
     PERSON = "person"
     """Nothing can be done remotely."""
 
@@ -70,6 +73,7 @@ class Condition:
     stopped: bool = False
     lives: bool = False
     disk_locked: bool = False
+    in_rescue: bool = False
 
     @property
     def serves(self) -> bool:
@@ -101,6 +105,8 @@ def next_repair(now: Condition, tried: frozenset[Repair] = frozenset()) -> Repai
         return None
     if now.power is Power.OFF:
         return Repair.POWER_ON if Repair.POWER_ON not in tried else Repair.PERSON
+    if now.in_rescue:
+        return Repair.END_RESCUE
     if now.disk_locked:
         return Repair.UNLOCK if Repair.UNLOCK not in tried else Repair.PERSON
     if now.ssh and (now.lives or (now.serves and not now.boot)):
@@ -125,6 +131,8 @@ async def observe(node: str, site: Site) -> Condition:
         _power(node, site), _units(node, site), _services(node, site), groups_now(site)
     )
     missed, lost = _missed(groups, node, groups_of(node, site))
+    if ssh and power is not Power.OFF and site.state(node).in_rescue:
+        return Condition(power, bmc, ssh="it runs the installer for a rescue", ill=ill, missed=missed, in_rescue=True)
     life = (await signs_of(node, site)).life if ssh else Life.ANSWERS
     lives, disk_locked = life in (Life.LOCKED, Life.RUNS), life is Life.PASSPHRASE
     return Condition(power, bmc, _boot(node, site), ssh, units, ill, missed, lost, stopped, lives, disk_locked)

@@ -16,6 +16,7 @@ from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import Lifecycle, PowerAction, RebootRule
 from plasmatui.operations.install.provision import with_note
 from plasmatui.operations.kind import does
+from plasmatui.operations.members.accept import way_back
 from plasmatui.operations.members.condition import LOOK_LIMIT, Condition, Repair, next_repair, observe
 from plasmatui.operations.members.silence import (
     RESTART_TIMEOUT,
@@ -169,7 +170,12 @@ async def _look(plan: NodePlan, site: Site) -> NodePlan:
         )
     for line in (*now.lines(), f"suggested: {_words(repair, node, now)}"):
         plan = with_note(plan, f"{node}: {line}")
-    return plan
+    return with_note(plan, _new_hardware(node, site, now))
+
+
+def _new_hardware(node: str, site: Site, now: Condition) -> str:
+    """Return the way back for a silent node. From outside, a new card looks like any other dead network."""
+    return way_back(node, site) if now.ssh and not (now.lives or now.in_rescue or now.disk_locked) else ""
 
 
 def _left_out(node: str, site: Site) -> tuple[str, ...]:
@@ -189,6 +195,7 @@ def _words(repair: Repair, node: str, now: Condition) -> str:
             f"its services work, so log in with `plasmatui ssh {node}` and read in its journal why "
             f"{', '.join(now.units)} failed"
         ),
+        Repair.END_RESCUE: f"finish the rescue, and run `plasmatui boot {node} --disk`",
         Repair.PERSON: f"check its power, network and SSH by hand, and look at `plasmatui console {node}`",
     }[repair]
 
@@ -224,6 +231,8 @@ async def recover(work: NodeWork, order: RecoverOrder) -> None:
     )
     if after in _REPAIRS and work.is_planned(f"see-{after}"):  # its step came before the one that led to it
         text += f". To do that, run `plasmatui recover {work.node}` again"
+    if way := _new_hardware(work.node, work.site, now):
+        text += f". {way}"
     raise NodeFailedError("not-recovered", text, now.lines())
 
 

@@ -106,6 +106,8 @@ class Contract:
             if any(each.proven for each in found)
             else f". If this is the right machine, run `plasmatui accept {node}`"
         )
+        if accept and isinstance(self.order, RecoverOrder):
+            accept += f". After a new board, also replace its `mac`, and run `plasmatui update {node}`"
         return Problem(FINDING, f"{first.text}. Correct the inventory{accept}")
 
     def own_host(self, node: str, effects: Collection[Effect]) -> Problem | None:
@@ -153,6 +155,8 @@ class Contract:
             f"To drain and reinstall it, run `plasmatui reprovision {node}`. If it is dead or off, run `plasmatui "
             f"replace {node}`."
         )
+        if self._site.state(node).runs_installer:
+            ways = f"`plasmatui boot {node} --disk` starts its system, and `plasmatui replace {node}` wipes it."
         return Problem("refused", f"it is in use ({reason}), so nothing is installed over it. {ways}")
 
     def described(self, plan: NodePlan) -> NodePlan:

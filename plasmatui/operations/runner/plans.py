@@ -75,6 +75,9 @@ async def _plan(
             plan if plan.skipped else in_use(_if_no_system(next(found), off, kind, site), claims[plan.node])
             for plan in plans
         )
+    if kind.vacant:  # in a rescue, the refusal counts, and not what the installer shows of a broken machine
+        rescued = {node for node in taking if site.state(node).in_rescue and contract.objection(node)}
+        plans = tuple(NodePlan(plan.node) if plan.node in rescued else plan for plan in plans)
     plans = tuple(_objected(plan, contract.objection(plan.node)) if plan.node in taking else plan for plan in plans)
     boot_notes: tuple[str, ...] = ()
     if kind.downloads or kind.vacant:

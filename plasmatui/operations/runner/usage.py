@@ -15,7 +15,7 @@ from plasmatui.model.health import ANSWERED
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import NodePlan, ServiceHistory, Step, Summary
 from plasmatui.model.step import Effect
-from plasmatui.model.words import Health, Lifecycle, Power
+from plasmatui.model.words import INSTALLED, Health, Lifecycle, Power
 from plasmatui.operations.runner.ports import Absence, Memory
 from plasmatui.operations.runner.roles import left_by
 from plasmatui.operations.runner.site import Site
@@ -28,17 +28,6 @@ TIMEOUT: Final = 8.0
 
 RECENT: Final = 30.0
 """Seconds during which a reading of a node's system shows that it runs."""
-
-INSTALLED: Final = frozenset(
-    (
-        Lifecycle.ACTIVE,
-        Lifecycle.DRAINING,
-        Lifecycle.DRAINED,
-        Lifecycle.MAINTENANCE,
-        Lifecycle.UPDATING,
-        Lifecycle.ROLLING_BACK,
-    )
-)
 
 FOUND: Final = frozenset((Lifecycle.DISCOVERED, Lifecycle.ENROLLED, Lifecycle.VERIFIED))
 """Nodes that plasmatui has neither installed nor wiped: they may be bare, or members that were installed otherwise."""
@@ -126,7 +115,7 @@ def in_use(node: str, use: Use, site: Site, *, takes_over: bool = False) -> str:
     """Return why a node must not be installed over, or "". `takes_over`: the order is made for a running system."""
     state, off = site.state(node), _is_off(node, site)
     use = known_use(node, site, use)
-    system, booted = state.facts.system, state.booted_installer
+    system = state.facts.system
     ready = not off and any(each.ready for each in state.facts.workloads)
     if (use.services or ready) and not _runs_installer(state):
         return "; ".join(use.running) or "its cluster calls it ready"
@@ -135,8 +124,10 @@ def in_use(node: str, use: Use, site: Site, *, takes_over: bool = False) -> str:
     # The first voters of a new cluster list each other before all of them exist.
     if use.listed and (_is_installed(node, site) or not site.inventory().nodes[node].voter):
         return f"member of {', '.join(use.listed)}"
-    if booted or not _is_installed(node, site):
+    if not _is_installed(node, site):
         return ""
+    if state.runs_installer:
+        return "it runs the installer for a rescue, and has an installed system"
     if not off and system is not None and system.kind is not SystemKind.INSTALLER and time.time() - system.at < RECENT:
         return "its system runs" + (f", and it is {state.lifecycle}" if state.lifecycle in INSTALLED else "")
     # Where raft groups list the members, a silent node that they do not list has left, or the whole cluster is lost.

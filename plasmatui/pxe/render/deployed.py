@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from plasmatui.model.node import Node
+from plasmatui.pxe.render.console_password import HASH_FILE
 from plasmatui.pxe.render.own_flake import FLEET, converted
 from plasmatui.pxe.render.quoting import GENERATED
 from plasmatui.pxe.render.records import read_record
@@ -47,6 +48,7 @@ class Deployed:
     layouts: Mapping[str, str] = field(default_factory=dict)
     imported: Mapping[str, str] = field(default_factory=dict)
     releases: Mapping[str, str] = field(default_factory=dict)
+    password_hash: str = ""
 
     def name_of(self, node: Node) -> str:
         """Return the name that a node has in the flake. One that was renamed is recognised by its MAC address."""
@@ -66,13 +68,14 @@ class Deployed:
 
 
 def look(directory: Path | None) -> Deployed:
-    """Read a flake's directory. Of a flake that the user wrote, only the nodes' releases count."""
+    """Read a flake's directory. Of a flake that the user wrote, only the nodes' releases and the hash count."""
     if directory is None:
         return Deployed()
     nodes = sorted(directory.glob("nodes/*"))
     configurations = {each.name: text for each in nodes if (text := text_of(each / "configuration.nix"))}
+    password_hash = text_of(directory / HASH_FILE).strip()
     if not was_rendered(directory):
-        return Deployed(configurations=configurations)
+        return Deployed(configurations=configurations, password_hash=password_hash)
     flake = text_of(directory / "flake.nix")
     if has_header(directory / "flake.nix") and FLEET not in flake:
         flake = converted(flake)
@@ -84,7 +87,7 @@ def look(directory: Path | None) -> Deployed:
     }
     imported = {path: text_of(directory / path) for path in imports_of(*layouts.values())}
     releases = {each.name: read_record(each).state_version for each in nodes}
-    return Deployed(flake, configurations, layouts, imported, releases)
+    return Deployed(flake, configurations, layouts, imported, releases, password_hash)
 
 
 def layouts_in(directory: Path | None, nodes: Collection[str]) -> dict[str, str]:

@@ -6,7 +6,7 @@ import itertools
 import os
 import subprocess
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final
 
@@ -15,6 +15,7 @@ from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.system import EditConflictError
 from plasmatui.pxe.render import node_configs
 from plasmatui.pxe.render.boot_network import differences, network_of, with_recorded_network
+from plasmatui.pxe.render.console_password import HASH_FILE
 from plasmatui.pxe.render.deployed import has_header, look, text_of, was_rendered
 from plasmatui.pxe.render.earlier import find_kept
 from plasmatui.pxe.render.edits import State, conflict_text, digest, locate, state_of
@@ -77,7 +78,9 @@ def is_generated(inventory: Inventory) -> bool:
 def files_of(inventory: Inventory, installed: Mapping[str, str]) -> dict[str, str]:
     """Return the flake's files by path, and write nothing. Arguments and errors: see `generate_again`."""
     inventory = with_recorded_network(inventory, place_of(inventory))
-    return node_configs.flake(inventory, make_site(inventory), find_kept(inventory, [place_of(inventory)]), installed)
+    kept = find_kept(inventory, [place_of(inventory)])
+    kept = replace(kept, flake=kept.flake or place_of(inventory))  # the inventory does not name a new flake yet
+    return node_configs.flake(inventory, make_site(inventory), kept, installed)
 
 
 def draft_of(inventory: Inventory, installed: Mapping[str, str]) -> Draft:
@@ -152,7 +155,7 @@ def generate_again(
     notes += layout_notes(inventory, staying, look(directory))
     try:
         others = (f"nodes/{name}/{file}" for name in inventory.nodes for file in ("hardware.nix", RECORD))
-        if unseen := tell_git(directory, {*draft.texts, *others, RECORD, "authorized_keys"}):
+        if unseen := tell_git(directory, {*draft.texts, *others, RECORD, HASH_FILE, "authorized_keys"}):
             notes.append(f"nix ignores files that git does not track: {_some(unseen)}. Run `git add` for them.")
     except OSError as error:
         notes.append(f"nix sees only files that git tracks, so run `git add` in {directory}: {error}")

@@ -15,6 +15,7 @@ from plasmatui.inventory.inventory import NO_UNIT, Inventory, Profile, Service, 
 from plasmatui.model.node import Node
 from plasmatui.pxe.render.arguments import consoles
 from plasmatui.pxe.render.boot_network import with_recorded_network
+from plasmatui.pxe.render.console_password import SALT_PREFIX
 from plasmatui.pxe.render.deployed import INPUTS, PLANNED, Deployed, imports_of, look
 from plasmatui.pxe.render.earlier import DEFAULTS_LINE, SSH_UNLOCK, Kept, defaults_of, find_kept, static_address
 from plasmatui.pxe.render.fingerprints import SCRIPT as FINGERPRINTS
@@ -87,6 +88,8 @@ def flake(
     if any(_unlocks_over_ssh(inventory, node, layouts[node.name], kept) for node in nodes):
         files["unlock/default.nix"] = fill(NIX, "unlock/default.nix.j2", header=marked, initrd=initrd)
         files["unlock/unlock-disk.sh"] = marked + (_TEMPLATES / "unlock" / "unlock-disk.sh").read_text("utf-8")
+    if hash_ := deployed.password_hash:
+        files["emergency.nix"] = fill(NIX, "emergency.nix.j2", header=marked, hash=hash_, salt=SALT_PREFIX)
     usual = inventory.ssh.port or DEFAULT_SSH_PORT
     files["netboot/base.nix"] = fill(
         NIX,
@@ -159,6 +162,7 @@ def _configuration(inventory: Inventory, site: Site, node: Node, disko: str, dep
         others=[Quoted(_needs(inventory.services[name])) for name, ours in services.items() if not ours],
         defaults=Quoted(" ".join((DEFAULTS_LINE, *defaults))),
         unlock=_unlocks_over_ssh(inventory, node, disko, kept),
+        emergency=bool(deployed.password_hash),
         rules=_rules(inventory, node),
         syslog=inventory.policy.syslog,
         host_id=deployed.host_id_of(known_as) or host_id(node.name) if layout == "zfs" else "",

@@ -126,13 +126,14 @@ class RedfishBmc:
             self._socket.close()
             self._socket = None
 
-    async def faults_changed(self) -> None:
+    async def faults_changed(self, *, new_certificate: bool = False) -> None:
         """Apply faults that affect connections: a dead BMC, another certificate."""
         if "bmc-dead" in self._machine.faults:
             self._alive.clear()
         else:
             self._alive.set()
-        if ("certificate-expired" in self._machine.faults) is not self._expired and self._socket is not None:
+        expired = "certificate-expired" in self._machine.faults
+        if (new_certificate or expired is not self._expired) and self._socket is not None:
             listener = self._socket.dup()
             await self.stop()
             await self.start(listener)

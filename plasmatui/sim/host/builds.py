@@ -47,6 +47,7 @@ class Toplevel(msgspec.Struct, frozen=True, tag="system"):
         drivers: in its initrd, in addition to the usual ones.
         size: bytes of its closure.
         parameters: of its kernel, in addition to the usual ones.
+        cards: the MAC addresses that its networks match, or "*"; none for the card of the first board.
     """
 
     path: str
@@ -59,6 +60,7 @@ class Toplevel(msgspec.Struct, frozen=True, tag="system"):
     drivers: tuple[str, ...] = ()
     size: int = 1_900_000_000
     parameters: str = ""
+    cards: tuple[str, ...] = ()
 
 
 class DiskoScript(msgspec.Struct, frozen=True, tag="disko"):

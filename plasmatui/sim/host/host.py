@@ -103,6 +103,8 @@ class Host:
     def isolated(self) -> bool:
         """Whether the active system has no network."""
         current = self.system.current if self.system is not None else None
+        if current and "new-board" in self.faults and {"*", self.identity.stranger_mac}.isdisjoint(current.cards):
+            return True  # networkd leaves a card down that no unit matches (systemd.network(5))
         return current is not None and current.flaw == "unreachable"
 
     @property

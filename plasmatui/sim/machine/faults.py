@@ -92,6 +92,7 @@ CATALOGUE: dict[str, FaultKind] = {
         FaultKind("secrets-modes", "everybody may read the secrets that an installation brings"),
         FaultKind("reboot-hangs", "a reboot waits for a service forever, and sshd keeps running"),
         FaultKind("first-boot-timeout", "the services of a freshly installed node never come up"),
+        FaultKind("new-board", "another MAC, UUID and BMC certificate; a system for the old card has no network"),
         FaultKind("mirror-degraded", "a disk of the system's mirror failed"),
         FaultKind("boot-full", "there is no space for a boot entry; an update reports it, but does not fail"),
         FaultKind("boot-small", "/boot has room for few kernels, and writing more fails; how many", 1.0),

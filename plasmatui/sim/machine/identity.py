@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import random
 import uuid
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from ipaddress import IPv4Address, IPv4Network
 
 from plasmatui.sim.bmc.fru import Fru
@@ -106,6 +106,9 @@ class Identity:
     @property
     def board_serial(self) -> str:
         return f"B{self.serial[1:]}"
+
+    def with_new_board(self) -> Identity:
+        return replace(self, macs=(self.stranger_mac,), guid=uuid.uuid5(self.guid, "new board"))
 
     def random(self, purpose: str) -> random.Random:
         """Return a random generator that depends only on seed, machine and purpose."""

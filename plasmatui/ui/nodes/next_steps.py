@@ -51,6 +51,8 @@ def _steps(context: Context, name: str, work: Work | None) -> list[Step]:
     steps = list(_STEPS.get(condition, (_POWER, _BOOT, _INSTALL)))
     if condition in (Condition.FAILED, Condition.BOOTING) and work is not None and not work.node.state.ended:
         steps = [_CANCEL]
+    elif state.in_rescue and not state.operation:
+        steps = [("shell", "shell"), _BOOT, _POWER]
     elif condition is Condition.FAILED and _is_member(context, name):
         steps = [("reprovision", "replace"), *([] if state.power.value is Power.OFF else [_ROLLBACK]), _POWER]
     elif condition is Condition.HELD and work is not None and not asks(work.node):
@@ -74,7 +76,7 @@ def fitting_installation(context: Context, nodes: Sequence[str]) -> BaseOrder:
 def _installation(context: Context, name: str) -> BaseOrder:
     state = context.store.state(name)
     if state.runs_installer:
-        return InstallOrder()
+        return ReplaceOrder() if state.in_rescue else InstallOrder()
     if state.lifecycle not in _SERVED and state.health is Health.UNKNOWN:
         return ProvisionOrder()
     return ReplaceOrder() if state.power.value is Power.OFF else ReprovisionOrder()

@@ -93,7 +93,7 @@ class Notifier:
                 bad += [f"{name}: {self._why(state, finding)}" for finding in sorted(now.errors - before.errors)]
             up_before = now.outcome == "healthy" and not (before.boots or now.boots)
             if now.outcome != before.outcome and now.outcome in _REACHED and not up_before:
-                good.append(f"{name}: {_REACHED[now.outcome]}")
+                good.append(f"{name}: {'in rescue' if state.in_rescue else _REACHED[now.outcome]}")
             if now.health is Health.DEGRADED and before.health is not Health.DEGRADED:
                 odd.append(f"{name}: {self._odd(name)}")
             elif now.health is Health.OK and before.health in (Health.DEGRADED, Health.FAILED):

@@ -25,6 +25,7 @@ RECIPE = Path(__file__).with_name("build.sh")
 DEBIAN = cached("disko", [RECIPE])
 LAYOUTS = Path(__file__).parents[3] / "plasmatui/pxe/render/templates/disko"
 SIZE = 40 << 30
+ARGUMENTS = "console=ttyS0 quiet panic=-1 no_timer_check cryptomgr.notests mitigations=off norandmaps"
 INIT = """\
 #!/bin/sh
 export PATH=/usr/sbin:/usr/bin
@@ -35,6 +36,7 @@ echo 0 >/proc/sys/dev/raid/speed_limit_min; echo 1 >/proc/sys/dev/raid/speed_lim
 ip link set eth0 up; ip address add 10.0.2.15/24 dev eth0
 /usr/lib/systemd/systemd-udevd -d; udevadm trigger -s block -c add; udevadm settle
 /usr/sbin/sshd -f /dev/null -h /host_key -o AuthorizedKeysFile=/authorized_keys -o StrictModes=no
+until [ -s /run/sshd.pid ]; do sleep 1; done # sshd forks before it listens
 echo guest is up; while :; do sleep 3600; done
 """
 
@@ -51,6 +53,10 @@ def evaluate(module: str) -> tuple[Layout, str]:
     argv = ["nix-instantiate", "--store", "dummy://", "--eval", "--strict", "--json", "--expr", expression]
     layout, script = json.loads(subprocess.run(argv, check=True, stdout=subprocess.PIPE).stdout)
     return msgspec.convert(layout, Layout), script
+
+
+class NoBootError(Exception):
+    """The machine has ended before its system was up."""
 
 
 @dataclass
@@ -76,22 +82,26 @@ class Guest:
 
 
 @contextlib.asynccontextmanager
-async def boot(directory: Path, serials: str):
+async def boot(directory: Path, serials: str, *, from_disk: bool = False, board: int = 1, more=()):
     """Each letter is a disk, /dev/disk/by-id/virtio-LETTER. A disk that is in the directory already is used again."""
     build(DEBIAN, RECIPE)
-    host_key, user_key = (asyncssh.generate_private_key("ssh-ed25519") for _ in range(2))
-    user_key.write_private_key(directory / "key")
-    (directory / "key").chmod(0o600)
+    for path in (directory / "host_key", directory / "key"):
+        if not path.exists():
+            path.touch(0o600)
+            asyncssh.generate_private_key("ssh-ed25519").write_private_key(path)
+    host_key, user_key = (asyncssh.read_private_key(directory / name) for name in ("host_key", "key"))
     disko = Path(os.environ["PLASMATUI_DISKO"])
     files = {path.name: path.read_bytes() for path in (disko / "disk-deactivate").iterdir()}
     files |= {"host_key": host_key.export_private_key(), "authorized_keys": user_key.export_public_key()}
     ours = images.cpio(files | {"init": INIT.encode()}, 0o755)
-    (directory / "initrd").write_bytes((DEBIAN / "initrd").read_bytes() + ours)
     port = free_port()
     argv = ["qemu-system-x86_64", "-m", "2048", "-nodefaults", "-display", "none", "-no-reboot"]
-    argv += ["-kernel", DEBIAN / "bzImage", "-initrd", "initrd", "-serial", "file:console"]
-    argv += ["-append", "console=ttyS0 quiet panic=-1 no_timer_check cryptomgr.notests mitigations=off norandmaps"]
-    argv += ["-nic", f"user,model=virtio,restrict=on,hostfwd=tcp:127.0.0.1:{port}-:22"]
+    argv += ["-chardev", "socket,id=line,path=line,server=on,wait=off,logfile=console", "-serial", "chardev:line"]
+    if not from_disk:
+        (directory / "initrd").write_bytes((DEBIAN / "initrd").read_bytes() + ours)
+        argv += ["-kernel", DEBIAN / "bzImage", "-initrd", "initrd", "-append", ARGUMENTS]
+    argv += ["-nic", f"user,model=virtio,mac=52:54:00:00:00:0{board},restrict=on,hostfwd=tcp:127.0.0.1:{port}-:22"]
+    argv += ["-uuid", f"6f1c2a34-0000-4000-8000-00000000000{board}", *more]
     for serial in serials:
         with (directory / serial).open("ab") as disk:
             disk.truncate(SIZE)
@@ -102,7 +112,8 @@ async def boot(directory: Path, serials: str):
     rig = Rig(SimpleNamespace(port=port), directory, Ssh("root", str(directory / "key")))
     try:
         while "guest is up" not in (console := (directory / "console").read_text(errors="replace")):
-            assert qemu.returncode is None, console
+            if qemu.returncode is not None:
+                raise NoBootError(console)
             await asyncio.sleep(1)
         rig.know(host_key.export_public_key().decode().strip())
         rig.hosts = rig.made(limit=120)
@@ -112,4 +123,4 @@ async def boot(directory: Path, serials: str):
         if qemu.returncode is None:
             qemu.terminate()
         await qemu.wait()
-        (directory / "initrd").unlink()
+        (directory / "initrd").unlink(missing_ok=True)

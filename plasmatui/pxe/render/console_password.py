@@ -1,0 +1,25 @@
+"""The hash of root's password for the console. A flake that has it gives its nodes `emergency.nix`."""
+
+from __future__ import annotations
+
+import hashlib
+import secrets
+from typing import Final
+
+HASH_FILE: Final = "console.hash"
+
+SALT_PREFIX: Final = "plasmatui"
+"""By this a node tells our hashes from one that somebody has set with passwd."""
+
+_DIGITS: Final = "./0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
+_SETTING: Final = f"$7$CU..../....{SALT_PREFIX}"
+"""scrypt, with libxcrypt's default cost: N = 2**14, r = 32, p = 1. Of the methods in crypt(5), only this one is both in
+NixOS and in Python's library."""
+
+
+def hash_password(password: bytes, former: str = "") -> str:
+    """Return a hash for /etc/shadow. The salt of the `former` one stays, so the same password changes no system."""
+    salt = former.removeprefix(_SETTING).partition("$")[0] if former.startswith(_SETTING) else secrets.token_hex(8)
+    key = hashlib.scrypt(password, salt=f"{SALT_PREFIX}{salt}".encode(), n=1 << 14, r=32, p=1, maxmem=1 << 27, dklen=32)
+    number = int.from_bytes(key, "little")
+    return f"{_SETTING}{salt}$" + "".join(_DIGITS[number >> shift & 63] for shift in range(0, 256, 6))

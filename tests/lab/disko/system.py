@@ -1,0 +1,83 @@
+"""A generated node on the guest's Debian. Its fstab, network units, users and GRUB settings are evaluated with a whole
+nixpkgs, and NixOS's own scripts apply them. `activate` and `switch-to-configuration` are stand-ins that call those."""
+
+import os
+import re
+import shlex
+from pathlib import Path
+
+from tests.lab.disko.guest import ARGUMENTS
+
+PROFILE = "/nix/var/nix/profiles/system"
+READ = """let
+  # Nothing is built, so these two files appear in their scripts as text.
+  inline = _: pkgs: { writeText = name: text:
+    if name == "grub-config.xml" || name == "users-groups.json" then "<<<${text}>>>" else pkgs.writeText name text; };
+  c = (rendered.node07.extendModules { modules = [ {
+    nixpkgs.overlays = [ inline ];
+    boot.loader = { timeout = 0; grub = { splashImage = null; font = null; }; };
+  } ]; }).config;
+in {
+  fstab = c.environment.etc.fstab.text;
+  root = c.fileSystems."/".device;
+  networks = builtins.mapAttrs (_: unit: unit.text) c.systemd.network.units;
+  service = c.systemd.units."new-card.service".text or "";
+  script = c.systemd.services.new-card.script or "";
+  grub = c.system.build.installBootLoader.text;
+  users = c.system.activationScripts.users.text;
+  before = map (name: c.system.activationScripts.${name}) c.system.activationScripts.users.deps;
+}"""
+
+
+def source(path):
+    text = (Path(os.environ["PLASMATUI_NIXPKGS"]) / path).read_text()
+    for old, new in {"@utillinux@/bin": "/usr/sbin", "@runtimeShell@": "/bin/bash", "@path@": "/usr/sbin"}.items():
+        text = text.replace(old, new)
+    return text.replace("@distroName@", "NixOS").replace("@btrfsprogs@", "/usr")
+
+
+async def put(guest, files):
+    for path, text in files.items():
+        await guest.shell(f"printf %s {shlex.quote(text)} | install -D /dev/fd/0 {path}")
+
+
+async def add_nixos_enter(guest):
+    await put(guest, {"/usr/bin/nixos-enter": source("pkgs/by-name/ni/nixos-enter/nixos-enter.sh")})
+
+
+def on_debian(text):
+    return re.sub(r"/nix/store/\w{32}-[\w.+-]+", "/usr", text).replace("/run/current-system/sw", "/usr")
+
+
+def inlined(script):
+    return re.findall(r"(?s)<<<(.*?)>>>", on_debian(script))
+
+
+async def add_generation(guest, found, number, root=""):
+    """Write what `READ` has found as a system, and make it the profile's."""
+    top = f"/nix/store/system-{number}"
+    service = re.sub(r"(?m)^ExecStart=.*", f"ExecStart=bash -e {top}/new-card", found["service"])
+    files = {
+        "etc/fstab": found["fstab"],
+        "etc/systemd/system/new-card.service": re.sub(r"(?m)^Environment=.*", "", service),
+        **{f"etc/systemd/network/{name}": text for name, text in found["networks"].items()},
+        **{f"grub-{index}.xml": text for index, text in enumerate(inlined(found["grub"]))},
+        "new-card": found["script"],
+        "users.json": inlined(found["users"])[0],
+        "users.pl": source("nixos/modules/config/update-users-groups.pl"),
+        "grub.pl": source("nixos/modules/system/boot/loader/grub/install-grub.pl"),
+        "kernel-params": f"{ARGUMENTS} root={found['root']} rw",
+        "nixos-version": "lab",
+        "init": "#!/bin/sh\nexec /usr/lib/systemd/systemd",
+        "activate": f"""#!/bin/bash -e
+            cp -r --no-preserve=mode {top}/etc /
+            ln -sf ../new-card.service /etc/systemd/system/multi-user.target.wants/
+            {on_debian("".join(found["before"]))}
+            perl {top}/users.pl {top}/users.json""",
+        "bin/switch-to-configuration": f"""#!/bin/bash -e
+            for each in {top}/grub-*.xml; do perl {top}/grub.pl $each {top}; done""",
+    }
+    await put(guest, {f"{root}{top}/{path}": text for path, text in files.items()})
+    await guest.shell(f"""set -e; cd {root}{top}
+        ln {root}/vmlinuz.real kernel; ln -s ../initrd initrd; ln -s /usr sw
+        ln -s {top} {root}{PROFILE}-{number}-link; ln -sfn system-{number}-link {root}{PROFILE}""")

@@ -1,0 +1,21 @@
+"""The commands of the page "When something breaks"."""
+
+from tests.support.manual import commands
+
+CONSOLE, BOARD = "Log in on the console", "A new board or card"
+RESCUE, DISK = "Rescue a system", "Replace a mirror's disk"
+
+
+def on_host(heading):
+    """Return the arguments of each plasmatui command."""
+    return [line.removeprefix("plasmatui ") for line in commands("repair.md", heading) if line.startswith("plasmatui ")]
+
+
+def on_node(heading, layout):
+    """Return the other lines. One that follows a comment is only for the layout which that names."""
+    lines = commands("repair.md", heading)
+    return [
+        line
+        for before, line in zip(["", *lines], lines, strict=False)
+        if not line.startswith(("plasmatui ", "#")) and (not before.startswith("#") or before.split()[1] == layout)
+    ]
