@@ -17,7 +17,7 @@ import pytest
 from plasmatui.inventory.loader import load
 from plasmatui.pxe.render.output import File, Request, render
 from plasmatui.pxe.render.site import make_site
-from tests.support.pxe_clients import GOLDEN, INVENTORY, SERVER, Client
+from tests.support.pxe_clients import GOLDEN, INVENTORY, IPXE_FEATURES, SERVER, Client
 
 pytestmark = [pytest.mark.lab]
 ITEM, ITEM_OF_IPXE = "470480000000ff", "470480010000ff"
@@ -199,13 +199,7 @@ def test_other_devices_are_left_alone_unless_the_server_is_authoritative(
     text = INVENTORY.replace(
         "  interface: eth0\n", f"  interface: eth0\n  authoritative: {str(authoritative).lower()}\n"
     )
-    rendered = render(request_of(tmp_path, text, engine), ["dhcp"])
-    files = put(rendered, tmp_path, lambda text: text.replace("/etc/dnsmasq-pxe", f"{tmp_path}/dnsmasq-pxe"))
-    (tmp_path / "leases").touch()
-    if engine == "dhcpd":
-        server = ["dhcpd", "-f", "-d", "--no-pid", "-cf", str(files["dhcpd.conf"]), "-lf", f"{tmp_path}/leases", "eth0"]
-    else:
-        server = kea(tmp_path, monkeypatch, text) if engine == "kea" else dnsmasq(tmp_path, files)
+    server = server_of(engine, tmp_path, monkeypatch, text)
     node = Client("installer of a node without a reservation", {}, None, mac="52:54:00:12:34:61")
     phone = Client("phone", {}, None, mac="02:00:00:00:00:77")
     waking = Client("phone with a router's lease", {53: b"\x03", 50: bytes((10, 0, 100, 205))}, None, mac=phone.mac)
@@ -277,3 +271,25 @@ def test_the_firewall_can_be_loaded_again_and_again(tmp_path: Path) -> None:
     assert done.stdout.count("table inet pxe") == 1
     assert done.stdout.count("policy drop") == 1
     assert "udp dport 31000-31999 accept" in done.stdout
+
+
+def server_of(engine, directory, monkeypatch, text):
+    rendered = render(request_of(directory, text, engine), ["dhcp"])
+    files = put(rendered, directory, lambda text: text.replace("/etc/dnsmasq-pxe", f"{directory}/dnsmasq-pxe"))
+    (directory / "leases").touch()
+    if engine == "dhcpd":
+        return ["dhcpd", "-f", "-d", "--no-pid", "-cf", str(files["dhcpd.conf"]), "-lf", f"{directory}/leases", "eth0"]
+    return kea(directory, monkeypatch, text) if engine == "kea" else dnsmasq(directory, files)
+
+
+@pytest.mark.needs("kea-dhcp4", "dhcpd", "dnsmasq", "unshare", "ip")
+@pytest.mark.skipif(os.geteuid() != 0, reason="dnsmasq changes its group, which only root may")
+@pytest.mark.parametrize("engine", ["kea", "dhcpd", "dnsmasq", "dnsmasq-proxy"])
+def test_with_https_an_ipxe_that_lacks_it_gets_the_loader(tmp_path, monkeypatch, engine):
+    text = INVENTORY.replace("  interface: eth0\n", "  interface: eth0\n  https: {cert: /web.crt, key: /web.key}\n")
+    plain = [each for each in GOLDEN if each.name in ("iPXE on BIOS", "iPXE on UEFI")]
+    able = [replace(each, options=each.options | {175: IPXE_FEATURES + b"\x14\x01\x01"}) for each in plain]
+    menus = [ITEM, "", ITEM_OF_IPXE, ""] if engine == "dnsmasq-proxy" else None
+    found = offers(tmp_path, server_of(engine, tmp_path, monkeypatch, text), (*plain, *able), menus)
+    script = f"https://{SERVER}:8443/boot/ipxe/boot.ipxe"
+    assert [each["file"] for each in found] == ["undionly.kpxe", "ipxe.efi", script, script]

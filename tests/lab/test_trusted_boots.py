@@ -1,7 +1,8 @@
-"""On request: OVMF boots from the built-in servers over HTTPS, and with Secure Boot and a key of the site's own."""
+"""On request: QEMU boots from the built-in servers over HTTPS, and with Secure Boot and a key of the site's own."""
 
 from __future__ import annotations
 
+import hashlib
 import json
 import os
 import re
@@ -13,7 +14,9 @@ import pytest
 
 from tests.lab import boots
 from tests.lab.jump.lab import JUMP_HOST
-from tests.lab.trusted_boot import LIMIT
+from tests.lab.node import debian
+from tests.lab.trusted_boot import LIMIT, OWN_IPXE
+from tests.support import manual
 
 pytestmark = [
     pytest.mark.lab,
@@ -25,14 +28,24 @@ pytestmark = [
 ]
 
 
-def boot(case, work):
+def build_ipxe():
+    """Type the manual's commands once. Returns a directory of the lab's cache with the CA and `loaders`."""
+    script = Path(__file__).with_name("own-ipxe.sh")
+    commands = "\n".join(manual.commands(*OWN_IPXE)).replace("sudo ", "").replace("/srv/ipxe", "loaders")
+    digest = hashlib.sha256(script.read_bytes() + commands.encode()).hexdigest()[:12]
+    target = debian.DEBIAN.with_name(f"ipxe-{digest}")
+    debian.build(target, script, commands)
+    return target
+
+
+def boot(case, work, own_ipxe=None):
     """Return the exit code of `boot --netboot rescue`, and all that was printed."""
     assert not boots.missing()
     # Debian 12's iPXE has no HTTPS. The lab's jump host has Debian 13's package.
-    package = max(JUMP_HOST.parent.glob("jump-*/root/var/cache/apt/archives/ipxe_*.deb"))
+    ipxe = own_ipxe or max(JUMP_HOST.parent.glob("jump-*/root/var/cache/apt/archives/ipxe_*.deb"))
     namespaces = ("unshare", "--net", "--pid", "--fork", "--kill-child", "--mount-proc")
     done = subprocess.run(
-        [*namespaces, sys.executable, "-m", "tests.lab.trusted_boot", case, work, package],
+        [*namespaces, sys.executable, "-m", "tests.lab.trusted_boot", case, work, ipxe],
         env={**os.environ, "XDG_STATE_HOME": str(work / "state")},
         cwd=Path(__file__).parents[2],
         capture_output=True,
@@ -49,6 +62,16 @@ def test_a_machine_that_has_the_ca_boots_over_https(tmp_path):
     assert code == 0, printed
     for file in ("bzImage", "initrd"):
         assert re.search(rf"https://10\.0\.100\.10:8443/boot/versions/rescue\.\S+/{file}", printed)
+
+
+@pytest.mark.needs("make", "gcc", "dpkg-source")
+@pytest.mark.parametrize("firmware", ["bios", "uefi"])
+def test_own_ipxe_boots_over_https_without_a_ca_in_the_firmware(tmp_path, firmware):
+    """Under BIOS, the card's ROM is Debian 12's iPXE, which has no HTTPS."""
+    code, printed = boot(firmware, tmp_path, build_ipxe())
+    assert code == 0, printed
+    assert re.search(r"https://10\.0\.100\.10:8443/boot/versions/rescue\.\S+/bzImage", printed)
+    assert "ipxe-loop" not in printed
 
 
 def test_a_machine_without_the_ca_is_told_why_it_stops(tmp_path):

@@ -1,7 +1,8 @@
-"""OVMF boots a rescue image from the built-in servers, over HTTPS or with Secure Boot. Run as a program in namespaces:
+"""QEMU boots a rescue image from the built-in servers, over HTTPS or with Secure Boot. Run as a program in namespaces:
 
-    unshare --net --pid --fork --kill-child --mount-proc python -m tests.lab.trusted_boot CASE DIRECTORY IPXE_PACKAGE
+    unshare --net --pid --fork --kill-child --mount-proc python -m tests.lab.trusted_boot CASE DIRECTORY IPXE
 
+IPXE is Debian's package, or the directory of an own build. With the latter, CASE is the firmware.
 It leaves the outputs of `boot`, `timeline` and `serve`, and the console, in the directory.
 """
 
@@ -9,6 +10,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import shutil
 import ssl
 import struct
@@ -22,7 +24,7 @@ import asyncssh
 
 from plasmatui.inventory.loader import load
 from plasmatui.pxe.builtin.status import read_status
-from tests.support import bmc_lab, boot_lab, guest
+from tests.support import bmc_lab, boot_lab, guest, manual
 from tests.support.dhcp_lab import ip
 from tests.support.serving import certify, serve
 
@@ -30,11 +32,12 @@ TEST_KEY = Path("/usr/share/ovmf/PkKek-1-snakeoil")
 """Debian's public test key, which OVMF_VARS_4M.snakeoil.fd has enrolled. README.Debian of ovmf gives its passphrase."""
 X509_SIGNATURES = uuid.UUID("a5c059a1-94e4-4aa7-87b5-ab155c2bf072")
 LIMIT = 1200
+OWN_IPXE = ("secure-boot.md", "Build iPXE with your CA")
 
 INVENTORY = """\
 version: 1
 cluster: {{name: lab}}
-pxe: {{dhcp: builtin, interface: eth0, proxy: false, tftp: {{root: {work}/ipxe/usr/lib/ipxe}}, {keys}}}
+pxe: {{dhcp: builtin, interface: eth0, proxy: false, {keys}}}
 nodes:
   node01: {{mac: "{mac}", provisioning_ip: {address}, bmc: {bmc}}}
 bmc_defaults: {{username: admin, password: {{file: {work}/password}}}}
@@ -65,19 +68,30 @@ def secure_boot(work, qemu):
 CASES = {"https": https, "https-without-ca": lambda *given: https(*given, enrolled=False), "secure-boot": secure_boot}
 
 
+def own_ipxe(work, built):
+    shutil.copytree(built, work, dirs_exist_ok=True)
+    certify(work, "web", ca="ca", address=boot_lab.SERVER)
+    keys = re.search(r"`(tftp: .*?)`", manual.section(*OWN_IPXE))[1].replace("/srv/ipxe", f"{work}/loaders")
+    return f"{keys}, https: {{cert: {work}/web.crt, key: {work}/web.key}}"
+
+
 def plasmatui(work, *words):
     with (work / f"{words[0]}.out").open("wb") as out:
         command = [sys.executable, "-m", "plasmatui", "-i", work / "inventory.yaml", *words]
         return subprocess.run(command, stdin=subprocess.DEVNULL, stdout=out, stderr=out, timeout=LIMIT).returncode
 
 
-def main(case, work, package):
+def main(case, work, ipxe):
     os.chdir(work)
     boot_lab.make_network()
     ip("link", "set", "peer0", "arp", "off")  # it would answer for the server, which listens only on the bridge
     threading.Thread(target=boot_lab.route, name="router", daemon=True).start()
-    subprocess.run(["dpkg-deb", "-x", package, work / "ipxe"], check=True)
-    keys, qemu = CASES[case](work, boot_lab.machine("uefi", work))
+    if ipxe.is_dir():
+        keys, qemu = own_ipxe(work, ipxe), boot_lab.machine(case, work)
+    else:
+        subprocess.run(["dpkg-deb", "-x", ipxe, work / "ipxe"], check=True)
+        keys, qemu = CASES[case](work, boot_lab.machine("uefi", work))
+        keys += f", tftp: {{root: {work}/ipxe/usr/lib/ipxe}}"
     places = {"mac": boot_lab.MAC, "address": boot_lab.ADDRESS, "bmc": bmc_lab.ADDRESS}
     (work / "inventory.yaml").write_text(INVENTORY.format(work=work, keys=keys, **places))
     client = asyncssh.generate_private_key("ssh-ed25519")
@@ -99,4 +113,4 @@ def main(case, work, package):
 
 
 if __name__ == "__main__":
-    main(sys.argv[1], Path(sys.argv[2]), sys.argv[3])
+    main(sys.argv[1], Path(sys.argv[2]), Path(sys.argv[3]))

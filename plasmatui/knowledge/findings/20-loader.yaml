@@ -91,7 +91,8 @@ findings:
     cause: iPXE loads itself again and again.
     remedy: >-
       Configure the DHCP server to give iPXE (user class iPXE or option 175) the script's URL, and test this before the
-      architecture. In Kea, compare `option[77].hex == 'iPXE'`, not text.
+      architecture. In Kea, compare `option[77].hex == 'iPXE'`, not text. With `pxe.https`, a loader without HTTPS
+      does this too: put one with HTTPS into `pxe.tftp.root`.
     seen: iPXE's banner appears at least twice in one boot, and the TFTP server sends the loader again in between.
     example:
       - 'in.tftpd[18542]: RRQ from 10.44.7.51 filename ipxe.efi'

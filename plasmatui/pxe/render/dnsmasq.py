@@ -70,7 +70,7 @@ def full(site: Site, hosts_file: str = HOSTS) -> Lines:
         ("dhcp-ignore-clid", ""),
         ("dhcp-hostsfile", value(hosts_file)),
         *[line for subnet in site.subnets for line in _subnet(site, subnet)],
-        *_ipxe_tags(),
+        *_ipxe_tags(site),
         ("dhcp-vendorclass", f"set:http,{arch.HTTP_CLIENT}"),
         ("dhcp-vendorclass", f"set:pxe,{arch.PXE_CLIENT}"),
         ("dhcp-match", "set:arch,93"),
@@ -90,7 +90,7 @@ def proxy(site: Site) -> Lines:
     lines = _common(site)
     network = site.subnets[0].network
     lines.append(("dhcp-range", f"{network.network_address},proxy,{network.netmask}"))
-    lines += _ipxe_tags()
+    lines += _ipxe_tags(site)
     server = str(site.server)
     for loader in site.loaders:
         for code in loader.architecture.pxe:
@@ -124,7 +124,10 @@ def boot_tags() -> Lines:
     ]
 
 
-def _ipxe_tags() -> Lines:
+def _ipxe_tags(site: Site) -> Lines:
+    if site.replaces_plain_ipxe:
+        # dnsmasq looks for this byte anywhere in the option, so it also finds it in a PCI id such as Broadcom's 14e4.
+        return [("dhcp-match", f"set:ipxe,{arch.ENCAPSULATED},{arch.HAS_HTTPS}")]
     return [
         ("dhcp-userclass", f"set:ipxe,{arch.IPXE_CLASS}"),
         ("dhcp-match", f"set:ipxe,{arch.ENCAPSULATED}"),

@@ -10,7 +10,7 @@ from __future__ import annotations
 import json
 from typing import Any
 
-from plasmatui.pxe.render.arch import ENCAPSULATED, HTTP_CLIENT, IPXE_CLASS, NO_PXEDHCP, PXE_CLIENT
+from plasmatui.pxe.render.arch import ENCAPSULATED, HAS_HTTPS, HTTP_CLIENT, IPXE_CLASS, NO_PXEDHCP, PXE_CLIENT
 from plasmatui.pxe.render.quoting import JSON, header
 from plasmatui.pxe.render.site import Lease, Loader, Site, Subnet
 
@@ -80,6 +80,8 @@ def _classes(site: Site) -> list[dict[str, Any]]:
     """Return the classes: iPXE first, then UEFI HTTP boot, then PXE by architecture. A class may only refer to
     earlier ones."""
     is_ipxe = f"option[{ENCAPSULATED}].exists or option[77].hex == '{IPXE_CLASS}' or option[77].hex == {_HEX_CLASS}"
+    if site.replaces_plain_ipxe:
+        is_ipxe = f"option[{ENCAPSULATED}].option[{HAS_HTTPS}].exists"
     classes: list[dict[str, Any]] = [
         {
             "name": "ipxe",

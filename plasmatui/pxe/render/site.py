@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv4Network
 
+from plasmatui.inventory.builtin import IPXE_DIRECTORIES
 from plasmatui.inventory.inventory import Https, Inventory, Network
 from plasmatui.model.node import Node
 from plasmatui.pxe.render.arch import ARCHITECTURES, Architecture
@@ -122,6 +123,13 @@ class Site:
     authoritative: bool = False
     https: Https | None = None
     script_file: bool = False
+    own_loaders: bool = False
+
+    @property
+    def replaces_plain_ipxe(self) -> bool:
+        """Whether an iPXE without HTTPS gets the loader instead of the script. A distribution's loader may lack HTTPS
+        too: it would load itself endlessly, and the machine would never reach its disk."""
+        return self.https is not None and self.own_loaders
 
     @property
     def unreserved(self) -> tuple[Machine, ...]:
@@ -198,6 +206,7 @@ def make_site(inventory: Inventory) -> Site:
         authoritative=pxe.authoritative,
         https=pxe.https,
         script_file=inventory.render.boot_script == "file",
+        own_loaders=pxe.tftp.root.rstrip("/") not in IPXE_DIRECTORIES,
     )
 
 

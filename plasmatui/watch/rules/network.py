@@ -106,7 +106,10 @@ def _ipxe_loop(case: Case) -> Hit | None:
     refetched = [m for m in facts.find(K.IPXE_FETCH) if reading.role(m.first.file) is Role.LOADER]
     told = [e for e in reading.ipxe_asks if e.file and reading.role(e.file) is Role.LOADER]
     rounds = max(facts.loader_rounds, len(told))
-    if rounds < LOOP_ROUNDS and banners < LOOP_ROUNDS and not (told and rounds > 1) and not (refetched and banners > 1):
+    # An iPXE in the card's ROM may fetch the loader once, as it does when it lacks HTTPS.
+    by_firmware = facts.has(K.PXE_FILE, K.PXE_LOADED)
+    reloaded = banners > 1 and any(by_firmware or m.last_order > starts[-1].last_order for m in refetched)
+    if rounds < LOOP_ROUNDS and banners < LOOP_ROUNDS and not (told and rounds > 1) and not reloaded:
         return None
     if not refetched and not told and (facts.has(K.IPXE_NO_ADDRESS) or _tried_script(case) or _never_ran(case)):
         return None  # the firmware repeats its tries because something else fails

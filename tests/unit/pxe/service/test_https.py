@@ -140,6 +140,12 @@ async def test_connections_are_limited_before_their_handshake_and_counted_back(k
         await asyncio.gather(task, return_exceptions=True)
 
 
+@pytest.mark.parametrize(("root", "every_ipxe"), [("/usr/lib/ipxe/", True), ("/srv/ipxe", False)])
+def test_a_distributions_loader_is_never_told_to_load_itself(tmp_path, root, every_ipxe):
+    site = make_site(load(inventory(tmp_path, f", https: {{cert: /c, key: /k}}, tftp: {{root: {root}}}")))
+    assert ("dhcp-userclass=set:ipxe,iPXE" in dnsmasq.dnsmasq(site)) == every_ipxe
+
+
 def test_dhcp_names_https_for_ipxe_and_http_for_the_firmware(tmp_path):
     site = make_site(load(inventory(tmp_path, ", https: {cert: /etc/web.crt, key: /etc/web.key}")))
     text = dnsmasq.dnsmasq(site)

@@ -249,3 +249,9 @@ def test_first_boot_that_does_not_come_up() -> None:
     boot = correlator.timeline("node01", 2000.0)
     assert boot is not None
     assert [f.id for f in boot.findings][:1] == ["first-boot-timeout"]
+
+
+def test_an_ipxe_in_the_rom_may_fetch_the_loader_once():
+    once = [console(K.IPXE_START), console(K.IPXE_ADDRESS, ip=IP), console(K.IPXE_FETCH, file="tftp://a/undionly.kpxe")]
+    assert "ipxe-loop" not in errors(judged([*once, *once[:2]]))
+    assert errors(judged([*once, *once])) == ["ipxe-loop"]
