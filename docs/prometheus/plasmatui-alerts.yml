@@ -86,13 +86,20 @@ groups:
           summary: "{{ $value | humanize }} operations wait for a person"
           description: "`plasmatui ops list`, then `plasmatui ops show NUMBER` says what must be decided."
       - alert: PlasmatuiOperationsFail
-        expr: sum by (kind) (increase(plasmatui_operation_nodes_total{state="failed"}[30m])) >= 3
+        expr: sum by (kind) (increase(plasmatui_operation_nodes_total{state="failed"}[30m])) > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $value | humanize }} nodes failed in {{ $labels.kind }} within 30 minutes"
           description: "`plasmatui ops list` shows which operations; plasmatui_operation_failures_total says why."
   - name: plasmatui-cluster
     rules:
+      - alert: PlasmatuiError
+        expr: plasmatui_errors > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value | humanize }} nodes have the error {{ $labels.finding }}"
+          description: "`plasmatui health --systems` names the nodes and the remedy."
       - alert: PlasmatuiQuorumLost
         expr: plasmatui_raft_healthy < plasmatui_raft_needed and plasmatui_raft_voters > 0
         for: 30s

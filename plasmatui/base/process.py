@@ -27,6 +27,18 @@ class Finished:
     err: bytes = b""
 
 
+async def failure_of(argv: Sequence[str], *, timeout: float, stdin: bytes = b"") -> str:
+    """Run a program. Return why it failed, with its last line, which is not cleaned. Return "" if it succeeded."""
+    try:
+        done = await run(argv, timeout=timeout, stdin=stdin, merged=True)
+    except TimeoutError:
+        return f"{argv[0]} did not end within {timeout:g} s"
+    except OSError as error:
+        return f"{argv[0]} cannot be run: {error.strerror}"
+    last = done.out.decode(errors="replace").strip().splitlines()[-1:]
+    return "" if done.code == 0 else ": ".join((f"{argv[0]} ended with status {done.code}", *last))
+
+
 async def run(
     argv: Sequence[str],
     *,

@@ -84,7 +84,7 @@ class Fleet:
 
     # --- nodes ---------------------------------------------------------------------------------------------------
 
-    def controller(self, node: str, by: str = "") -> Controller:
+    def controller(self, node: str, by: str = "") -> FleetController:
         """Return the node's controller. Its calls fail at once while the BMC is known not to work.
 
         `by`: the operator to whom power changes are attributed.
@@ -153,6 +153,7 @@ class Fleet:
             "power": controller.power,
             "bootdev": controller.boot_device,
             "sensors": controller.sensors,
+            "background-sensors": controller.background_sensors,
             "sel": controller.sel,
             "inventory": controller.inventory,
             "bios": controller.bios,

@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import asynccontextmanager
 from typing import TypeVar
@@ -10,7 +11,7 @@ from typing import TypeVar
 from plasmatui.base import sent
 from plasmatui.bmc import retries
 from plasmatui.bmc.controller import BmcError, Console
-from plasmatui.bmc.member import Clock, Member
+from plasmatui.bmc.member import REFUSED, Clock, Member
 from plasmatui.model.bios import Bios
 from plasmatui.model.bmc import BootDevice, FruField, SelEntry, SensorReading
 from plasmatui.model.facts import Identity
@@ -29,11 +30,15 @@ class FleetController:
         self._clock = clock
         self._by = by
 
+    def _begin(self) -> None:
+        if (known := self._member.obstacle()) is not None:
+            raise known
+        if self._member.background is not None:
+            self._member.background.cancel()
+
     @asynccontextmanager
     async def _watched(self) -> AsyncIterator[None]:
-        known = self._member.obstacle()
-        if known is not None:
-            raise known
+        self._begin()
         try:
             yield
         except BmcError as error:
@@ -107,12 +112,26 @@ class FleetController:
     async def sensors(self) -> tuple[SensorReading, ...]:
         return await self._reading(self._controller.sensors)
 
+    async def background_sensors(self) -> tuple[SensorReading, ...]:
+        """Read the sensors in one attempt. Any other call cancels the calling task, so that it need not wait."""
+        member = self._member
+        if not member.up or self._clock.mono() < member.paused_until:
+            return ()
+        member.background = asyncio.current_task()
+        try:
+            return await self._controller.sensors()
+        except BmcError as error:
+            if error.id in REFUSED:  # slow sensors do not make a BMC unusable, but every refused login counts
+                member.failed(error)
+            raise
+        finally:
+            member.background = None
+
     async def sel(self) -> tuple[SelEntry, ...]:
         return await self._reading(self._controller.sel)
 
     async def identity(self, *, full: bool = False) -> Identity:
-        if (known := self._member.obstacle()) is not None:
-            raise known
+        self._begin()
         return await self._controller.identity(full=full)  # a BMC that ignores this optional request is not broken
 
     async def inventory(self) -> tuple[FruField, ...]:

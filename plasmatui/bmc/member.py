@@ -126,6 +126,7 @@ class Member:
         self.state = BmcState(since=clock.wall())
         self.reading = Reading(Power.UNKNOWN, 0.0)
         self.waiting_for_power = 0  # number of callers that wait for a change
+        self.background: asyncio.Task[object] | None = None  # a reading that gives way to every other call
         self.paused_until = 0.0  # monotonic; no polls and no logins, because its password is being changed
         self._emit_event = emit
         self._options = options

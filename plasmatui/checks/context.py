@@ -38,7 +38,7 @@ class Context:
         journal: why the journal is not written, or "".
         state: the engine's directory.
         identities: reads which machine each node is; returns its contradictions, None if nothing confirms it.
-        poll: makes the facts of Kubernetes, Slurm and Ceph in `states` fresh.
+        poll: makes the facts of Kubernetes, Slurm and Ceph in `states` fresh. check_machines: the same for findings.
         tftp_port: 69, except in tests.
     """
 
@@ -53,6 +53,7 @@ class Context:
     tftp_port: int = 69
     identities: Callable[[], Awaitable[Mapping[str, tuple[Contradiction, ...] | None]]] | None = None
     poll: Callable[[], Awaitable[None]] = lambda: asyncio.sleep(0)
+    check_machines: Callable[[], Awaitable[None]] = lambda: asyncio.sleep(0)
     _shared: dict[str, asyncio.Task[Any]] = field(default_factory=dict)
 
     async def once(self, key: str, work: Callable[[], Coroutine[Any, Any, T]]) -> T:

@@ -22,17 +22,18 @@ from plasmatui.checks import (
     systems,
     tftp,
     usage,
+    watching,
 )
 from plasmatui.checks.context import Context
 from plasmatui.checks.found import UNKNOWN, Found
-from plasmatui.model.checks import CHECKS, SPEED_CHECKS, Check, CheckAnswer
+from plasmatui.model.checks import CHECKS, ON_REQUEST, Check, CheckAnswer
 from plasmatui.text import clean_line
 
 log = logging.getLogger(__name__)
 
 LIMIT: Final = 90.0
 """Seconds for one check. The queries in it have their own, shorter limits."""
-LIMITS: Final = {"flake-nodes": host.FLAKE_LIMIT + 5.0}
+LIMITS: Final = {"flake-nodes": host.FLAKE_LIMIT + 5.0, "node-health": 300.0}
 AT_ONCE: Final = 16
 
 WORK: Final[dict[str, Callable[[Context], Awaitable[Found]]]] = {
@@ -66,6 +67,7 @@ WORK: Final[dict[str, Callable[[Context], Awaitable[Found]]]] = {
     "clock-nodes": systems.clock,
     "node-space": systems.space,
     "node-load": usage.load,
+    "node-health": watching.machines,
     "dns-forward": names.forward,
     "dns-reverse": names.reverse,
     "cluster-ca": certificates.authority,
@@ -93,6 +95,7 @@ WORK: Final[dict[str, Callable[[Context], Awaitable[Found]]]] = {
     "speed-latency": speed.latency,
     "speed-bandwidth": speed.bandwidth,
     "speed-writes": speed.writes,
+    "notify": watching.notify,
 }
 
 
@@ -112,7 +115,7 @@ async def run(context: Context, only: Collection[str], tell: Callable[[CheckAnsw
             for check in CHECKS:
                 if not only or check.id in only:
                     group.create_task(one(check), name=f"check {check.id}")
-        for check in SPEED_CHECKS:  # each alone, or they would measure each other
+        for check in ON_REQUEST:  # each alone, or they would measure each other
             if check.id in only:
                 await one(check)
     finally:

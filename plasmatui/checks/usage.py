@@ -24,6 +24,9 @@ MIN_MEMORY: Final = 0.05
 MIN_DISK: Final = 0.10
 """Shares that should be free. The second is the kubelet's threshold for evictions (nodefs.available)."""
 
+FULL_DISK: Final = 0.02
+"""Free share below which a file system counts as full."""
+
 MAX_IO_WAIT: Final = 25.0
 """Percent of the last minute in which all tasks waited for a disk (Linux, Documentation/accounting/psi.rst)."""
 
@@ -61,8 +64,13 @@ def shortages(usage: NodeUsage) -> tuple[str, ...]:
         found.append(f"{units.size(usage.available)} of {units.size(usage.memory)} of memory available")
     if (usage.io_wait or 0.0) > MAX_IO_WAIT:
         found.append(f"all tasks wait for disks {usage.io_wait:.0f} % of the time")
-    full = (disk for disk in usage.disks if disk.free < MIN_DISK * disk.size)
-    return (*found, *(f"{units.size(disk.free)} of {units.size(disk.size)} free on {disk.mount}" for disk in full))
+    return (*found, *disks_below(usage, MIN_DISK))
+
+
+def disks_below(usage: NodeUsage, share: float) -> tuple[str, ...]:
+    """Return a line for each file system of which less than this share is free."""
+    full = (disk for disk in usage.disks if disk.free < share * disk.size)
+    return tuple(f"{units.size(disk.free)} of {units.size(disk.size)} free on {disk.mount}" for disk in full)
 
 
 async def load(context: Context) -> Found:

@@ -19,6 +19,7 @@ from plasmatui.engine.boots.watch import WatchHub
 from plasmatui.engine.consoles.consoles import ConsoleHub
 from plasmatui.engine.health.checks import ChecksRequests
 from plasmatui.engine.health.guard import QuorumGuard
+from plasmatui.engine.health.hardware import HardwareWatch
 from plasmatui.engine.health.health import HealthWatch
 from plasmatui.engine.health.system_looks import SystemLooks
 from plasmatui.engine.health.systems import Systems
@@ -42,6 +43,7 @@ from plasmatui.engine.process.lost_journal import LostJournal, emptied
 from plasmatui.engine.process.memory import return_memory
 from plasmatui.engine.process.meter import Meter
 from plasmatui.engine.process.metrics_port import MetricsPort
+from plasmatui.engine.process.notifier import Notifier
 from plasmatui.engine.process.previous_engine import PreviousEngine
 from plasmatui.engine.process.process import EngineStartError, notify, watchdog_interval
 from plasmatui.engine.process.rivals import engine_id, other_engine
@@ -235,6 +237,10 @@ class Engine:
         )
         self._metrics = MetricsPort(self._store, self.status, started)
         self._forwarder = LogForwarder(self._store, journal, self._memory, in_use)
+        self._notifier = Notifier(self._store, self._memory, in_use)
+        machines = self._health.machines
+        self._hardware = HardwareWatch(self._store, in_use, machines, self._backend.query)
+        self._looks = SystemLooks(self._store, in_use, lambda: self._systems.hosts, machines, self._hardware.check)
         checks = ChecksRequests(
             self._store,
             self._backend.query,
@@ -244,9 +250,9 @@ class Engine:
             lambda: journal.problem,
             self._survey,
             self._workloads.poll,
+            self._looks.check_machines,
         )
         self._pxe = PxeRequests(self._store, self._watch.boots, checks, in_use)
-        self._looks = SystemLooks(self._store, in_use, lambda: self._systems.hosts, lambda: bool(self._server.clients))
         handler = RequestHandler(
             store=self._store,
             bmcs=self._backend,
@@ -281,7 +287,7 @@ class Engine:
         self._sharing = Sharing(paths, self._server)
         self._idleness = Idleness(
             idle,
-            lambda: self._consoles.holds_engine,
+            lambda: self._consoles.holds_engine or self._is_monitored(),
             lambda: bool(self._server.clients or self._runner.running or self._store.pending),
             self.stop,
         )
@@ -350,6 +356,7 @@ class Engine:
         await self._belongings.follow(self._inventory.latest, self._inventory.current)
         self._heritage.recall()
         self._failed.recall()
+        self._health.machines.recall()
         self._marks.recall()
         self._marks.share_again()
         self._guard.recall()
@@ -367,13 +374,17 @@ class Engine:
         kept = (self._paths.operations, self._paths.jobs)
         await self._heritage.take_up(self._runner, self._withheld, self._ledger, kept)
         self._lifecycles.settle_all()
+        self._hardware.retarget()
         self._tasks.spawn(self._coordinator.run(), "other engines")
         self._tasks.spawn(self._meter.run(), "meter")
         self._tasks.spawn(return_memory(), "memory")
         self._tasks.spawn(self._standstills.run(), "clocks")
         self._tasks.spawn(self._health.run(), "health")
         self._tasks.spawn(self._workloads.run(), "workloads")
-        self._tasks.spawn(self._looks.run(), "looks at systems")
+        self._tasks.spawn(self._looks.run(self._is_heard), "looks at systems")
+        self._tasks.spawn(self._hardware.rounds.run(self._is_heard), "sensors")
+        self._tasks.spawn(self._notifier.collect(), "messages")
+        self._tasks.spawn(self._notifier.deliver(), "hook notify")
         self._tasks.spawn(self._guard.run(), "effects on voters")
         self._tasks.spawn(self._survey.run(), "identities")
         self._tasks.spawn(self._idleness.run(), "idle")
@@ -464,6 +475,7 @@ class Engine:
         if await self._belongings.follow(self._inventory.latest, inventory):
             self._marks.recall()
             self._known.retarget()
+        self._health.machines.recall()
         self._lifecycles.adopt(await self._systems.take_over_keys())
         await self._consoles.replace(inventory.with_console)
         await self._watch.replace(inventory)
@@ -478,7 +490,15 @@ class Engine:
         except EngineStartError as error:
             self._store.notice("shared", str(error))
         await self._server.regrade()
-        self._looks.retarget()
+        self._hardware.retarget()
+
+    def _is_monitored(self) -> bool:
+        """Whether a finding reaches somebody without a client."""
+        inventory = self._inventory.current
+        return bool(inventory.policy.metrics or inventory.policy.syslog or "notify" in inventory.hooks)
+
+    def _is_heard(self) -> bool:
+        return bool(self._server.clients) or self._is_monitored()
 
     def _agree(self, client: EtcdClient | None, locks: MemoryLocks, id_: str) -> Coordinator:
         """Return the coordinator that this engine uses to agree with other engines."""

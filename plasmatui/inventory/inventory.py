@@ -441,6 +441,7 @@ class Inventory:
     moved: dict[str, str] = field(default_factory=dict, kw_only=True)
     render: RenderChoices = field(default_factory=RenderChoices)
     firmware: dict[str, str] = field(default_factory=dict, kw_only=True)
+    ignore_sensors: dict[str, tuple[str, ...]] = field(default_factory=dict, kw_only=True)
     network_from_card: bool = field(default=False, kw_only=True)
     server_from_card: bool = field(default=False, kw_only=True)
 
@@ -550,7 +551,7 @@ class Inventory:
 NODE_TABLES = tuple(
     each.name
     for each in fields(Inventory)
-    if each.name not in ("networks", "profiles", "services", "actions", "hooks", "moved")
+    if each.name not in ("networks", "profiles", "services", "actions", "hooks", "moved", "ignore_sensors")
     and str(each.type).startswith("dict[")
 )
 """The dictionaries of `Inventory` that hold settings by node name. A new one counts unless it is excluded here."""

@@ -62,6 +62,10 @@ class BootDevice(msgspec.Struct, frozen=True):
     ] = None  # fmt: skip
 
 
+SUMMARY = "summary"
+"""Kind of the reading by which a BMC says that the machine as a whole is not well."""
+
+
 class SensorReading(msgspec.Struct, frozen=True):
     """One sensor. `value` is None for discrete or unreadable sensors. `states` has the asserted states as text."""
 

@@ -59,8 +59,8 @@ class AskChecks(msgspec.Struct, frozen=True, tag="checks"):
 
     @property
     def loads(self) -> bool:
-        """Whether it names one of `SPEED_CHECKS`."""
-        return any(check.id in self.only for check in SPEED_CHECKS)
+        """Whether it names one of `ON_REQUEST`."""
+        return any(check.id in self.only for check in ON_REQUEST)
 
 
 class CertificateSeen(msgspec.Struct, frozen=True):
@@ -135,6 +135,7 @@ CHECKS: Final = (
     Check("clock-nodes", _SSH, "the nodes' clocks agree with this host's"),
     Check("node-space", _SSH, "/nix/store of the nodes has room for another system"),
     Check("node-load", _SSH, "the nodes have CPU, memory and disk to spare"),
+    Check("node-health", _SSH, "no node has a fault of its power, hardware or system"),
     Check("dns-forward", _DNS, "every node's name resolves to its production address"),
     Check("dns-reverse", _DNS, "every production address resolves to its node's name"),
     Check("cluster-ca", _CERTIFICATES, "the cluster's CA certificate exists, is a CA's, and does not expire soon"),
@@ -170,4 +171,5 @@ SPEED_CHECKS: Final = (
     Check("speed-bandwidth", _CLUSTER, "the bandwidth between nodes is that of 1 Gbit/s or more"),
     Check("speed-writes", _CLUSTER, "every raft group takes 1000 writes in 10 s, and answers a read in 100 ms"),
 )
-"""Run only when they are named, and only for operators: they load the network, and write a key."""
+ON_REQUEST: Final = (*SPEED_CHECKS, Check("notify", _HERE, "the hook `notify` takes a test message"))
+"""Run only when they are named, and only for operators: they load the network, write a key, or send a message."""

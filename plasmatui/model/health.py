@@ -1,13 +1,14 @@
 """State of the cluster's services and raft groups, as the engine sends it to clients. Text has no control
 characters."""
 
+from collections.abc import Iterable
 from typing import Final
 
 import msgspec
 
 from plasmatui import units
-from plasmatui.model.node import NodeState
-from plasmatui.model.words import Health, Lifecycle, Power
+from plasmatui.model.node import Finding, NodeState
+from plasmatui.model.words import Health, Lifecycle, Power, Severity
 
 _WHY = {"service-silent": "silent", "certificate-expired": "expired", "certificate-untrusted": "untrusted"}
 
@@ -314,11 +315,40 @@ ANSWERED: Final = "services:"
 POWER_LOST: Final = "power-lost"
 """Finding of a member that is off without an order."""
 
+LOGIN_LOST: Final = "login-lost"
+PART_FAILED: Final = "part-failed"
+HARDWARE_WARNING: Final = "hardware-warning"
+
+MACHINE_FINDINGS: Final = {
+    POWER_LOST: "power",
+    LOGIN_LOST: "login",
+    PART_FAILED: "part",
+    "mirror-degraded": "disk",
+    "disk-full": "disk",
+    HARDWARE_WARNING: "part",
+    "generation-drift": "drift",
+    "resources-low": "load",
+    "peer-unreachable": "net",
+}
+"""Findings about a node's power, hardware and system, with a short word for each."""
+
 ON_PURPOSE: Final = frozenset({"drained", "off", "busy", "booting", "installer"})
 """Words of `state_word` for nodes that are intentionally out of service."""
 
 _BOOTS: Final = {"running": "booting", "installer-up": "installer", "stopped": "not booted"}
 """Words for nodes whose system does not run, by the outcome of their boot."""
+
+
+def machine_findings(state: NodeState) -> tuple[Finding, ...]:
+    return tuple(each for each in state.findings if each.id in MACHINE_FINDINGS)
+
+
+def health_of(findings: Iterable[Finding]) -> Health:
+    """Return the health of something that has these findings."""
+    severities = {each.severity for each in findings}
+    if Severity.ERROR in severities:
+        return Health.FAILED
+    return Health.DEGRADED if Severity.WARNING in severities else Health.OK
 
 
 def state_word(state: NodeState) -> str:

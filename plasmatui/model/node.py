@@ -90,7 +90,8 @@ class ConsoleState(msgspec.Struct, frozen=True):
 
 
 class Finding(msgspec.Struct, frozen=True):
-    """A problem of a node, from the catalogue in `model.findings`."""
+    """A problem of a node, from the catalogue in `model.findings`. `parts`: the sensor of each line of evidence, for
+    findings about hardware."""
 
     id: str
     severity: Severity
@@ -98,6 +99,7 @@ class Finding(msgspec.Struct, frozen=True):
     remedy: str
     since: float
     evidence: tuple[str, ...] = ()
+    parts: tuple[str, ...] = ()
 
 
 class StageState(msgspec.Struct, frozen=True):
@@ -179,6 +181,9 @@ class NodeState(msgspec.Struct, frozen=True):
     notes: tuple[NodeNote, ...] = ()
     facts: NodeFacts = NodeFacts()
     last_event_kind: str = ""  # `Event.kind` of `last_event`
+
+    def finding(self, id_: str) -> Finding | None:
+        return next((each for each in self.findings if each.id == id_), None)
 
     @property
     def booted_installer(self) -> bool:

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from plasmatui import units
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.health import (
+    MACHINE_FINDINGS,
     GroupState,
     JoinSeen,
     MemberState,
@@ -39,14 +40,7 @@ BUSIEST = 10
 
 SIGNS = {"ok": "ok", "warning": "warning", "error": "error", "unknown": "unknown", "muted": "none"}
 
-NODE_FINDINGS = {
-    "certificate-ends-soon": "cert",
-    "clock-skew": "clock",
-    "generation-drift": "drift",
-    "mirror-degraded": "disk",
-    "resources-low": "load",
-    "peer-unreachable": "net",
-}
+NODE_FINDINGS = {"certificate-ends-soon": "cert", "clock-skew": "clock", **MACHINE_FINDINGS}
 """Findings of a node that are not about its services, with a short word for each."""
 
 _JOINED = ("joined", "voter")
@@ -109,6 +103,8 @@ def system(seen: NodeSystem | None) -> tuple[str, str]:
         return "unknown", "unknown"
     if any(each.state == "refused" for each in seen.joins):
         return "no join", "error"
+    if seen.mirrors:
+        return "degraded", "error"
     if seen.active != seen.next:
         return "drift", "warning"
     if seen.differs:

@@ -81,6 +81,7 @@ BENCHES: dict[str, Callable[[Report], Awaitable[None]]] = {
     "cockpit-keys": cockpit.keys_while_booting,
     "large": large.five_thousand,
     "fleet": fleet.fleet,
+    "unattended": fleet.unattended,
 }
 
 

@@ -9,10 +9,13 @@ import asyncio
 import contextlib
 import os
 import resource
+import sys
 import time
 from collections.abc import Iterator
 
+from plasmatui.base import process
 from plasmatui.client import EngineUnreachableError, connect_or_start
+from plasmatui.model import wire
 from plasmatui.model.words import BmcStatus, ConsoleStatus, Health, Power
 from tests.bench.cockpit import Watcher
 from tests.bench.commands import PROGRAM, run
@@ -39,6 +42,31 @@ async def fleet(report: Report) -> None:
         async with rack_process(nodes=NODES, on=RUNNING) as rack:
             await fill_journal(rack.inventory)
             await _measure(report, rack)
+
+
+async def unattended(report: Report) -> None:
+    """1000 running nodes with the hook `notify` and no client, through the first round of sensors and logins."""
+    nodes, seconds = min(NODES, 1000), min(NODES, 1000) * 0.55
+    with own_directories() as directory:
+        # An installed program has compiled modules. Compiling them in the engine would add to its memory.
+        os.environ.update(PYTHONDONTWRITEBYTECODE="", PYTHONPYCACHEPREFIX=str(directory / "compiled"))
+        modules = ("engine.engine", "cluster.health", "bmc.ipmi.decoders", "remote.hosts")
+        imports = "; ".join(f"import plasmatui.{each}" for each in modules)
+        await process.run([sys.executable, "-c", imports], timeout=LIMIT)
+        async with rack_process(nodes=nodes, on=nodes) as rack:
+            rack.inventory.write_text(rack.inventory.read_text() + "\nhooks: {notify: [cat]}\n")
+            await fill_journal(rack.inventory)
+            async with await connect_or_start(rack.inventory, kind="cli") as client:
+                engine = client.welcome.pid
+            await asyncio.sleep(60)
+            before = {pid: cpu_seconds(pid) for pid in (engine, rack.pid)}
+            await asyncio.sleep(seconds)
+            ours, theirs = ((cpu_seconds(pid) - cpu) / seconds * 100 for pid, cpu in before.items())
+            report.add(Figure(f"watching {nodes} nodes: engine", ours, "%", theirs, "simulator", goal=25.0))
+            report.add(Figure(f"watching {nodes} nodes: engine's memory", resident_mb(engine), "MB", goal=200.0))
+            async with await connect_or_start(rack.inventory, kind="cli") as client:
+                read = sum(not each.problem for each in (await client.ask(wire.Watch(summaries=True))).systems)
+            report.add(Figure(f"watching {nodes} nodes: systems not read", nodes - read, "nodes", goal=0))
 
 
 async def _measure(report, rack):

@@ -7,12 +7,12 @@ import pytest
 from plasmatui.checks.run import WORK
 from plasmatui.client import EngineError
 from plasmatui.model import wire
-from plasmatui.model.checks import CHECKS, SPEED_CHECKS, CheckState
+from plasmatui.model.checks import CHECKS, ON_REQUEST, CheckState
 from tests.engine.conftest import Start
 
 
 def test_every_check_that_is_listed_is_done() -> None:
-    assert list(WORK) == [check.id for check in (*CHECKS, *SPEED_CHECKS)]
+    assert list(WORK) == [check.id for check in (*CHECKS, *ON_REQUEST)]
     assert len({check.id for check in CHECKS}) == len(CHECKS) >= 30
 
 

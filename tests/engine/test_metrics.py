@@ -300,8 +300,13 @@ tests:
       - {{series: 'plasmatui_raft_healthy{{group="g"}}', values: '1x20'}}
       - {{series: 'plasmatui_raft_needed{{group="g"}}', values: '2x20'}}
       - {{series: 'plasmatui_boots_total{{profile="worker",outcome="stopped"}}', values: '0x8 20x20'}}
-      - {{series: 'plasmatui_operation_nodes_total{{kind="install",state="failed"}}', values: '0x8 20x20'}}
+      - {{series: 'plasmatui_operation_nodes_total{{kind="install",state="failed"}}', values: '0x8 1x20'}}
+      - {{series: 'plasmatui_errors{{finding="part-failed"}}', values: '1x40'}}
+      - {{series: 'plasmatui_errors{{finding="service-silent"}}', values: '1x8 stale'}}
     promql_expr_test:
+      - expr: count by (finding) (max_over_time(ALERTS{{alertstate="firing", alertname="PlasmatuiError"}}[9m]))
+        eval_time: 9m
+        exp_samples: [{{labels: '{{finding="part-failed"}}', value: 1}}]
       - expr: count(ALERTS{{alertstate="firing", alertname=~"PlasmatuiBootsStop|PlasmatuiOperationsFail"}})
         eval_time: 4m
         exp_samples: [{{value: 2}}]

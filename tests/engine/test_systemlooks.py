@@ -9,14 +9,17 @@ import time
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
 from plasmatui.engine.health import declared, system_looks
+from plasmatui.engine.health.machines import Machines
 from plasmatui.engine.health.system_looks import SystemLooks, version_of
 from plasmatui.engine.ports import ProblemError
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory, Profile
+from plasmatui.journal.memory import Memory
 from plasmatui.model import wire
 from plasmatui.model.command import CommandError, Completed
 from plasmatui.model.event import PowerSeen, StageSeen
@@ -25,7 +28,6 @@ from plasmatui.model.node import Node, StageState
 from plasmatui.model.words import Health, Power, Stage
 from plasmatui.nix.mirrors import MIRRORS_ARGV
 from plasmatui.text import is_clean
-from tests.engine.conftest import until
 from tests.unit.remote.test_facts import nixos_output
 from tests.unit.sim.cluster_site import CONTROL_PLANE
 
@@ -92,7 +94,9 @@ def looks(store: Store, hosts: FakeHosts) -> SystemLooks:
         path=Path("inventory.yaml"), cluster="c", domain="", environment="", nodes=store.nodes, bmcs={},
         profiles={"cp": Profile("cp", services=CONTROL_PLANE)},
     )  # fmt: skip
-    return SystemLooks(store, lambda: inventory, lambda: hosts, lambda: True)  # type: ignore[arg-type,return-value]
+    return SystemLooks(
+        store, lambda: inventory, lambda: hosts, Machines(store, lambda: inventory, Memory(Mock())), AsyncMock()
+    )
 
 
 def findings(store: Store, node: str) -> list[str]:
@@ -112,13 +116,13 @@ async def test_drift(
     looks: SystemLooks, store: Store, hosts: FakeHosts, active: str, profile: str, drift: str, finding: list[str]
 ) -> None:
     hosts.system("n1").state = state(OLD, active, profile)
-    await looks.look(("n1",))
+    await looks.check_machines(("n1",))
     seen = store.systems["n1"]
     assert (drift in seen.drift) if drift else not seen.drift
     assert findings(store, "n1") == finding
     assert seen.booted == "25.11.1 (aaaaaa)"
     hosts.system("n1").state = state(NEW, NEW, NEW)
-    await looks.look(("n1",))
+    await looks.check_machines(("n1",))
     assert findings(store, "n1") == []
 
 
@@ -126,19 +130,8 @@ async def test_drift(
 async def test_a_look_leaves_connections_as_they_were(looks: SystemLooks, hosts: FakeHosts, broken: str) -> None:
     hosts.system("n1").connected = True  # an operation uses it
     hosts.system("n2").broken = broken
-    await looks.look(("n1", "n2"))
+    await looks.check_machines(("n1", "n2"))
     assert [hosts.system(node).connected for node in ("n1", "n2")] == [True, False]
-
-
-async def test_automatic_checks_log_in_to_few_nodes_at_once(
-    looks: SystemLooks, hosts: FakeHosts, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(system_looks, "TOGETHER", 2)
-    looking = asyncio.create_task(looks.look(("n1", "n2", "n3"), spacing=3600.0))
-    await until(lambda: hosts.made)
-    await asyncio.sleep(0.05)
-    looking.cancel()
-    assert hosts.made.keys() == {"n1", "n2"}
 
 
 async def test_a_failed_disk_of_a_mirror_is_a_finding_until_it_is_replaced(
@@ -146,13 +139,13 @@ async def test_a_failed_disk_of_a_mirror_is_a_finding_until_it_is_replaced(
 ) -> None:
     host = hosts.system("n1")
     host.mirrors = "md0 : active raid1 sdb1[1](F) sda1[0]\n      1 blocks super 1.2 [2/1] [U_]\n"
-    await looks.look(("n1",))
+    await looks.check_machines(("n1",))
     (finding,) = store.states["n1"].findings
     assert finding.id == "mirror-degraded"
     assert "sdb1 failed" in finding.evidence[0]
     assert "mdadm /dev/md0 --remove /dev/sdb1 --add" in finding.evidence[0]
     host.mirrors = ""
-    await looks.look(("n1",))
+    await looks.check_machines(("n1",))
     assert findings(store, "n1") == []
 
 
@@ -169,7 +162,7 @@ async def test_first_boot_units_and_failed_units(looks: SystemLooks, store: Stor
         )
     )
     host.failed = json.dumps([{"unit": "flaredb-cluster-join.service", "active": "failed"}])
-    await looks.look(("n1",))
+    await looks.check_machines(("n1",))
     seen = store.systems["n1"]
     assert {each.group: each.state for each in seen.joins} == {"chainfire": "joined", "flaredb": "refused"}
     assert all("\x1b" not in each.message for each in seen.joins)
@@ -180,10 +173,10 @@ async def test_who_cannot_be_asked_is_unknown_and_its_findings_stay(
     looks: SystemLooks, store: Store, hosts: FakeHosts
 ) -> None:
     hosts.system("n1").state = state(OLD, OLD, NEW)
-    await looks.look(("n1",))
+    await looks.check_machines(("n1",))
     hosts.system("n1").broken = "n1: connection refused"
     hosts.system("n2").state = "no NixOS"
-    await looks.look(("n1", "n2"))
+    await looks.check_machines(("n1", "n2"))
     assert store.systems["n1"].problem == "n1: connection refused"
     assert findings(store, "n1") == ["generation-drift"]
     assert "cannot be read" in store.systems["n2"].problem
@@ -213,14 +206,14 @@ async def test_what_the_flake_declares_is_compared_when_asked(
 
     monkeypatch.setattr(declared, "declared_system", of_flake)
     hosts.system("n3").state = state(NEW, NEW, NEW)
-    await looks.look(("n1", "n2", "n3"), declared=True)
+    await looks.check_machines(("n1", "n2", "n3"), declared=True)
     assert store.systems["n1"].differs
     assert store.systems["n1"].declared == "25.11.2 (bbbbbb)"
     assert store.systems["n2"].undeclared == "the flake: no such node"
     assert not store.systems["n2"].differs
     assert not store.systems["n3"].differs
     assert findings(store, "n1") == [], "a flake may be ahead of its nodes"
-    await looks.look(("n1",))
+    await looks.check_machines(("n1",))
     assert store.systems["n1"].differs, "later looks keep it"
 
 
@@ -239,11 +232,13 @@ async def test_a_flake_that_cannot_be_evaluated_is_explained(tmp_path: Path, loo
 
 
 async def test_only_what_is_installed_and_not_off_is_asked_by_itself(looks: SystemLooks, store: Store) -> None:
-    assert looks.installed() == ()
+    await looks.check_machines()
+    assert not store.systems
     for name in ("n1", "n2"):
         store.node_services(NodeServices(name, (ServiceState("iam", Health.OK),)))
     store.tell("n2", "test", PowerSeen(Power.OFF))
-    assert looks.installed() == ("n1",)
+    await looks.check_machines()
+    assert store.systems.keys() == {"n1"}
 
 
 def test_a_version_that_is_no_store_path() -> None:
@@ -255,7 +250,7 @@ def test_a_version_that_is_no_store_path() -> None:
 async def test_a_system_is_read_once_soon_after_its_boot(looks: SystemLooks, store: Store, hosts: FakeHosts) -> None:
     for name in ("n1", "n2"):
         store.node_services(NodeServices(name, (ServiceState("iam", Health.OK),)))
-    running = asyncio.create_task(looks.run())
+    running = asyncio.create_task(looks.run(lambda: True))
     await asyncio.sleep(1)
     store.tell("n2", "test", StageSeen(StageState(Stage.HEALTHY, time.time(), outcome="healthy")))
     await asyncio.sleep(15)

@@ -129,8 +129,8 @@ class Rig:
 
 
 @contextlib.asynccontextmanager
-async def ipmi_sim_rig(directory: Path, count: int) -> AsyncIterator[Rig]:
-    """Start `count` BMCs and write an inventory for them; stop everything at the end."""
+async def ipmi_sim_rig(directory: Path, count: int, commands: str = "") -> AsyncIterator[Rig]:
+    """Start `count` BMCs and write an inventory for them; stop everything at the end. `commands`: for the emulator."""
     port = _free_udp_port(f"{BASE}.1")
     control = directory / "chassis-control"
     control.write_text(CHASSIS_CONTROL)
@@ -144,7 +144,7 @@ async def ipmi_sim_rig(directory: Path, count: int) -> AsyncIterator[Rig]:
             servers.append(server)
             node.serial = server.sockets[0].getsockname()[1]
             rig.nodes.append(node)
-            await _start(node, port, control, index)
+            await _start(node, port, control, index, commands)
             rig.tasks.append(asyncio.create_task(_play(node), name=f"serial {node.name}"))
         _write_inventory(rig)
         for node in rig.nodes:
@@ -167,12 +167,12 @@ def _free_udp_port(address: str) -> int:
         return int(probe.getsockname()[1])
 
 
-async def _start(node: SimNode, port: int, control: Path, index: int) -> None:
+async def _start(node: SimNode, port: int, control: Path, index: int, commands: str) -> None:
     node.directory.mkdir()
     for name, text in (("power", "0\n"), ("boot", "default\n")):
         (node.directory / name).write_text(text)
     (node.directory / "fru.bin").write_bytes(_fru(index))
-    (node.directory / "node.emu").write_text(EMULATOR.format(fru=node.directory / "fru.bin"))
+    (node.directory / "node.emu").write_text(EMULATOR.format(fru=node.directory / "fru.bin") + commands)
     (node.directory / "lan.conf").write_text(
         LAN.format(
             name=node.name,

@@ -12,6 +12,7 @@ from plasmatui.inventory.loader import load
 from plasmatui.model.checks import CHECKS
 from plasmatui.model.operation import ReplaceOrder
 from plasmatui.operations.kinds import ORDERS
+from tests.sim.test_unattended import receive, wait
 from tests.support.new_site import NewSite
 from tests.support.operator import Operator
 from tests.support.quicksite import quick_site
@@ -35,9 +36,11 @@ def install(site, order="install", **machines):
     site.order(f"{order} {names} --confirm {repr(f'wipe {len(machines)}') if len(machines) > 1 else names}")
 
 
-def test_whole_life(site):
+def test_whole_life(site, monkeypatch):
     a, b, c, d = site.machines
     site.set_up(f"--machines {site.bmcs(1, 2)} --names a,b {LOGIN}")
+    messages = receive(site, monkeypatch)
+    site.type("engine reload")
     install(site, a=a, b=b)
     first = a.system.current
 
@@ -64,6 +67,7 @@ def test_whole_life(site):
     assert (a.system.current, len(a.system.generations)) == (second, 1)
 
     site.order("power off b -y")
+    wait(site, 90)
     assert "it is in use" in site.type("provision b --plan").out
     old = b.system_disk.system
     site.order("replace b --confirm b")
@@ -86,6 +90,8 @@ def test_whole_life(site):
     assert not load(site.inventory).nodes
     assert not any(machine.powered for machine in site.machines)
     assert (site.flake / "flake.nix").read_text() == own
+    wait(site, 150)
+    assert messages == []
 
 
 def test_every_order_works_or_says_what_the_site_lacks(site, tmp_path):

@@ -264,7 +264,7 @@ async def _play(
         leave(story)
 
 
-async def _watch_nothing(_: object) -> None:
+async def _watch_nothing(*_: object) -> None:
     await asyncio.get_running_loop().create_future()
 
 

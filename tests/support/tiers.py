@@ -51,6 +51,7 @@ LEFT_OUT = (
         paths=(
             TESTS / "unit/watch",
             TESTS / "unit/checks",
+            *_files("sim", "unattended"),
             *_files("unit/bmc", "consoles discovery outages"),
             *_files("unit/bmc/redfish", "logs readings session tls vendors"),
         ),

@@ -53,7 +53,8 @@ _CANNOT_RETURN_LENGTH, _LENGTH_EXCEEDED, _NO_RECORD = 0xC8, 0xC9, 0xCB
 _CLOCK_NOT_SET: Final = 0x20000000
 """SEL timestamps up to this one count from the BMC's start (IPMI 2.0, section 37.1)."""
 
-_HEALTH: Final = {Health.Ok: "ok", Health.Warning: "warning", Health.Critical: "critical", Health.Failed: "failed"}
+_HEALTH: Final = {Health.Failed: "failed", Health.Critical: "critical", Health.Warning: "warning"}
+"""Worst first. pyghmi sets a bit for each threshold that is crossed, so a fan that stands still has all three."""
 _SEVERITY: Final = {Health.Ok: "ok", Health.Warning: "warning", Health.Critical: "critical", Health.Failed: "critical"}
 
 T = TypeVar("T")
@@ -313,7 +314,9 @@ def _sensor(reading: Any) -> SensorReading:
         kind=_clean(reading.type),
         value=value,
         units=_clean(reading.units or ""),
-        health="unknown" if unavailable else _HEALTH.get(reading.health, "unknown"),
+        health="unknown"
+        if unavailable
+        else next((word for bit, word in _HEALTH.items() if reading.health & bit), "ok"),
         states=tuple(_clean(state) for state in reading.states or ()),
     )
 

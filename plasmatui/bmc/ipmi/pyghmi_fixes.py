@@ -5,9 +5,11 @@ This uses private parts, so `install` checks every part that is used. Any versio
 
 from __future__ import annotations
 
+import copy
+import functools
 import inspect
 from importlib import metadata
-from typing import Final
+from typing import Any, Final
 
 from pyghmi.ipmi import command as pyghmi_command
 from pyghmi.ipmi import sdr as pyghmi_sdr
@@ -17,12 +19,14 @@ PYGHMI_VERSION: Final = "1.6.19"
 _METHODS: Final = {
     (pyghmi_sdr, "SDREntry", "tlv_decode"): ("self", "tlv", "data"),
     (pyghmi_sdr, "SDREntry", "decode_sensor_reading"): ("self", "ipmicmd", "reading"),
+    (pyghmi_sdr, "SDR", "make_sdr_entry"): ("self", "sdrbytes"),
     (pyghmi_command, "Command", "init_sdr"): ("self",),
     (pyghmi_command, "Command", "oem_init"): ("self",),
     (pyghmi_command, "Command", "_get_zero_fru"): ("self",),
 }
 """Parameters of the methods that are called or replaced, by module, class and name."""
 
+_LAST_FORMULA: Final = 0x0B  # of the linearizations in IPMI 2.0, table 43-1
 _BCD_PLUS, _PACKED = 1, 2
 _PLUS: Final = str.maketrans("ABCDEF", " -.:,_")
 
@@ -55,6 +59,7 @@ def install() -> None:
         )
     pyghmi_sdr.shared_sdrs = _Forgetful()
     pyghmi_sdr.SDREntry.tlv_decode = _tlv_decode
+    pyghmi_sdr.SDR.make_sdr_entry = _make_sdr_entry
 
 
 def name(kind: int, data: bytes | bytearray) -> str:
@@ -75,6 +80,18 @@ def name(kind: int, data: bytes | bytearray) -> str:
 
 def _tlv_decode(self: object, tlv: int, data: bytearray) -> str:
     return name(tlv, data)
+
+
+def _make_sdr_entry(self: Any, sdrbytes: bytearray) -> object:
+    """Share equal records between BMCs, because a rack has hundreds of each. A sensor without a formula gets its own
+    record, into which pyghmi writes the factors of each reading."""
+    entry = _decoded(bytes(sdrbytes), self.ipmicmd.get_event_constants(), self.mfg_id, self.prod_id)
+    return copy.copy(entry) if (entry.linearization or 0) > _LAST_FORMULA else entry
+
+
+@functools.lru_cache(maxsize=4096)
+def _decoded(record: bytes, constants: object, maker: int, product: int) -> Any:
+    return pyghmi_sdr.SDREntry(bytearray(record), constants, False, maker, product)
 
 
 class _Forgetful(dict[object, object]):

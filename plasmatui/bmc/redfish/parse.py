@@ -188,6 +188,7 @@ class System:
     uuid: str = ""
     serial: str = ""
     progress: str = ""
+    health: str = ""
 
 
 def system(path: str, match: str, body: Json) -> System:
@@ -219,7 +220,12 @@ def system(path: str, match: str, body: Json) -> System:
         serial=(text(body, "SKU") if text(body, "Manufacturer").startswith("Dell") else "")
         or text(body, "SerialNumber"),
         progress=_progress(body),
+        health=_HEALTH.get(max(text(body, "Status", "Health"), text(body, "Status", "HealthRollup"), key=_is_bad), ""),
     )
+
+
+def _is_bad(health: str) -> bool:
+    return health in ("Warning", "Critical")
 
 
 def _progress(body: Json) -> str:

@@ -11,7 +11,7 @@ from plasmatui.bmc.redfish import parse
 from plasmatui.bmc.redfish.http import SYSTEMS, RedfishHttp, RefusedError
 from plasmatui.bmc.redfish.parse import Json
 from plasmatui.bmc.redfish.walk import CHASSIS_LIMIT, members, resource, whole_members
-from plasmatui.model.bmc import FruField, SensorReading
+from plasmatui.model.bmc import SUMMARY, FruField, SensorReading
 from plasmatui.text import clean_line
 
 SYSTEMS_LIMIT: Final = 8
@@ -151,6 +151,8 @@ async def sensors(http: RedfishHttp, system: parse.System) -> tuple[SensorReadin
         enclosure = parse.link(chassis, "Links", "ContainedBy")
         if path == paths[-1] and not found and enclosure and len(paths) < 2 * CHASSIS_LIMIT and enclosure not in paths:
             paths.append(enclosure)  # a blade without sensors of its own
+    if system.health in ("warning", "critical"):  # it also covers drives and memory, which have no sensor here
+        found.append(SensorReading("System health", SUMMARY, None, "", system.health))
     return told_apart([*found, *(unreadable(path, why) for path, why in http.unread.items())])
 
 

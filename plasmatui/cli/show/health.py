@@ -28,12 +28,14 @@ from plasmatui.model.health import (
     NodeSystem,
     Replication,
     ServiceState,
+    health_of,
     is_excused,
+    machine_findings,
     service_of,
     state_word,
 )
 from plasmatui.model.messages import group_messages
-from plasmatui.model.node import NodeState
+from plasmatui.model.node import Finding, NodeState
 from plasmatui.model.words import Health, Power
 from plasmatui.report import health as report
 from plasmatui.report.glyphs import PLAIN
@@ -63,7 +65,7 @@ _OUT = 4
 @click.option(
     "--systems",
     is_flag=True,
-    help="Also ask each node over SSH which system it runs, which it boots next, and how its first boot went.",
+    help="Also read each node's sensors and its system. Every finding then counts for the exit code.",
 )
 @click.option(
     "--declared",
@@ -79,8 +81,9 @@ _OUT = 4
 def health(
     settings: Settings, node_set: str, as_json: bool, watch: bool, systems: bool, declared: bool, replication: bool
 ) -> int:
-    """Show the health of the cluster's services.
+    """Show the health of the cluster's services, and of its machines.
 
+    A site without services is always checked as with --systems.
     Default of SET: @all. Exit code 0: all is ok; 1: something failed; 3: something is degraded or unknown,
     or a node that SET names is off.
     """
@@ -111,7 +114,36 @@ class _Seen(Watcher):
         self.replications: tuple[Replication, ...] = ()
         self.written = 0.0
         self.named: frozenset[str] = frozenset()
+        self.whole = False  # whether the machines count, and not only their services
+        self.timed_out = False
         self.on_events = self._take
+
+    def findings(self, name: str) -> tuple[Finding, ...]:
+        """Return the findings that count for a node's result."""
+        state = self.states[name]
+        if not self.whole:
+            return ()
+        if state.operation:
+            return machine_findings(state)
+        return tuple(
+            each for each in state.findings if each.id != state.console.finding or each.id == state.bmc.finding
+        )
+
+    def verdict(self, name: str) -> tuple[Health, str, str]:
+        """Return the health of a machine, with the id and the text of its worst problem."""
+        state, system = self.states[name], self.systems.get(name)
+        for health in (Health.FAILED, Health.DEGRADED):
+            for each in self.findings(name):
+                if health_of((each,)) is health:
+                    return health, each.id, "; ".join(each.evidence) or each.cause
+        if self.whole and not self.excuses(state):
+            if state.power.value is Power.OFF:
+                return Health.UNKNOWN, "unknown", "it is off"
+            if system and system.problem and not state.runs_installer:
+                return Health.UNKNOWN, "unknown", system.problem
+            if system and system.failed and not state.runs_installer:
+                return Health.DEGRADED, "service-unhealthy", f"failed units: {', '.join(system.failed)}"
+        return Health.OK, "", ""
 
     def excuses(self, state: NodeState) -> bool:
         """Whether a node counts as ok whatever its health. One that was asked for by name must not be off."""
@@ -127,7 +159,9 @@ class _Seen(Watcher):
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(LOOK_LIMIT):
                 expect(await self.client.ask(wire.LookHealth()), wire.Done)
-        if wanted.systems:
+        snapshot = expect(await self.client.ask(wire.Watch(summaries=True)), wire.Snapshot)
+        self.whole = wanted.systems or not any(each.services for each in snapshot.services)
+        if self.whole:
             await self._look_at_systems(live, names if wanted.declared else ())
         if wanted.replication:
             live.show("writing into the raft groups")
@@ -145,9 +179,12 @@ class _Seen(Watcher):
         import asyncio
 
         live.show("asking the nodes' systems over SSH" + (", and the flake" if evaluated else ""))
-        with contextlib.suppress(TimeoutError):
+        try:
             async with asyncio.timeout(SYSTEMS_LIMIT + DECLARED_LIMIT * len(evaluated)):
                 expect(await self.client.ask(wire.LookSystems(evaluated, declared=bool(evaluated))), wire.Done)
+        except TimeoutError:
+            self.timed_out = True
+            note("Some nodes were not checked in time.")
 
     def _take(self, changes: wire.Changes) -> None:
         self.services.update((each.node, each) for each in changes.services)
@@ -166,7 +203,7 @@ async def _health(settings: Settings, node_set: str, wanted: _Wanted) -> int:
             return _code(seen, names)
         shown = _text(seen, names)
         result(shown)
-        if wanted.systems:
+        if seen.whole:
             asked = [seen.systems[name] for name in names if name in seen.systems]
             result(f"\n{coloured(report.systems_lines(PLAIN, asked)) or NO_SYSTEM}")
         if wanted.replication and not seen.replications:
@@ -191,12 +228,14 @@ def _of(seen: _Seen, names: Iterable[str]) -> list[NodeServices]:
     return [seen.services[name] for name in names if name in seen.services and seen.services[name].services]
 
 
-def _code(seen: _Seen, names: Iterable[str]) -> int:
+def _code(seen: _Seen, names: Sequence[str]) -> int:
     """Return the exit code. Nodes that were switched off, are drained or are being changed are no failure."""
     nodes = [seen.states[each.node] for each in _of(seen, names)]
     states = [Health.OK if seen.excuses(state) else state.health for state in nodes]
     states += [group.health for group in seen.groups]
     states += [Health.OK if each.ok else Health.FAILED for each in seen.replications]
+    if seen.whole:
+        states += [Health.UNKNOWN if seen.timed_out else Health.OK, *(seen.verdict(name)[0] for name in names)]
     if Health.FAILED in states:
         return FAILED
     return DONE if states and all(each is Health.OK for each in states) else SOME_FAILED
@@ -206,11 +245,9 @@ def _code(seen: _Seen, names: Iterable[str]) -> int:
 
 
 def _text(seen: _Seen, names: tuple[str, ...]) -> str:
-    nodes = _of(seen, names)
-    if not nodes:
-        return "no node of the set runs a service. Name services under `services` in the node's profile"
+    nodes = [seen.services.get(name) or NodeServices(name) for name in names]
     parts = [_matrix(seen, nodes)]
-    odd = [line for each in nodes for line in _troubles(each, seen.states[each.node])]
+    odd = [line for each in nodes for line in _troubles(each, seen.states[each.node], seen.findings(each.node))]
     if odd:
         parts.append(_folded(odd))
     if clusters := cluster_lines(seen.states[each.node] for each in nodes):
@@ -228,9 +265,12 @@ def _matrix(seen: _Seen, nodes: Sequence[NodeServices]) -> str:
     urgency: dict[tuple[str, ...], int] = {}
     for node in nodes:
         state = seen.states[node.node]
-        cells = (state_word(state), *(_word(node.service(name), state) for name in services))
+        word, health = state_word(state), state.health
+        if word in (Health.OK, Health.UNKNOWN) and (verdict := seen.verdict(node.node)[0]) is not Health.OK:
+            word = health = verdict
+        cells = (word, *(_word(node.service(name), state) for name in services))
         alike.setdefault(cells, []).append(node.node)
-        urgency[cells] = _OUT if cells[0] in ON_PURPOSE else report.URGENCY[state.health]
+        urgency[cells] = _OUT if cells[0] in ON_PURPOSE else report.URGENCY[health]
     rows = sorted(alike.items(), key=lambda row: urgency[row[0]])
     header = ("NODE", "HEALTH", *(name.upper() for name in services))
     return table(header, [(fold(names), *cells) for cells, names in rows])
@@ -241,14 +281,15 @@ def _word(service: ServiceState | None, state: NodeState) -> str:
     return service_of(service, state) + (" !tls" if unverified else "")
 
 
-def _troubles(node: NodeServices, state: NodeState) -> list[tuple[str, str]]:
+def _troubles(node: NodeServices, state: NodeState, counted: Sequence[Finding]) -> list[tuple[str, str]]:
     """Return the problems as (node, line)."""
-    word = state_word(state)
-    if word in ON_PURPOSE:
-        return [(node.node, f"drained. `plasmatui undrain {node.node}` brings it back")] if word == "drained" else []
-    if word == "down":
-        return [(node.node, f"{LOST} -> plasmatui sel {node.node}; plasmatui power on {node.node}")]
-    lines = node_troubles(state) + cordon_lines(state)
+    word, of_services = state_word(state), {"service-unhealthy", *(each.finding for each in node.services)}
+    lines = node_troubles(state, [each for each in counted if each.id not in of_services])
+    if word == "drained":
+        lines.append((node.node, f"drained. `plasmatui undrain {node.node}` brings it back"))
+    if word in ON_PURPOSE or word == "down":
+        return lines
+    lines += cordon_lines(state)
     if word == "not booted":
         lines.append((node.node, f"{report.not_booted(state)} -> plasmatui timeline {node.node}"))
     for each in node.services:
@@ -290,8 +331,11 @@ def _node_json(seen: _Seen, name: str) -> dict[str, Any]:
         elif state.power.value is Power.OFF:
             where = "it is off"
         error = json_error(id_, f"{state.name}: {where}")
+    elif (verdict := seen.verdict(name))[0] is not Health.OK:
+        error = json_error(verdict[1], f"{name}: {verdict[2]}")
     return {
-        "ok": ok,
+        "ok": error is None,
+        "findings": [{"id": each.id, "severity": each.severity, "evidence": each.evidence} for each in state.findings],
         "health": state.health,
         "power": state.power.value,
         "lifecycle": state.lifecycle,

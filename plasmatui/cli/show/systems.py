@@ -10,17 +10,16 @@ import msgspec
 
 from plasmatui.cli.output import clean
 from plasmatui.model.health import NodeServices, NodeSystem, Replication
-from plasmatui.model.node import NodeState
+from plasmatui.model.node import Finding, NodeState
 from plasmatui.report.finding import of_node
 from plasmatui.report.health import NODE_FINDINGS
 
 
-def node_troubles(state: NodeState) -> list[tuple[str, str]]:
-    """Return problems of a node besides its services, as (node, line)."""
+def node_troubles(state: NodeState, counted: Sequence[Finding]) -> list[tuple[str, str]]:
+    """Return problems of a node besides its services, as (node, line). `counted`: further ones to list."""
+    found = (of_node(each, state.name) for each in state.findings if each.id in NODE_FINDINGS or each in counted)
     return [
-        (state.name, f"{finding.id}: {clean('; '.join(finding.evidence))} -> {of_node(finding, state.name).remedy}")
-        for finding in state.findings
-        if finding.id in NODE_FINDINGS
+        (state.name, f"{each.id}: {clean('; '.join(each.evidence) or each.cause)} -> {each.remedy}") for each in found
     ]
 
 

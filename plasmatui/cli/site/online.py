@@ -12,7 +12,7 @@ from plasmatui.cli.failure import DONE, FAILED, SOME_FAILED, USAGE, Failure
 from plasmatui.cli.output import LiveLine, clean, coloured, print_json, result
 from plasmatui.cli.settings import Settings
 from plasmatui.model import wire
-from plasmatui.model.checks import CHECKS, DHCP_SERVERS, SPEED_CHECKS, Check, CheckAnswer, CheckState
+from plasmatui.model.checks import CHECKS, DHCP_SERVERS, ON_REQUEST, Check, CheckAnswer, CheckState
 from plasmatui.report.checks import WORST_FIRST, answers_lines
 from plasmatui.report.glyphs import PLAIN
 
@@ -23,7 +23,7 @@ def check_online(settings: Settings, only: Sequence[str], interface: str | None,
     Raises:
         Failure: there is no such check.
     """
-    known = [check.id for check in (*CHECKS, *SPEED_CHECKS, DHCP_SERVERS)]
+    known = [check.id for check in (*CHECKS, *ON_REQUEST, DHCP_SERVERS)]
     unknown = [name for name in only if name not in known]
     if unknown:
         raise Failure(USAGE, f"--only: there is no check {unknown[0]!r}", f"checks: {', '.join(known)}")
@@ -50,7 +50,7 @@ async def _look(settings: Settings, only: Sequence[str], interface: str | None) 
     answers: list[CheckAnswer] = []
     if interface is not None and (not only or DHCP_SERVERS.id in only):
         answers.append(await _probe(settings, interface))
-    asked = [check for check in (*CHECKS, *SPEED_CHECKS) if check.id in only] if only else list(CHECKS)
+    asked = [check for check in (*CHECKS, *ON_REQUEST) if check.id in only] if only else list(CHECKS)
     if not asked:
         return answers
     waiting = {check.id: check for check in asked}

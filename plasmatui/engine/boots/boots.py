@@ -26,11 +26,13 @@ from plasmatui.model.event import (
     BootProgressSeen,
     Event,
     FactsSeen,
+    HealthSeen,
     PowerSeen,
     StageSeen,
 )
+from plasmatui.model.health import LOGIN_LOST
 from plasmatui.model.node import Node, NodeState, StageState
-from plasmatui.model.words import Power, Stage
+from plasmatui.model.words import ConsoleStatus, Health, Lifecycle, Power, Stage
 from plasmatui.watch.console.rulebook import Rulebook, shipped_rules
 from plasmatui.watch.identity import Identity, NodeIdentity, identity_of
 from plasmatui.watch.offers import BootOffer, BootOffers
@@ -237,6 +239,8 @@ class BootWatch:
                 if last.boot_id and system.boot_id not in (last.boot_id, ""):
                     self.new_boot_id(node, last.at)
                 return
+            case HealthSeen(health=health) if health is not Health.UNKNOWN and _has_booted_unseen(before):
+                self.stage(node, Stage.FIRST_BOOT, "done", "the node answers")
             case _:
                 return
         self._touch(node)
@@ -440,6 +444,16 @@ class BootWatch:
             self._unwritten.forget(node)
             self._unwritten.boot(ended)
             self._store.timeline(ended)
+
+
+def _has_booted_unseen(state: NodeState) -> bool:
+    """Whether a new health ends the node's boot, because no console will. It must not come from the node's absence."""
+    if state.stage is None or state.stage.outcome != "running" or state.operation:
+        return False
+    unseen = state.lifecycle is Lifecycle.ACTIVE and state.console.status is not ConsoleStatus.OPEN
+    if not unseen and state.stage.stage is not Stage.POWERING_ON:
+        return False
+    return not state.finding(LOGIN_LOST) and all(each.ready is not False for each in state.facts.workloads)
 
 
 def _downloaded(boot: BootTimeline) -> int:

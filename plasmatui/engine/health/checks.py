@@ -54,7 +54,9 @@ class ChecksRequests:
         journal: Callable[[], str],
         survey: Survey,
         poll: Callable[[], Awaitable[None]],
+        check_machines: Callable[[], Awaitable[None]],
     ) -> None:
+        self._check_machines = check_machines
         self._poll = poll
         self._store = store
         self._query = query
@@ -126,4 +128,5 @@ class ChecksRequests:
             state=self._paths.state,
             identities=self._survey.verdicts,
             poll=self._poll,
+            check_machines=self._check_machines,
         )

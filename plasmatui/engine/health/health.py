@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Any, Final
 from plasmatui.cluster.asking_again import StoodStill, ask_until_sure
 from plasmatui.engine.health.facts import is_out
 from plasmatui.engine.health.guard import SEEN
-from plasmatui.engine.health.power_loss import PowerLoss
+from plasmatui.engine.health.machines import Machines
 from plasmatui.engine.health.raised import Raised
 from plasmatui.engine.health.workloads import WorkloadWatch
 from plasmatui.engine.ports import ProblemError
@@ -28,7 +28,7 @@ from plasmatui.inventory.inventory import Inventory
 from plasmatui.journal.memory import Memory
 from plasmatui.model import wire
 from plasmatui.model.event import HealthSeen, LifecycleChanged
-from plasmatui.model.health import ANSWERED, POWER_LOST, GroupState, HealthLook, NodeServices
+from plasmatui.model.health import ANSWERED, GroupState, HealthLook, NodeServices
 from plasmatui.model.node import NodeState
 from plasmatui.model.words import Health, Lifecycle, Power
 
@@ -123,7 +123,7 @@ class HealthWatch:
         self._silent: dict[str, _Silence] = {}
         self._answered: dict[str, float] = {}
         self._raised = Raised(store, SOURCE)
-        self._power_loss = PowerLoss(store, memory)
+        self.machines = Machines(store, inventory, memory)
         self._trends: Trends | None = None
         self._groups: dict[str, GroupState] = {}
         self._read: dict[str, RaftGroup] = {}  # the last reading of each group
@@ -257,6 +257,7 @@ class HealthWatch:
 
     async def _look(self, *, forced: bool) -> None:
         if not (forced or self.active):
+            self.machines.judge_all()
             self._store.health_look(HealthLook())
             return
         if self._checks is None:
@@ -273,10 +274,11 @@ class HealthWatch:
         self._checks.forget(self._store.nodes.keys())
         self._trends.forget(self._store.nodes.keys(), clients.inventory.services.keys())
         runs = {node: None for node in self._store.nodes if clients.services_of(node)}
-        for node in [node for node in self._store.services if node not in runs]:
+        for node in [node for node, each in self._store.services.items() if each.services and node not in runs]:
             self._tell_node(node, ())
         due = [node for node in runs if self._due(node, forced)]
         await asyncio.gather(self._look_at_all(self._checks, due), self._look_at_groups(clients, due))
+        self.machines.judge_all()
         self._store.health_look(HealthLook(self.active, time.time(), self._pace(), self._trends.end_look()))
 
     async def _look_closer(self, nodes: list[str]) -> None:
@@ -328,7 +330,6 @@ class HealthWatch:
             SERVICE_FINDINGS,
             drain_findings,
             has_come_up,
-            is_member,
             reason,
             service_findings,
             services_of,
@@ -358,11 +359,9 @@ class HealthWatch:
         running = [step.service for step in stop_steps(answering, self._inventory())] if out else []
         findings = service_findings(found, now, silence_wrong=wrong, out=out) | drain_findings(state, running, now)
         self._raised.settle(node, SERVICE_FINDINGS, findings)
-        silent = bool(found) and all(each.status is Health.UNKNOWN for each in found)
-        member = silent and not out and is_member(state, self._last_answer(node))
-        self._raised.settle(node, (POWER_LOST,), self._power_loss.findings(state, member=member))
         if health is not state.health:
             self._store.tell(node, SOURCE, HealthSeen(health, reason(found) if health is not Health.UNKNOWN else ""))
+        self.machines.judge(node)
         if has_come_up(state, health):
             self._store.tell(node, SOURCE, LifecycleChanged(Lifecycle.ACTIVE))
 

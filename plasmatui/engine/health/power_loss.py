@@ -6,9 +6,7 @@ from typing import Final
 
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.memory import Memory
-from plasmatui.model.findings import FINDINGS
-from plasmatui.model.health import POWER_LOST
-from plasmatui.model.node import Finding, NodeState
+from plasmatui.model.node import NodeState
 from plasmatui.model.operation import NodeRecord, OperationRecord, PowerOrder
 from plasmatui.model.words import OperationState, Power, PowerAction
 
@@ -31,18 +29,13 @@ class PowerLoss:
             self._set(row.node, ordered=record.order.action in (PowerAction.OFF, PowerAction.SOFT) and not failed)
 
     def _set(self, node: str, *, ordered: bool) -> None:
-        if ordered != self._is_ordered(node):
+        if ordered != self.is_ordered(node):
             self._memory.put(OFF + node, _ORDERED if ordered else b"0")
 
-    def _is_ordered(self, node: str) -> bool:
+    def is_ordered(self, node: str) -> bool:
         return self._memory.get(OFF + node) == _ORDERED
 
-    def findings(self, state: NodeState, *, member: bool) -> dict[str, Finding]:
-        """Return the finding of a node, if it has one. `member`: it should be in service, and is silent."""
+    def observe(self, state: NodeState) -> None:
+        """Forget the order once the node is on again."""
         if state.power.value is Power.ON and not state.operation:
             self._set(state.name, ordered=False)
-        if state.power.value is not Power.OFF or not member or self._is_ordered(state.name):
-            return {}
-        kind = FINDINGS[POWER_LOST]
-        evidence = ("it is off, and no order of this engine switched it off",)
-        return {kind.id: Finding(kind.id, kind.severity, kind.cause, kind.remedy, state.power.since, evidence)}

@@ -1,9 +1,8 @@
 """Read the state of node systems over SSH: running and next system, first-boot units, failed units, usage, and
 connections to the voters.
 
-Each check costs a login and a few commands. It therefore runs only while a client is connected, minutes apart or after
-a boot, on few nodes at once, and only on nodes whose services answer or that we installed. A check that a user requests
-always runs.
+Each check costs a login and a few commands. It therefore runs minutes apart or after a boot, and only on nodes that
+are known to be installed. A check that a user requests always runs, and reads the sensors too.
 """
 
 from __future__ import annotations
@@ -11,14 +10,15 @@ from __future__ import annotations
 import asyncio
 import importlib
 import time
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Any, Final
 
 import msgspec
 
 from plasmatui.checks.reach import needed_ports, parse_probe, probe_argv, unreached, voters_of
-from plasmatui.checks.usage import USAGE_ARGV, parse_usage, shortages
-from plasmatui.engine.health.raised import Raised
+from plasmatui.checks.usage import FULL_DISK, USAGE_ARGV, disks_below, parse_usage, shortages
+from plasmatui.engine.health.machines import Machines
+from plasmatui.engine.health.rounds import Rounds
 from plasmatui.engine.ports import ProblemError
 from plasmatui.engine.server.session import Session
 from plasmatui.engine.state.store import Store
@@ -26,11 +26,10 @@ from plasmatui.inventory.inventory import Inventory
 from plasmatui.model import wire
 from plasmatui.model.command import CommandError
 from plasmatui.model.event import FactsSeen
-from plasmatui.model.facts import SystemFacts
+from plasmatui.model.facts import SystemFacts, SystemKind
 from plasmatui.model.findings import FINDINGS
-from plasmatui.model.health import JoinSeen, NodeSystem
-from plasmatui.model.node import Finding
-from plasmatui.model.words import Health, Lifecycle, Power
+from plasmatui.model.health import LOGIN_LOST, JoinSeen, NodeSystem
+from plasmatui.model.words import Health, Lifecycle, Power, Severity
 from plasmatui.remote.batch import run_batch
 from plasmatui.remote.facts import read_facts
 from plasmatui.remote.units import FAILED_ARGV, parse_failed
@@ -40,20 +39,15 @@ if TYPE_CHECKING:  # asyncssh takes a fifth of a second
     from plasmatui.remote.host import Host
     from plasmatui.remote.hosts import Hosts
 
-FIRST: Final = 60.0
 PACE: Final = 600.0
-"""Seconds until the first automatic check, and between two."""
+AGAIN: Final = 60.0
+"""Seconds between two automatic checks of a node: normally, and while it is silent or has an error."""
 
-AFTER_BOOT: Final = 10.0
-"""Seconds between two searches for nodes that have booted since their system was read."""
+REBOOT: Final = 300.0
+SEEN_BOOT: Final = 900.0
+"""Seconds without a login that may be a reboot: normally, and while a boot is seen to run."""
 
-SPACING: Final = 0.5
-"""Average seconds between two nodes of an automatic check. A login and its commands take 10 to 20 ms of CPU: those of
-1000 nodes at once would delay the engine for many seconds."""
-
-TOGETHER: Final = 4
-"""Nodes of an automatic check that are asked at once. Their answers wake the engine less often than one by one."""
-
+BMCS_AT_ONCE: Final = 32
 AT_ONCE: Final = 8
 EVALUATED_AT_ONCE: Final = 2
 """Flakes evaluated in parallel. Each evaluation takes a core and a gigabyte."""
@@ -68,7 +62,6 @@ JOIN_LINES: Final = 200
 JOURNAL_LINES: Final = 500
 JOURNAL_BYTES: Final = 512 * 1024
 FAILED_SHOWN: Final = 8
-TOLD: Final = ("generation-drift", "mirror-degraded", "resources-low", "peer-unreachable")
 _ROOMS: Final = (
     "plasmatui.remote.hosts",
     "plasmatui.nix.mirrors",
@@ -80,7 +73,7 @@ class SystemLooks:
     """See the module.
 
     Args:
-        hosts: SSH to the nodes. attached: whether clients are connected.
+        hosts: SSH to the nodes. hardware: reads a node's power and sensors.
     """
 
     def __init__(
@@ -88,13 +81,19 @@ class SystemLooks:
         store: Store,
         inventory: Callable[[], Inventory],
         hosts: Callable[[], Hosts],
-        attached: Callable[[], bool],
+        machines: Machines,
+        hardware: Callable[[str], Awaitable[None]],
     ) -> None:
         self._store = store
         self._inventory = inventory
         self._hosts = hosts
-        self._attached = attached
-        self._raised = Raised(store, "systems")
+        self._machines = machines
+        self._hardware = hardware
+        self._rounds = Rounds(store, PACE, self._is_wanted, self._look_in_turn)
+        self._started = time.time()
+        self._hurried = float("-inf")
+        self._silent_since: dict[str, float] = {}
+        self._bmcs = asyncio.Semaphore(BMCS_AT_ONCE)
         self._gate = asyncio.Semaphore(AT_ONCE)
         self._evaluating = asyncio.Semaphore(EVALUATED_AT_ONCE)
         self.handlers: dict[type, Callable[[Session, int, Any], Awaitable[wire.ReplyBody]]] = {
@@ -102,37 +101,23 @@ class SystemLooks:
             wire.AskJournal: self._journal_of,
         }
 
-    async def run(self) -> None:
-        """Check until cancelled. An unexpected error ends one check, not the loop."""
-        started, due = time.time(), time.monotonic() + FIRST
-        while True:
-            await asyncio.sleep(min(AFTER_BOOT, max(0.0, due - time.monotonic())))
-            everybody = time.monotonic() >= due
-            if everybody:
-                due = time.monotonic() + (PACE if self._attached() else FIRST)
-            if not self._attached():
-                continue
-            try:
-                nodes = [name for name in self.installed() if everybody or self._has_booted(name, started)]
-                if nodes:
-                    await self.look(nodes, spacing=SPACING)
-            except Exception as error:  # noqa: BLE001 - the boundary of a supervised task
-                context = {"message": "the periodic check of the nodes' systems", "exception": error}
-                asyncio.get_running_loop().call_exception_handler(context)
+    async def run(self, heard: Callable[[], bool]) -> None:
+        """See `Rounds.run`."""
+        await self._rounds.run(heard)
 
-    def installed(self) -> tuple[str, ...]:
-        """Return the nodes that are on and have a system that should accept our login."""
-        return tuple(name for name in self._store.states if self._runs(name) and self._is_installed(name))
+    def _is_wanted(self, node: str) -> bool:
+        if not (self._runs(node) and self._is_installed(node)):
+            self._silent_since.pop(node, None)
+            return False
+        if self._has_booted(node, self._started):
+            self._rounds.within(node, 0.0)
+        return True
 
     def _has_booted(self, name: str, since: float) -> bool:
         """Return whether a node may run another system than the one that was read last, as after an installation."""
         state, looked = self._store.states[name], self._store.systems.get(name)
         read = max(since, looked.at if looked else 0.0, state.facts.system.at if state.facts.system else 0.0)
         return state.stage is not None and state.stage.outcome != "running" and state.stage.since > read
-
-    def retarget(self) -> None:
-        """Switch to a new inventory."""
-        self._raised.forget()
 
     def _runs(self, name: str) -> bool:
         state = self._store.states.get(name)
@@ -141,14 +126,31 @@ class SystemLooks:
     def _is_installed(self, name: str) -> bool:
         services = self._store.services.get(name)
         answers = services is not None and any(each.status is not Health.UNKNOWN for each in services.services)
-        return answers or self._store.states[name].lifecycle is Lifecycle.ACTIVE
+        state = self._store.states[name]
+        if answers or state.runs_installer:
+            return answers
+        seen = state.facts.system is not None and state.facts.system.kind is not SystemKind.INSTALLER
+        return seen or state.lifecycle is Lifecycle.DRAINED or self._machines.should_run(state)
 
     async def _look_for(self, _: Session, __: int, body: wire.LookSystems) -> wire.ReplyBody:
         unknown = [name for name in body.nodes if name not in self._store.nodes]
         if unknown:
             raise ProblemError("unknown-node", f"the inventory has no node {', '.join(unknown[:5])}")
-        await self.look(body.nodes or self.installed(), declared=body.declared)
+        await self.check_machines(body.nodes, declared=body.declared)
         return wire.Done()
+
+    async def check_machines(self, nodes: tuple[str, ...] = (), *, declared: bool = False) -> None:
+        """Read the hardware and the system of these nodes now, or of all."""
+
+        async def check(node: str) -> None:
+            if node in self._store.states and not self._store.states[node].operation:
+                async with self._bmcs:
+                    await self._hardware(node)
+            if nodes or self._is_wanted(node):
+                await self.look(node, declared=declared)
+
+        await asyncio.gather(*map(check, nodes or self._store.nodes))
+        self._machines.judge_all()
 
     async def _journal_of(self, _: Session, __: int, body: wire.AskJournal) -> wire.ReplyBody:
         await self._import_rooms()
@@ -180,28 +182,33 @@ class SystemLooks:
     async def _import_rooms() -> None:
         await asyncio.to_thread(lambda: [importlib.import_module(name) for name in _ROOMS])  # too long for the loop
 
-    async def look(self, nodes: Iterable[str], *, declared: bool = False, spacing: float = 0.0) -> None:
-        """Check these nodes now. `declared`: also evaluate what the flake declares for them. `spacing`: seconds from
-        one node to the next."""
-        await self._import_rooms()
-        async with asyncio.TaskGroup() as tasks:
-            for place, node in enumerate(nodes):
-                if spacing and place:
-                    if place % TOGETHER == 0:
-                        await asyncio.sleep(spacing * TOGETHER)
-                    if not self._runs(node):  # it was switched off meanwhile, or an operation works on it
-                        continue
-                tasks.create_task(self._look_at(node, declared), name=f"look at {node}")
-
-    async def _look_at(self, node: str, declared: bool) -> None:
+    async def look(self, node: str, *, declared: bool = False) -> None:
+        """Check a node's system now. `declared`: also evaluate what the flake declares for it."""
         async with self._gate:
-            try:
-                async with asyncio.timeout(NODE_LIMIT):
-                    system = await self._ask(node)
-            except CommandError as error:
-                system = NodeSystem(node, time.time(), problem=clean_line(error.message, 300))
-            except TimeoutError:
-                system = NodeSystem(node, time.time(), problem=f"it did not answer within {NODE_LIMIT:.0f} s")
+            system, refused = await self._read(node)
+        await self._publish(system, refused=refused, declared=declared)
+
+    async def _look_in_turn(self, node: str) -> None:
+        system, refused = await self._read(node)
+        if self._runs(node):  # else it was switched off meanwhile, or an operation has begun
+            await self._publish(system, refused=refused, declared=False)
+
+    async def _read(self, node: str) -> tuple[NodeSystem, bool]:
+        """Return what a node says, and whether it has refused us, as opposed to being silent."""
+        await self._import_rooms()
+        from plasmatui.remote.failures import ConnectError, Why
+
+        try:
+            async with asyncio.timeout(NODE_LIMIT):
+                return await self._ask(node), False
+        except CommandError as error:
+            refused = error.lasting or (isinstance(error, ConnectError) and error.why is Why.DENIED)
+            return NodeSystem(node, time.time(), problem=clean_line(error.message, 300)), refused
+        except TimeoutError:
+            return NodeSystem(node, time.time(), problem=f"it did not answer within {NODE_LIMIT:.0f} s"), False
+
+    async def _publish(self, system: NodeSystem, *, refused: bool, declared: bool) -> None:
+        node = system.node
         if declared and not system.problem:
             system = await self._with_declared(system)
         elif (before := self._store.systems.get(node)) is not None:
@@ -211,8 +218,31 @@ class SystemLooks:
         if node not in self._store.nodes:  # the inventory was read again
             return
         self._store.node_system(system)
-        if not system.problem:
-            self._raised.settle(node, TOLD, _findings(system))
+        if system.problem:
+            self._login_failed(system, refused=refused)
+        elif not self._store.states[node].runs_installer:
+            self._silent_since.pop(node, None)
+            self._machines.logged_in(node)
+            for id_, lines in _evidence(system).items():
+                self._machines.report(node, id_, lines)
+                if lines and FINDINGS[id_].severity is Severity.ERROR:
+                    self._rounds.within(node, AGAIN)
+        self._machines.judge(node)
+
+    def _login_failed(self, system: NodeSystem, *, refused: bool) -> None:
+        state, now = self._store.states[system.node], time.monotonic()
+        if not self._machines.should_run(state) or not self._runs(state.name):
+            return
+        boots = state.stage is not None and state.stage.outcome == "running"
+        if state.name not in self._silent_since and not boots and now - self._hurried > PACE:
+            self._hurried = now  # a dead switch takes many nodes along, and they belong into one message
+            for node in self._store.nodes.keys() - {state.name}:
+                self._rounds.within(node, 0.0)
+        silent_for = now - self._silent_since.setdefault(state.name, now)
+        if silent_for >= (SEEN_BOOT if boots else 0.0 if refused else REBOOT):
+            self._machines.report(state.name, LOGIN_LOST, (system.problem,))
+        if not refused:  # by default, fail2ban bans a host after five refusals in ten minutes
+            self._rounds.within(state.name, AGAIN)
 
     async def _ask(self, node: str) -> NodeSystem:
         host = self._hosts().system(node)
@@ -301,18 +331,16 @@ def drift_of(state: SystemFacts) -> str:
     return ""
 
 
-def _findings(system: NodeSystem) -> dict[str, Finding]:
-    evidence: dict[str, tuple[str, ...]] = {}
-    if system.drift and system.active != system.next:
-        told = f"runs {system.active}, boots next {system.next}, was booted {system.booted}"
-        evidence["generation-drift"] = (system.drift, told)
-    if system.mirrors:
-        evidence["mirror-degraded"] = system.mirrors
-    if system.usage is not None and (short := shortages(system.usage)):
-        evidence["resources-low"] = short
-    if system.unreached:
-        evidence["peer-unreachable"] = system.unreached
-    kinds = [(FINDINGS[id_], lines) for id_, lines in evidence.items()]
-    return {
-        kind.id: Finding(kind.id, kind.severity, kind.cause, kind.remedy, system.at, lines) for kind, lines in kinds
+def _evidence(system: NodeSystem) -> dict[str, tuple[str, ...]]:
+    """Return the evidence for each finding that this reading decides. It is empty where all is well."""
+    versions = f"runs {system.active}, boots next {system.next}, was booted {system.booted}"
+    evidence = {
+        LOGIN_LOST: (),
+        "generation-drift": (system.drift, versions) if system.drift and system.active != system.next else (),
+        "mirror-degraded": system.mirrors,
+        "peer-unreachable": system.unreached,
     }
+    if system.usage is not None:
+        evidence["disk-full"] = full = disks_below(system.usage, FULL_DISK)
+        evidence["resources-low"] = tuple(line for line in shortages(system.usage) if line not in full)
+    return evidence

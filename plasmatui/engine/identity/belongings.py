@@ -11,10 +11,12 @@ from typing import Final
 import msgspec
 
 from plasmatui import units
+from plasmatui.engine.health.machines import FOUND, LOGGED_IN
 from plasmatui.engine.health.power_loss import OFF
 from plasmatui.engine.identity.folders import macs_in_flake, move_folders
 from plasmatui.engine.identity.known import ACCEPTED
 from plasmatui.engine.operations.lifecycles import ADOPTED
+from plasmatui.engine.process.notifier import NOTIFIED
 from plasmatui.engine.process.previous_engine import LIFECYCLE
 from plasmatui.engine.state.marks import LOCK, NOTES
 from plasmatui.engine.state.store import Store
@@ -31,7 +33,7 @@ from plasmatui.remote.installed_keys import HostKeyFile
 MACHINE: Final = "machine:"
 """Journal key prefix, before a node's name."""
 
-_FOLLOWING: Final = (MACHINE, NOTES, LOCK, LIFECYCLE, ACCEPTED, ADOPTED, ANSWERED, OFF)
+_FOLLOWING: Final = (MACHINE, NOTES, LOCK, LIFECYCLE, ACCEPTED, ADOPTED, ANSWERED, OFF, FOUND, LOGGED_IN, NOTIFIED)
 _MACHINES: Final = msgspec.msgpack.Decoder(Machine)
 _LIFECYCLES: Final = msgspec.msgpack.Decoder(LifecycleChanged)
 _NEW: Final = LifecycleChanged(Lifecycle.ENROLLED)

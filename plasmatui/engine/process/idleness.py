@@ -21,7 +21,7 @@ class Idleness:
     Args:
         wanted: requested limit in seconds, 0 for never. None is the default, which does not apply while consoles are
             recorded.
-        records: whether consoles are recorded.
+        records: whether consoles are recorded, or the site is monitored.
         busy: whether a client is connected or an operation runs.
         stop: ends the engine, with the reason.
     """

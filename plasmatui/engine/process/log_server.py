@@ -134,6 +134,7 @@ def _finding(event: Event, cluster: str) -> bytes:
     assert isinstance(event.payload, FindingRaised)
     finding = event.payload.finding
     fields = {"id": finding.id, "severity": finding.severity, "cause": finding.cause, "remedy": finding.remedy}
+    fields["parts"] = ", ".join(finding.parts)
     return _message(_DAEMON, _LEVELS[finding.severity], event.wall, {"type": "finding", **about, **fields})
 
 

@@ -22,7 +22,7 @@ from plasmatui.model.boot import BootTimeline
 from plasmatui.model.findings import FAILURES, FINDINGS
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import OperationRecord, Order
-from plasmatui.model.words import BmcStatus, ConsoleStatus, Health, OperationState, Power, Stage
+from plasmatui.model.words import BmcStatus, ConsoleStatus, Health, OperationState, Power, Severity, Stage
 
 OUTCOMES: Final = ("installer-up", "healthy", "stopped")
 LAST_STAGES: Final = (Stage.FIRST_BOOT, Stage.SERVICES_UP, Stage.JOINING, Stage.VOTER, Stage.HEALTHY)
@@ -235,13 +235,23 @@ class _Standing(Collector):
         power = Count(str(state.power.value) for state in states)
         yield _family("plasmatui_nodes_power", "Nodes by power.", "power", power, Power)
         health = Count(str(state.health) for state in states)
-        yield _family("plasmatui_nodes_health", "Nodes by health of their services.", "health", health, Health)
+        yield _family(
+            "plasmatui_nodes_health",
+            "Nodes by health of their services, or else their system.",
+            "health",
+            health,
+            Health,
+        )
         bmcs = Count(str(state.bmc.status) for state in states)
         yield _family("plasmatui_bmcs", "BMCs by the state of their connection.", "status", bmcs, BmcStatus)
         consoles = Count(str(state.console.status) for state in states)
         yield _family("plasmatui_consoles", "Serial consoles by state.", "status", consoles, ConsoleStatus)
         findings = Count(_known(finding.id) for state in states for finding in state.findings)
         yield _family("plasmatui_findings", "Findings that stand now.", "finding", findings)
+        errors = Count(
+            _known(each.id) for state in states for each in state.findings if each.severity is Severity.ERROR
+        )
+        yield _family("plasmatui_errors", "Findings of the severity error that stand now.", "finding", errors)
 
     def _cluster(self) -> Iterator[Metric]:
         services = Count(

@@ -52,7 +52,7 @@ def describe(before: NodeState, event: Event) -> str:
             text = f"identify light {'on' if payload.on else 'off'}" if payload.on != before.identify else ""
         case FindingRaised():
             finding = payload.finding
-            known = any(each.id == finding.id for each in before.findings)
+            known = any((each.id, each.parts) == (finding.id, finding.parts) for each in before.findings)
             text = "" if known else " ".join((f"{finding.id}: {finding.cause}", *finding.evidence[:1]))
         case FindingCleared():
             taken_over = payload.id == "quorum-at-risk"  # also cleared when an operation takes the missing voter

@@ -48,7 +48,7 @@ T = TypeVar("T")
 
 NODE_KEYS = (
     "profile", "mac", "bond", "vlans", "bmc", "firmware", "console", "power", "provisioning_ip", "production_ip", "ssh",
-    "disks", "data_disks", "rack", "unit", "tags", "configuration", "uuid", *booting.KEYS,
+    "disks", "data_disks", "rack", "unit", "tags", "configuration", "uuid", "ignore_sensors", *booting.KEYS,
 )  # fmt: skip
 
 
@@ -97,6 +97,7 @@ class NodeReader:
     power: dict[str, PowerCommands] = field(default_factory=dict)
     links: dict[str, Links] = field(default_factory=dict)
     data_disks: dict[str, dict[str, str]] = field(default_factory=dict)
+    ignore_sensors: dict[str, tuple[str, ...]] = field(default_factory=dict)
     configurations: dict[str, ConfigurationEntry] = field(default_factory=dict)
     booting: dict[str, Booting] = field(default_factory=dict)
     firmware: dict[str, str] = field(default_factory=dict)
@@ -169,6 +170,10 @@ class NodeReader:
         self.configurations |= read_configurations(entry, names, self.directory)
         if (own := booting.read_booting(entry)) != Booting():
             self.booting |= dict.fromkeys(names, own)
+        if ignored := entry.each("ignore_sensors", fields.text):
+            self.ignore_sensors |= dict.fromkeys(names, tuple(sensor for sensor, _ in ignored))
+            if not any(bmcs):
+                self.problems.warning(ignored[0][1], f"{entry.path('ignore_sensors')} has no effect without a BMC")
         voter = profile in self.profiles and self.profiles[profile].voter
         for index, name in enumerate(names):
             about = {"node": name, "rack": rack, "unit": str(units[index] or ""), "uuid": uuids[index]}

@@ -18,6 +18,7 @@ from plasmatui.model.node import Node as Machine
 ACTION_KEYS: Final = ("command", "help", "limit", "disruptive")
 HOOK_KEYS: Final = ("command", "limit")
 HOOKS: Final = ("drain", "undrain", "healthy", "installed", "unlock")
+NOTIFY_LIMIT: Final = 60.0
 
 
 def read_actions(top: Section, source: Source) -> dict[str, OwnCommand]:
@@ -29,7 +30,7 @@ def read_actions(top: Section, source: Source) -> dict[str, OwnCommand]:
 
 
 def read_hooks(top: Section, source: Source, nodes: Collection[Machine] = ()) -> dict[str, OwnCommand]:
-    section = source.section(top, "hooks", HOOKS)
+    section = source.section(top, "hooks", (*HOOKS, "notify"))
     given = {name: node for name in HOOKS if (node := section.at(name)) is not None}
     read = {name: read_own(node, f"hooks.{name}", source.problems, HOOK_KEYS) for name, node in given.items()}
     for name, own in read.items():  # unlike an action, a hook is for every node
@@ -37,21 +38,23 @@ def read_hooks(top: Section, source: Source, nodes: Collection[Machine] = ()) ->
         if lacking:
             why = next(iter(lacking.values()))
             source.problems.warning(given[name], f"hooks.{name}: {why}; orders that run it fail on {fold(lacking)}")
+    if (node := section.at("notify")) is not None:  # it runs for no single node, so it has no placeholders
+        read["notify"] = _read_own(node, "hooks.notify", source.problems, HOOK_KEYS, NOTIFY_LIMIT)
     return {name: command for name, command in read.items() if command is not None}
 
 
 def read_own(node: Node, label: str, problems: Problems, known: tuple[str, ...]) -> OwnCommand | None:
     """Read one command: a list of words, or a mapping with `command`. Return None if there is no valid command."""
-    own = _read_own(node, label, problems, known)
+    own = _read_own(node, label, problems, known, OwnCommand(()).limit)
     if own is not None and (why := placeholders.misspelt(own.command)):
         problems.warning(node, f"{label}: {why} It is passed on as it is")
     return own
 
 
-def _read_own(node: Node, label: str, problems: Problems, known: tuple[str, ...]) -> OwnCommand | None:
+def _read_own(node: Node, label: str, problems: Problems, known: tuple[str, ...], limit: float) -> OwnCommand | None:
     if isinstance(node, Sequence):
         try:
-            return OwnCommand(read_command(node))
+            return OwnCommand(read_command(node), limit=limit)
         except fields.WrongError as wrong:
             problems.error(wrong.node, f"{label}: {wrong}")
             return None
@@ -62,7 +65,7 @@ def _read_own(node: Node, label: str, problems: Problems, known: tuple[str, ...]
         problems.error(node, f"{label}: found no command, expected command: [PROGRAM, ARGUMENT, ...]")
     if not command:
         return None
-    default = OwnCommand(command)
+    default = OwnCommand(command, limit=limit)
     return OwnCommand(
         command,
         section.get("help", text, default.help),

@@ -16,7 +16,7 @@ findings:
   - id: power-lost
     severity: error
     command: power on NODE
-    cause: A member of the cluster is off, and no order switched it off.
+    cause: An installed node is off, and no order switched it off.
     remedy: >-
       Look for the reason with `plasmatui sel NODE`, then `plasmatui power on NODE`. If it is meant to stay off, say so
       with `plasmatui power off NODE`.
@@ -25,6 +25,42 @@ findings:
       Orders of other tools and of engines on other hosts are not known.
     example:
       - it is off, and no order of this engine switched it off
+
+  - id: login-lost
+    severity: error
+    cause: The installed system accepts no login over SSH.
+    remedy: Look at it with `plasmatui console NODE`. If it is meant to be away, say so with `plasmatui drain NODE`.
+    seen: It refuses our key, or has been silent for 5 minutes. While a boot is seen to run, it gets 15 minutes.
+    example:
+      - 'ssh to node07: no route to host'
+
+  - id: part-failed
+    severity: error
+    cause: The BMC reports a part as critical.
+    remedy: >-
+      Run `plasmatui sensors NODE`, and check or replace the part. To silence a known fault, add the sensor's name to
+      the node's `ignore_sensors`.
+    seen: A sensor of a running machine is critical. Absent parts and unknown readings do not count.
+    example:
+      - 'PSU2 Status: critical, Present, Power input lost'
+
+  - id: hardware-warning
+    severity: warning
+    cause: The BMC says that the machine is not well, but no sensor is critical.
+    remedy: >-
+      Look for a drive or a memory module in `plasmatui sel NODE`. To silence it, add `System health` to the node's
+      `ignore_sensors`.
+    seen: Over Redfish, the status of the system is Warning or Critical.
+    example:
+      - 'System health: critical'
+
+  - id: disk-full
+    severity: error
+    cause: A file system of the node is full.
+    remedy: Run `plasmatui ssh NODE -- df -h`. On the node, `nix-collect-garbage` frees the store.
+    seen: Less than 2 % of `/`, `/nix/store` or `/var/lib` is free.
+    example:
+      - 0 B of 100 GB free on /
 
   - id: service-unhealthy
     severity: error

@@ -168,15 +168,7 @@ async def healthy(work: NodeWork) -> str:
 async def try_command(work: NodeWork, own: OwnCommand) -> str:
     """Run a command once for the node. Return why it failed, or ""."""
     words = words_for(own, work.node, work.site.inventory())
-    try:
-        done = await process.run(words, timeout=own.limit, merged=True)
-    except TimeoutError:
-        return f"{words[0]} did not end within {own.limit:g} s"
-    except OSError as error:
-        return f"{words[0]} cannot be run: {error.strerror}"
-    lines = _last(done.out)
-    output = f": {lines[-1]}" if lines else ""
-    return "" if done.code == 0 else f"{words[0]} ended with status {done.code}{output}"
+    return clean_line(await process.failure_of(words, timeout=own.limit), 400)
 
 
 def _last(output: bytes) -> tuple[str, ...]:

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from plasmatui.inventory.nodesets import fold
 from plasmatui.model.command import CommandError
+from plasmatui.model.health import machine_findings
 from plasmatui.model.operation import NodePlan, Step, UpdateOrder
 from plasmatui.model.system import Mark, flake_of
 from plasmatui.model.words import without_node
@@ -124,6 +125,8 @@ class _Preview:
 
     async def of(self, plan: NodePlan) -> NodePlan:
         node, site = plan.node, self._site
+        for finding in machine_findings(site.state(node)):
+            self._note(node, f"{finding.id}: {'; '.join(finding.evidence)}")
         try:
             if builds_itself(node, site.inventory()):
                 self._note(

@@ -5,6 +5,7 @@ from __future__ import annotations
 import shlex
 from collections.abc import Sequence
 
+from plasmatui.model.health import LOGIN_LOST, machine_findings
 from plasmatui.model.node import Finding
 from plasmatui.model.words import Health, Lifecycle, OperationState
 from plasmatui.report import glyphs
@@ -38,7 +39,9 @@ def needs_recovery(context: Context, node: str) -> bool:
     """Return whether a member of the cluster is unwell, though nobody has taken it out of service."""
     state = context.store.state(node)
     missing = any(each.node == node and not each.healthy for group in context.store.groups for each in group.members)
-    unwell = missing or state.health in (Health.FAILED, Health.DEGRADED)
+    # No restart mends a disk or a fan.
+    curable = not machine_findings(state) or any(map(state.finding, ("service-unhealthy", LOGIN_LOST)))
+    unwell = missing or (curable and state.health in (Health.FAILED, Health.DEGRADED))
     return unwell and not state.operation and state.lifecycle is not Lifecycle.DRAINED
 
 

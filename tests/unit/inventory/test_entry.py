@@ -10,13 +10,15 @@ from plasmatui.inventory.sections.nodes import NODE_KEYS
 from plasmatui.operations.runner.contract import _entry
 from tests.support.entries import CHANGES, HARMLESS, HEAD, OWN, own_with, write_inventory
 
+KEYS = [key for key in NODE_KEYS if key != "ignore_sensors"]  # no order reads it
+
 
 @pytest.fixture
 def written(tmp_path):
     return functools.partial(write_inventory, tmp_path)
 
 
-@pytest.mark.parametrize("key", NODE_KEYS)
+@pytest.mark.parametrize("key", KEYS)
 def test_a_changed_key_is_noticed_and_can_be_put_back(written, key):
     own = own_with(key)
     before, after = written(own), written(own | {key: CHANGES[key]})
@@ -37,7 +39,7 @@ def test_the_profile_and_its_services_belong_to_the_entry(written):
 
 
 def test_every_field_of_the_inventory_that_has_a_node_name_as_a_key_is_part_of_the_entry(written):
-    loaded = [written(own_with(key) | {key: CHANGES[key]}) for key in NODE_KEYS]
+    loaded = [written(own_with(key) | {key: CHANGES[key]}) for key in KEYS]
     loaded.append(written({"firmware": "bios"}))  # a node without a BMC keeps it in a table of its own
     tables = ((field.name, getattr(each, field.name)) for each in loaded for field in dataclasses.fields(Inventory))
     assert {name for name, table in tables if isinstance(table, dict) and "n1" in table} == set(NODE_TABLES)

@@ -1,0 +1,28 @@
+"""What the engine's watch has found on the machines, and whether it can tell a person."""
+
+from __future__ import annotations
+
+from plasmatui.base import process
+from plasmatui.checks.context import Context
+from plasmatui.checks.found import FAILED, OK, WARNING, Found, together
+from plasmatui.model.health import health_of, machine_findings
+from plasmatui.model.words import Health
+
+
+async def machines(context: Context) -> Found:
+    await context.check_machines()
+    found = {}
+    for node, state in context.states.items():
+        findings = machine_findings(state)
+        result = {Health.OK: OK, Health.FAILED: FAILED}.get(health_of(findings), WARNING)
+        reason = "; ".join(f"{each.id}: {'; '.join(each.evidence)}" for each in findings)
+        found[node] = Found(result, reason, "plasmatui health --systems")
+    return together(found, "no finding on {} nodes", "the inventory has no nodes")
+
+
+async def notify(context: Context) -> Found:
+    if (hook := context.inventory.hooks.get("notify")) is None:
+        return Found(FAILED, "the inventory has no hook `notify`", "add `hooks: {notify: [PROGRAM, ARGUMENT]}`")
+    text = f"plasmatui, cluster {context.inventory.cluster}\n\nThis is a test message.\n"
+    why = await process.failure_of(hook.command, timeout=hook.limit, stdin=text.encode())
+    return Found(FAILED, why, "correct `hooks.notify`") if why else Found(OK, "the message was sent")

@@ -1,0 +1,73 @@
+"""A periodic check of each node, spread over its interval."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Awaitable, Callable
+from typing import Final
+
+from plasmatui.engine.state.store import Store
+
+FIRST: Final = 60.0
+"""Seconds from the engine's start to the first check."""
+
+TICK: Final = 2.0
+TOGETHER: Final = 4
+"""At most this many checks begin in one tick. Each takes 10 to 20 ms of CPU, so 1000 at once would stall the engine."""
+
+SPACING: Final = 0.6
+"""Least seconds of the interval for each node. It leaves room for checks out of turn."""
+
+SETTLE: Final = 10.0
+"""Seconds until the check of a node that could not be checked before, as during an operation."""
+
+
+class Rounds:
+    """Calls `check` for each node that is `wanted`. A slow check delays no other."""
+
+    def __init__(
+        self, store: Store, interval: float, wanted: Callable[[str], bool], check: Callable[[str], Awaitable[None]]
+    ) -> None:
+        self._store = store
+        self._interval = interval
+        self._wanted = wanted
+        self._check = check
+        self._due = dict.fromkeys(store.nodes, time.monotonic() + FIRST)
+        self._running: set[str] = set()
+
+    def within(self, node: str, seconds: float) -> None:
+        """Check a node out of turn."""
+        self._due[node] = min(self._due.get(node, 0.0), time.monotonic() + seconds)
+
+    async def run(self, heard: Callable[[], bool]) -> None:
+        """Check until cancelled, but only while the results are `heard` by somebody."""
+        async with asyncio.TaskGroup() as tasks:
+            while True:
+                await asyncio.sleep(TICK)
+                for node in self._take_due() if heard() else ():
+                    self._running.add(node)
+                    tasks.create_task(self._guarded(node), name=f"periodic check of {node}")
+
+    def _take_due(self) -> list[str]:
+        now, count = time.monotonic(), len(self._store.nodes)
+        interval = max(self._interval, count * SPACING)
+        due = []
+        for place, node in enumerate(self._store.nodes):
+            if not self._wanted(node):
+                self._due[node] = now + SETTLE
+            elif self._due.setdefault(node, now) <= now and node not in self._running:
+                due.append((self._due[node], place, node))
+        taken = sorted(due)[:TOGETHER]
+        for _, place, node in taken:
+            self._due[node] = now + interval - (now - interval * place / count) % interval
+        return [node for _, _, node in taken]
+
+    async def _guarded(self, node: str) -> None:
+        try:
+            await self._check(node)
+        except Exception as error:  # noqa: BLE001 - the boundary of a supervised task
+            context = {"message": f"the periodic check of {node}", "exception": error}
+            asyncio.get_running_loop().call_exception_handler(context)
+        finally:
+            self._running.discard(node)

@@ -1,0 +1,187 @@
+"""Sensors become findings, and findings become messages."""
+
+import asyncio
+import time
+from collections import Counter
+from unittest.mock import Mock
+
+import pytest
+import pytest_asyncio
+
+from plasmatui.base import masking, process
+from plasmatui.bmc.controller import BmcError
+from plasmatui.bmc.fleet_controller import FleetController
+from plasmatui.bmc.member import Clock
+from plasmatui.engine.health.hardware import HardwareWatch
+from plasmatui.engine.health.machines import Machines
+from plasmatui.engine.health.rounds import Rounds
+from plasmatui.engine.health.system_looks import _evidence
+from plasmatui.engine.operations.failed import FailedOperations
+from plasmatui.engine.process.notifier import Notifier
+from plasmatui.engine.state.store import Store
+from plasmatui.inventory.loader import load
+from plasmatui.journal.memory import Memory
+from plasmatui.model import wire
+from plasmatui.model.bmc import SUMMARY, SensorReading
+from plasmatui.model.health import DiskUsage, NodeSystem, NodeUsage
+from plasmatui.model.operation import NodeRecord, OperationRecord, Pace, PowerOrder
+from plasmatui.model.words import OperationState, Power, PowerAction
+from tests.sim.test_unattended import headlines
+
+pytestmark = pytest.mark.simulated_time
+
+INVENTORY = """
+version: 1
+cluster: {name: lab}
+hooks: {notify: [mail]}
+bmc_defaults: {username: u, password: {env: BMC_PASSWORD}}
+nodes:
+  n001: {bmc: 127.0.0.1, ignore_sensors: [Spare]}
+  n[002-100]: {}
+"""
+
+
+class Watch:
+    def __init__(self, inventory):
+        self.inventory, self.memory = lambda: inventory, Memory(Mock())
+        self.messages, self.failure, self.tasks = [], "", []
+        self.restart()
+
+    def restart(self):
+        self.stop()
+        self.store = Store(self.inventory().nodes.values(), on_line=lambda *_: None, on_audit=lambda _: None)
+        self.machines = Machines(self.store, self.inventory, self.memory)
+        self.machines.recall()
+        notifier = Notifier(self.store, self.memory, self.inventory)
+        self.tasks = [asyncio.create_task(each) for each in (notifier.collect(), notifier.deliver())]
+
+    def stop(self):
+        for task in self.tasks:
+            assert task.cancel(), task.exception()
+
+    async def hook(self, argv, *, stdin, **_):
+        if not self.failure:
+            self.messages.append(stdin.decode())
+        return self.failure
+
+    async def read(self, then=Power.ON, **healths):
+        kinds = {"System": SUMMARY, "Lid": "Physical Security", "Rest": "unreadable"}
+        sensors = tuple(SensorReading(name, kinds.get(name, "fan"), None, "", each) for name, each in healths.items())
+        powers = iter((Power.ON, then))
+
+        async def query(node, what):
+            return wire.NodeAnswer(node, power=next(powers) if what == "power" else None, sensors=sensors)
+
+        await HardwareWatch(self.store, self.inventory, self.machines, query).check("n001")
+        return {each.id: each.parts for each in self.store.states["n001"].findings}
+
+
+@pytest_asyncio.fixture
+async def watch(tmp_path, monkeypatch):
+    (tmp_path / "inventory.yaml").write_text(INVENTORY)
+    made = Watch(load(tmp_path / "inventory.yaml"))
+    monkeypatch.setattr(process, "failure_of", made.hook)
+    yield made
+    made.stop()
+
+
+async def test_what_is_no_failed_part(watch):
+    assert await watch.read(A="unknown", B="warning", Lid="critical") == {}
+    assert await watch.read(Spare="critical", System="critical") == {}
+    assert await watch.read(A="critical", then=Power.OFF) == {}
+    assert await watch.read(A="ok", System="critical") == {"hardware-warning": ("System",)}
+    await asyncio.sleep(60)
+    assert watch.messages == []
+    assert await watch.read(A="ok") == {}
+
+
+async def test_a_part_stays_failed_until_it_is_well_or_taken_out(watch):
+    both = {"part-failed": ("A", "B")}
+    assert await watch.read(A="critical", B="failed", System="critical") == both
+    assert await watch.read() == await watch.read(A="unknown", Rest="unknown") == both
+    assert await watch.read(A="ok") == {}
+
+
+async def test_a_second_part_is_news_and_a_flapping_one_is_not(watch):
+    for health in ("ok", "critical") * 8:
+        await watch.read(A="critical", B=health)
+        await asyncio.sleep(120)
+    problem, resolved = ["PROBLEM n001: part-failed"], ["RESOLVED n001: part-failed B"]
+    assert headlines(watch.messages) == [problem, problem, resolved, problem]
+    await watch.read(A="critical", B="ok")
+    await asyncio.sleep(3700)
+    assert headlines(watch.messages)[4:] == [resolved]
+
+
+@pytest.mark.parametrize("stages", [("power-lost",), ("bmc-unreachable", "login-lost")])
+async def test_a_power_cut_is_one_message(watch, stages):
+    for finding in stages:
+        for node in watch.store.nodes:
+            watch.machines.report(node, finding, (f"{node} is dark",))
+            await asyncio.sleep(0.6)
+        await asyncio.sleep(300)
+    assert headlines(watch.messages) == [[f"PROBLEM n[001-100]: {stages[0]}"]]
+    assert len(watch.messages[0]) < 800
+
+
+async def test_a_failing_hook_is_a_problem_and_loses_nothing(watch):
+    masking.add("tr0ub4dor&3")
+    watch.failure = "mail ended with status 1: tr0ub4dor&3"
+    for evidence in (("tr0ub4dor&3\n~!command",), ()):
+        watch.machines.report("n002", "disk-full", evidence)
+        await asyncio.sleep(150)
+    (notice,) = watch.store.notices.values()
+    watch.restart()
+    await asyncio.sleep(10)
+    watch.failure = ""
+    await asyncio.sleep(400)
+    assert headlines(watch.messages) == [["PROBLEM n002: disk-full", "RESOLVED n002: disk-full"]]
+    assert "tr0ub4dor" not in notice + watch.messages[0]
+    assert "\n~" not in watch.messages[0]
+    assert not watch.store.notices
+
+
+async def test_held_and_failed_operations_are_told_once(watch):
+    FailedOperations(watch.store, watch.memory)
+    row = NodeRecord("n002", OperationState.FAILED, error="timeout", message="it did not go on")
+    for state, held in ((OperationState.RUNNING, ""), (OperationState.HELD, "Go on?"), (OperationState.FAILED, "")):
+        order = PowerOrder(PowerAction.ON)
+        watch.store.operation(OperationRecord(7, order, "a", "", 1.0, state, (row,), Pace(), held=held))
+        await asyncio.sleep(150)
+    assert headlines(watch.messages) == [["PROBLEM n002: operation 7 failed"], ["PROBLEM cluster: operation 7 held"]]
+    assert "plasmatui ops show 7" in watch.messages[0]
+
+
+async def test_a_round_is_spread_and_a_hanging_node_delays_no_other(watch):
+    begin, minutes = time.monotonic(), Counter()
+
+    async def check(node):
+        minutes[(time.monotonic() - begin) // 60] += 1
+        await asyncio.sleep(9999 if node == "n001" else 1)
+
+    watch.tasks.append(asyncio.create_task(Rounds(watch.store, 600, lambda _: True, check).run(lambda: True)))
+    await asyncio.sleep(900)
+    assert all(8 <= minutes[each] <= 11 for each in range(3, 14)), minutes
+
+
+async def test_background_sensors_give_way_and_count_only_refused_logins():
+    member = Mock(up=True, paused_until=0.0, background=None, obstacle=lambda: None)
+    member.controller.sensors, member.controller.power = lambda: asyncio.sleep(60), lambda: asyncio.sleep(0)
+    bmc = FleetController(member, Clock(time.time, time.monotonic), "")
+    reading = asyncio.create_task(bmc.background_sensors())
+    await asyncio.sleep(1)
+    await bmc.power()
+    assert reading.cancelled()
+    for error, counted in (("bmc-unreachable", 0), ("bmc-auth", 1)):
+        member.controller.sensors = Mock(side_effect=BmcError(error, ""))
+        with pytest.raises(BmcError):
+            await bmc.background_sensors()
+        assert member.failed.call_count == counted
+    member.up = False
+    assert await bmc.background_sensors() == ()
+
+
+@pytest.mark.parametrize(("free", "found"), [(50, []), (5, ["resources-low"]), (1, ["disk-full"])])
+def test_a_full_disk_is_an_error(free, found):
+    usage = NodeUsage(0.0, 1, 100, 100, (DiskUsage("/", 100, free),), None)
+    assert [id_ for id_, lines in _evidence(NodeSystem("n", 0.0, usage=usage)).items() if lines] == found

@@ -1,0 +1,149 @@
+"""Faults of a site without services, while no client is connected."""
+
+import asyncio
+import re
+
+import pytest
+
+from plasmatui.base import process
+from plasmatui.model.event import LifecycleChanged
+from plasmatui.model.operation import UpdateOrder
+from plasmatui.model.words import Lifecycle, PowerAction
+from tests.support.operator import Operator
+from tests.support.quicksite import quick_site
+
+
+def receive(site, monkeypatch):
+    """Give the site a hook, and return the list of its messages."""
+    messages = []
+
+    async def hook(argv, *, stdin, **_):
+        messages.append(stdin.decode())
+        return ""
+
+    monkeypatch.setattr(process, "failure_of", hook)
+    site.inventory.write_text(site.inventory.read_text() + "\nhooks: {notify: [mail]}\n")
+    return messages
+
+
+def wait(site, seconds):
+    site.do(asyncio.sleep(seconds))
+
+
+def headlines(messages):
+    return [re.findall(r"(?m)^(?:PROBLEM|RESOLVED) .*", text) for text in messages]
+
+
+def store(site):
+    return site._engines.engine._store
+
+
+def press(site, action, *nodes):
+    async def at_the_rack():
+        for node in nodes:
+            site.rack.rack.machines[node].order(action)
+
+    site.do(at_the_rack())
+
+
+def start(site):
+    async def adopt():
+        for node in store(site).nodes:
+            store(site).tell(node, "test", LifecycleChanged(Lifecycle.ACTIVE))
+
+    site.engine()
+    site.do(adopt())
+
+
+def order(site, line):
+    number = site.cli(*line.split(), "-y", "--detach", "--json").json()["operation"]
+    wait(site, 60)
+    assert store(site).operations[number].state == "done"
+
+
+@pytest.fixture
+def site():
+    with quick_site(nodes=2, on=2, protocols=True, speed=2.0) as made:
+        text = re.sub(r"services: \[[^]]*\]", "services: []", made.inventory.read_text())
+        made.inventory.write_text(text.replace("voter: true", "voter: false"))
+        yield made
+
+
+@pytest.fixture
+def messages(site, monkeypatch):
+    found = receive(site, monkeypatch)
+    start(site)
+    return found
+
+
+def test_nothing_is_read_if_nobody_would_hear(site):
+    start(site)
+    wait(site, 100)
+    assert not store(site).systems
+
+
+def test_a_dead_disk_is_told_once_across_a_restart_and_shown_everywhere(site, messages):
+    assert site.cli("health").code == 0
+    assert store(site).states["node02"].health == "ok"
+    assert site._engines.engine._is_monitored()
+    site.rack.fault("node02", "mirror-degraded")
+    wait(site, 110)
+    site.stop_engine()
+    site.engine()
+    assert store(site).states["node02"].finding("mirror-degraded")
+    wait(site, 150)
+    assert headlines(messages) == [["PROBLEM node02: mirror-degraded"]]
+    for line in ("health --systems", "check --online --only node-health"):
+        done = site.cli(*line.split())
+        assert (done.code, "mirror-degraded" in done.out) == (1, True), done
+    (plan,) = Operator(site).plan(UpdateOrder(), "node02").nodes
+    assert not plan.skipped
+    assert "mirror-degraded" in " ".join(plan.notes)
+    nodes = site.cli("health", "--systems", "--json").json()["nodes"]
+    assert [(each["ok"], each["health"]) for each in nodes.values()] == [(True, "ok"), (False, "failed")]
+    site.rack.clear("node02")
+    wait(site, 110)
+    assert headlines(messages)[1:] == [["RESOLVED node02: mirror-degraded"]]
+
+
+def test_only_a_power_off_without_an_order_is_told(site, messages):
+    order(site, "power off node01")
+    press(site, PowerAction.OFF, "node02")
+    wait(site, 90)
+    order(site, "power on node01")
+    wait(site, 200)
+    assert headlines(messages) == [["PROBLEM node02: power-lost"]]
+    assert "plasmatui power on node02" in messages[0]
+
+
+def test_a_silent_login_is_told_only_if_it_outlasts_a_reboot(site, messages):
+    order(site, "drain node01")
+    for node in ("node01", "node02"):
+        site.rack.fault(node, "ssh-refused")
+    site.stop_engine()  # its connections would still work
+    site.engine()
+    wait(site, 300)
+    assert (messages, site.cli("health", "--systems").code) == ([], 3)
+    wait(site, 200)
+    assert headlines(messages) == [["PROBLEM node02: login-lost"]]
+
+
+def test_a_refused_login_is_not_repeated_soon(site, messages):
+    site.rack.fault("node02", "ssh-denied")
+    tries = set()
+    wait(site, 70)
+    for _ in range(8):
+        tries.add(store(site).systems["node02"].at)
+        wait(site, 40)
+    assert len(tries) <= 2
+    assert headlines(messages) == [["PROBLEM node02: login-lost"]]
+
+
+def test_a_voter_without_a_console_ends_its_boot_when_it_is_healthy():
+    with quick_site(nodes=3, on=3) as site:
+        site.rack.fault("node03", "console-silent")
+        site.engine()
+        order(site, "power off node03")
+        order(site, "power on node03")
+        wait(site, 60)
+        assert store(site).states["node03"].stage.outcome == "healthy"
