@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from random import Random
 
+import msgspec
 import pytest
 
 from plasmatui.client import EngineClient
@@ -30,7 +31,7 @@ END = b"\x18\x1bc\r\n--- the attack ends ---\r\n"
 MARKUP = b"[@click=app.quit]press[/]\r\n"
 ATTACK = "\x1b]52;c;cm0=\x07\x9b31m\x00\x07\u202e[@click=app.quit]x[/]"
 PASSWORD = "Correct-Horse-9Stapl"  # as long as IPMI allows
-MARKS = (b"\x1b]", b"\x1b[?1049h", b"\x1bP", b"\x9b31m", b"\x07")
+MARKS = ("\x1b]", "\x1b[?1049h", "\x1bP")
 
 
 def leave(screen: Screen) -> bytes:
@@ -127,8 +128,9 @@ def no_control_characters(lab: Site) -> None:
     assert blobs
     for row in rows:
         assert all(text.isprintable() for text in row), row
-    for (blob,) in blobs:
-        assert not any(mark in blob for mark in MARKS[:3]), blob
+    for (blob,) in blobs:  # decoded, because the bytes of a number can spell an escape sequence
+        stored = repr(msgspec.msgpack.decode(blob))
+        assert not any(repr(mark)[1:-1] in stored for mark in MARKS), stored
 
 
 def test_hostile_bmc(monkeypatch: pytest.MonkeyPatch) -> None:
