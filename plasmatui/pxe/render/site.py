@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+import contextlib
+import filecmp
+import itertools
 from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv4Network
+from pathlib import Path
 
 from plasmatui.inventory.builtin import IPXE_DIRECTORIES
-from plasmatui.inventory.inventory import Https, Inventory, Network
+from plasmatui.inventory.inventory import Https, Inventory, Network, Pxe
 from plasmatui.model.node import Node
 from plasmatui.pxe.render.arch import ARCHITECTURES, Architecture
 from plasmatui.pxe.render.arguments import CONSOLES, node_arguments
@@ -123,13 +127,7 @@ class Site:
     authoritative: bool = False
     https: Https | None = None
     script_file: bool = False
-    own_loaders: bool = False
-
-    @property
-    def replaces_plain_ipxe(self) -> bool:
-        """Whether an iPXE without HTTPS gets the loader instead of the script. A distribution's loader may lack HTTPS
-        too: it would load itself endlessly, and the machine would never reach its disk."""
-        return self.https is not None and self.own_loaders
+    replaces_plain_ipxe: bool = False
 
     @property
     def unreserved(self) -> tuple[Machine, ...]:
@@ -206,8 +204,19 @@ def make_site(inventory: Inventory) -> Site:
         authoritative=pxe.authoritative,
         https=pxe.https,
         script_file=inventory.render.boot_script == "file",
-        own_loaders=pxe.tftp.root.rstrip("/") not in IPXE_DIRECTORIES,
+        replaces_plain_ipxe=pxe.https is not None and _has_own_loaders(pxe),
     )
+
+
+def _has_own_loaders(pxe: Pxe) -> bool:
+    """Only then does an iPXE without HTTPS get the loader instead of the script. A distribution's loader may lack HTTPS
+    too: it would load itself endlessly, and the machine would never reach its disk."""
+    packaged = [file for directory in IPXE_DIRECTORIES for file in Path(directory).rglob("*")]
+    for name, file in itertools.product(pxe.loaders.values(), packaged):
+        with contextlib.suppress(OSError):  # the servers may run on another host
+            if filecmp.cmp(Path(pxe.tftp.root, name), file, shallow=False):
+                return False
+    return pxe.tftp.root.rstrip("/") not in IPXE_DIRECTORIES
 
 
 def _machine(inventory: Inventory, node: Node) -> Machine:

@@ -146,6 +146,16 @@ def test_a_distributions_loader_is_never_told_to_load_itself(tmp_path, root, eve
     assert ("dhcp-userclass=set:ipxe,iPXE" in dnsmasq.dnsmasq(site)) == every_ipxe
 
 
+@pytest.mark.parametrize(("loader", "every_ipxe"), [(b"packaged", True), (b"our make", False)])
+def test_a_copy_of_a_distributions_loader_is_never_told_to_load_itself(tmp_path, monkeypatch, loader, every_ipxe):
+    for folder, content in (("ipxe", b"packaged"), ("tftp", loader)):
+        (tmp_path / folder).mkdir()
+        (tmp_path / folder / "undionly.kpxe").write_bytes(content)
+    monkeypatch.setattr("plasmatui.pxe.render.site.IPXE_DIRECTORIES", (str(tmp_path / "ipxe"),))
+    site = make_site(load(inventory(tmp_path, f", https: {{cert: /c, key: /k}}, tftp: {{root: {tmp_path}/tftp}}")))
+    assert ("dhcp-userclass=set:ipxe,iPXE" in dnsmasq.dnsmasq(site)) == every_ipxe
+
+
 def test_dhcp_names_https_for_ipxe_and_http_for_the_firmware(tmp_path):
     site = make_site(load(inventory(tmp_path, ", https: {cert: /etc/web.crt, key: /etc/web.key}")))
     text = dnsmasq.dnsmasq(site)
