@@ -362,6 +362,7 @@ class RenderChoices:
     address: str = ""
     boot_script: str = ""
     service_modules: str = ""
+    rpm_mirrors: str = ""
 
 
 @dataclass(frozen=True)

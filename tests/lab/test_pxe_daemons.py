@@ -96,10 +96,10 @@ def reachable(directory: Path) -> None:
             each.chmod(each.stat().st_mode | 0o055)
 
 
-def rendered(tmp_path: Path, pxe: str, *only: str) -> dict[str, str]:
+def rendered(tmp_path: Path, pxe: str, *only: str, top: str = "") -> dict[str, str]:
     """Texts by path, of the usual inventory with more keys under `pxe`."""
     path = tmp_path / "inventory.yaml"
-    path.write_text(INVENTORY.replace("  interface: eth0\n", f"  interface: eth0\n{pxe}"), encoding="utf-8")
+    path.write_text(INVENTORY.replace("  interface: eth0\n", f"  interface: eth0\n{pxe}") + top, encoding="utf-8")
     inventory = load(path)
     return {file.path: file.text for file in render(Request(inventory, make_site(inventory)), only)}
 
@@ -154,6 +154,49 @@ def test_the_rendered_tftp_unit_serves(
         assert fetched(machine) == str(len(LOADER))
 
 
+def squid_command(server, own, text):
+    """Prepare a Squid that keeps its files in the folder `own`."""
+    reachable(own)
+    text = text.replace(" 20000 16 256", " 100 1 1").replace("/var/spool/squid", str(own))
+    text += f"hosts_file {own}/hosts\npid_filename none\ncache_log {own}/log\naccess_log none\nvisible_hostname pxe\n"
+    (own / "squid.conf").write_text(text.replace("/etc/squid/", f"{own}/"))
+    shutil.chown(own, "proxy", "proxy")
+    squid = ("squid", "-f", str(own / "squid.conf"), "--foreground")
+    made = server.run(*squid, "-z")
+    assert made.returncode == 0, made.stderr
+    return squid
+
+
+@pytest.mark.needs("squid")
+def test_squid_merges_the_mirrors_of_one_distribution(tmp_path, network):
+    server, machine = network
+    assert "store_id" not in "".join(rendered(tmp_path, "", "squid").values())
+    files = rendered(tmp_path, "", "squid", top="render: {rpm_mirrors: merged}\n")
+    own, mirrors = tmp_path / "squid", tmp_path / "mirrors"
+    own.mkdir()
+    (own / "hosts").write_text("127.0.0.1 cache.nixos.org one.test two.test\n")
+    (own / "storeid.db").write_text(files["etc/squid/storeid.db"])
+    expected = {
+        "one.test/rocky/9/Packages/a-1.rpm": "200 1 MISS from pxe",
+        "two.test/pub/rocky/9/Packages/a-1.rpm": "200 1 HIT from pxe",
+        "two.test/pub/almalinux/9/Packages/a-1.rpm": "200 3 MISS from pxe",
+        "two.test/pub/rocky/9/Packages/a-1.rpm.sig": "200 4 MISS from pxe",
+    }
+    for size, url in enumerate(expected, 1):
+        file = mirrors / url.partition("/")[2]
+        file.parent.mkdir(parents=True, exist_ok=True)
+        file.write_bytes(b"x" * size)
+        os.utime(file, (1e9, 1e9))  # Squid trusts a file for a part of its age
+    squid = squid_command(server, own, files["etc/squid/squid.conf"])
+    with (
+        server.serving(sys.executable, "-m", "http.server", "-d", str(mirrors), "80", log=own / "web", port=80),
+        server.serving(*squid, "-YC", log=tmp_path / "squid.log", port=3128),
+    ):
+        urls = (f"http://{url}" for url in expected)
+        asked = machine.run("env", f"http_proxy=http://{SERVER}:3128", sys.executable, "-c", GET, *urls)
+    assert asked.stdout.splitlines() == list(expected.values()), asked.stderr + (own / "log").read_text()
+
+
 @pytest.mark.needs("squid")
 def test_the_nix_cache_answers_from_an_origin_with_tls_1_3(tmp_path: Path, network: tuple[Host, Host]) -> None:
     server, machine = network
@@ -163,18 +206,10 @@ def test_the_nix_cache_answers_from_an_origin_with_tls_1_3(tmp_path: Path, netwo
     key.write_bytes(authority.server_key)
     own = tmp_path / "squid"
     own.mkdir()
-    reachable(own)
     (own / "ca.pem").write_bytes(authority.ca_path.read_bytes())
     (own / "hosts").write_text("127.0.0.1 cache.nixos.org\n")
     text = rendered(tmp_path, "", "squid")["etc/squid/squid.conf"]
-    text = text.replace(" 20000 16 256", " 100 1 1").replace("/var/spool/squid", str(own))
-    text = text.replace(" name=nix", f" tls-cafile={own}/ca.pem name=nix")
-    text += f"hosts_file {own}/hosts\npid_filename none\ncache_log {own}/log\naccess_log none\nvisible_hostname pxe\n"
-    (own / "squid.conf").write_text(text)
-    shutil.chown(own, "proxy", "proxy")
-    squid = ("squid", "-f", str(own / "squid.conf"), "--foreground")
-    made = server.run(*squid, "-z")
-    assert made.returncode == 0, made.stderr
+    squid = squid_command(server, own, text.replace(" name=nix", f" tls-cafile={own}/ca.pem name=nix"))
     with (
         server.serving(sys.executable, "-c", ORIGIN, str(certificate), str(key), log=tmp_path / "origin.log", port=443),
         server.serving(*squid, "-YC", log=tmp_path / "squid.log", port=3129),

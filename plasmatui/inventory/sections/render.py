@@ -1,4 +1,4 @@
-"""Read `render`: choices for rendered files whose default has changed between versions."""
+"""Read `render`: choices for rendered files."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ CHOICES: Final = {
     "address": ("static", "dhcp"),
     "boot_script": ("service", "file"),
     "service_modules": ("platform", "all"),
+    "rpm_mirrors": ("apart", "merged"),
 }
 
 

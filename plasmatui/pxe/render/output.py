@@ -140,7 +140,9 @@ def _firewall(request: Request) -> Files:
 
 
 def _squid(request: Request) -> Files:
-    return [(SERVER, "etc/squid/squid.conf", squid.squid(request.site))]
+    merges = request.inventory.render.rpm_mirrors == "merged"
+    rules = [(SERVER, squid.STORE_IDS, squid.store_ids(request.site))] if merges else []
+    return [(SERVER, "etc/squid/squid.conf", squid.squid(request.site, merges_mirrors=merges)), *rules]
 
 
 def _nixos(request: Request) -> Files:

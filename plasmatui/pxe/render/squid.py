@@ -12,9 +12,10 @@ from plasmatui.pxe.render.site import Site
 
 PROXY, ACCELERATOR = 3128, 3129
 NIX_CACHE = "cache.nixos.org"
+STORE_IDS = "etc/squid/storeid.db"
 
 
-def squid(site: Site) -> str:
+def squid(site: Site, *, merges_mirrors: bool = False) -> str:
     """`squid.conf`, which allows only the inventory's networks."""
     return fill(
         SQUID,
@@ -24,4 +25,12 @@ def squid(site: Site) -> str:
         proxy=PROXY,
         accelerator=ACCELERATOR,
         origin=NIX_CACHE,
+        store_ids=f"/{STORE_IDS}" if merges_mirrors else "",
     )
+
+
+def store_ids(site: Site) -> str:
+    """Return the rule for storeid_file_rewrite(8) that gives a package one name on all mirrors. The distribution stays
+    in that name, because Rocky and AlmaLinux have different packages with the same file name."""
+    package = r"^http://\S+/(rocky|almalinux|centos|centos-stream|fedora|epel)/\S*/([^/ ]+\.rpm)(?:\s|$)"
+    return f"{header(SQUID, site.source, 'render.rpm_mirrors')}{package}\thttp://rpm.squid.internal/$1/$2\n"
