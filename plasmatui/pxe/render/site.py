@@ -5,11 +5,12 @@ from __future__ import annotations
 import contextlib
 import filecmp
 import itertools
+import os
 from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
 
-from plasmatui.inventory.builtin import IPXE_DIRECTORIES
+from plasmatui.inventory.builtin import IPXE_DIRECTORIES, IPXE_VARIABLE
 from plasmatui.inventory.inventory import Https, Inventory, Network, Pxe
 from plasmatui.model.node import Node
 from plasmatui.pxe.render.arch import ARCHITECTURES, Architecture
@@ -211,12 +212,13 @@ def make_site(inventory: Inventory) -> Site:
 def _has_own_loaders(pxe: Pxe) -> bool:
     """Only then does an iPXE without HTTPS get the loader instead of the script. A distribution's loader may lack HTTPS
     too: it would load itself endlessly, and the machine would never reach its disk."""
-    packaged = [file for directory in IPXE_DIRECTORIES for file in Path(directory).rglob("*")]
+    directories = [Path(each) for each in (os.environ.get(IPXE_VARIABLE), *IPXE_DIRECTORIES) if each]
+    packaged = [file for directory in directories for file in directory.rglob("*")]
     for name, file in itertools.product(pxe.loaders.values(), packaged):
         with contextlib.suppress(OSError):  # the servers may run on another host
             if filecmp.cmp(Path(pxe.tftp.root, name), file, shallow=False):
                 return False
-    return pxe.tftp.root.rstrip("/") not in IPXE_DIRECTORIES
+    return Path(pxe.tftp.root) not in directories
 
 
 def _machine(inventory: Inventory, node: Node) -> Machine:

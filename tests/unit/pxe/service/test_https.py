@@ -151,7 +151,7 @@ def test_a_copy_of_a_distributions_loader_is_never_told_to_load_itself(tmp_path,
     for folder, content in (("ipxe", b"packaged"), ("tftp", loader)):
         (tmp_path / folder).mkdir()
         (tmp_path / folder / "undionly.kpxe").write_bytes(content)
-    monkeypatch.setattr("plasmatui.pxe.render.site.IPXE_DIRECTORIES", (str(tmp_path / "ipxe"),))
+    monkeypatch.setenv("PLASMATUI_IPXE", str(tmp_path / "ipxe"))
     site = make_site(load(inventory(tmp_path, f", https: {{cert: /c, key: /k}}, tftp: {{root: {tmp_path}/tftp}}")))
     assert ("dhcp-userclass=set:ipxe,iPXE" in dnsmasq.dnsmasq(site)) == every_ipxe
 
