@@ -45,6 +45,7 @@ class Watch:
     def __init__(self, inventory):
         self.inventory, self.memory = lambda: inventory, Memory(Mock())
         self.messages, self.failure, self.tasks = [], "", []
+        self.duration = 0
         self.restart()
 
     def restart(self):
@@ -62,6 +63,7 @@ class Watch:
     async def hook(self, argv, *, stdin, **_):
         if not self.failure:
             self.messages.append(stdin.decode())
+        await asyncio.sleep(self.duration)
         return self.failure
 
     async def read(self, then=Power.ON, **healths):
@@ -139,6 +141,27 @@ async def test_a_failing_hook_is_a_problem_and_loses_nothing(watch):
     assert "tr0ub4dor" not in notice + watch.messages[0]
     assert "\n~" not in watch.messages[0]
     assert not watch.store.notices
+
+
+@pytest.mark.parametrize(("duration", "sent"), [(2, 1), (50, 2)])
+async def test_a_stop_waits_briefly_for_the_hook_and_else_sends_again(watch, duration, sent):
+    watch.duration = duration
+    watch.machines.report("n002", "disk-full", ("/",))
+    for _ in range(120):
+        await asyncio.sleep(0 if watch.messages else 0.5)
+    stopped = watch.tasks
+    watch.restart()
+    await asyncio.sleep(4)
+    assert all(task.done() for task in stopped)
+    await asyncio.sleep(400)
+    assert len(watch.messages) == sent
+
+
+@pytest.mark.real_time
+async def test_a_hook_that_hangs_is_stopped():
+    assert await process.failure_of(["sleep", "60"], timeout=0.05, stdin=b"x" * 99999) == (
+        "sleep did not end within 0.05 s"
+    )
 
 
 async def test_held_and_failed_operations_are_told_once(watch):

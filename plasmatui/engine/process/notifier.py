@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import time
 from collections.abc import Callable, Iterator, Mapping
 from typing import Final, NamedTuple
@@ -38,6 +39,8 @@ STEADY: Final = (0.0, 3600.0, 6 * 3600.0)
 REMEMBERED: Final = 86400.0
 """Seconds for which a fault must be gone to count as ended, by how often it has come back within `REMEMBERED`."""
 RETRIES: Final = (30.0, 60.0, 300.0)
+GRACE: Final = 3.0
+"""Seconds that an engine which stops gives a running hook. After that, the next engine sends the message again."""
 MAX_EVIDENCE: Final = 10
 MAX_BYTES: Final = 64 * 1024
 
@@ -84,13 +87,24 @@ class Notifier:
         failures = 0
         while True:
             await asyncio.sleep(RETRIES[min(failures, len(RETRIES)) - 1] if failures else TICK)
-            hook, text, why = self._inventory().hooks.get("notify"), self._memory.get(UNSENT), ""
-            if text and hook:
-                why = await process.failure_of(hook.command, timeout=hook.limit, stdin=text)
-            if text and not why:
-                self._memory.put(UNSENT, (self._memory.get(UNSENT) or b"").removeprefix(text))
+            sending = asyncio.create_task(self._send(), name="hook notify")
+            try:
+                why = await asyncio.shield(sending)
+            except asyncio.CancelledError:
+                with contextlib.suppress(TimeoutError):
+                    await asyncio.wait_for(sending, GRACE)
+                raise
             failures = failures + 1 if why else 0
             self._store.notice(UNSENT, why and f"The hook `notify` failed, and is tried again: {clean_line(why, 400)}")
+
+    async def _send(self) -> str:
+        """Return why the hook has failed, or ""."""
+        hook, text, why = self._inventory().hooks.get("notify"), self._memory.get(UNSENT), ""
+        if text and hook:
+            why = await process.failure_of(hook.command, timeout=hook.limit, stdin=text)
+        if text and not why:
+            self._memory.put(UNSENT, (self._memory.get(UNSENT) or b"").removeprefix(text))
+        return why
 
     def _compare(self) -> None:
         stored, now = self._memory.read(NOTIFIED, _DECODER, {}), time.monotonic()
