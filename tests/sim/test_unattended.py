@@ -106,6 +106,25 @@ def test_a_dead_disk_is_told_once_across_a_restart_and_shown_everywhere(site, me
     assert headlines(messages)[1:] == [["RESOLVED node02: mirror-degraded"]]
 
 
+def test_nodes_that_were_taken_over_are_watched_before_any_order(site, monkeypatch):
+    messages = receive(site, monkeypatch)
+    site.rack.fault("node01", "ssh-refused")
+    site.rack.fault("node02", "mirror-degraded")
+    site.engine()
+    wait(site, 110)
+    assert headlines(messages) == [["PROBLEM node02: mirror-degraded"]]
+    assert site.cli("health", "node01", "--systems").code == 3
+    assert "mirror-degraded" in site.cli("update", "node02", "-y", "--detach").err
+
+
+def test_a_rescue_is_no_lost_login(site, messages):
+    assert site.cli("health").code == 0
+    site.cli("boot", "node02", "-y", "--detach")
+    wait(site, 600)
+    assert store(site).states["node02"].runs_installer
+    assert messages == []
+
+
 def test_only_a_power_off_without_an_order_is_told(site, messages):
     order(site, "power off node01")
     press(site, PowerAction.OFF, "node02")

@@ -130,7 +130,17 @@ class SystemLooks:
         if answers or state.runs_installer:
             return answers
         seen = state.facts.system is not None and state.facts.system.kind is not SystemKind.INSTALLER
+        seen = seen or (state.lifecycle is Lifecycle.ENROLLED and self._is_taken_over(name))
         return seen or state.lifecycle is Lifecycle.DRAINED or self._machines.should_run(state)
+
+    def _is_taken_over(self, name: str) -> bool:
+        """Whether the inventory describes a running system as `import` does: by its address, or by its name alone. One
+        with services shows that by their answers."""
+        inventory, node = self._inventory(), self._store.nodes[name]
+        ssh, profile = inventory.ssh_entries.get(name), inventory.profiles.get(node.profile)
+        if profile is not None and profile.services:
+            return False
+        return bool(ssh and ssh.address) or not (node.macs or node.bmc_address or name in inventory.power)
 
     async def _look_for(self, _: Session, __: int, body: wire.LookSystems) -> wire.ReplyBody:
         unknown = [name for name in body.nodes if name not in self._store.nodes]

@@ -96,8 +96,6 @@ async def with_changes(
     system, or that has no way back. If nobody reads the plan, the operation builds instead."""
     contract = Contract(order, site)
     plans = [plan if plan.skipped else with_consequences(plan, method, None, contract) for plan in plans]
-    if site.progress is None:
-        return tuple(plans)
     taking = [plan for plan in plans if not plan.skipped]
     preview = _Preview(order, method, site, len(taking))
     found = {plan.node: plan for plan in await asyncio.gather(*map(preview.of, taking))}
@@ -127,6 +125,8 @@ class _Preview:
         node, site = plan.node, self._site
         for finding in machine_findings(site.state(node)):
             self._note(node, f"{finding.id}: {'; '.join(finding.evidence)}")
+        if site.progress is None:
+            return plan
         try:
             if builds_itself(node, site.inventory()):
                 self._note(
