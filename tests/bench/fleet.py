@@ -50,9 +50,10 @@ async def unattended(report: Report) -> None:
     with own_directories() as directory:
         # An installed program has compiled modules. Compiling them in the engine would add to its memory.
         os.environ.update(PYTHONDONTWRITEBYTECODE="", PYTHONPYCACHEPREFIX=str(directory / "compiled"))
-        modules = ("engine.engine", "cluster.health", "bmc.ipmi.decoders", "remote.hosts")
+        modules = ("engine.process.main", "cluster.health", "bmc.ipmi.decoders", "remote.hosts")
         imports = "; ".join(f"import plasmatui.{each}" for each in modules)
-        await process.run([sys.executable, "-c", imports], timeout=LIMIT)
+        later = "import asyncio; asyncio.run(plasmatui.engine.process.main.load_rest(0))"
+        assert not await process.failure_of([sys.executable, "-c", f"{imports}; {later}"], timeout=LIMIT)
         async with rack_process(nodes=nodes, on=nodes) as rack:
             rack.inventory.write_text(rack.inventory.read_text() + "\nhooks: {notify: [cat]}\n")
             await fill_journal(rack.inventory)

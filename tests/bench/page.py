@@ -57,6 +57,10 @@ ROWS = {
         f"{COCKPIT}, 200 boot at once: engine's memory": "200 boot: engine's memory",
         f"{COCKPIT}, 200 boot at once: key to paint p50": "200 boot: key to paint",
     },
+    "unattended": {
+        "watching 1000 nodes: engine": "1000 nodes on, and watched: engine's CPU",
+        "watching 1000 nodes: engine's memory": "memory",
+    },
     "bad-link": {
         "the 13 keys of :mark node005": "200 nodes at 120x40: output for typing `:mark node005`",
         "a change of view at 120x40, the dearest": "a change of view, at most",
