@@ -12,6 +12,7 @@ from plasmatui.base import masking, process
 from plasmatui.bmc.controller import BmcError
 from plasmatui.bmc.fleet_controller import FleetController
 from plasmatui.bmc.member import Clock
+from plasmatui.engine.engine import Engine
 from plasmatui.engine.health.hardware import HardwareWatch
 from plasmatui.engine.health.machines import Machines
 from plasmatui.engine.health.rounds import Rounds
@@ -85,6 +86,15 @@ async def watch(tmp_path, monkeypatch):
     monkeypatch.setattr(process, "failure_of", made.hook)
     yield made
     made.stop()
+
+
+@pytest.mark.parametrize(
+    "listener", ["", "hooks: {notify: [mail]}", "policy: {metrics: '127.0.0.1:9108'}", "policy: {syslog: 127.0.0.1}"]
+)
+def test_each_listener_makes_the_engine_watch(tmp_path, listener):
+    (tmp_path / "inventory.yaml").write_text(INVENTORY.replace("hooks: {notify: [mail]}", listener))
+    engine = Mock(_inventory=Mock(current=load(tmp_path / "inventory.yaml")))
+    assert Engine._is_monitored(engine) is bool(listener)
 
 
 async def test_what_is_no_failed_part(watch):

@@ -219,6 +219,25 @@ def test_reset_while_no_engine_runs_stops_the_rollout(order, step):
         assert node.system.current == node.default == node.old
 
 
+def test_gate_of_a_reboot_does_not_judge_a_system_of_somebody_else():
+    row = check_disturbed(reboot, "see-health-again", Node.is_switched)
+    assert (row.state, row.error) == (OperationState.FAILED, "generation-drift"), row
+
+
+def test_rollback_timer_is_set_again_after_a_reset_before_the_activation(monkeypatch):
+    async def resets(node):
+        await node.resets()
+        node.at, node.event = "see-ssh", list_units
+
+    async def list_units(node):
+        units.extend(unit.name for unit in node.system.units.all())
+
+    units = []
+    monkeypatch.setattr("plasmatui.operations.update.trial.REARM", LONG)
+    check_disturbed(kernel_update, "test", resets)
+    assert any("-back." in name for name in units)
+
+
 def test_rollback_timer_leaves_a_system_of_somebody_else_alone():
     with new_node() as node:
         release(node.site, 1)

@@ -2,6 +2,8 @@
 
 import pytest
 
+from plasmatui.engine.identity.folders import move_folders
+from plasmatui.inventory.loader import load
 from plasmatui.inventory.renames import Machine, new_names
 
 
@@ -29,3 +31,12 @@ CASES = {
 @pytest.mark.parametrize(("before", "now", "expected"), CASES.values(), ids=CASES)
 def test_new_names(before, now, expected):
     assert new_names(machines(before), machines(now)) == expected
+
+
+def test_a_rename_overwrites_no_secret(tmp_path):
+    for name in ("old", "new"):
+        (tmp_path / "secrets" / name).mkdir(parents=True)
+        (tmp_path / "secrets" / name / "disk.key").write_text(name)
+    (tmp_path / "inventory.yaml").write_text("version: 1\ncluster: {name: c}\nsecrets: secrets\nnodes: {new: {}}\n")
+    move_folders(load(tmp_path / "inventory.yaml"), {"old": "new"}, lambda _: ())
+    assert {file.parent.name: file.read_text() for file in tmp_path.rglob("disk.key")} == {"old": "old", "new": "new"}

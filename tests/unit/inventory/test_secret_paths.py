@@ -11,8 +11,6 @@ from plasmatui.nix.keyplaces import KeyPlaces
 from plasmatui.paths import config_dir
 from plasmatui.setup.files import Files
 
-pytestmark = pytest.mark.needs("git", "ssh-keygen")
-
 HEAD = "version: 1\ncluster: {name: c}\nnodes: {a: {}}\n"
 SECRETS = ["backups/monday/a/etcd.db", "environment", "id_ed25519", "my [key]", "passwords/bmc", "secrets/a/disk.key"]
 
@@ -56,6 +54,14 @@ def test_a_new_site_keeps_host_keys_for_reinstallations_also_after_a_move(tmp_pa
     assert inspect("a", load(folder.rename(tmp_path / "moved") / "inventory.yaml")).host_key == first.host_key != ""
 
 
+def test_the_inventorys_own_folder_of_secrets_counts_and_so_does_a_private_key_behind_a_certificate(tmp_path):
+    certificate = "-----BEGIN CERTIFICATE-----\n"
+    files = {"vault/a/both.pem": f"{certificate}-----BEGIN PRIVATE KEY-----\n", "vault/a/cert.pem": certificate}
+    repository(tmp_path, {"inventory.yaml": f"{HEAD}flake: ./flake\nsecrets: vault\n", "flake/flake.nix": "", **files})
+    assert exposed_files(load(tmp_path / "inventory.yaml")) == [tmp_path / "vault/a/both.pem"]
+
+
+@pytest.mark.needs("ssh-keygen")
 @pytest.mark.parametrize(
     ("key", "passphrase", "refused", "warned"),
     [("admin.pub", "", False, False), ("admin", "four words or more", False, True), ("admin", "", True, True)],

@@ -11,6 +11,8 @@ from plasmatui.nix.disks.clearing import clear_arguments
 from plasmatui.nix.disks.disks import Disk, parse_disks
 from plasmatui.nix.disks.groups import disks_in_arguments, group_clashes
 from plasmatui.nix.disks.layout import Layout
+from plasmatui.operations.install.disks import check_other_disks
+from plasmatui.operations.runner.endings import NodeFailedError
 
 LINES = (Path(__file__).parent / "captures/used-disks.jsonl").read_text().splitlines()
 ROWS = {row["case"]: row for row in map(json.loads, LINES)}
@@ -83,6 +85,8 @@ def test_labels_and_devices_in_the_arguments_of_btrfs_count():
     for words, refused in (("-f -L nixos /dev/vdb1", True), ("-L nixos2 /dev/vdba", False)):
         own = layout({"type": "btrfs", "arguments": words})
         assert bool(endangered(own, there)) is bool(disks_in_arguments(own, there)) is refused
+    with pytest.raises(NodeFailedError, match="writes to /dev/vdb"):
+        check_other_disks("n1", layout({"type": "btrfs", "arguments": "/dev/vdb"}), there)
 
 
 @pytest.mark.parametrize(
