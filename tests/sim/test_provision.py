@@ -79,6 +79,7 @@ FAULTS = {
 """By node: the rack's fault ("": its secrets are open to others), what it must fail with, and in which step."""
 
 
+@pytest.mark.many
 def test_each_failure_has_its_finding_and_a_further_try_works() -> None:
     with quick_site(nodes=12, on=2) as rack:
         secrets = rack.inventory.parent / "secrets" / "node05"

@@ -94,6 +94,7 @@ def test_whole_life(site, monkeypatch):
     assert messages == []
 
 
+@pytest.mark.slow
 def test_every_order_works_or_says_what_the_site_lacks(site, tmp_path):
     a, b, *_ = site.machines
     del b.disks[1:]

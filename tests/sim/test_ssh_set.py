@@ -40,6 +40,7 @@ def test_output_is_cleaned_and_limited(site, monkeypatch):
     assert (done.code, result["exit_code"], result["stdout"], result["bytes_left_out"]) == (1, 7, "abcd", 3)
 
 
+@pytest.mark.slow
 def test_command_is_ended_at_its_timeout(site):
     done = site.cli("ssh", "-y", "--json", "--timeout", "1", RUNNING, "sleep 9999")
     assert {each["error"]["id"] for each in done.json()["nodes"].values()} == {"ssh-timeout"}

@@ -68,7 +68,9 @@ LEFT_OUT = (
     Group(
         "more cases of updates, installers, boot logs, backups and rotated keys",
         paths=_files(
-            "sim", "update update_boots update_engine provision_answers boot_evidence backup cert_rotation key_rotation"
+            "sim",
+            """update update_boots update_engine provision_answers boot_evidence backup cert_rotation key_rotation
+            chosen_image install_time""",
         ),
     ),
     Group(
@@ -80,7 +82,7 @@ LEFT_OUT = (
                 "ui",
                 """boot checks cockpit commandline consoles documented_keys first_steps frames health keeping keys large
                 link logs monkey mouse narrowing nodes pipeline pxe small snapshots themes timeline toasts tour travel
-                typing view_errors""",
+                typing view_errors console_work first_view mixed_rack people""",
             ),
         ),
     ),
