@@ -224,11 +224,21 @@ def test_second_engine_is_refused(lab: Site) -> None:
     assert lab.cli("nodes").code == 0
 
 
+def engines_of(lab: Site) -> int:
+    count = 0
+    for arguments in Path("/proc").glob("[0-9]*/cmdline"):
+        with contextlib.suppress(OSError):  # it has just ended
+            count += f"{lab.inventory}\0engine\0run\0".encode() in arguments.read_bytes()
+    return count
+
+
 def test_many_starters_make_one_engine(lab: Site) -> None:
     starters = [lab.spawn("engine", "start") for _ in range(4)]
     said = [starter.communicate(timeout=60)[0].decode() for starter in starters]
     assert [starter.returncode for starter in starters] == [0] * 4
     assert len({re.findall(r"process (\d+)", text)[0] for text in said}) == 1, said
+    # A starter returns once any engine answers. Its own may still wait for the lock, and would get it after a stop.
+    wait_for("the end of the other engines", lambda: engines_of(lab) == 1)
 
 
 def test_terminated_engine_closes_every_session() -> None:
