@@ -381,13 +381,12 @@ class RackDrained(Rack):
         return False
 
 
-LIMITS = settings(stateful_step_count=40, suppress_health_check=[HealthCheck.too_slow])
+LIMITS = settings(max_examples=75, stateful_step_count=40, suppress_health_check=[HealthCheck.too_slow])
 
 
 @pytest.mark.parametrize("machine", [Rack, RackTakenTwice, RackDrained])
-@pytest.mark.parametrize("days", [20, pytest.param(75, marks=pytest.mark.many)])
-def test_no_majority_is_ever_broken_by_our_hand(machine: type[Rack], days: int) -> None:
-    run_state_machine_as_test(machine, settings=settings(LIMITS, max_examples=days))
+def test_no_majority_is_ever_broken_by_our_hand(machine: type[Rack]) -> None:
+    run_state_machine_as_test(machine, settings=LIMITS)  # type: ignore[no-untyped-call]
 
 
 # --- what random days seldom come upon -------------------------------------------------------------------------------

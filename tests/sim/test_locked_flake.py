@@ -171,7 +171,6 @@ def test_installation_keeps_an_edit_and_stops_if_it_learns_something_for_that_fi
         source._newer_files("node04", load(rack.inventory), generated, confirmed)
 
 
-@pytest.mark.slow
 def test_plan_and_result_name_the_copy_of_a_file_without_a_digest(rack, generated):
     edit(generated, "node03")
     (generated / "nodes/node03/generated.json").unlink()

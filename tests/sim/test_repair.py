@@ -86,7 +86,6 @@ def test_node_keeps_its_system_through_a_dead_disk_a_new_board_and_a_rescue(site
     assert (machine.system, machine.disks[0].wipes, len(system.generations)) == (system, 1, 3)
 
 
-@pytest.mark.slow
 def test_node_in_rescue_can_be_wiped_on_purpose(site):
     install(site, node07=site.machines[0])
     follow(site, ["boot node07"])
@@ -100,7 +99,6 @@ def test_node_that_was_switched_off_in_a_rescue_is_refused(site):
     site.type("provision node07 --confirm node07", REFUSED)
 
 
-@pytest.mark.slow
 def test_installation_that_failed_half_way_is_no_rescue(site):
     (machine,) = site.machines
     install(site, node07=machine)
@@ -112,7 +110,6 @@ def test_installation_that_failed_half_way_is_no_rescue(site):
     assert machine.system is not None
 
 
-@pytest.mark.slow
 def test_old_system_loses_its_network_with_its_card(site):
     install_as_in_an_old_site(site)
     change_board(site)
@@ -124,7 +121,6 @@ def test_old_system_loses_its_network_with_its_card(site):
     assert "replace its `mac`" in " ".join(site.type("recover node07 --plan").out.split())
 
 
-@pytest.mark.slow
 def test_old_site_gets_a_password_only_by_the_documented_step(site):
     install_as_in_an_old_site(site)
     file = site.inventory.parent / "passwords/console"
