@@ -8,6 +8,8 @@ import os
 import sys
 from collections.abc import Sequence
 
+from plasmatui.base.users import name_the_user
+
 
 def main() -> None:
     """Entry point of `plasmatui` and `python -m plasmatui`."""
@@ -20,6 +22,7 @@ def main() -> None:
 def _start() -> None:
     # httpx would load its own command line, with rich: 65 ms and 4 MB.
     sys.modules["httpx._main"] = None  # type: ignore[assignment]
+    name_the_user()
     arguments = sys.argv[1:]
     if _runs_engine(arguments):
         gc.disable()  # as below

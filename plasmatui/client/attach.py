@@ -9,9 +9,9 @@ import time
 from pathlib import Path
 
 from plasmatui.base.launch import own_command
+from plasmatui.base.users import user_name
 from plasmatui.client.connection import HANDSHAKE_LIMIT as HANDSHAKE_LIMIT
 from plasmatui.client.connection import EngineClient as EngineClient
-from plasmatui.client.connection import user_name
 from plasmatui.client.errors import NOBODY as NOBODY
 from plasmatui.client.errors import EngineError as EngineError
 from plasmatui.client.errors import EngineUnreachableError as EngineUnreachableError

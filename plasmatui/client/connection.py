@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import getpass
 import itertools
 import os
 import pwd
@@ -22,6 +21,7 @@ from typing import overload
 import msgspec
 
 from plasmatui import __version__
+from plasmatui.base.users import user_name
 from plasmatui.client.errors import EngineError as EngineError
 from plasmatui.client.errors import EngineUnreachableError as EngineUnreachableError
 from plasmatui.client.errors import OtherVersionError as OtherVersionError
@@ -53,13 +53,6 @@ def _address() -> str:
     """Return the client address of the SSH session (ssh(1), SSH_CONNECTION), "" for none."""
     words = (os.environ.get("SSH_CONNECTION") or os.environ.get("SSH_CLIENT") or "").split()
     return words[0] if words else ""
-
-
-def user_name() -> str:
-    try:
-        return getpass.getuser()
-    except (KeyError, OSError):
-        return str(os.getuid())
 
 
 def login_name() -> str:

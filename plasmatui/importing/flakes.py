@@ -7,7 +7,6 @@ src/nix/hive/options.nix; deploy-rs, interface.json.
 from __future__ import annotations
 
 import asyncio
-import getpass
 import ipaddress
 import re
 from collections.abc import Callable, Iterator, Mapping
@@ -15,6 +14,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final, TypeVar
 
+from plasmatui.base.users import user_name
 from plasmatui.importing import hives
 from plasmatui.importing.machine import Machine, Nixos, Notes, UnreadableError
 from plasmatui.inventory import values
@@ -279,7 +279,7 @@ class _Reader:
             self._notes.took(f"{at}: left out: its profile `system` is none of the flake's NixOS configurations")
             return
         users = [user for level in levels if (user := _text(found[f"{level}sshUser"]))]
-        host.ssh |= {"address": _text(found["node.hostname"]), "user": users[-1] if users else getpass.getuser()}
+        host.ssh |= {"address": _text(found["node.hostname"]), "user": users[-1] if users else user_name()}
         for level in levels:
             host.ssh |= self._ssh_options(host, _texts(found[f"{level}sshOpts"]))
             if command := _text(found[f"{level}sudo"]):  # deploy-rs adds the user to it

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 import click
 
 from plasmatui import units
+from plasmatui.base.users import user_name
 from plasmatui.cli.completion import complete_set
 from plasmatui.cli.failure import DONE, FAILED, USAGE, Failure
 from plasmatui.cli.images.serve_rpc import RpcOptions, RpcService, why_unavailable
@@ -474,13 +475,12 @@ def installed(store: Store, data: Path | None, machines: tuple[str, ...]) -> int
 
 
 def _say(store: Store, machines: tuple[str, ...], state: str) -> int:
-    import getpass
 
     from plasmatui.pxe.service.once import StateFileError
 
     macs = list(dict.fromkeys(mac for machine in machines for mac in _macs(store, machine)))
     try:
-        fresh = set(_states(store).set(macs, state, getpass.getuser()))
+        fresh = set(_states(store).set(macs, state, user_name()))
     except StateFileError as error:
         raise Failure(FAILED, str(error)) from error
     for mac in macs:

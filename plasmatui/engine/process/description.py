@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import os
-import pwd
 import socket
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass
 
 from plasmatui import __version__
+from plasmatui.base.users import user_name
 from plasmatui.coordination.coordinator import Coordinator
 from plasmatui.engine.consoles.consoles import ConsoleHub
 from plasmatui.engine.operations.withheld import Withheld
@@ -104,7 +104,7 @@ class Description:
 
     def info(self) -> wire.EngineInfo:
         """Return what other engines are told."""
-        user = pwd.getpwuid(os.getuid()).pw_name
+        user = user_name()
         host, read = socket.gethostname(), tuple(sorted(self.consoles.read_nodes))
         clients, operations = self.server.clients, summaries(self.store.operations.values())
         return wire.EngineInfo(self.id, host, user, __version__, os.getpid(), self.started, clients, read, operations)

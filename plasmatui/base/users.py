@@ -1,0 +1,19 @@
+"""The name of the local user. A container's user, as with `docker run --user 4242`, has only a number."""
+
+from __future__ import annotations
+
+import getpass
+import os
+
+
+def user_name() -> str:
+    """Return the name of the user who runs this program, or the number of a user without a name."""
+    try:
+        return getpass.getuser()
+    except (KeyError, OSError):  # Python 3.13 changed the one into the other
+        return str(os.getuid())
+
+
+def name_the_user() -> None:
+    """Give libraries a name for the user. asyncssh makes no connection without one, whichever user logs in."""
+    os.environ["LOGNAME"] = user_name()
