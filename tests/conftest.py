@@ -20,6 +20,9 @@ from hypothesis.internal.conjecture import providers
 from plasmatui.base import masking
 from plasmatui.client import attach, connection
 from plasmatui.paths import EnginePaths
+from tests.support import environment
+
+environment.reset()
 
 # Every run tries the same examples, and a busy machine fails none of them. Tests of guards ask for more examples.
 settings.register_profile(
@@ -39,7 +42,6 @@ def pytest_configure(config: pytest.Config) -> None:
     if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
         # A shell gives jobs in the background an ignored ctrl-c, which the programs under test would inherit.
         signal.signal(signal.SIGINT, signal.default_int_handler)
-    os.environ.pop("PYTHONUNBUFFERED", None)  # the programs under test buffer their output, as they do for users
     if os.environ.pop("PYTHONDONTWRITEBYTECODE", ""):
         # Nothing is written beside the sources then, but every program under test would compile all its modules again.
         os.environ.setdefault("PYTHONPYCACHEPREFIX", str(config.cache.mkdir("compiled")))
@@ -111,17 +113,6 @@ def private_directories(monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
     for variable, part in PRIVATE.items():
         monkeypatch.setenv(variable, f"{made.name}/{part}")
     monkeypatch.setenv("PLASMATUI_SSH_CONFIG", "none")
-    for variable in (
-        "SSH_AUTH_SOCK",
-        "PLASMATUI_INVENTORY",
-        "NOTIFY_SOCKET",
-        "TMUX",
-        "SSH_CONNECTION",
-        "NO_COLOR",
-        "SUDO_USER",
-        "DOAS_USER",
-    ):
-        monkeypatch.delenv(variable, raising=False)
     monkeypatch.setattr(connection, "LOGIN_UID", Path(os.devnull))
     monkeypatch.setattr(masking, "_known", masking._Known())
     yield Path(made.name)

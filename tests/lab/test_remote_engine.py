@@ -50,7 +50,7 @@ class Seat:
     def install(self, prefix=""):
         names = (*DIRECTORIES, "PYTHONPATH", "PLASMATUI_SHARED")
         variables = shlex.join(f"{name}={self.room.env[name]}" for name in names if name in self.room.env)
-        script(self.program, f'exec env {variables} {prefix} {sys.executable} -m plasmatui "$@"')
+        script(self.program, f'exec env {variables} {prefix} "{sys.executable}" -m plasmatui "$@"')
 
     def cli(self, *words, address=None):
         argv = [sys.executable, "-m", "plasmatui", "-i", address or self.address, *words]

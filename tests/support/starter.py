@@ -38,6 +38,7 @@ from typing import Any, NoReturn
 
 import plasmatui
 from plasmatui.base.pidfd import open_process
+from tests.support.scripts import python_header
 
 ROOT = Path(plasmatui.__file__).parent.parent
 SCREEN = "plasmatui.ui"
@@ -59,7 +60,7 @@ def serve(directory: Path, environment: Mapping[str, str], enter: Sequence[str] 
     """Start the process that forks, for the program `python` in a directory. `enter`: words before its command."""
     program = directory / "python"
     client = Path(__file__).with_name("starter_client.py").read_text()
-    program.write_text(f"#!{sys.executable} -IS\n{client}")
+    program.write_text(python_header("-IS") + client)
     program.chmod(0o700)
     with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as listener:
         listener.bind(str(directory / "socket"))

@@ -78,7 +78,7 @@ async def test_a_disruptive_order_takes_only_a_y_that_is_meant_for_it(rack_cockp
                 dialog.post_message(events.Key(key, key if len(key) == 1 else None))
             await ui.settle(lambda: len(ui.app.screen_stack) == 1)
 
-        now = [1000.0]
+        now = [0.0]  # before any key: their times come from a clock that began with the machine
         monkeypatch.setattr(base, "monotonic", lambda: now[0])
         await ui.plan("P", "f")
         now[0] += base.GUARD - 0.01
@@ -89,7 +89,7 @@ async def test_a_disruptive_order_takes_only_a_y_that_is_meant_for_it(rack_cockp
 
 
 async def test_what_is_reversible_takes_y_at_once(rack_cockpit, monkeypatch) -> None:
-    monkeypatch.setattr(base, "monotonic", lambda: 1000.0)
+    monkeypatch.setattr(base, "monotonic", lambda: 0.0)
     async with rack_cockpit(nodes=2, on=0) as ui:
         await ui.find("boot device")
         await ui.plan("p", "u")

@@ -93,7 +93,7 @@ def test_bash_gets_what_stands_behind_its_last_cut(
     tmp_path: Path, file: Path, line: str, cur: str, wanted: list[str]
 ) -> None:
     program = tmp_path / "plasmatui"
-    program.write_text(f'#!/bin/sh\nexec {sys.executable} -m plasmatui "$@"\n')
+    program.write_text(f'#!/bin/sh\nexec "{sys.executable}" -m plasmatui "$@"\n')
     program.chmod(0o755)
     typed = line.replace("FILE", str(file))
     script = 'eval "$("$1" completions bash)"; COMP_LINE=$2 COMP_POINT=${#2}; _plasmatui_completion "$1" "$3"'

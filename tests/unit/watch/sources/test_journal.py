@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import sys
 from pathlib import Path
 
 import pytest
@@ -12,9 +11,10 @@ from plasmatui.watch.sources.base import Position, SourceStatus, Start
 from plasmatui.watch.sources.journal import JournalSource, field_bytes
 from plasmatui.watch.sources.process import LocalCommands
 from plasmatui.watch.sources.supervised import Pauses
+from tests.support.scripts import python_header
 from tests.unit.watch.sources.collector import Collector, until
 
-_PROGRAM = """#!{python}
+_PROGRAM = """{header}
 import json, sys, time
 entries = json.load(open({entries!r}))
 open({calls!r}, "a").write(json.dumps(sys.argv[1:]) + "\\n")
@@ -47,7 +47,7 @@ class Fake:
         program = self.directory / "journalctl"
         program.write_text(
             _PROGRAM.format(
-                python=sys.executable,
+                header=python_header(),
                 entries=str(self.directory / "entries"),
                 calls=str(self.directory / "calls"),
                 hint=hint,
