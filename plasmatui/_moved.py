@@ -104,8 +104,8 @@ _MOVES = {
             assets=store bootfiles=boot_files booted imagecheck=check publishing stock
         """,
         "render": """
-            arch checkers deployed dhcpd dnsmasq drift files firewall firstboot=first_boot ipxe kea layouts lint
-            netboot nginx nix nixserver=nixos_server nodeconfigs=node_configs output quoting rendering site squid
+            arch checkers dhcpd dnsmasq drift files firewall firstboot=first_boot ipxe kea lint
+            netboot nginx nix nixserver=nixos_server output quoting rendering site squid
             tftp zones
         """,
     },
@@ -221,6 +221,26 @@ _LOOSE = {
 
 
 _ELSEWHERE = {
+    **{
+        f"plasmatui.pxe.render.{name}": f"plasmatui.flake.{name}"
+        for name in (
+            "boot_network",
+            "console_password",
+            "deployed",
+            "edits",
+            "generated",
+            "ignored_keys",
+            "node_configs",
+            "node_disks",
+            "node_networks",
+            "own_flake",
+            "records",
+        )
+    },
+    "plasmatui.pxe.deployed": "plasmatui.flake.deployed",
+    "plasmatui.pxe.nodeconfigs": "plasmatui.flake.node_configs",
+    "plasmatui.pxe.layouts": "plasmatui.inventory.disk_layouts",
+    "plasmatui.pxe.render.layouts": "plasmatui.inventory.disk_layouts",
     "plasmatui.model.stepids": "plasmatui.journal.released_steps",
     "plasmatui.watch.lines.literals": "plasmatui.knowledge.literals",
     "plasmatui.watch.console.words": "plasmatui.knowledge.words",

@@ -1,4 +1,4 @@
-"""What the engine agrees on with the initrd of the layout `luks`, which is `pxe/render/templates/unlock`."""
+"""What the engine agrees on with the initrd of the layout `luks`, which is `flake/templates/unlock`."""
 
 from __future__ import annotations
 

@@ -12,13 +12,13 @@ from typing import Final
 from plasmatui.base import process
 from plasmatui.base.files import write_atomic
 from plasmatui.certs.sshkeys import login_keys
+from plasmatui.flake.console_password import HASH_FILE, hash_password
+from plasmatui.flake.deployed import text_of, was_rendered
+from plasmatui.flake.generated import generate_again, tell_git
 from plasmatui.nix.disks.disks import LINKS_ARGV, LSBLK_ARGV, SMALLEST, lasting_name, parse_disks
 from plasmatui.nix.tools import OutputError
 from plasmatui.paths import is_there, make_private
-from plasmatui.pxe.render.console_password import HASH_FILE, hash_password
-from plasmatui.pxe.render.deployed import text_of, was_rendered
 from plasmatui.pxe.render.files import MANIFEST, WriteError
-from plasmatui.pxe.render.generated import generate_again, tell_git
 from plasmatui.pxe.render.output import Request
 from plasmatui.pxe.render.rendering import prepare
 from plasmatui.setup.files import Files

@@ -18,6 +18,7 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 
+from plasmatui.flake.node_configs import IMAGES
 from plasmatui.inventory.catalogue import DISK_LAYOUTS, SERVICES
 from plasmatui.inventory.loader import load
 from plasmatui.nix.configuration import configuration_argv, parse_configuration
@@ -29,7 +30,6 @@ from plasmatui.nix.networks import Networks
 from plasmatui.offline.installer import RELEASE
 from plasmatui.pxe.images.access import KEYS_CREDENTIAL
 from plasmatui.pxe.render import fingerprints
-from plasmatui.pxe.render.node_configs import IMAGES
 from plasmatui.pxe.render.output import Request, render
 from plasmatui.pxe.render.site import make_site
 from tests.lab.jump import installer as stand_in

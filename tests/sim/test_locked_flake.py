@@ -14,6 +14,7 @@ import pytest
 
 from plasmatui.cli.failure import REFUSED
 from plasmatui.client import EngineClient, EngineError
+from plasmatui.flake.generated import generate_again
 from plasmatui.inventory.loader import load
 from plasmatui.model import wire
 from plasmatui.model.operation import ProvisionOrder, ReprovisionOrder, UpdateOrder
@@ -25,7 +26,6 @@ from plasmatui.nix.tools import OutputError
 from plasmatui.operations.install import install, nix_calls, source
 from plasmatui.operations.runner import locking
 from plasmatui.operations.runner.endings import NodeFailedError
-from plasmatui.pxe.render.generated import generate_again
 from plasmatui.sim import toyflake
 from tests.support.mistakes import carry_out, confirm
 from tests.support.operator import Operator, told

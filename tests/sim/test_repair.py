@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from plasmatui.cli.failure import FAILED, REFUSED
-from plasmatui.pxe.render.console_password import hash_password
+from plasmatui.flake.console_password import hash_password
 from tests.sim.test_site_life import LOGIN, install
 from tests.support.new_site import NewSite
 from tests.support.released_flakes import replace_in

@@ -16,13 +16,13 @@ from plasmatui.cli.settings import Settings
 from plasmatui.cli.setup.questions import Questions
 from plasmatui.cli.setup.steps import reported
 from plasmatui.client import EngineError
+from plasmatui.flake.deployed import was_rendered
+from plasmatui.flake.generated import is_generated, place_of
 from plasmatui.importing.tools.nixfiles import flake_at
 from plasmatui.inventory.inventory import InventoryError
 from plasmatui.inventory.text.edit import Editor, Value
 from plasmatui.model import wire
-from plasmatui.pxe.render.deployed import was_rendered
 from plasmatui.pxe.render.files import WriteError
-from plasmatui.pxe.render.generated import is_generated, place_of
 from plasmatui.pxe.render.quoting import RefusedError
 from plasmatui.setup.files import Files
 from plasmatui.setup.flake import Candidate, DisksError, generate, read_candidates

@@ -5,9 +5,9 @@ from __future__ import annotations
 from plasmatui.cli.failure import FAILED, Failure
 from plasmatui.cli.output import note
 from plasmatui.cli.setup.questions import Questions
+from plasmatui.flake.boot_network import differences, record_present_network
+from plasmatui.flake.generated import is_generated, place_of
 from plasmatui.inventory.inventory import Inventory
-from plasmatui.pxe.render.boot_network import differences, record_present_network
-from plasmatui.pxe.render.generated import is_generated, place_of
 
 
 def offer_network(inventory: Inventory, questions: Questions) -> None:

@@ -34,9 +34,9 @@ def check(settings: Settings, online: bool, only: tuple[str, ...], dhcp_probe: s
         return check_online(settings, only, dhcp_probe, as_json)
     if only or dhcp_probe is not None:
         raise click.UsageError("--only and --dhcp-probe need --online")
+    from plasmatui.flake.ignored_keys import KEYS
     from plasmatui.inventory.report import check as check_file
     from plasmatui.offline.host_keys import HOST_KEYS
-    from plasmatui.pxe.render.ignored_keys import KEYS
     from plasmatui.pxe.render.lint import RENDERABLE
     from plasmatui.watch.console.own_findings import read_own_findings
 

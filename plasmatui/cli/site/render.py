@@ -199,9 +199,9 @@ def _print(
 
 
 def _print_left_to_the_site(request: Request) -> None:
-    from plasmatui.pxe.render.deployed import look
-    from plasmatui.pxe.render.node_configs import left_to_the_site, nodes_of
-    from plasmatui.pxe.render.node_disks import layout_notes
+    from plasmatui.flake.deployed import look
+    from plasmatui.flake.node_configs import left_to_the_site, nodes_of
+    from plasmatui.flake.node_disks import layout_notes
 
     deployed = look(request.kept.flake if request.kept else None)
     for each in layout_notes(request.inventory, nodes_of(request.inventory), deployed):

@@ -30,11 +30,11 @@ def move_folders(
 
     A folder stays if it fits the node that has its name now, because the user or a colleague has moved it already.
     """
+    from plasmatui.flake.deployed import has_header, text_of
+    from plasmatui.flake.generated import is_generated, place_of, tell_git_of_moves
+    from plasmatui.flake.records import RECORD
     from plasmatui.nix.extrafiles import HOST_KEY  # these imports are too slow for every start of an engine
     from plasmatui.nix.recipients import ssh_public
-    from plasmatui.pxe.render.deployed import has_header, text_of
-    from plasmatui.pxe.render.generated import is_generated, place_of, tell_git_of_moves
-    from plasmatui.pxe.render.records import RECORD
 
     notes, reused = [], moves.keys() & inventory.nodes.keys()
     if is_generated(inventory):

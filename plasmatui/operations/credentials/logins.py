@@ -8,10 +8,10 @@ from pathlib import Path
 from plasmatui.base.files import write_atomic
 from plasmatui.certs.authorized import has_key, with_key, without_key
 from plasmatui.certs.sshkeys import KeyFileError, public_line
+from plasmatui.flake.generated import is_generated, place_of
 from plasmatui.inventory.inventory import Inventory, SshEntry
 from plasmatui.nix.configuration import Configuration
 from plasmatui.pxe.images.store import Manifest, Store, StoreError
-from plasmatui.pxe.render.generated import is_generated, place_of
 from plasmatui.pxe.render.site import FALLBACK_IMAGE
 
 IMAGE_KEYS = "etc/ssh/authorized_keys.d/root"

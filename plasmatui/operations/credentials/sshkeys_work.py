@@ -19,6 +19,7 @@ from msgspec.structs import replace
 from plasmatui import units
 from plasmatui.certs.authorized import has_key, with_key, without_key
 from plasmatui.certs.sshkeys import KeyFileError, make_key, next_path, public_line, read_key
+from plasmatui.flake.generated import is_generated
 from plasmatui.inventory.nodesets import fold
 from plasmatui.inventory.text.edit import EditError
 from plasmatui.model.command import CommandError
@@ -30,7 +31,6 @@ from plasmatui.operations.runner.endings import NodeFailedError, NodeLeftError
 from plasmatui.operations.runner.polling import Polls
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.work import NodeWork
-from plasmatui.pxe.render.generated import is_generated
 
 PACE = 0.5
 SWITCH, STOP = "switch", "stop"

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from plasmatui.base.files import write_atomic
+from plasmatui.flake.generated import tell_git
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.command import CommandError
 from plasmatui.model.system import Disk
@@ -23,7 +24,6 @@ from plasmatui.operations.runner.endings import LEAVE, STOP, NodeLeftError
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import installer
 from plasmatui.operations.runner.work import NodeWork
-from plasmatui.pxe.render.generated import tell_git
 from plasmatui.remote.asking import ask
 
 if TYPE_CHECKING:

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
+from plasmatui.flake.ignored_keys import IgnoredKeys
 from plasmatui.inventory import initrd
 from plasmatui.model.command import CommandError
 from plasmatui.model.operation import NodePlan
@@ -22,7 +23,6 @@ from plasmatui.operations.install.flake import read_configuration
 from plasmatui.operations.install.nix_calls import Nix, PlanProgress
 from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.site import Site
-from plasmatui.pxe.render.ignored_keys import IgnoredKeys
 
 if TYPE_CHECKING:  # it imports cryptography, which is slow
     from plasmatui.nix.extrafiles import Source

@@ -7,6 +7,9 @@ import asyncio
 import contextlib
 from pathlib import Path
 
+from plasmatui.flake.deployed import layouts_in, text_of
+from plasmatui.flake.edits import State, conflict_text, state_of
+from plasmatui.flake.generated import files_of, is_generated
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.nix.hardware import MARK
 from plasmatui.operations.install.hardware import FILE
@@ -15,9 +18,6 @@ from plasmatui.operations.runner.generating import refresh_flake
 from plasmatui.operations.runner.local_jobs import last_argv
 from plasmatui.operations.runner.locking import as_checkout, copy_flake, reference_to, with_source
 from plasmatui.operations.runner.work import NodeWork
-from plasmatui.pxe.render.deployed import layouts_in, text_of
-from plasmatui.pxe.render.edits import State, conflict_text, state_of
-from plasmatui.pxe.render.generated import files_of, is_generated
 from plasmatui.pxe.render.quoting import RefusedError
 from plasmatui.pxe.render.site import SiteError
 

@@ -9,12 +9,12 @@ import time
 from collections.abc import AsyncIterator, Callable, Coroutine
 from typing import TYPE_CHECKING, Final
 
+from plasmatui.inventory.disk_layouts import layout_of
 from plasmatui.model.command import CommandError
 from plasmatui.operations.members.unlock import Unlocker, can_unlock, has_keys
 from plasmatui.operations.runner.endings import LEAVE, STOP, NodeFailedError
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
-from plasmatui.pxe.render.layouts import layout_of
 
 if TYPE_CHECKING:
     from plasmatui.remote.waiting import Try

@@ -17,8 +17,8 @@ async def refresh_flake(
 ) -> tuple[bool, str]:
     """Bring a generated flake up to date; see `generate_again`. Return whether it is now, and what the user should
     know. For a read-only plan, only check that it could be. Raises EditConflictError."""
+    from plasmatui.flake.generated import draft_of, generate_again, is_generated
     from plasmatui.pxe.render.files import WriteError
-    from plasmatui.pxe.render.generated import draft_of, generate_again, is_generated
     from plasmatui.pxe.render.quoting import RefusedError
     from plasmatui.pxe.render.site import SiteError
 

@@ -52,8 +52,8 @@ async def locked(order: Order, nodes: tuple[str, ...], site: Site) -> tuple[Orde
     others = all(node in inventory.nodes and inventory.installer_of(node) for node in nodes)
     if nodes and others and not isinstance(order, UpdateOrder):
         return with_flake(order, None), ""  # their own installers build nothing
-    from plasmatui.pxe.render.deployed import layouts_in
-    from plasmatui.pxe.render.generated import draft_of, files_to_install, unchecked_copies
+    from plasmatui.flake.deployed import layouts_in
+    from plasmatui.flake.generated import draft_of, files_to_install, unchecked_copies
 
     if isinstance(order, UpdateOrder):  # its nodes are installed, whoever has done that
         installed = await asyncio.to_thread(layouts_in, inventory.flake_directory, nodes)
@@ -223,8 +223,8 @@ async def as_checkout(copy: Path, flake: LockedFlake, inventory: Inventory) -> b
 
 def _described(flake: LockedFlake) -> LockedFlake:
     """Return a flake with the facts on which the offer of new packages rests, as far as they can be read."""
+    from plasmatui.flake.deployed import was_rendered
     from plasmatui.nix import lockfile
-    from plasmatui.pxe.render.deployed import was_rendered
 
     lock = lockfile.stored(flake)
     try:

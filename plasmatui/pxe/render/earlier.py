@@ -12,15 +12,15 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+from plasmatui.flake.deployed import text_of, was_rendered
 from plasmatui.inventory import initrd
 from plasmatui.inventory.catalogue import SERVICES
+from plasmatui.inventory.disk_layouts import layout_of
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.machines import BootWay
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.node import Node
 from plasmatui.pxe.addresses import OwnAddress, own_address
-from plasmatui.pxe.render.deployed import text_of, was_rendered
-from plasmatui.pxe.render.layouts import layout_of
 from plasmatui.pxe.render.quoting import GENERATED
 from plasmatui.pxe.render.site import HTTP_PREFIX, SCRIPT, Site
 

@@ -13,6 +13,7 @@ from ipaddress import IPv4Address
 
 from plasmatui.inventory.builtin import with_card
 from plasmatui.inventory.checks import Check, Gathered, place_of
+from plasmatui.inventory.disk_layouts import layout_of, misfit
 from plasmatui.inventory.fields import Problems
 from plasmatui.inventory.inventory import Inventory, Network
 from plasmatui.inventory.ranges import fold
@@ -21,7 +22,6 @@ from plasmatui.pxe.installers.answers import AnswersError, fill
 from plasmatui.pxe.render.dnsmasq import misread
 from plasmatui.pxe.render.first_boot import bootstrap_voters
 from plasmatui.pxe.render.kea import LOG_DIRECTORY, LOG_NAME
-from plasmatui.pxe.render.layouts import layout_of, misfit
 from plasmatui.pxe.render.site import Site, SiteError, make_site
 from plasmatui.pxe.render.zones import SERVER_NAME
 

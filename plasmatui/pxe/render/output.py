@@ -6,6 +6,7 @@ from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
+from plasmatui.flake import node_configs
 from plasmatui.inventory.inventory import BUILTIN, NO_DHCP, Inventory
 from plasmatui.pxe.render import (
     dhcpd,
@@ -16,7 +17,6 @@ from plasmatui.pxe.render import (
     kea,
     nginx,
     nixos_server,
-    node_configs,
     squid,
     tftp,
     zones,

@@ -23,7 +23,7 @@ from tests.unit.remote.rig import Rig
 
 RECIPE = Path(__file__).with_name("build.sh")
 DEBIAN = cached("disko", [RECIPE])
-LAYOUTS = Path(__file__).parents[3] / "plasmatui/pxe/render/templates/disko"
+LAYOUTS = Path(__file__).parents[3] / "plasmatui/flake/templates/disko"
 SIZE = 40 << 30
 ARGUMENTS = "console=ttyS0 quiet panic=-1 no_timer_check cryptomgr.notests mitigations=off norandmaps"
 INIT = """\

@@ -33,7 +33,7 @@ SETTINGS = {"initrdFile": "/lab/luks-initrd", "kernelParams": "root=/dev/mapper/
 CHANGE_PCR = "lab.change-pcr"
 """With this kernel parameter, the initrd extends PCR 7 before it opens the disk, as other Secure Boot keys would."""
 
-_SCRIPT = Path(plasmatui.__file__).parent / "pxe/render/templates/unlock/unlock-disk.sh"
+_SCRIPT = Path(plasmatui.__file__).parent / "flake/templates/unlock/unlock-disk.sh"
 _RECIPE = debian.HERE / "luks-initrd.sh"
 _ROOT_MIB, _HEADER_MIB = 500, 32
 

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from plasmatui.flake.node_networks import networkd
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.pxe.addresses import own_address
-from plasmatui.pxe.render.node_networks import networkd
 
 _SECTIONS = {"matchConfig": "Match", "linkConfig": "Link", "networkConfig": "Network", "dhcpV4Config": "DHCPv4"}
 _LISTS = {"address": "Address", "gateway": "Gateway", "dns": "DNS"}

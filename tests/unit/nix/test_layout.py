@@ -10,14 +10,14 @@ from typing import Any
 import msgspec
 import pytest
 
-import plasmatui.pxe.render
+import plasmatui.flake
 from plasmatui.nix.configuration import configuration_argv, parse_configuration
 from plasmatui.nix.disks.diskscript import asks, keys_in
 from plasmatui.nix.disks.layout import Layout
 from plasmatui.nix.disks.room import shortage
 from plasmatui.nix.flake import Location
 
-TEMPLATES = Path(plasmatui.pxe.render.__file__).parent / "templates" / "disko"
+TEMPLATES = Path(plasmatui.flake.__file__).parent / "templates" / "disko"
 GB = 10**9
 VOLUME = re.compile(r"(\w+) = \{\s*priority = (\d+);\s*size = \"([^\"]+)\"")
 

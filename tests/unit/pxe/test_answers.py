@@ -9,13 +9,13 @@ from pathlib import Path
 import pytest
 import yaml
 
+from plasmatui.flake.node_configs import nodes_of
 from plasmatui.inventory.inventory import InventoryError
 from plasmatui.inventory.loader import load
 from plasmatui.inventory.report import check
 from plasmatui.pxe.installers.answers import MAX_BYTES, Answers, AnswersError, fill
 from plasmatui.pxe.render.ipxe import boot_script
 from plasmatui.pxe.render.lint import RENDERABLE
-from plasmatui.pxe.render.node_configs import nodes_of
 from plasmatui.pxe.render.site import make_site
 
 INVENTORY = """version: 1

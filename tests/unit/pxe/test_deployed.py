@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from plasmatui.pxe.render.deployed import FIRST_RELEASE, Deployed, look
+from plasmatui.flake.deployed import FIRST_RELEASE, Deployed, look
 
 
 @pytest.mark.parametrize(

@@ -7,12 +7,12 @@ from types import SimpleNamespace
 
 import pytest
 
+from plasmatui.flake.generated import REPLACED, files_to_install, generate_again, is_generated, unchecked_copies
 from plasmatui.inventory.loader import load
 from plasmatui.model.operation import ProvisionOrder, UpdateOrder
 from plasmatui.model.system import EditConflictError
 from plasmatui.operations.runner.locking import locked
 from plasmatui.pxe.render.files import MANIFEST
-from plasmatui.pxe.render.generated import REPLACED, files_to_install, generate_again, is_generated, unchecked_copies
 from tests.support.released_flakes import released_site, replace_in
 
 MAC = "52:54:00:00:00:07"

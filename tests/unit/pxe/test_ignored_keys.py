@@ -8,12 +8,12 @@ from pathlib import Path
 import pytest
 
 from plasmatui.base.cards import Card
+from plasmatui.flake.deployed import GENERATED
+from plasmatui.flake.ignored_keys import KEYS, IgnoredKeys
 from plasmatui.inventory.loader import load
 from plasmatui.inventory.report import check
 from plasmatui.nix.disks.layout import Layout, Part
 from plasmatui.pxe.iso import IsoError, parts
-from plasmatui.pxe.render.deployed import GENERATED
-from plasmatui.pxe.render.ignored_keys import KEYS, IgnoredKeys
 
 DEBIAN = 'install: {kernel: linux, initrd: initrd, args: "url={answers}", answers: preseed.cfg}'
 PRESEED = "# no LUKS here\nd-i passwd/root-password-crypted password x\n"

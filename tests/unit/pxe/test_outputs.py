@@ -9,10 +9,11 @@ from dataclasses import replace
 
 import pytest
 
+from plasmatui.flake import node_configs
+from plasmatui.inventory.disk_layouts import host_id, layout_of
 from plasmatui.inventory.inventory import Inventory
-from plasmatui.pxe.render import firewall, node_configs, tftp, zones
+from plasmatui.pxe.render import firewall, tftp, zones
 from plasmatui.pxe.render.first_boot import cluster_config
-from plasmatui.pxe.render.layouts import host_id, layout_of
 from plasmatui.pxe.render.nginx import nginx
 from plasmatui.pxe.render.site import Site, make_site
 from tests.support.pxe_clients import INVENTORY

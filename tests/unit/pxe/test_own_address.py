@@ -2,9 +2,9 @@
 
 import pytest
 
+from plasmatui.flake.node_networks import networkd
 from plasmatui.inventory.loader import load
 from plasmatui.pxe.addresses import own_address
-from plasmatui.pxe.render.node_networks import networkd
 
 INVENTORY = """\
 version: 1

@@ -2,8 +2,8 @@
 
 import pytest
 
+from plasmatui.flake import node_configs
 from plasmatui.inventory.inventory import InventoryError
-from plasmatui.pxe.render import node_configs
 from plasmatui.pxe.render.ipxe import boot_script
 from plasmatui.pxe.render.netboot import Netboot
 from plasmatui.pxe.render.site import make_site

@@ -4,9 +4,9 @@ from types import SimpleNamespace
 
 import pytest
 
+from plasmatui.flake.generated import files_of
 from plasmatui.inventory.loader import load
 from plasmatui.operations.power.learning import Learner
-from plasmatui.pxe.render.generated import files_of
 from plasmatui.pxe.rpc.store import GROUPS, StoreError, path_of
 
 SITE = """\

@@ -11,11 +11,11 @@ from pathlib import Path
 import pytest
 
 from plasmatui.base.cards import Card
+from plasmatui.flake.deployed import layouts_in
+from plasmatui.flake.generated import generate_again
 from plasmatui.inventory import builtin
 from plasmatui.inventory.loader import load
 from plasmatui.pxe.builtin.status import Mode, Status, write_status
-from plasmatui.pxe.render.deployed import layouts_in
-from plasmatui.pxe.render.generated import generate_again
 from tests.support.released_flakes import released_site, replace_in
 
 SITE = """\

@@ -9,22 +9,22 @@ from __future__ import annotations
 from collections.abc import Mapping
 from pathlib import Path
 
+from plasmatui.flake.boot_network import with_recorded_network
+from plasmatui.flake.console_password import SALT_PREFIX
+from plasmatui.flake.deployed import INPUTS, PLANNED, Deployed, imports_of, look
+from plasmatui.flake.node_disks import installed_layout, name_of_layout, wanted_layout
+from plasmatui.flake.node_networks import networkd
+from plasmatui.flake.own_flake import FLEET
 from plasmatui.inventory import initrd
 from plasmatui.inventory.catalogue import ARCHITECTURES, DEFAULT_SSH_PORT, SERVICES
+from plasmatui.inventory.disk_layouts import host_id, layout_of, misfit
 from plasmatui.inventory.inventory import NO_UNIT, Inventory, Profile, Service, SshEntry
 from plasmatui.model.node import Node
 from plasmatui.pxe.render.arguments import consoles
-from plasmatui.pxe.render.boot_network import with_recorded_network
-from plasmatui.pxe.render.console_password import SALT_PREFIX
-from plasmatui.pxe.render.deployed import INPUTS, PLANNED, Deployed, imports_of, look
 from plasmatui.pxe.render.earlier import DEFAULTS_LINE, SSH_UNLOCK, Kept, defaults_of, find_kept, static_address
 from plasmatui.pxe.render.fingerprints import SCRIPT as FINGERPRINTS
 from plasmatui.pxe.render.ipxe import RESCUE
-from plasmatui.pxe.render.layouts import host_id, layout_of, misfit
 from plasmatui.pxe.render.nix import Value, to_nix
-from plasmatui.pxe.render.node_disks import installed_layout, name_of_layout, wanted_layout
-from plasmatui.pxe.render.node_networks import networkd
-from plasmatui.pxe.render.own_flake import FLEET
 from plasmatui.pxe.render.quoting import NIX, Quoted, fill, header
 from plasmatui.pxe.render.site import Site
 from plasmatui.text import clean_line
@@ -69,8 +69,8 @@ def flake(
         "consoles": {profile: _image_consoles(inventory, profile) for profile in profiles},
     }
     files = {
-        "flake.nix": deployed.flake or fill(NIX, "flake.nix.j2", inputs=INPUTS),
-        FLEET: fill(NIX, "fleet.nix.j2", header=marked),
+        "flake.nix": deployed.flake or fill(NIX, "flake.nix.j2", _TEMPLATES, inputs=INPUTS),
+        FLEET: fill(NIX, "fleet.nix.j2", _TEMPLATES, header=marked),
         "inventory.nix": f"{marked}{to_nix(lists)}\n",
     }
     # A node that has left the inventory may come back with its disks as they are.
@@ -86,14 +86,15 @@ def flake(
         if (_TEMPLATES / path).is_file():
             files[path] = deployed.imported.get(path) or marked + (_TEMPLATES / path).read_text("utf-8")
     if any(_unlocks_over_ssh(inventory, node, layouts[node.name], kept) for node in nodes):
-        files["unlock/default.nix"] = fill(NIX, "unlock/default.nix.j2", header=marked, initrd=initrd)
+        files["unlock/default.nix"] = fill(NIX, "unlock/default.nix.j2", _TEMPLATES, header=marked, initrd=initrd)
         files["unlock/unlock-disk.sh"] = marked + (_TEMPLATES / "unlock" / "unlock-disk.sh").read_text("utf-8")
     if hash_ := deployed.password_hash:
-        files["emergency.nix"] = fill(NIX, "emergency.nix.j2", header=marked, hash=hash_, salt=SALT_PREFIX)
+        files["emergency.nix"] = fill(NIX, "emergency.nix.j2", _TEMPLATES, header=marked, hash=hash_, salt=SALT_PREFIX)
     usual = inventory.ssh.port or DEFAULT_SSH_PORT
     files["netboot/base.nix"] = fill(
         NIX,
         "netboot/base.nix.j2",
+        _TEMPLATES,
         header=marked,
         ports=sorted({usual}.union(*(_ssh_ports(inventory, node) for node in nodes))),
         fingerprints=to_nix(FINGERPRINTS),
@@ -153,6 +154,7 @@ def _configuration(inventory: Inventory, site: Site, node: Node, disko: str, dep
     return fill(
         NIX,
         "configuration.nix.j2",
+        _TEMPLATES,
         header=header(NIX, site.source, "nodes, profiles, networks and services"),
         node=node,
         domain=inventory.domain,

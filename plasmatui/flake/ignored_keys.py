@@ -9,6 +9,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import Final
 
+from plasmatui.flake.deployed import text_of, was_rendered
 from plasmatui.inventory.builtin import with_card
 from plasmatui.inventory.checks import Check, Gathered, place_of
 from plasmatui.inventory.fields import Problems
@@ -16,7 +17,6 @@ from plasmatui.inventory.inventory import Inventory, Links, SshEntry
 from plasmatui.inventory.machines import BootWay
 from plasmatui.inventory.sections.nodes import Places
 from plasmatui.pxe.addresses import provisioning_address, we_give_addresses
-from plasmatui.pxe.render.deployed import text_of, was_rendered
 
 _OF_PROFILE: Final = frozenset(("disk_layout", "disk_unlock", "build"))
 _ENCRYPTS: Final = re.compile(

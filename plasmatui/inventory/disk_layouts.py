@@ -1,4 +1,4 @@
-"""Choose a node's disk layout and its parameters. The layouts are `templates/disko/*.nix`.
+"""Choose a node's disk layout and its parameters. The layouts are `flake/templates/disko/*.nix`.
 
 Every layout begins with space for GRUB on BIOS machines and an EFI system partition, so both kinds of firmware can boot
 it. Facts about disko: partition labels are `disk-DISK-PARTITION`; a mirrored EFI partition needs metadata 1.0, so that

@@ -6,11 +6,11 @@ import re
 from collections.abc import Collection
 from typing import Final
 
+from plasmatui.flake.deployed import PLANNED, Deployed, imports_of
+from plasmatui.inventory.disk_layouts import ALL, layout_of
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.node import Node
-from plasmatui.pxe.render.deployed import PLANNED, Deployed, imports_of
-from plasmatui.pxe.render.layouts import ALL, layout_of
 from plasmatui.pxe.render.nix import to_nix
 
 _DISKS: Final = re.compile(r"\bdisks = \[[^]]*\]")

@@ -6,9 +6,9 @@ import hashlib
 from enum import Enum, auto
 from pathlib import Path
 
-from plasmatui.pxe.render.deployed import PLANNED, STATE_VERSION, has_header, text_of
-from plasmatui.pxe.render.own_flake import HEADER
-from plasmatui.pxe.render.records import read_record
+from plasmatui.flake.deployed import PLANNED, STATE_VERSION, has_header, text_of
+from plasmatui.flake.own_flake import HEADER
+from plasmatui.flake.records import read_record
 
 
 class State(Enum):

@@ -11,19 +11,19 @@ from pathlib import Path
 from typing import Final
 
 from plasmatui.base.files import write_atomic
+from plasmatui.flake import node_configs
+from plasmatui.flake.boot_network import differences, network_of, with_recorded_network
+from plasmatui.flake.console_password import HASH_FILE
+from plasmatui.flake.deployed import has_header, look, text_of, was_rendered
+from plasmatui.flake.edits import State, conflict_text, digest, locate, state_of
+from plasmatui.flake.node_disks import layout_notes, wanted_layout
+from plasmatui.flake.own_flake import FLEET
+from plasmatui.flake.records import RECORD, Record, read_record, write_record
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.system import EditConflictError
-from plasmatui.pxe.render import node_configs
-from plasmatui.pxe.render.boot_network import differences, network_of, with_recorded_network
-from plasmatui.pxe.render.console_password import HASH_FILE
-from plasmatui.pxe.render.deployed import has_header, look, text_of, was_rendered
 from plasmatui.pxe.render.earlier import find_kept
-from plasmatui.pxe.render.edits import State, conflict_text, digest, locate, state_of
 from plasmatui.pxe.render.files import WriteError, rendered_in, write
-from plasmatui.pxe.render.node_disks import layout_notes, wanted_layout
 from plasmatui.pxe.render.output import File
-from plasmatui.pxe.render.own_flake import FLEET
-from plasmatui.pxe.render.records import RECORD, Record, read_record, write_record
 from plasmatui.pxe.render.site import make_site
 from plasmatui.text import clean_line
 

@@ -11,11 +11,11 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from plasmatui.flake.console_password import HASH_FILE
+from plasmatui.flake.own_flake import FLEET, converted
+from plasmatui.flake.records import read_record
 from plasmatui.model.node import Node
-from plasmatui.pxe.render.console_password import HASH_FILE
-from plasmatui.pxe.render.own_flake import FLEET, converted
 from plasmatui.pxe.render.quoting import GENERATED
-from plasmatui.pxe.render.records import read_record
 
 FIRST_RELEASE = "26.11"
 """Release for a flake whose channel names none. Newer systems accept an older `system.stateVersion`."""
