@@ -88,6 +88,15 @@ def clean_text(text: str, limit: int = LINE_LIMIT, lines: int = 10_000, *, own: 
     return "\n".join([clean_line(part, limit, own=own) for part in parts])
 
 
+def clean_columns(text: str) -> str:
+    """As `clean_text`, for the output of a program that a script will read: tabs stay, and nothing is cut."""
+    lines = []
+    for line in text.split("\n"):
+        cells = mask(_SEQUENCE.sub("", line)).split("\t")
+        lines.append("\t".join(clean_value(cell, len(cell)) for cell in cells))
+    return "\n".join(lines)
+
+
 def decode(data: bytes) -> str:
     """Decode UTF-8, with U+FFFD for invalid bytes. The result is not cleaned yet."""
     return data.decode("utf-8", "replace")

@@ -33,7 +33,7 @@ EXIT_CODES = (
     ("4", "refused by a guard, a lock, a role, or read-only mode"),
     ("5", "the engine cannot be reached"),
     ("75", "engine run: another engine serves this inventory already"),
-    ("130", "interrupted; operations go on in the engine"),
+    ("130", "interrupted; operations go on in the engine, but a command of `ssh SET` is ended"),
 )
 ENVIRONMENT = (
     ("PLASMATUI_INVENTORY", "the inventory when there is no -i"),

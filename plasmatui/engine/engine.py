@@ -274,7 +274,9 @@ class Engine:
             pending=self._pending,
             failed=self._failed,
             commands=RemoteCommands(self._store, self._marks, lambda: self._systems.hosts),
-            shells=ShellRequests(self._store, in_use, lambda: self._systems.hosts, self._watch.boots.fingerprints),
+            shells=ShellRequests(
+                self._store, in_use, lambda: self._systems.hosts, self._watch.boots.fingerprints, self._marks
+            ),
         )
         gate = Gatekeeper(lambda: in_use().policy.access, self._refused)
         self._server = Server(

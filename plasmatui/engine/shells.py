@@ -9,8 +9,10 @@ from collections.abc import Awaitable, Callable
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from plasmatui.engine.ports import ProblemError
+from plasmatui.engine.command_audit import CommandAudit
+from plasmatui.engine.ports import ProblemError, known_nodes
 from plasmatui.engine.server.session import Session
+from plasmatui.engine.state.marks import MarkRequests
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model import wire
@@ -31,12 +33,17 @@ class ShellRequests:
         inventory: Callable[[], Inventory],
         hosts: Callable[[], Hosts],
         fingerprints: Callable[[str], frozenset[str]],
+        marks: MarkRequests | None = None,
     ) -> None:
+        self._marks = marks
         self._store = store
         self._inventory = inventory
         self._hosts = hosts
         self._fingerprints = fingerprints
-        self.handlers: dict[type, Callable[[Session, int, Any], Awaitable[wire.ReplyBody]]] = {wire.AskShell: self._ask}
+        self.handlers: dict[type, Callable[[Session, int, Any], Awaitable[wire.ReplyBody]]] = {
+            wire.AskShell: self._ask,
+            wire.ShellEnded: self._ended,
+        }
 
     async def _ask(self, session: Session, _: int, body: wire.AskShell) -> wire.ReplyBody:
         if body.node not in self._store.nodes:
@@ -48,9 +55,26 @@ class ShellRequests:
             argv = await (self._installer(body.node, guest) if installer else self._system(body.node, guest))
         except CommandError as error:
             raise ProblemError(error.id, clean_line(error.message)) from error
-        what = f"ssh {argv[-1]}{' (installer)' if installer else ''}"
-        self._store.audit(session.id.user, body.node, what, "asked for a shell", origin=session.id.origin)
-        return wire.Shell(argv, installer)
+        locked = await self._foreign_lock(session, body.node)
+        remark = f"although {locked}" if locked else ""
+        if body.command:
+            CommandAudit(self._store, session, body.node, body.command).ordered(remark)
+        else:
+            what = f"ssh {argv[-1]}{' (installer)' if installer else ''}"
+            result = f"asked for a shell {remark}".rstrip()
+            self._store.audit(session.id.user, body.node, what, result, origin=session.id.origin)
+        return wire.Shell(argv, installer, locked)
+
+    async def _foreign_lock(self, session: Session, node: str) -> str:
+        if self._marks is None:
+            return ""
+        await self._marks.refresh()
+        return self._marks.against((node,), session.id.origin)
+
+    async def _ended(self, session: Session, _: int, body: wire.ShellEnded) -> wire.ReplyBody:
+        (node,) = known_nodes((body.node,), self._store.nodes)
+        CommandAudit(self._store, session, node, body.command).ended(body.status)
+        return wire.Done()
 
     def _command(
         self, target: Target, guest: bool, known: tuple[str, ...], *, site: str = "", accept: bool = False

@@ -57,6 +57,8 @@ REQUEST_ROLES: dict[type, Role] = {
     requests.LookSystems: Role.VIEWER,
     requests.AskJournal: Role.VIEWER,
     requests.AskShell: Role.OPERATOR,
+    requests.ShellEnded: Role.OPERATOR,
+    requests.CommandInput: Role.ADMIN,
     requests.RunCommand: Role.ADMIN,  # uses the site's key, whereas a shell needs the user's own
     requests.CheckReplication: Role.OPERATOR,  # writes into the raft groups
     pxe.AskPxeServices: Role.VIEWER,

@@ -291,14 +291,16 @@ class Journal(msgspec.Struct, frozen=True, tag="journal"):
 
 class Shell(msgspec.Struct, frozen=True, tag="shell"):
     """`argv`: the command to run in a terminal on the engine's host. `installer`: whether it opens a shell on the
-    installer."""
+    installer. `locked`: who else has locked the node, and why."""
 
     argv: tuple[str, ...]
     installer: bool = False
+    locked: str = ""
 
 
 class CommandResult(msgspec.Struct, frozen=True, tag="command-result"):
-    """One node's answer to `RunCommand`, as in `Completed`, but cleaned. With a `problem`, the status is not known."""
+    """One node's answer to `RunCommand`, as in `Completed`, but cleaned. With a `problem`, the status is not known.
+    `digest` stands for the whole output, if a part of it is left out."""
 
     node: str
     status: int | None = None
@@ -306,6 +308,11 @@ class CommandResult(msgspec.Struct, frozen=True, tag="command-result"):
     stderr: str = ""
     left_out: int = 0
     problem: Problem | None = None
+    digest: bytes = b""
+
+    @property
+    def has_ended(self) -> bool:
+        return self.status is not None or self.problem is not None
 
 
 class Replications(msgspec.Struct, frozen=True, tag="replications"):

@@ -60,6 +60,14 @@ class CommandFailedError(CommandError):
         self.lines = tuple(lines)
 
 
+class ProgramTimeoutError(CommandError):
+    """A program on a node did not end in time. `ending` says whether it could be ended there."""
+
+    def __init__(self, node: str, argv: Sequence[str], limit: float, ending: str) -> None:
+        super().__init__("ssh-timeout", f"{node}: {shown(argv)} did not end within {limit:g} s; {ending}")
+        self.ending = ending
+
+
 def shown(argv: Sequence[str]) -> str:
     """Format a program and its arguments as one line for users. Long ones are cut."""
     line = shlex.join(argv)

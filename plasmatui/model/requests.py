@@ -391,19 +391,42 @@ class AskJournal(msgspec.Struct, frozen=True, tag="journal"):
 
 class AskShell(msgspec.Struct, frozen=True, tag="shell"):
     """Ask for the command that opens a shell on the running system of a node. Reply: `Shell`; Problem "ssh-refused":
-    no address is known, or the installer's host key is not the one on its console."""
+    no address is known, or the installer's host key is not the one on its console. `command` is what the client will
+    run there, for the audit."""
 
     node: str
+    command: str = ""
+
+
+class ShellEnded(msgspec.Struct, frozen=True, tag="shell-ended"):
+    """Tell the audit how the command of an `AskShell` has ended; None if it was interrupted. Reply: `Done`."""
+
+    node: str
+    command: str
+    status: int | None
 
 
 class RunCommand(msgspec.Struct, frozen=True, tag="run-command"):
     """Run a line of `sh` on the installed systems of nodes, for at most `timeout` seconds each. No guard applies.
-    Items: a `CommandResult` for each node. Reply: `Done`; Problem "locked"."""
+    Items: a `CommandResult` for each node. Reply: `Done`; Problem "locked".
+
+    Attributes:
+        input: the standard input for each node. With None it stays open, until a `CommandInput` brings it.
+        progress: also send results of commands that still run, with their output so far.
+    """
 
     nodes: tuple[str, ...]
     command: str
     timeout: float
     break_lock: bool = False
+    input: bytes | None = b""
+    progress: bool = False
+
+
+class CommandInput(msgspec.Struct, frozen=True, tag="command-input"):
+    """The whole input for this client's `RunCommand` that began without it. Reply: `Done`."""
+
+    data: bytes
 
 
 class LookSystems(msgspec.Struct, frozen=True, tag="look-systems"):
@@ -468,5 +491,7 @@ RequestBody = (
     | LookSystems
     | AskJournal
     | AskShell
+    | ShellEnded
     | RunCommand
+    | CommandInput
 )

@@ -17,6 +17,7 @@ from plasmatui.text import clean_line
 Output = Callable[[bytes, bool], None]
 """Receives a program's untrusted output in the order in which it arrives. True for standard error."""
 
+_PIECE: Final = 64 * 1024
 CLOSE_LIMIT: Final = 2.0
 TAIL: Final = 8192
 """Bytes of output to keep for error messages."""
@@ -99,6 +100,17 @@ class Running(asyncssh.SSHClientSession[bytes]):
             if data:
                 self.channel.write(data)
             self.channel.write_eof()
+
+    def feed_when_ready(self, future: asyncio.Future[bytes]) -> None:
+        """Keep the program's input open, and send it when it is known. Many programs can share one future."""
+
+        async def pieces() -> AsyncIterator[bytes]:
+            data = await asyncio.shield(future)
+            for start in range(0, len(data), _PIECE):
+                yield data[start : start + _PIECE]
+
+        feeder = asyncio.create_task(self.pour(pieces()), name=f"feed a program on {self._where}")
+        self._over.add_done_callback(lambda _: feeder.cancel())
 
     async def pour(self, source: AsyncIterator[bytes]) -> None:
         """Send the program its input in pieces, as fast as it reads them. Exceptions of `source` are passed on."""

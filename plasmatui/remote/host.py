@@ -15,7 +15,7 @@ from typing import Final
 import asyncssh
 
 from plasmatui.base import sent
-from plasmatui.model.command import CommandError, CommandFailedError, Completed, shown
+from plasmatui.model.command import CommandError, CommandFailedError, Completed, ProgramTimeoutError, shown
 from plasmatui.remote import files
 from plasmatui.remote.answers import until_answered
 from plasmatui.remote.channel import Collected, Output, Running
@@ -156,12 +156,12 @@ class Host:
         output: Output,
         *,
         limit: float,
-        input: bytes = b"",  # noqa: A002
+        input: bytes | asyncio.Future[bytes] = b"",  # noqa: A002
         sudo: bool | None = None,
         check: bool = False,
     ) -> Completed:
         """Same as `run`, but pass the program's output to `output` as it arrives: bytes, and whether they are
-        standard error. The result's `err` holds the last 8 KiB of both."""
+        standard error. The result's `err` holds the last 8 KiB of both. The `input` may come later."""
         kept = Collected(0)
 
         def both(data: bytes, error: bool) -> None:
@@ -318,7 +318,7 @@ class Host:
         argv: Sequence[str],
         output: Output,
         limit: float,
-        data: bytes | AsyncIterator[bytes],
+        data: bytes | asyncio.Future[bytes] | AsyncIterator[bytes],
         sudo: bool | None,
     ) -> tuple[Running, int]:
         if sudo is None and self._has_sudo is None and self._declared.sudo and self._declared.sudo_optional:
@@ -339,7 +339,7 @@ class Host:
         argv: Sequence[str],
         output: Output,
         limit: float,
-        data: bytes | AsyncIterator[bytes],
+        data: bytes | asyncio.Future[bytes] | AsyncIterator[bytes],
         sudo: bool | None,
     ) -> tuple[Running, int]:
         mark = f"{MARK}={secrets.token_hex(8)}"
@@ -356,15 +356,14 @@ class Host:
                     await self._start(link, running, shlex.join([*prefix, "env", mark, *asked]))
                     if isinstance(data, bytes):
                         running.feed(data)
+                    elif isinstance(data, asyncio.Future):
+                        running.feed_when_ready(data)
                     else:
                         await running.pour(data)
                     status = await running.ended()
             except TimeoutError as error:
                 over = await self._end(link, running, prefix, mark)
-                raise CommandError(
-                    "ssh-timeout",
-                    f"{self.node}: {shown(argv)} did not end within {limit:g} s; {over}",
-                ) from error
+                raise ProgramTimeoutError(self.node, argv, limit, over) from error
             except asyncio.CancelledError as cancelled:
                 over = await self._ended_despite_cancel(link, running, prefix, mark)
                 raise asyncio.CancelledError(f"{self.node}: {shown(argv)}: {over}") from cancelled

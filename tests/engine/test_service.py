@@ -210,6 +210,8 @@ async def test_every_request_is_answered(start: Start, tmp_path: Path) -> None:
         wire.LookHealth(),
         wire.AskTrend("n1"),
         wire.AskShell("n1"),
+        wire.ShellEnded("n1", "true", 0),
+        wire.CommandInput(b""),
         wire.LookSystems(),
         wire.AskJournal("n1", "none"),
         wire.CheckReplication(),

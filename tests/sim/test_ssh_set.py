@@ -1,6 +1,10 @@
 """`plasmatui ssh SET COMMAND` on a rack whose last node is off."""
 
+import asyncio
+import os
 import shlex
+import signal
+import subprocess
 from pathlib import Path
 
 import pytest
@@ -40,9 +44,9 @@ def test_output_is_cleaned_and_limited(site, monkeypatch):
     assert (done.code, result["exit_code"], result["stdout"], result["bytes_left_out"]) == (1, 7, "abcd", 3)
 
 
-@pytest.mark.slow
 def test_command_is_ended_at_its_timeout(site):
-    done = site.cli("ssh", "-y", "--json", "--timeout", "1", RUNNING, "sleep 9999")
+    done = site.cli("ssh", "-y", "--json", "--timeout", "1", RUNNING, "echo begun; sleep 9999")
+    assert {each["stdout"] for each in done.json()["nodes"].values()} == {"begun\n"}
     assert {each["error"]["id"] for each in done.json()["nodes"].values()} == {"ssh-timeout"}
 
 
@@ -56,3 +60,96 @@ def test_refused_command_reaches_no_node(site, monkeypatch, words, code, reason)
     done = site.cli(*words.split(), RUNNING, "mkdir /tmp/reached")
     assert (done.code, reason in done.err) == (code, True), done.err
     assert site.cli("ssh", "-y", "--break-lock", RUNNING, "test ! -e /tmp/reached").code == 0
+
+
+@pytest.fixture
+def pipe():
+    reader, writer = os.pipe()
+    with open(reader, "rb", buffering=0) as reading, open(writer, "wb", buffering=0) as writing:
+        yield reading, writing
+
+
+def results_in_audit(site, command):
+    lines = site.cli("audit", "node01", "--json").json()["lines"]
+    return sorted(line["result"] for line in lines if line["text"] == f"ssh node01 {command}")
+
+
+def test_piped_input_reaches_every_node_and_stays_in_its_pipe(site, pipe):
+    reader, writer = pipe
+    writer.write(b"a\tb\n")
+    writer.close()
+    assert site.cli("ssh", "-y", RUNNING, "cat >/tmp/motd", stdin=reader).code == 0
+    assert site.cli("ssh", "-y", RUNNING, "cat /tmp/motd").out == f"{RUNNING}: a\tb\n"
+    assert reader.read() == b"a\tb\n"
+    assert results_in_audit(site, "cat >/tmp/motd") == ["exit code 0", "ordered"]
+
+
+def test_input_of_a_slow_writer_reaches_the_command_that_waits(site, pipe, monkeypatch):
+    reader, writer = pipe
+
+    def write_when_the_command_begins(*_):
+        writer.write(b"late\n")
+        writer.close()
+        return ""
+
+    monkeypatch.setattr(MarkRequests, "against", write_when_the_command_begins)
+    assert site.cli("ssh", "-y", RUNNING, "cat", stdin=reader).out == f"{RUNNING}: late\n"
+
+
+def test_input_that_never_ends_does_not_hold_a_command_and_is_named(site, pipe):
+    reader, writer = pipe
+    writer.write(b"half")
+    done = site.cli("ssh", "-y", RUNNING, "true", stdin=reader)
+    assert (done.code, "the input did not end" in done.err) == (0, True)
+
+
+def test_too_much_input_reaches_no_node(site):
+    with open("/dev/zero", "rb") as endless:
+        done = site.cli("ssh", "-y", RUNNING, "cat >/tmp/zeros", stdin=endless)
+    assert (done.code, "</dev/null" in done.err) == (2, True)
+    assert results_in_audit(site, "cat >/tmp/zeros") == []
+
+
+def test_answers_that_differ_only_in_what_is_left_out_stay_apart(site, monkeypatch):
+    monkeypatch.setattr(remote_commands, "MAX_OUTPUT", 4)
+    assert site.cli("ssh", "-y", RUNNING, "hostname").out.count("3 more bytes") == 3
+
+
+def test_ctrl_c_prints_what_has_arrived_and_names_the_other_nodes(site, monkeypatch):
+    command = "echo begun; test $(hostname) = node02 || sleep 99999"
+    send = remote_commands._send_progress
+
+    def interrupt_soon(*arguments):
+        send(*arguments)
+        asyncio.get_running_loop().call_later(1, process.send_signal, signal.SIGINT)
+
+    monkeypatch.setattr(remote_commands, "_send_progress", interrupt_soon)
+    process = site.spawn("ssh", "-y", "node[01-02]", command)
+    out, err = site.call(process.communicate)
+    assert process.returncode == 130
+    assert out == b"node01:\n  begun\n  (the command had not ended)\nnode02: begun\n"
+    assert err.strip() == b"node01: the command was interrupted, so its outcome is unknown"
+    site.do(asyncio.sleep(15))
+    assert results_in_audit(site, command) == ["interrupted, outcome unknown", "ordered"]
+
+
+def test_command_on_one_node_names_a_lock_and_is_audited_with_its_end(site, monkeypatch, tmp_path, pipe):
+    (tmp_path / "ssh").write_text("#!/bin/sh\ncat\nexit 7\n")
+    (tmp_path / "ssh").chmod(0o755)
+    monkeypatch.setitem(site.env, "PATH", f"{tmp_path}:{site.env['PATH']}")
+    monkeypatch.setattr(MarkRequests, "against", lambda *_: "node01 is locked")
+    reader, writer = pipe
+    writer.write(b"given\n")
+    writer.close()
+    done = site.cli("ssh", "node01", "rebuild", "--json", stdin=reader)
+    assert (done.code, done.out, done.err) == (7, "given\n", "warning: node01 is locked\n")
+    assert results_in_audit(site, "rebuild --json") == ["exit code 7", "ordered although node01 is locked"]
+
+
+@pytest.mark.parametrize(("login_shell", "runs"), [("bash", "bash"), ("fish", "sh")])
+def test_line_runs_in_a_login_shell_only_if_that_reads_sh(tmp_path, login_shell, runs):
+    (tmp_path / login_shell).write_text(f'#!/bin/sh\nexec sh "$@" {login_shell}\n')
+    (tmp_path / login_shell).chmod(0o755)
+    argv = ["sh", "-c", remote_commands.IN_LOGIN_SHELL, "sh", "echo $0"]
+    variables = {**os.environ, "SHELL": str(tmp_path / login_shell)}
+    assert subprocess.check_output(argv, env=variables, text=True) == f"{runs}\n"

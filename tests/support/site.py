@@ -279,11 +279,13 @@ class Site:
     def command(self, *arguments: str, inventory: Path | None = None) -> list[str]:
         return [sys.executable, "-m", "plasmatui", "-i", str(inventory or self.inventory), *arguments]
 
-    def cli(self, *arguments: str, inventory: Path | None = None, limit: float = 60.0) -> Done:
+    def cli(
+        self, *arguments: str, inventory: Path | None = None, limit: float = 60.0, stdin: Any = subprocess.DEVNULL
+    ) -> Done:
         """Run a command to its end."""
         ended = subprocess.run(
             [self._python, *self.command(*arguments, inventory=inventory)[1:]],
-            env=self.env, stdin=subprocess.DEVNULL, capture_output=True, timeout=limit, check=False,
+            env=self.env, stdin=stdin, capture_output=True, timeout=limit, check=False,
         )  # fmt: skip
         return Done(ended.returncode, ended.stdout.decode(), ended.stderr.decode())
 

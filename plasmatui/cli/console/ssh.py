@@ -9,13 +9,16 @@ import shlex
 import click
 
 from plasmatui.cli.completion import complete_node
+from plasmatui.cli.console.ssh_child import end_like, run_child
 from plasmatui.cli.console.ssh_set import run_on_set
 from plasmatui.cli.engine_link import engine, expect, run_async
 from plasmatui.cli.failure import DONE, FAILED, Failure
-from plasmatui.cli.output import verbatim
+from plasmatui.cli.output import clean, note, verbatim
 from plasmatui.cli.sets import pick, pick_one
 from plasmatui.cli.settings import Settings
+from plasmatui.client.errors import EngineError, EngineUnreachableError
 from plasmatui.model import wire
+from plasmatui.text import decode
 
 TIMEOUT = 60
 """Seconds that a command on a set may take by default."""
@@ -65,7 +68,7 @@ def ssh(
 
     User, key, port, jump host and host keys come from the inventory. For one node and no options, this runs ssh, and
     has its exit code. Otherwise it asks first, since no guard applies, and shows equal answers once. Options go before
-    COMMAND.
+    COMMAND. Piped input reaches every node of a set, up to 8 MB.
     """
     line = " ".join(command[1:] if command[:1] == ("--",) else command)
     as_set = yes or as_json or timeout or break_lock
@@ -76,16 +79,24 @@ def ssh(
             return run_on_set(settings, request, yes=yes, as_json=as_json)
     elif as_set:
         raise click.UsageError("--yes, --json, --timeout and --break-lock need a COMMAND, and no --show")
-    argv = (*run_async(_ask(settings, node)), *command)
+    audited = "" if show else decode(os.fsencode(line))
+    name, shell = run_async(_ask(settings, node, audited))
+    if shell.locked:
+        note(f"warning: {clean(shell.locked)}")
+    argv = (*shell.argv, *command)
     if (remote := settings.remote) is not None:  # the node's address only has its meaning on the engine's host
         argv = remote.command(argv, *(("-t",) if not command and os.isatty(0) else ()))
     if show:
         verbatim(shlex.join(argv))
         return DONE
     try:
-        os.execvp(argv[0], argv)  # noqa: S606 - runs without a local shell
+        if not line:
+            os.execvp(argv[0], argv)  # noqa: S606 - runs without a local shell
+        status = run_child(argv)
     except OSError as error:
         raise Failure(FAILED, f"ssh cannot be started: {error.strerror}", "install OpenSSH's client") from error
+    run_async(_report_end(settings, wire.ShellEnded(name, audited, status if status >= 0 else None)))
+    return end_like(status)
 
 
 async def _pick(settings: Settings, node_set: str) -> tuple[str, ...]:
@@ -93,7 +104,16 @@ async def _pick(settings: Settings, node_set: str) -> tuple[str, ...]:
         return pick(node_set, client.welcome.nodes)
 
 
-async def _ask(settings: Settings, name: str) -> tuple[str, ...]:
+async def _ask(settings: Settings, name: str, command: str) -> tuple[str, wire.Shell]:
     async with engine(settings) as client:
         node = pick_one(name, client.welcome.nodes)
-        return expect(await client.ask(wire.AskShell(node)), wire.Shell).argv
+        return node, expect(await client.ask(wire.AskShell(node, command)), wire.Shell)
+
+
+async def _report_end(settings: Settings, end: wire.ShellEnded) -> None:
+    """The command has run, so a failure here must not change the exit code."""
+    try:
+        async with engine(settings, notices=False) as client:
+            await client.ask(end)
+    except (EngineError, EngineUnreachableError, Failure) as error:
+        note(f"warning: the audit lacks the end of this command: {error}")

@@ -2,30 +2,47 @@
 
 from __future__ import annotations
 
+import asyncio
+import contextlib
 import sys
 import textwrap
-from typing import Any
+from typing import Any, Final
 
 import click
+import msgspec
 
+from plasmatui.cli.console.piped_input import PipedInput
 from plasmatui.cli.engine_link import engine, run_async
 from plasmatui.cli.failure import FAILED, USAGE, Failure, code_of_results
 from plasmatui.cli.output import LiveLine, clean, collated, json_error, note, print_json, verbatim
 from plasmatui.cli.sets import fold
 from plasmatui.cli.settings import Settings
+from plasmatui.client.connection import EngineClient
+from plasmatui.client.errors import EngineUnreachableError
 from plasmatui.model import wire
 from plasmatui.model.words import without_node
+
+INPUT_GRACE: Final = 1.0
+"""Seconds for which the input's end is awaited before the command begins. Under ssh or in CI, it often never comes."""
+
+INPUT_INTERVAL: Final = 0.01
 
 
 def run_on_set(settings: Settings, request: wire.RunCommand, *, yes: bool, as_json: bool) -> int:
     """Ask, run the command, and print the results. Return the exit code."""
     if not yes and not settings.read_only:  # the engine refuses the latter
         _confirm(request)
-    results = run_async(_run(settings, request))
-    if as_json:
-        print_json({"nodes": {each.node: _json(each) for each in results}})
-    else:
-        _print(results)
+    run = _Run(settings, request)
+    show = _print_json if as_json else _print
+    try:
+        run_async(run.run())
+    except (KeyboardInterrupt, EngineUnreachableError, Failure):
+        if run.has_begun:
+            show(run.results())
+        raise
+    results = run.results()
+    show(results)
+    run.explain_input()
     return code_of_results(sum(each.status != 0 for each in results), len(results))
 
 
@@ -37,17 +54,80 @@ def _confirm(request: wire.RunCommand) -> None:
         raise Failure(FAILED, "not confirmed; nothing was done")
 
 
-async def _run(settings: Settings, request: wire.RunCommand) -> list[wire.CommandResult]:
-    results, progress = {}, LiveLine()
-    try:
-        async with engine(settings) as client:
+class _Run:
+    """One command on a set. What has arrived is still here after an interruption."""
+
+    def __init__(self, settings: Settings, request: wire.RunCommand) -> None:
+        self._settings = settings
+        self._request = request
+        self._results = {node: wire.CommandResult(node) for node in request.nodes}
+        self._input = PipedInput(0)
+        self._input_has_ended = False
+        self.has_begun = False
+
+    async def run(self) -> None:
+        data = None
+        with contextlib.suppress(TimeoutError):
+            data = await asyncio.wait_for(self._whole_input(), INPUT_GRACE)
+        request = msgspec.structs.replace(self._request, input=data, progress=True)
+        async with engine(self._settings) as client:
+            self.has_begun = True
+            collector = asyncio.create_task(self._collect(client, request))
+            if data is None:
+                await self._pass_late_input(client, collector)
+            await collector
+
+    async def _whole_input(self) -> bytes:
+        # If the input was closed at the start, its descriptor belongs to a file of our own by now.
+        data = b"" if sys.__stdin__ is None else self._input.whole()
+        while data is None:
+            await asyncio.sleep(INPUT_INTERVAL)
+            data = self._input.whole()
+        self._input_has_ended = True
+        return data
+
+    async def _pass_late_input(self, client: EngineClient, collector: asyncio.Task[None]) -> None:
+        """A command that reads waits for its input meanwhile. Any other one ends without it."""
+        reader = asyncio.create_task(self._whole_input())
+        try:
+            await asyncio.wait((reader, collector), return_when=asyncio.FIRST_COMPLETED)
+            if reader.done():
+                await client.ask(wire.CommandInput(reader.result()))
+        except BaseException:
+            collector.cancel()
+            raise
+        finally:
+            reader.cancel()
+
+    async def _collect(self, client: EngineClient, request: wire.RunCommand) -> None:
+        progress = LiveLine()
+        ended = 0
+        try:
             progress.show(f"waiting for {fold(request.nodes)}")
             async for result in client.stream(request):
-                results[result.node] = result
-                progress.show(f"{len(results)} of {len(request.nodes)} nodes have ended")
-    finally:
-        progress.clear()
-    return [results[node] for node in request.nodes]
+                self._results[result.node] = result
+                ended += result.has_ended
+                progress.show(f"{ended} of {len(request.nodes)} nodes have ended")
+        finally:
+            progress.clear()
+
+    def results(self) -> list[wire.CommandResult]:
+        unknown = wire.Problem("interrupted", "the command was interrupted, so its outcome is unknown")
+        return [
+            each if each.has_ended else msgspec.structs.replace(each, problem=unknown)
+            for each in self._results.values()
+        ]
+
+    def explain_input(self) -> None:
+        if self._input.taken:
+            note("note: the input was too long to stay in its pipe, so a loop around this command gets no more of it")
+        timed_out = any(each.problem and each.problem.id == "ssh-timeout" for each in self._results.values())
+        if not self._input_has_ended and (timed_out or self._input.has_begun()):
+            note("warning: the input did not end, so no node got it. If the command needs no input, add </dev/null")
+
+
+def _print_json(results: list[wire.CommandResult]) -> None:
+    print_json({"nodes": {each.node: _json(each) for each in results}})
 
 
 def _json(result: wire.CommandResult) -> dict[str, Any]:
@@ -63,14 +143,16 @@ def _json(result: wire.CommandResult) -> dict[str, Any]:
 
 def _print(results: list[wire.CommandResult]) -> None:
     """Only equal answers are folded. Ones that differ in a name or an address may be just what was asked for."""
-    answers: dict[str, list[str]] = {}
+    answers: dict[tuple[str, bytes], list[str]] = {}
     for each in results:
-        if each.problem is None:
+        if each.problem is None or each.stdout or each.stderr:
             parts = [each.stdout.rstrip("\n"), each.stderr.rstrip("\n")]
             parts += [f"({each.left_out} more bytes were left out)"] if each.left_out else []
             parts += [f"(exit code {each.status})"] if each.status else []
-            answers.setdefault("\n".join(filter(None, parts)) or "(no output)", []).append(each.node)
-    for text, nodes in answers.items():
+            parts += ["(the command had not ended)"] if each.problem else []
+            text = "\n".join(filter(None, parts)) or "(no output)"
+            answers.setdefault((text, each.digest), []).append(each.node)
+    for (text, _), nodes in answers.items():
         verbatim(f"{fold(nodes)}:\n{textwrap.indent(text, '  ')}" if "\n" in text else f"{fold(nodes)}: {text}")
     if problems := {each.node: without_node(each.problem.message, each.node) for each in results if each.problem}:
         note(collated(problems))

@@ -61,7 +61,9 @@ _ACTING = (
     wire.UnlockNodes,
     wire.CheckReplication,
     wire.AskShell,
+    wire.ShellEnded,
     wire.RunCommand,
+    wire.CommandInput,
 )
 """Requests that are refused to clients started with --read-only."""
 
@@ -165,6 +167,7 @@ class RequestHandler:
             wire.AcknowledgeLoss: self._acknowledge,
             wire.Here: self._here,
             wire.RunCommand: commands.run,
+            wire.CommandInput: commands.pass_input,
             **marks.handlers,
             **self._operation_requests.handlers,
             **checks.handlers,

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import ctypes
 import errno
 import os
 import shutil
@@ -15,13 +14,12 @@ from datetime import datetime
 from pathlib import Path
 from typing import Final
 
+from plasmatui.base.orphans import ending_with_parent
 from plasmatui.base.process import TERMINATE_TIMEOUT
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.pxe.builtin.status import Fault, Mode
 from plasmatui.pxe.render.site import Site
 from plasmatui.text import clean_line
-
-_PR_SET_PDEATHSIG: Final = 1  # prctl(2)
 
 NO_PRIVILEGE: Final = Fault(
     "boot-servers-privilege",
@@ -95,7 +93,6 @@ class Dnsmasq:
     @classmethod
     async def start(cls, program: str, configuration: Path, log: Callable[[str, str], None]) -> Dnsmasq:
         """Start the program. `log` receives "dhcp" or "tftp", and a line. Raises OSError."""
-        prctl = ctypes.CDLL(None).prctl
         process = await asyncio.create_subprocess_exec(
             program,
             "--keep-in-foreground",
@@ -107,7 +104,7 @@ class Dnsmasq:
             stderr=asyncio.subprocess.STDOUT,
             env={"LC_ALL": "C"},  # the log readers know its English messages
             start_new_session=True,  # ctrl-c is for `serve`, which first lets transfers end
-            preexec_fn=lambda: prctl(_PR_SET_PDEATHSIG, signal.SIGTERM),
+            preexec_fn=ending_with_parent(),
         )
         return cls(process, log)
 

@@ -1,0 +1,16 @@
+"""Keeps a child from outliving this process, also when this one is killed."""
+
+from __future__ import annotations
+
+import ctypes
+import signal
+from collections.abc import Callable
+from typing import Final
+
+_PR_SET_PDEATHSIG: Final = 1  # prctl(2)
+
+
+def ending_with_parent() -> Callable[[], object]:
+    """Return a `preexec_fn` after which the child gets SIGTERM when its parent ends."""
+    prctl = ctypes.CDLL(None).prctl  # looked up before the fork, after which another thread's lock may be held
+    return lambda: prctl(_PR_SET_PDEATHSIG, signal.SIGTERM)

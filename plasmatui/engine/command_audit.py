@@ -1,0 +1,40 @@
+"""What the audit says of a user's command on a node, whether the engine runs it or the user's own ssh."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from plasmatui.base.masking import mask
+from plasmatui.engine.server.session import Session
+from plasmatui.engine.state.store import AUDIT_TEXT, Store
+
+MAX_COMMAND: Final = AUDIT_TEXT - 300
+"""Characters of a command that the audit has room for, after the node's name."""
+
+
+def as_one_line(command: str) -> str:
+    """The audit drops control sequences, which could otherwise hide a part of the command."""
+    return command if command.isprintable() else repr(mask(command))
+
+
+class CommandAudit:
+    """Writes one line when a command begins, and one when it ends."""
+
+    def __init__(self, store: Store, session: Session, node: str, command: str) -> None:
+        self._store = store
+        self._client = session.id
+        self._node = node
+        self._text = f"ssh {node} {as_one_line(command)}"
+
+    def ordered(self, remark: str) -> None:
+        self._write(f"ordered {remark}".rstrip())
+
+    def ended(self, status: int | None) -> None:
+        """The status is None if the command was interrupted."""
+        self._write("interrupted, outcome unknown" if status is None else f"exit code {status}")
+
+    def failed(self, reason: str) -> None:
+        self._write(f"failed: {reason}")
+
+    def _write(self, result: str) -> None:
+        self._store.audit(self._client.user, self._node, self._text, result, origin=self._client.origin)

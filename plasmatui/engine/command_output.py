@@ -1,0 +1,56 @@
+"""Collects what a user's command prints on one node, so that a timeout or ctrl-c loses none of it."""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+from collections.abc import Callable
+from typing import Final
+
+from plasmatui.model import wire
+from plasmatui.remote.channel import Collected
+from plasmatui.text import clean_columns, decode
+
+PROGRESS_DELAY: Final = 0.5
+"""Seconds after which new output of a running command is passed on. Most commands have ended by then."""
+
+
+class CommandOutput:
+    """Keeps `most` bytes of standard output. `on_progress` gets the result so far."""
+
+    def __init__(self, node: str, most: int, on_progress: Callable[[wire.CommandResult], None] | None) -> None:
+        self._node = node
+        self._kept = Collected(most)
+        self._stdout_digest = hashlib.sha256()
+        self._stderr_digest = hashlib.sha256()
+        self._on_progress = on_progress
+        self._timer: asyncio.TimerHandle | None = None
+        self._reported_all = False
+
+    def add(self, data: bytes, is_stderr: bool) -> None:
+        self._kept(data, is_stderr)
+        digest = self._stderr_digest if is_stderr else self._stdout_digest
+        digest.update(data)
+        if self._on_progress is not None and self._timer is None and not self._reported_all:
+            self._timer = asyncio.get_running_loop().call_later(PROGRESS_DELAY, self._report, self._on_progress)
+
+    def _report(self, on_progress: Callable[[wire.CommandResult], None]) -> None:
+        self._timer = None
+        self._reported_all = self._kept.left_out > 0  # an endless output must not keep the engine busy
+        on_progress(self.result())
+
+    def close(self) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
+
+    def result(self, *, status: int | None = None, problem: wire.Problem | None = None) -> wire.CommandResult:
+        digest = self._stdout_digest.digest() + self._stderr_digest.digest()
+        return wire.CommandResult(
+            self._node,
+            status,
+            stdout=clean_columns(decode(self._kept.out)),
+            stderr=clean_columns(decode(self._kept.err)),
+            left_out=self._kept.left_out,
+            problem=problem,
+            digest=digest if self._kept.left_out else b"",
+        )
