@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import atexit
 import functools
 import os
 import shutil
@@ -20,9 +21,10 @@ from hypothesis.internal.conjecture import providers
 from plasmatui.base import masking
 from plasmatui.client import attach, connection
 from plasmatui.paths import EnginePaths
-from tests.support import environment
+from tests.support import environment, processes
 
 environment.reset()
+atexit.register(processes.end_descendants)
 
 # Every run tries the same examples, and a busy machine fails none of them. Tests of guards ask for more examples.
 settings.register_profile(

@@ -11,6 +11,7 @@ import time
 from tests.bench.consoles import stop_engine
 from tests.bench.report import Figure, Report, median, percentile
 from tests.bench.used import own_directories, used_engine
+from tests.support.processes import Program
 from tests.support.serial_line import SerialLine, inventory_of
 from tests.support.site import Screen, wait_for
 
@@ -52,7 +53,7 @@ def _conserver(root, line):
     with socket.create_server(("127.0.0.1", 0)) as free:
         options = ["-E", "-M", "127.0.0.1", "-p", str(free.getsockname()[1])]
     server = ["/usr/sbin/conserver", "-C", root / "conserver.cf", "-P", os.devnull, *options]
-    with subprocess.Popen(server, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as process:
+    with Program(server, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as process:
         try:
             wait_for("conserver", lambda: line.connection)
             yield ["console", "-n", *options, "m3"]

@@ -27,6 +27,7 @@ from plasmatui.paths import EnginePaths, engine_paths
 from plasmatui.paths.lock import Holder, boot_id, holder, this_process
 from tests.engine.conftest import Start, until
 from tests.engine.test_process import INVENTORY, SOURCE
+from tests.support.processes import Program
 
 pytestmark = pytest.mark.real_time
 
@@ -64,7 +65,7 @@ async def engine(paths: EnginePaths) -> AsyncIterator[int]:
 def released(paths: EnginePaths) -> Iterator[subprocess.Popen[str]]:
     make_directories(paths)
     command = [sys.executable, "-c", RELEASED, str(paths.lock), "engine", "run"]
-    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
+    with Program(command, stdout=subprocess.PIPE, text=True) as process:
         assert process.stdout is not None
         assert process.stdout.readline() == "locked\n"
         yield process

@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from tests.support import starter
+from tests.support.processes import Program
 
 
 @pytest.mark.parametrize("words", [("--version",), ("-i", "there.yaml", "check")])
@@ -28,7 +29,7 @@ def test_same_output_and_code(words: tuple[str, ...], tmp_path: Path) -> None:
 def test_ends_with_its_caller(number: signal.Signals, tmp_path: Path) -> None:
     command = [starter.python(), "-m", "plasmatui", "serve", "--address", "127.0.0.1:0", "--data-path", str(tmp_path)]
     environment = {**os.environ, "LC_ALL": "C.UTF-8"}
-    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, env=environment) as caller:
+    with Program(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, env=environment) as caller:
         assert caller.stdout is not None
         assert any(b"http://127.0.0.1" in line for line in caller.stdout)
         caller.send_signal(number)

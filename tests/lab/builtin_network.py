@@ -29,6 +29,7 @@ from plasmatui.pxe.preflight.tftp import fetch
 from plasmatui.setup.host import serve_capabilities
 from tests.support import dhcp_lab
 from tests.support.dhcp_lab import CLIENT_NIC, SERVER, ip
+from tests.support.processes import Program
 from tests.support.pxe_clients import GOLDEN
 from tests.support.site import wait_for
 
@@ -81,7 +82,7 @@ def order(*, waits: bool) -> None:
 
 @contextlib.contextmanager
 def running(*words: str, stderr=None) -> Iterator[subprocess.Popen[bytes]]:
-    with subprocess.Popen(words, stderr=stderr) as process:
+    with Program(words, stderr=stderr) as process:
         try:
             yield process
         finally:

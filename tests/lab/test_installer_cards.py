@@ -14,6 +14,7 @@ import pytest
 from plasmatui.inventory.loader import load
 from plasmatui.pxe.installers.answers import fill
 from tests.lab.test_installer_debian import NETBOOT
+from tests.support.processes import Program
 from tests.support.site import wait_for
 from tests.unit.pxe.test_answer_examples import PROFILES
 from tests.unit.pxe.test_answers import written
@@ -58,7 +59,7 @@ def test_the_manuals_debian_profile_fetches_its_answers_through_the_card_that_bo
             -netdev user,id=other,net=10.0.3.0/24,restrict=on,ipv6=off -device virtio-net-pci,netdev=other,romfile=
             -netdev user,id=boot,ipv6=off,tftp={tmp_path},bootfile=script
             -device virtio-net-pci,netdev=boot,bootindex=1"""
-        with subprocess.Popen(words.split(), stdin=subprocess.DEVNULL) as qemu:
+        with Program(words.split(), stdin=subprocess.DEVNULL) as qemu:
             try:
                 wait_for("the request for the answers", lambda: "/answers/node01/T/a.cfg" in asked, 600)
             finally:

@@ -3,13 +3,13 @@
 import contextlib
 import re
 import socket
-import subprocess
 import textwrap
 from pathlib import Path
 
 import pytest
 
 from tests.lab.test_pxe_nix import inventory, put
+from tests.support.processes import Program
 from tests.support.site import site, wait_for
 from tests.unit.remote.opensshd import free_port
 
@@ -21,7 +21,7 @@ pytestmark = [pytest.mark.lab, pytest.mark.needs(RSYSLOGD)]
 def rsyslog(directory, name, text):
     config = directory / f"{name}.conf"
     config.write_text(f'global(workDirectory="{directory}")\n{text}')
-    with subprocess.Popen([RSYSLOGD, "-n", "-f", config, "-i", directory / f"{name}.pid"]) as process:
+    with Program([RSYSLOGD, "-n", "-f", config, "-i", directory / f"{name}.pid"]) as process:
         try:
             yield
         finally:

@@ -8,6 +8,7 @@ from tests.lab.node.lab import ADDRESS, PLASMATUI
 from tests.lab.node.marks import REAL_NODE
 from tests.lab.test_node_vm import ON_REQUEST
 from tests.support import manual
+from tests.support.processes import Program
 
 pytestmark = REAL_NODE
 
@@ -17,7 +18,7 @@ pytestmark = REAL_NODE
 def test_node_comes_back_at_its_address_after_serve_was_stopped(vm):
     lab = vm.lab
     command = lab.command("sh", "-c", 'echo $$ >serve.pid; exec "$@" >serve.out 2>&1', "sh", *PLASMATUI, "serve")
-    with subprocess.Popen(command, env=lab.environment(), stdin=subprocess.DEVNULL):
+    with Program(command, env=lab.environment(), stdin=subprocess.DEVNULL):
         try:
             leased = f"grep -qsx ADDRESS={ADDRESS} /run/systemd/netif/leases/*"
             lab.wait_for(lambda: vm.succeeds(leased), "the lease of the built-in server")

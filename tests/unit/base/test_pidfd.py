@@ -5,11 +5,11 @@ from __future__ import annotations
 import os
 import select
 import signal
-import subprocess
 
 import pytest
 
 from plasmatui.base import pidfd
+from tests.support.processes import Program
 
 
 @pytest.mark.parametrize("built_in", [True, False])
@@ -17,7 +17,7 @@ def test_a_process_is_signalled_and_its_end_is_seen(built_in: bool, monkeypatch:
     if not built_in:
         monkeypatch.delattr(os, "pidfd_open", raising=False)
         monkeypatch.delattr(signal, "pidfd_send_signal", raising=False)
-    with subprocess.Popen(["sleep", "60"]) as program:
+    with Program(["sleep", "60"]) as program:
         process = pidfd.open_process(program.pid)
         assert not select.select([process], [], [], 0)[0]
         pidfd.send_signal(process, signal.SIGTERM)

@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.processes import Program
 from tests.unit.cli.conftest import Cli
 from tests.unit.cli.program import command, environment
 
@@ -136,7 +137,7 @@ def test_an_address_that_is_taken_is_said(cli: Cli, store: Path) -> None:
 def test_the_program_serves_until_it_is_told_to_end(store: Path) -> None:
     arguments = ("serve", "--address", "127.0.0.1:0", "--assets-path", str(store / "images"))
     variables = {**environment(), "BOOTCFG_DATA_PATH": str(store / "data")}
-    with subprocess.Popen(
+    with Program(
         command(*arguments), stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, env=variables
     ) as process:
         assert process.stderr is not None

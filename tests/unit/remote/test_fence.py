@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from plasmatui.remote.fence import OLD, SAID, fenced, guarded
+from tests.support.processes import Program
 
 pytestmark = pytest.mark.needs("flock")
 
@@ -37,12 +38,12 @@ def test_an_older_token_is_refused(tmp_path: Path) -> None:
 def test_a_newer_token_waits_for_the_command_that_runs(tmp_path: Path) -> None:
     began, ended = tmp_path / "began", tmp_path / "ended"
     script = f"echo; read -r _; touch {ended}"
-    with subprocess.Popen(argv_of(tmp_path, 7, "sh", "-c", script), stdin=-1, stdout=-1) as older:
+    with Program(argv_of(tmp_path, 7, "sh", "-c", script), stdin=-1, stdout=-1) as older:
         assert older.stdout is not None
         assert older.stdin is not None
         older.stdout.readline()
         assert run(tmp_path, 7, "touch", str(began)).returncode == 0  # beside it
-        with subprocess.Popen(argv_of(tmp_path, 12, "test", "-e", str(ended))) as newer:
+        with Program(argv_of(tmp_path, 12, "test", "-e", str(ended))) as newer:
             with pytest.raises(subprocess.TimeoutExpired):
                 newer.wait(0.3)
             older.stdin.write(b"\n")

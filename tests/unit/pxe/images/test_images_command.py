@@ -25,6 +25,7 @@ from plasmatui.pxe.images.store import Activation
 from plasmatui.sim import toyflake
 from plasmatui.sim.tools import site
 from tests.support.images import write_image
+from tests.support.processes import Program
 
 LIMIT = 30.0
 
@@ -146,7 +147,7 @@ def test_without_nix_it_is_said_what_to_install(place: Place, monkeypatch: pytes
 def test_ctrl_c_ends_nix(place: Place) -> None:
     site.create(place.root / "tools", 0.01)
     code = "import sys; from plasmatui.cli.main import run; sys.exit(run(sys.argv[1:]))"
-    with subprocess.Popen(
+    with Program(
         [sys.executable, "-c", code, "-i", place.inventory, "images", "build", "worker", "-o", str(place.root / "out")],
         env={**os.environ, "PYTHONPATH": str(Path(toyflake.__file__).parents[2])},
         stdout=subprocess.PIPE,

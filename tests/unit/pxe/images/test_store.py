@@ -20,6 +20,7 @@ from plasmatui.pxe.images.store import Activation, Store, StoreError, active_at,
 from plasmatui.pxe.render.netboot import Netboot, parse_netboot
 from plasmatui.pxe.service.files import Images
 from tests.support.images import OTHER, TOPLEVEL, script, write_image
+from tests.support.processes import Program
 
 
 @pytest.fixture
@@ -199,7 +200,7 @@ def test_one_deployment_at_a_time(store: Store, tmp_path: Path) -> None:
         "import sys; from pathlib import Path; from plasmatui.pxe.images.publishing import locked\n"
         "with locked(Path(sys.argv[1]), 'x'):\n print('held', flush=True); sys.stdin.read()"
     )
-    with subprocess.Popen(
+    with Program(
         [sys.executable, "-c", program, str(store.versions_directory)], stdin=subprocess.PIPE, stdout=subprocess.PIPE
     ) as other:
         assert other.stdout is not None
