@@ -58,6 +58,7 @@ from plasmatui.engine.server.server import Server
 from plasmatui.engine.server.sharing import Sharing
 from plasmatui.engine.shells import ShellRequests
 from plasmatui.engine.state.batch import KEPT_EVENTS
+from plasmatui.engine.state.installed import InstalledSystems
 from plasmatui.engine.state.marks import MarkRequests
 from plasmatui.engine.state.past import PastRequests
 from plasmatui.engine.state.store import Store
@@ -223,6 +224,9 @@ class Engine:
         self._withheld = Withheld(self._store, journal, locks, guard, self._runner.wake)
         self._lifecycles = Lifecycles(self._store, self._coordinator.held, self._memory)
         self._watch.boots.adopted_at = self._lifecycles.adopted_at
+        self._installed = InstalledSystems(
+            self._store, self._memory, lambda node: bool(self._known.contradictions(node)), self._share_system
+        )
         self._failed = FailedOperations(self._store, self._memory)
         self._pending = PendingPlans(self._store)
         self._health = HealthWatch(
@@ -357,6 +361,7 @@ class Engine:
         await self._forwarder.retarget(self._inventory.current.policy.syslog)
         await self._belongings.follow(self._inventory.latest, self._inventory.current)
         self._heritage.recall()
+        self._installed.recall()
         self._failed.recall()
         self._health.machines.recall()
         self._marks.recall()
@@ -477,6 +482,7 @@ class Engine:
         if await self._belongings.follow(self._inventory.latest, inventory):
             self._marks.recall()
             self._known.retarget()
+        self._installed.recall()
         self._health.machines.recall()
         self._lifecycles.adopt(await self._systems.take_over_keys())
         await self._consoles.replace(inventory.with_console)
@@ -531,6 +537,10 @@ class Engine:
             self._memory.put(SERVED + node, b"%d" % (times_served(node, self._memory) + 1))
         if self._begun and not self._team.hearing:
             self._coordinator.facts.tell(f"lifecycle/{node}", msgspec.msgpack.encode(payload))
+
+    def _share_system(self, node: str, fact: bytes) -> None:
+        if self._begun and not self._team.hearing:
+            self._coordinator.facts.tell(f"system/{node}", fact)
 
     async def _refuse_older(self, node: str, token: int) -> None:
         """Make a node refuse commands with a lower token. Raises `CommandError` if it does not answer."""

@@ -70,6 +70,18 @@ class LifecycleChanged(msgspec.Struct, frozen=True, tag="lifecycle"):
     flags: tuple[str, ...] = ()
 
 
+class SystemHeld(msgspec.Struct, frozen=True, tag="system"):
+    """A machine's system was seen, or its wipe has begun."""
+
+    holds: bool
+
+
+class RaftRemovalSeen(msgspec.Struct, frozen=True, tag="raft-removal"):
+    """A raft group no longer lists a voter, or all of them list it again."""
+
+    removed: bool
+
+
 class StageSeen(msgspec.Struct, frozen=True, tag="stage"):
     """The boot of a node reached a stage. None: no boot is known."""
 
@@ -153,6 +165,8 @@ Payload = (
     | ServicesSeen
     | GroupsSeen
     | FactsSeen
+    | SystemHeld
+    | RaftRemovalSeen
 )
 
 

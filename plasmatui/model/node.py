@@ -6,6 +6,9 @@ from plasmatui.model.bmc import BootDevice
 from plasmatui.model.facts import NodeFacts, SystemKind
 from plasmatui.model.words import INSTALLED, BmcStatus, ConsoleStatus, Health, Lifecycle, Power, Severity, Stage
 
+WITH_SYSTEM = INSTALLED | {Lifecycle.JOINING, Lifecycle.INSTALLED}
+"""The lifecycles that only a machine with a system reaches."""
+
 
 class Node(msgspec.Struct, frozen=True):
     """A machine's inventory entry without secrets. Safe to show: text has no control characters."""
@@ -181,6 +184,13 @@ class NodeState(msgspec.Struct, frozen=True):
     notes: tuple[NodeNote, ...] = ()
     facts: NodeFacts = NodeFacts()
     last_event_kind: str = ""  # `Event.kind` of `last_event`
+    holds_system: bool = False  # a login or an installation sets it, and only a wipe clears it
+    removed_from_raft: bool = False  # a voter with a system, which a group that has a leader does not list
+
+    def __post_init__(self) -> None:
+        # States that versions up to 0.7.0 have stored, or that a program makes, name only the lifecycle.
+        if self.lifecycle in WITH_SYSTEM:
+            msgspec.structs.force_setattr(self, "holds_system", True)
 
     def finding(self, id_: str) -> Finding | None:
         return next((each for each in self.findings if each.id == id_), None)
@@ -195,14 +205,25 @@ class NodeState(msgspec.Struct, frozen=True):
         """Whether it runs an installer now. If no boot was watched, the last login tells."""
         if self.power.value is Power.OFF:
             return False
+        if self._installer_answered_last():
+            return True
         if self.stage is not None:
             return self.booted_installer
         return self.facts.system is not None and self.facts.system.kind is SystemKind.INSTALLER
 
+    def _installer_answered_last(self) -> bool:
+        """Whether nothing was seen of the machine since a login to its installer."""
+        login = self.facts.identity("installer")
+        if login is None:
+            return False
+        system_seen = self.facts.system.at if self.facts.system else 0.0
+        boot_seen = self.stage.since if self.stage else 0.0
+        return login.at > max(system_seen, boot_seen, self.power.since)
+
     @property
     def in_rescue(self) -> bool:
-        """Whether it runs an installer, although its disks have a system that was in service."""
-        return self.lifecycle in INSTALLED and self.runs_installer
+        """Whether it runs an installer, although its disks hold a system."""
+        return self.holds_system and self.runs_installer
 
     @property
     def needs_reboot(self) -> bool:

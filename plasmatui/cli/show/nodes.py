@@ -179,6 +179,8 @@ def node_json(state: NodeState) -> dict[str, Any]:
         "stage": state.stage.stage if state.stage is not None else None,
         "boot": _stage_json(state.stage),
         "lifecycle": state.lifecycle,
+        "holds_system": state.holds_system,
+        "removed_from_raft": state.removed_from_raft,
         "health": state.health,
         "flags": list(state.flags),
         "workloads": workloads_json(state),

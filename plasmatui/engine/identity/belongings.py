@@ -18,6 +18,7 @@ from plasmatui.engine.identity.known import ACCEPTED
 from plasmatui.engine.operations.lifecycles import ADOPTED
 from plasmatui.engine.process.notifier import NOTIFIED
 from plasmatui.engine.process.previous_engine import LIFECYCLE
+from plasmatui.engine.state.installed import SYSTEM
 from plasmatui.engine.state.marks import LOCK, NOTES
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory
@@ -33,7 +34,20 @@ from plasmatui.remote.installed_keys import HostKeyFile
 MACHINE: Final = "machine:"
 """Journal key prefix, before a node's name."""
 
-_FOLLOWING: Final = (MACHINE, NOTES, LOCK, LIFECYCLE, ACCEPTED, ADOPTED, ANSWERED, OFF, FOUND, LOGGED_IN, NOTIFIED)
+_FOLLOWING: Final = (
+    MACHINE,
+    NOTES,
+    LOCK,
+    LIFECYCLE,
+    ACCEPTED,
+    ADOPTED,
+    ANSWERED,
+    OFF,
+    FOUND,
+    LOGGED_IN,
+    NOTIFIED,
+    SYSTEM,
+)
 _MACHINES: Final = msgspec.msgpack.Decoder(Machine)
 _LIFECYCLES: Final = msgspec.msgpack.Decoder(LifecycleChanged)
 _NEW: Final = LifecycleChanged(Lifecycle.ENROLLED)

@@ -22,8 +22,10 @@ from plasmatui.model.event import (
     NotesChanged,
     OperationTouched,
     PowerSeen,
+    RaftRemovalSeen,
     ServicesSeen,
     StageSeen,
+    SystemHeld,
 )
 from plasmatui.model.facts import WorkloadFacts
 from plasmatui.model.node import BmcState, ConsoleState, NodeState, StageState
@@ -80,7 +82,7 @@ def describe(before: NodeState, event: Event) -> str:
             text = payload.text
         case FactsSeen():
             text = "; ".join(filter(None, (_cordon(before, each) for each in payload.workloads or ())))
-        case NodesKnown() | ServicesSeen() | GroupsSeen():
+        case NodesKnown() | ServicesSeen() | GroupsSeen() | SystemHeld() | RaftRemovalSeen():
             text = ""  # for the journal alone
     return clean_line(text, own=True)
 

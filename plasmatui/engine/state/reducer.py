@@ -21,13 +21,15 @@ from plasmatui.model.event import (
     NotesChanged,
     OperationTouched,
     PowerSeen,
+    RaftRemovalSeen,
     StageSeen,
+    SystemHeld,
 )
 from plasmatui.model.facts import NodeFacts
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.health import NodeServices
-from plasmatui.model.node import Finding, NodeState, PowerState
-from plasmatui.model.words import BmcStatus, ConsoleStatus, Power
+from plasmatui.model.node import WITH_SYSTEM, Finding, NodeState, PowerState
+from plasmatui.model.words import BmcStatus, ConsoleStatus, Lifecycle, Power
 
 ROUTINE = ("BMC answers", "console open", "power is on", "power is off", "health is ok")
 """Events that every engine reports for every node at start. They do not replace a node's last relevant event."""
@@ -70,6 +72,8 @@ def lasting(state: NodeState) -> tuple[object, ...]:
         state.identify,
         None if stage is None else (stage.stage, stage.since, stage.state, stage.outcome),
         state.lifecycle,
+        state.holds_system,
+        state.removed_from_raft,
         state.health,
         state.flags,
         state.lock,
@@ -111,8 +115,11 @@ def _apply(state: NodeState, event: Event) -> NodeState:
         case OperationTouched():
             return _operation(state, payload)
         case LifecycleChanged():
-            flags = (*payload.flags, *((LOCKED,) if state.lock is not None else ()))
-            return _different(state, lifecycle=payload.lifecycle, flags=flags)
+            return _lifecycle(state, payload)
+        case SystemHeld():
+            return _different(state, holds_system=payload.holds or state.lifecycle in WITH_SYSTEM)
+        case RaftRemovalSeen():
+            return _different(state, removed_from_raft=payload.removed)
         case LockChanged():
             others = tuple(flag for flag in state.flags if flag != LOCKED)
             flags = (*others, LOCKED) if payload.lock is not None else others
@@ -134,6 +141,14 @@ def _different(state: NodeState, **fields: object) -> NodeState:
     if all(getattr(state, name) == value for name, value in fields.items()):
         return state
     return msgspec.structs.replace(state, **fields)
+
+
+def _lifecycle(state: NodeState, payload: LifecycleChanged) -> NodeState:
+    """A machine that holds a system becomes `deploying` only when its wipe begins."""
+    flags = (*payload.flags, *((LOCKED,) if state.lock is not None else ()))
+    keeps_system = state.holds_system and payload.lifecycle is not Lifecycle.DEPLOYING
+    holds_system = keeps_system or payload.lifecycle in WITH_SYSTEM
+    return _different(state, lifecycle=payload.lifecycle, flags=flags, holds_system=holds_system)
 
 
 def _facts(facts: NodeFacts, payload: FactsSeen) -> NodeFacts:

@@ -27,15 +27,18 @@ from plasmatui.model.event import (
     NodesKnown,
     Note,
     Payload,
+    RaftRemovalSeen,
     ServicesSeen,
     StageSeen,
+    SystemHeld,
 )
+from plasmatui.model.facts import SystemKind
 from plasmatui.model.failed import FailedOperation
 from plasmatui.model.health import GroupState, HealthLook, NodeServices, NodeSystem
 from plasmatui.model.node import Finding, Node, NodeState, StageState
 from plasmatui.model.operation import NOWHERE, NodeRecord, OperationRecord, Origin
 from plasmatui.model.rows import Rows, settled, since, summarized, tally_of
-from plasmatui.model.words import Lifecycle
+from plasmatui.model.words import Health, Lifecycle
 from plasmatui.text import clean_line
 
 INTERVAL = 0.1
@@ -96,6 +99,8 @@ class Store:
         # row of an operation.
         self.on_event: Callable[[NodeState, Event], None] = lambda _, __: None
         self.on_identity: Callable[[str], None] = lambda _: None
+        self.on_system_answer: Callable[[str], None] = lambda _: None  # by SSH, or by one of its services
+        self.on_system_held: Callable[[str, SystemHeld], None] = lambda _, __: None
         self.on_header: Callable[[OperationRecord], None] = lambda _: None
         self.on_row: list[Callable[[OperationRecord, NodeRecord], None]] = []
         self._on_line = on_line
@@ -169,8 +174,27 @@ class Store:
         elif before is not None and lasting(before) != lasting(after):
             self._keep(event, "")
         self._schedule()
-        if before is not None and isinstance(event.payload, FactsSeen) and event.payload.identity is not None:
-            self.on_identity(event.node)
+        if before is None:
+            return
+        if after.holds_system != before.holds_system:
+            self.on_system_held(event.node, SystemHeld(after.holds_system))
+            self._note_raft_removal(event.node)
+        if isinstance(event.payload, FactsSeen):
+            self._facts_seen(event.node, event.payload)
+
+    def _facts_seen(self, node: str, facts: FactsSeen) -> None:
+        if facts.identity is not None:
+            self.on_identity(node)
+        if facts.system is not None and facts.system.kind is not SystemKind.INSTALLER:
+            self.on_system_answer(node)
+
+    def _note_raft_removal(self, node: str) -> None:
+        state = self.states[node]
+        is_missing = any(group.leader and node in group.missing for group in self.groups)
+        has_yet_to_join = not state.holds_system or state.lifecycle in (Lifecycle.JOINING, Lifecycle.INSTALLED)
+        removed = is_missing and not has_yet_to_join
+        if removed != state.removed_from_raft:
+            self.tell(node, "health", RaftRemovalSeen(removed))
 
     def began(self, version: str) -> None:
         """Mark the start of an engine process in the journal. The following events contain its full state."""
@@ -300,6 +324,8 @@ class Store:
             self.services[services.node] = self._batch.services[services.node] = services
             if standing(before) != standing(services):
                 self._silently(services.node, ServicesSeen(services))
+            if any(each.status is not Health.UNKNOWN for each in services.services):
+                self.on_system_answer(services.node)
             self._schedule()
 
     def raft_groups(self, groups: tuple[GroupState, ...]) -> None:
@@ -307,6 +333,8 @@ class Store:
         if groups != self.groups:
             self.groups = self._batch.groups = groups
             self._silently("", GroupsSeen(groups))
+            for node in self.nodes:
+                self._note_raft_removal(node)
             self._schedule()
 
     def node_system(self, system: NodeSystem) -> None:

@@ -8,17 +8,18 @@ from plasmatui.coordination.coordinator import Facts
 from plasmatui.coordination.facts import Listener
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.memory import Memory
-from plasmatui.model.event import AuditLine, LifecycleChanged, LockChanged, NotesChanged, StageSeen
+from plasmatui.model.event import AuditLine, LifecycleChanged, LockChanged, NotesChanged, StageSeen, SystemHeld
 from plasmatui.model.words import ConsoleStatus
 
 HEARD = "audit-heard:"
 """Journal key prefix, before an engine's id: number of the last line received from it."""
 
-KINDS: dict[str, type[LockChanged | NotesChanged | LifecycleChanged | StageSeen]] = {
+KINDS: dict[str, type[LockChanged | NotesChanged | LifecycleChanged | StageSeen | SystemHeld]] = {
     "lock": LockChanged,
     "notes": NotesChanged,
     "lifecycle": LifecycleChanged,
     "stage": StageSeen,
+    "system": SystemHeld,
 }
 """Names of shared facts between engines. The journal stores them as `NAME:NODE`."""
 
@@ -79,6 +80,8 @@ class TeamFacts(Listener):
             found = {kind: msgspec.msgpack.encode(payload) for kind, payload in known.items()}
             if (lifecycle := self._memory.get(f"lifecycle:{node}")) is not None:
                 found["lifecycle"] = lifecycle
+            if state.holds_system:
+                found["system"] = msgspec.msgpack.encode(SystemHeld(holds=True))
             for kind, value in found.items():
                 if not facts.knows(f"{kind}/{node}"):
                     facts.tell(f"{kind}/{node}", value)

@@ -11,10 +11,11 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from plasmatui.model.event import LifecycleChanged
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Effect
 from plasmatui.model.step import Phase as StepPhase
-from plasmatui.model.words import Power, Stage
+from plasmatui.model.words import Lifecycle, Power, Stage
 from plasmatui.nix.anywhere import (
     CACHES_ARGV,
     MOUNTED_ARGV,
@@ -136,6 +137,7 @@ class Calls:
         run = self._run(Phase.DISKO)
 
         async def call() -> None:
+            self.work.tell(LifecycleChanged(Lifecycle.DEPLOYING))
             self.work.progress("removing old signatures")
             await clear_disks(installer(self.work), layout, confirmed)
             await self._call(run, Phase.DISKO)

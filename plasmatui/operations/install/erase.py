@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Final
 import msgspec
 
 from plasmatui.model.command import CommandError
+from plasmatui.model.event import SystemHeld
 from plasmatui.model.operation import NodeDisks, NodePlan, Step
 from plasmatui.model.step import Effect, Phase
 from plasmatui.model.system import Disk
@@ -163,6 +164,7 @@ async def erase(work: NodeWork, confirmed: NodeDisks) -> None:
         if not tasks:
             raise _unknown(work, "the engine was restarted as the erase ended")
         await check_installer(work)  # a question may have waited for days
+        work.tell(SystemHeld(holds=False))
         await start(installer(work), tasks)
         await _follow(work, cancelled, len(tasks))
 

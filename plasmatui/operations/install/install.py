@@ -241,7 +241,8 @@ async def install_prepared(work: NodeWork, prepared: Prepared, confirmed: tuple[
         disks: tuple[nix_disks.Disk, ...] = ()
     else:
         wiped = work.history.was_done("disko")
-        work.tell(LifecycleChanged(Lifecycle.DEPLOYING))
+        if wiped or not work.site.state(work.node).holds_system:  # a system counts until its wipe begins
+            work.tell(LifecycleChanged(Lifecycle.DEPLOYING))
         await work.look("check-installer", lambda: check_installer(work))
         disks = await work.look(
             "check-disks", lambda: check_disks(work, prepared.configuration.layout, confirmed, wiped=wiped)

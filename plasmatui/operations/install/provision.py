@@ -18,6 +18,7 @@ from plasmatui.operations.install import install, unattended
 from plasmatui.operations.install.disks import about_names, running_disks
 from plasmatui.operations.install.first_boot import join_note
 from plasmatui.operations.install.hardware import running_hardware
+from plasmatui.operations.install.intact import intact_until_wiped
 from plasmatui.operations.install.joining import groups_of, join_steps, see_join
 from plasmatui.operations.install.needs import with_needs
 from plasmatui.operations.install.system import system_steps, wait_system
@@ -206,8 +207,9 @@ async def reprovision(work: NodeWork, order: ReprovisionOrder) -> None:
     comes first."""
     prepared = await prepare(work)
     await work.check_records()
-    async with out_or_running(work):
-        await take_out(work)
-        await leave_groups(work)
-    await provision_machine(work, ProvisionOrder(order.uefi), prepared)
+    with intact_until_wiped(work):
+        async with out_or_running(work):
+            await take_out(work)
+            await leave_groups(work)
+        await provision_machine(work, ProvisionOrder(order.uefi), prepared)
     await put_back(work)

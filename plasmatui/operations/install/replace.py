@@ -17,8 +17,8 @@ from plasmatui.cluster.calls import members_call
 from plasmatui.inventory.text.edit import Editor
 from plasmatui.model.operation import NodePlan, Order, ProvisionOrder, ReplaceOrder, Step
 from plasmatui.operations.install import provision
-from plasmatui.operations.install.decommission import FORGET_KEY
 from plasmatui.operations.install.first_boot import join_note
+from plasmatui.operations.install.intact import intact_until_wiped
 from plasmatui.operations.install.inventory_changes import amend, amend_step, previewed
 from plasmatui.operations.install.joining import groups_of, left_by
 from plasmatui.operations.kind import does
@@ -58,7 +58,6 @@ def steps(order: ReplaceOrder, node: str, site: Site) -> tuple[Step, ...]:
         *off_steps(node, site, soft=False),
         *leave_steps(node, site),
         *([amend_step("Write the new machine's addresses into the inventory")] if _changes(order) else []),
-        FORGET_KEY,
         *(_to_new_bmc(step, order, node, site) for step in new),
     )
 
@@ -107,6 +106,14 @@ async def _look(order: ReplaceOrder, plan: NodePlan, site: Site) -> NodePlan:
 )
 async def replace(work: NodeWork, order: ReplaceOrder) -> None:
     """Replace the dead node with another machine, or reinstall the same one."""
+    if _changes(order):  # the old system leaves with its machine
+        await _replace(work, order)
+        return
+    with intact_until_wiped(work):
+        await _replace(work, order)
+
+
+async def _replace(work: NodeWork, order: ReplaceOrder) -> None:
     prepared = await provision.prepare(work)
     if any(work.history.was_begun(f"leave-{group}") for group in left_by(work.node, work.site)):
         for id_ in ("see-out", "power-off", "see-off"):
@@ -118,7 +125,6 @@ async def replace(work: NodeWork, order: ReplaceOrder) -> None:
     await leave_groups(work)
     if _changes(order):
         await amend(work, _change(order, work.node))
-    await work.act(FORGET_KEY.id, lambda: work.site.hosts().keys.remove(work.node))
     await work.look("see-bmc", lambda: _see_bmc(work))
     await provision.provision_machine(work, ProvisionOrder(order.uefi), prepared)
     work.update(after="replaced: voter" if groups_of(work.node, work.site) else "replaced")

@@ -5,13 +5,13 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Collection, Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Final
 
 from plasmatui.model.command import CommandError
 from plasmatui.model.consequences import Loss, LossKind, Work
+from plasmatui.model.event import SystemHeld
 from plasmatui.model.facts import SystemKind
-from plasmatui.model.health import ANSWERED
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import NodePlan, ServiceHistory, Step, Summary
 from plasmatui.model.step import Effect
@@ -47,6 +47,7 @@ class Use:
         services: those that answer.
         listed: raft groups that list it. votes: those of them in which it is a healthy voter.
         work: its VMs, pods and jobs. counted: something counts its work, so none means none.
+        groups_answer: a raft group could be read just now.
     """
 
     services: tuple[str, ...] = ()
@@ -54,6 +55,7 @@ class Use:
     votes: tuple[str, ...] = ()
     work: tuple[Work, ...] = ()
     counted: bool = False
+    groups_answer: bool = False
 
     @property
     def running(self) -> tuple[str, ...]:
@@ -78,6 +80,8 @@ async def observe_use(nodes: Collection[str], site: Site) -> dict[str, Use]:
     """Ask the nodes' services now, and the raft groups. Where there is no answer in time, the last one counts."""
     services = {node: () if _is_off(node, site) else _answered(node, site) for node in nodes}
     members: list[tuple[str, str, bool]] = []
+    groups_answer = False
+    _note_host_keys(nodes, site)
 
     async def ask(node: str) -> None:
         services[node] = await answering(site.cluster(), node)
@@ -85,7 +89,9 @@ async def observe_use(nodes: Collection[str], site: Site) -> dict[str, Use]:
     async def ask_groups() -> None:
         from plasmatui.cluster.members import read_groups
 
+        nonlocal groups_answer
         groups = [group for group in await read_groups(site.cluster()) if group.readable]
+        groups_answer = bool(groups)
         members[:] = [
             (group.name, each.node, each.voter and each.healthy) for group in groups for each in group.members
         ]
@@ -100,7 +106,27 @@ async def observe_use(nodes: Collection[str], site: Site) -> dict[str, Use]:
             await asyncio.gather(*asked)
     except TimeoutError:
         pass
-    return {node: _use(node, services[node], members, site) for node in nodes}
+    return {node: replace(_use(node, services[node], members, site), groups_answer=groups_answer) for node in nodes}
+
+
+def _note_host_keys(nodes: Collection[str], site: Site) -> None:
+    """A colleague's installation arrives as a host key in the site's folder, also while the engine runs."""
+    for node in nodes:
+        if _is_unknown(site.state(node)) and _can_read_host_keys(node, site) and site.hosts().keys.keys(node):
+            site.ledger.tell(node, "engine", SystemHeld(holds=True))
+
+
+def _is_unknown(state: NodeState) -> bool:
+    """Whether this engine has neither seen a system on the machine nor wiped it."""
+    return state.lifecycle in FOUND and not state.holds_system
+
+
+def _can_read_host_keys(node: str, site: Site) -> bool:
+    try:
+        site.hosts().keys.keys(node)
+    except CommandError:
+        return False
+    return True
 
 
 def known_use(node: str, site: Site, observed: Use | None) -> Use:
@@ -108,30 +134,50 @@ def known_use(node: str, site: Site, observed: Use | None) -> Use:
     if observed is None:
         return _use(node, () if _is_off(node, site) else _answered(node, site), _members(site), site)
     members = [(group, node, group in observed.votes) for group in observed.listed]
-    return _use(node, observed.services, members, site)
+    return replace(_use(node, observed.services, members, site), groups_answer=observed.groups_answer)
 
 
 def in_use(node: str, use: Use, site: Site, *, takes_over: bool = False) -> str:
     """Return why a node must not be installed over, or "". `takes_over`: the order is made for a running system."""
     state, off = site.state(node), _is_off(node, site)
     use = known_use(node, site, use)
-    system = state.facts.system
     ready = not off and any(each.ready for each in state.facts.workloads)
     if (use.services or ready) and not _runs_installer(state):
         return "; ".join(use.running) or "its cluster calls it ready"
-    if state.lifecycle not in (INSTALLED if takes_over else INSTALLED | FOUND):
+    if takes_over and state.lifecycle not in INSTALLED:
+        return ""
+    if state.holds_system:
+        return _protection(state, use, site)
+    if not _is_unknown(state):
         return ""
     # The first voters of a new cluster list each other before all of them exist.
-    if use.listed and (_is_installed(node, site) or not site.inventory().nodes[node].voter):
+    if use.listed and not site.inventory().nodes[node].voter:
         return f"member of {', '.join(use.listed)}"
-    if not _is_installed(node, site):
-        return ""
+    if not _can_read_host_keys(node, site):
+        return "it may have an installed system: the file of host keys cannot be read"
+    return ""
+
+
+def _protection(state: NodeState, use: Use, site: Site) -> str:
+    """Return why a machine that holds a system is not installed over, or "" if its whole cluster is lost."""
+    if use.listed:
+        return f"member of {', '.join(use.listed)}"
     if state.runs_installer:
         return "it runs the installer for a rescue, and has an installed system"
-    if not off and system is not None and system.kind is not SystemKind.INSTALLER and time.time() - system.at < RECENT:
+    if _system_runs(state):
         return "its system runs" + (f", and it is {state.lifecycle}" if state.lifecycle in INSTALLED else "")
-    # Where raft groups list the members, a silent node that they do not list has left, or the whole cluster is lost.
-    return "" if left_by(node, site) else f"it is {'off' if off else 'silent'}, and has an installed system"
+    if left_by(state.name, site) and not use.groups_answer:
+        return ""  # `replace` needs a group that it can leave, so a lost cluster is rebuilt with `provision`
+    return f"it is {'off' if state.power.value is Power.OFF else 'silent'}, and has an installed system"
+
+
+def _system_runs(state: NodeState) -> bool:
+    """Whether the installed system has answered a moment ago, and in the present boot."""
+    system = state.facts.system
+    if system is None or system.kind is SystemKind.INSTALLER or state.power.value is Power.OFF:
+        return False
+    boot_began = state.stage.begin if state.stage else 0.0
+    return system.at >= max(boot_began, time.time() - RECENT)
 
 
 def _runs_installer(state: NodeState) -> bool:
@@ -151,21 +197,6 @@ def service_history(node: str, use: Use, site: Site) -> ServiceHistory:
     installed = state.lifecycle in INSTALLED
     serving = bool(use.services or (installed and use.listed)) and not _runs_installer(state)
     return ServiceHistory(times_served(node, site.memory), serving, installed)
-
-
-def _is_installed(node: str, site: Site) -> bool:
-    """Whether the node has a system of its own: plasmatui has put it into service, or has seen it there."""
-    state = site.state(node)
-    if state.lifecycle not in FOUND:
-        return state.lifecycle in INSTALLED
-    try:
-        if site.hosts().keys.keys(node):  # a colleague's installation arrives with the site's folder
-            return True
-    except CommandError:  # the file that would tell cannot be read
-        return True
-    system, ssh = state.facts.system, state.facts.identity("ssh")
-    named = ssh is not None and ssh.hostname.partition(".")[0].lower() == node.lower()
-    return bool(site.memory.get(ANSWERED + node)) or (named and system is not None and system.kind is SystemKind.NIXOS)
 
 
 def drains(steps: Iterable[Step]) -> bool:
@@ -191,7 +222,7 @@ def summarize(plan: NodePlan, use: Use, site: Site, absence: Absence) -> Summary
         losses.append(Loss(kind, groups=use.listed))
     elif votes := tuple(group for group in use.votes if cuts or group in stopped):
         losses.append(Loss(LossKind.VOTE, groups=votes))
-    if plan.disks and (_is_installed(plan.node, site) or (running and not installer)):
+    if plan.disks and (state.holds_system or (running and not installer)):
         losses.append(Loss(LossKind.SYSTEM))
     elif plan.disks and use.listed:
         losses.append(Loss(LossKind.POSSIBLE_SYSTEM, groups=use.listed))

@@ -31,7 +31,6 @@ _STEPS: Final[dict[Condition, tuple[Step, ...]]] = {
     Condition.HEALTHY: _IN_SERVICE,
     Condition.WARNING: _IN_SERVICE,
 }
-_SERVED: Final = (Lifecycle.ACTIVE, Lifecycle.DRAINED, Lifecycle.MAINTENANCE)
 _SAMPLE: Final = 50
 """Marked nodes that are looked at."""
 
@@ -77,7 +76,7 @@ def _installation(context: Context, name: str) -> BaseOrder:
     state = context.store.state(name)
     if state.runs_installer:
         return ReplaceOrder() if state.in_rescue else InstallOrder()
-    if state.lifecycle not in _SERVED and state.health is Health.UNKNOWN:
+    if not state.holds_system and state.health is Health.UNKNOWN:
         return ProvisionOrder()
     return ReplaceOrder() if state.power.value is Power.OFF else ReprovisionOrder()
 
