@@ -46,6 +46,7 @@ def rack():
         yield made
 
 
+@pytest.mark.needs("git")
 def test_file_saved_after_the_plan_reaches_no_node_even_by_a_new_engine_and_the_revision_is_recorded(rack):
     flake = rack.rack.rack.provisioning.flake
     git = ("git", "-C", str(flake), "-c", "user.name=test", "-c", "user.email=test@example.com")

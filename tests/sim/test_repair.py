@@ -44,6 +44,7 @@ def install_as_in_an_old_site(site):
     install(site, node07=site.machines[0])
 
 
+@pytest.mark.needs("ssh")
 def test_node_keeps_its_system_through_a_dead_disk_a_new_board_and_a_rescue(site):
     (machine,) = site.machines
     site.type(f"setup flake --disk {machine.identity.disk} --disk {machine.disks[1].by_id}")
@@ -121,6 +122,7 @@ def test_old_system_loses_its_network_with_its_card(site):
     assert "replace its `mac`" in " ".join(site.type("recover node07 --plan").out.split())
 
 
+@pytest.mark.needs("git")
 def test_old_site_gets_a_password_only_by_the_documented_step(site):
     install_as_in_an_old_site(site)
     file = site.inventory.parent / "passwords/console"

@@ -36,6 +36,7 @@ def install(site, order="install", **machines):
     site.order(f"{order} {names} --confirm {repr(f'wipe {len(machines)}') if len(machines) > 1 else names}")
 
 
+@pytest.mark.needs("git")
 def test_whole_life(site, monkeypatch):
     a, b, c, d = site.machines
     site.set_up(f"--machines {site.bmcs(1, 2)} --names a,b {LOGIN}")

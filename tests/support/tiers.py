@@ -116,8 +116,13 @@ def _is_below(path: Path, group: Group) -> bool:
     return f"{path}/".startswith(tuple(f"{each}/" for each in group.paths))
 
 
+def _needs_only_usual_programs(mark: pytest.Mark) -> bool:
+    return mark.name == "needs" and set(mark.args) <= {"git", "ssh"}
+
+
 def _belongs(item: pytest.Item, group: Group) -> bool:
-    return any(item.get_closest_marker(mark) for mark in group.marks) or _is_below(item.path, group)
+    marks = {mark.name for mark in item.iter_markers() if not _needs_only_usual_programs(mark)}
+    return not marks.isdisjoint(group.marks) or _is_below(item.path, group)
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

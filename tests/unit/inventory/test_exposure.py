@@ -50,6 +50,7 @@ def test_each_kind_of_secret_is_found(tmp_path, text, node):
         pytest.param("path:.", "flake.nix", True, id="path: copies what git does not track"),
     ],
 )
+@pytest.mark.needs("git")
 def test_only_what_nix_copies_counts(tmp_path, flake, git, refused):
     (tmp_path / "sub").mkdir()
     (tmp_path / "sub/flake.nix").touch()

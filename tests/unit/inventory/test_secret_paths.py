@@ -28,6 +28,7 @@ def repository(folder, files):
     git(folder, "add", ".")
 
 
+@pytest.mark.needs("git")
 def test_git_ignores_exactly_what_the_plan_refuses():
     folder = config_dir().resolve()
     files = Files(folder / "inventory.yaml")
@@ -54,6 +55,7 @@ def test_a_new_site_keeps_host_keys_for_reinstallations_also_after_a_move(tmp_pa
     assert inspect("a", load(folder.rename(tmp_path / "moved") / "inventory.yaml")).host_key == first.host_key != ""
 
 
+@pytest.mark.needs("git")
 def test_the_inventorys_own_folder_of_secrets_counts_and_so_does_a_private_key_behind_a_certificate(tmp_path):
     certificate = "-----BEGIN CERTIFICATE-----\n"
     files = {"vault/a/both.pem": f"{certificate}-----BEGIN PRIVATE KEY-----\n", "vault/a/cert.pem": certificate}
@@ -75,6 +77,7 @@ def test_only_a_plain_private_key_is_refused(tmp_path, key, passphrase, refused,
 
 
 @pytest.mark.parametrize(("query", "refused"), [("", False), ("?submodules=1", True)])
+@pytest.mark.needs("git")
 def test_a_secret_in_a_submodule_counts_if_nix_copies_submodules(tmp_path, query, refused):
     repository(tmp_path / "private", {"key": "text"})
     git(tmp_path / "private", "commit", "-m", "key")

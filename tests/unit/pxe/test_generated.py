@@ -154,6 +154,7 @@ def test_damaged_record_costs_no_edit(site, text):
     assert texts(site)["fleet.nix"] == edited
 
 
+@pytest.mark.needs("git")
 def test_git_restore_does_not_empty_our_new_files(site):
     for words in ("init -q", "add --intent-to-add flake/fleet.nix"):
         subprocess.run(["git", *words.split()], cwd=site.parent, check=True)
@@ -258,6 +259,7 @@ def test_only_the_source_of_a_new_installation_gets_the_new_layout(tmp_path):
     assert texts(site, "**/*.nix") == before | {path: text.encode() for path, text in files.items()}
 
 
+@pytest.mark.needs("git")
 def test_git_is_told_of_our_files_and_the_user_of_theirs(site):
     flake = site.with_name("flake")
     subprocess.run(["git", "init", "-q", site.parent], check=True)

@@ -155,7 +155,8 @@ def deleted_configurations(host):
     "event",
     [
         *(nothing_else, another_name_server, another_gateway, another_address, another_card, no_card),
-        *(another_dhcp_mode, another_user, another_path, another_date, commit_of_a_readme, absence_for_one_plan),
+        *(another_dhcp_mode, another_user, another_path, another_date, absence_for_one_plan),
+        pytest.param(commit_of_a_readme, marks=pytest.mark.needs("git")),
         *(older_copy_of_the_site, deleted_configurations),
     ],
 )
