@@ -5,10 +5,13 @@ from enum import StrEnum
 import msgspec
 
 from plasmatui.model.node import Finding
-from plasmatui.model.words import Stage
+from plasmatui.model.words import Severity, Stage
 
 WAITING_SCRIPT = "waiting.ipxe"
 """The name under which a machine asks the boot service again while an order decides about it. That is no loop."""
+
+OTHER_SYSTEM = "other-system"
+"""Id of the finding of a boot in which a disk has started another system than the node's."""
 
 
 class SignalKind(StrEnum):
@@ -71,6 +74,7 @@ class SignalKind(StrEnum):
     POWER_OFF = "power-off"
     CONSOLE_WAITS = "console-waits"  # for input; `text`: which; `code`: "passphrase", or "halted" if no key helps
     BOOT_ID = "boot-id"  # a new one was read over SSH; `text`: Unix seconds at which the one before was read, or ""
+    EXPECTED = "expected"  # an order waits for a system; `file`: its store path, `host`: its last name, or ""
     STAGE_BEGUN = "stage-begun"  # reported by an operation of plasmatui; `code` is the stage
     STAGE_DONE = "stage-done"
     STAGE_FAILED = "stage-failed"
@@ -159,6 +163,8 @@ class BootTimeline(msgspec.Struct, frozen=True):
         nothing_boots: its last sign is that the firmware found nothing to boot.
         passphrase_prompt: the question for a disk's passphrase, until the console shows that the boot went on.
         programs_seen: the console has shown output of the initrd or the system, so it would show their prompts too.
+        dead_end: it has stopped where no boot goes on by itself, and no other boot device is tried. This is never
+            concluded from silence, or from an error that a system may overcome.
         finished: in a replay, the program that installs or updates the machine reported its end, and nothing failed.
     """
 
@@ -174,6 +180,22 @@ class BootTimeline(msgspec.Struct, frozen=True):
     nothing_boots: bool = False
     passphrase_prompt: str = ""
     programs_seen: bool = False
+    dead_end: bool = False
+
+    @property
+    def error(self) -> Finding | None:
+        """The finding that says why it stopped."""
+        return next((finding for finding in self.findings if finding.severity is Severity.ERROR), None)
+
+    @property
+    def is_up_from_disk(self) -> bool:
+        """Whether a system on a disk has come up, be it the node's own or another."""
+        return any(span.stage is Stage.FIRST_BOOT and span.state == "done" for span in self.stages)
+
+    @property
+    def is_past_firmware(self) -> bool:
+        """Whether a kernel, or the boot loader of a disk, was seen to start."""
+        return any(span.stage in (Stage.KERNEL_START, Stage.INITRD_START, Stage.DISK_BOOT) for span in self.stages)
 
 
 class UnknownClient(msgspec.Struct, frozen=True):

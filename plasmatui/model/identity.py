@@ -451,6 +451,11 @@ def _spellings(hostname: str) -> list[str]:
     return ["-".join(labels[:count]) for count in range(len(labels), 0, -1)]
 
 
+def is_other_name(hostname: str, *names: str) -> bool:
+    """Whether a host name is a machine's own, as "localhost" is not, and is none of these names."""
+    return _short(hostname) not in _GENERIC_NAMES and not any(_is_named(name, hostname) for name in names)
+
+
 def _is_named(node: str, hostname: str) -> bool:
     return _spellings(node)[0] in _spellings(hostname) or _spellings(hostname)[0] in _spellings(node)
 

@@ -26,6 +26,7 @@ class Try:
     Attributes:
         number: from 1. after: seconds since the wait began. reason: one clean line, without a remedy.
         pause: seconds until the next attempt. why: set if there was no connection.
+        same_boot: the boot that should have ended has answered.
     """
 
     number: int
@@ -33,6 +34,7 @@ class Try:
     reason: str
     pause: float
     why: Why | None = None
+    same_boot: bool = False
 
 
 OnTry = Callable[[Try], None]
@@ -64,11 +66,13 @@ async def wait_up(host: Asked, limit: float, other_than: str, on_try: OnTry | No
     """
     tries = _Tries(limit, on_try)
     while True:
+        same_boot = False
         try:
             async with asyncio.timeout(tries.left):
                 found = await host.boot_id(limit=min(_ASK_LIMIT, tries.left))
             if found != other_than:
                 return found
+            same_boot = True
             failure = CommandError("ssh-timeout", f"{host.node} has not rebooted yet")
         except CommandError as error:
             failure = error
@@ -78,7 +82,7 @@ async def wait_up(host: Asked, limit: float, other_than: str, on_try: OnTry | No
             raise failure
         if failure.id == "ssh-timeout":
             await host.drop()  # a new connection shows whether it still answers
-        await tries.failed(failure, f"{host.node} did not come up")
+        await tries.failed(failure, f"{host.node} did not come up", same_boot=same_boot)
 
 
 async def wait_down(host: Asked, limit: float, on_try: OnTry | None) -> str:
@@ -129,7 +133,7 @@ class _Tries:
     def left(self) -> float:
         return max(0.0, self._limit - (time.monotonic() - self._begun))
 
-    async def failed(self, error: CommandError, what: str) -> None:
+    async def failed(self, error: CommandError, what: str, *, same_boot: bool = False) -> None:
         """Record a failed attempt and pause before the next one. Raise the error if no time is left."""
         self._number += 1
         self.last = error
@@ -140,7 +144,7 @@ class _Tries:
         left = self.left
         pause = min(pause, left)
         if self._on_try is not None:
-            self._on_try(Try(self._number, self._limit - left, error.fault, pause, why))
+            self._on_try(Try(self._number, self._limit - left, error.fault, pause, why, same_boot))
         if left <= 0:
             message = f"{what} within {self._limit:g} s: {error.message}"
             if isinstance(error, ConnectError):

@@ -95,6 +95,12 @@ def is_aside(signal: Signal) -> bool:
     return good and not is_boot_client(signal) and role_of(signal.file) is Role.UNKNOWN
 
 
+def is_login_to_own_system(signal: Signal) -> bool:
+    """Whether a signal shows that a system has answered on SSH with the node's host key."""
+    by_order = signal.kind is SignalKind.STAGE_DONE and signal.code == Stage.DISK_BOOT
+    return by_order or signal.kind is SignalKind.BOOT_ID
+
+
 @dataclass(slots=True)
 class Mark:
     """Signals of one kind about one thing: the first, the last, and their number. `order` counts the signals of a
@@ -228,11 +234,15 @@ class BootFacts:
         self.suspects: deque[tuple[int, Signal]] = deque(maxlen=SUSPECTS_KEPT)  # with the order of the signal before
         self.host_keys: set[str] = set()  # fingerprints that its console showed
         self.serial_ports: set[str] = set()  # the names that its console showed as its own
+        self.expected: Signal | None = None  # the system that an order has named, until it has answered
 
     def record(self, signal: Signal, now: float) -> bool:
         """Add a signal. Return whether it changes anything."""
         if signal.kind is SignalKind.SUSPECT:  # no sign of life or progress
             self.suspects.append((self.order, signal))
+            return True
+        if signal.kind is SignalKind.EXPECTED:
+            self.expected = signal
             return True
         self.order += 1
         if now > self.heard_at:
@@ -368,6 +378,8 @@ class BootFacts:
             self.ended = True
         if signal.kind is SignalKind.STAGE_BEGUN and signal.code == Stage.REBOOT:
             self.leaving = True
+        if is_login_to_own_system(signal):
+            self.expected = None
         if signal.kind is SignalKind.POWER_OFF:
             self.off_wall = signal.wall
 

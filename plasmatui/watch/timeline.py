@@ -11,9 +11,11 @@ from plasmatui.model.boot import BootTimeline, Signal, SignalKind, UnknownClient
 from plasmatui.model.words import Severity, Stage
 from plasmatui.watch.boots import is_late, starts_boot
 from plasmatui.watch.console.rulebook import Rulebook, shipped_rules
-from plasmatui.watch.facts import LOGS, BootFacts
+from plasmatui.watch.dead_end import is_dead_end, is_halted, nothing_boots
+from plasmatui.watch.facts import BootFacts
 from plasmatui.watch.identity import Identity, NodeIdentity
 from plasmatui.watch.rules.diagnosis import Case, diagnose
+from plasmatui.watch.rules.other_system import doubt_of
 from plasmatui.watch.servers import Servers
 from plasmatui.watch.stages import ORDER, Reading, spans_of
 from plasmatui.watch.suspects import NormalLines
@@ -29,7 +31,6 @@ _WAITS = SignalKind.CONSOLE_WAITS
 _ADDRESSED = (SignalKind.DHCP_ACK, SignalKind.PXE_ADDRESS, SignalKind.IPXE_ADDRESS, SignalKind.HTTP_REQUEST)
 _ENDS = (SignalKind.POWER_OFF, SignalKind.REBOOT, SignalKind.PANIC, SignalKind.NO_BOOT_DEVICE, SignalKind.IPXE_SHELL)
 _PAST_PROMPT = (SignalKind.KERNEL, SignalKind.STAGE2, SignalKind.LOGIN, SignalKind.EMERGENCY, *_ENDS)
-_GOES_ON = frozenset(SignalKind) - LOGS - {SignalKind.NO_BOOT_DEVICE, SignalKind.FIRMWARE, _WAITS}
 
 
 class _Ended:
@@ -104,6 +105,7 @@ class Correlator:
 
     Attributes:
         normal: alarming lines of good boots. rules: returns the rules that the consoles were read with.
+        hostname: returns what a node's system called itself at our last login, or "".
     """
 
     def __init__(
@@ -111,6 +113,7 @@ class Correlator:
     ) -> None:
         self.normal = NormalLines()
         self.rules: Callable[[], Rulebook] = shipped_rules
+        self.hostname: Callable[[str], str] = lambda _: ""
         self._identity = Identity(nodes)
         self._usual = usual
         self._servers = servers or Servers()
@@ -223,6 +226,7 @@ class Correlator:
         )
         track.ended.append(_Ended(node, old))
         track.current = BootFacts(old.number + 1)
+        track.current.expected = old.expected
         if old.ended:  # what the firmware printed before its first known line
             end = max(mark.last_order for mark in old.find(*_ENDS))
             while old.suspects and old.suspects[-1][0] >= end and old.has(SignalKind.REBOOT, SignalKind.POWER_OFF):
@@ -247,20 +251,22 @@ class Correlator:
             self._servers,
             self.normal,
             self.rules,
+            self.hostname(node),
         )
         findings = diagnose(case, RULES)
+        prompt = _passphrase_prompt(case)
         return BootTimeline(
             node=node,
             number=facts.number,
             begin=facts.begin,
             reached=reading.reached,
-            outcome=_outcome(reading, findings_stop=any(f.severity is Severity.ERROR for f in findings), at_end=at_end),
+            outcome=_outcome(case, findings_stop=any(f.severity is Severity.ERROR for f in findings), at_end=at_end),
             stages=spans_of(reading, self._usual),
-            halted=case.after(SignalKind.PANIC, SignalKind.EMERGENCY)
-            > case.after(SignalKind.LOGIN, SignalKind.SSH_UP, SignalKind.RECOVERED),
+            halted=is_halted(case),
             findings=findings,
-            nothing_boots=case.after(SignalKind.NO_BOOT_DEVICE) > case.after(*_GOES_ON),
-            passphrase_prompt=_passphrase_prompt(case),
+            nothing_boots=nothing_boots(case),
+            passphrase_prompt=prompt,
+            dead_end=not prompt and is_dead_end(case, findings),
             programs_seen=facts.has(SignalKind.INITRD, SignalKind.STAGE2, SignalKind.SYSTEMD),
         )
 
@@ -273,14 +279,15 @@ def _passphrase_prompt(case: Case) -> str:
     return prompts[0].last.text if is_open else ""
 
 
-def _outcome(reading: Reading, *, findings_stop: bool, at_end: bool) -> str:
+def _outcome(case: Case, *, findings_stop: bool, at_end: bool) -> str:
     """Return the outcome of a boot. An installed system is healthy if it reached its login prompt without an error.
     A boot without a visible end or an error counts as running."""
     if findings_stop:
         return "stopped"
+    reading = case.reading
     done = {stage for stage, span in reading.spans.items() if span.done}
     if Stage.FIRST_BOOT in done:
-        return "healthy"
+        return "healthy" if doubt_of(case) is None else "running"
     if Stage.INSTALLER_UP in done or Stage.SSH_READY in done:
         return "installer-up"
     facts = reading.facts

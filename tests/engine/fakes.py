@@ -273,6 +273,9 @@ class FakeBoots:
     def stage(self, node: str, stage: Stage, state: str, text: str) -> None:
         self.stages.append((node, stage, state))
 
+    def expect(self, node: str, toplevel: str, hostname: str) -> None:
+        pass
+
     def cycled(self, node: str, text: str) -> None:
         self.ended.append(node)
 

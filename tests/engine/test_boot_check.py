@@ -12,7 +12,7 @@ from plasmatui.inventory.loader import load
 from plasmatui.model.boot import BootTimeline, StageSpan
 from plasmatui.model.operation import BootOrder, NodePlan
 from plasmatui.model.words import Stage
-from plasmatui.operations.power import boot, boot_check
+from plasmatui.operations.power import boot_check, standstill
 from plasmatui.pxe.render.ipxe import boot_script
 from plasmatui.pxe.render.site import make_site
 from plasmatui.pxe.service.answers import BOOTSTRAP
@@ -50,16 +50,16 @@ async def test_only_a_rendered_script_that_would_boot_the_disk_is_refused(
 
 def test_a_boot_with_an_error_fails_when_it_stands_still_or_loops(monkeypatch: pytest.MonkeyPatch) -> None:
     clock = SimpleNamespace(monotonic=lambda: 0.0)
-    monkeypatch.setattr(boot, "time", clock)
-    standstill = boot.Standstill()
+    monkeypatch.setattr(standstill, "time", clock)
+    stopped = standstill.Standstill()
 
     def left(now: float, percent: float, stage: Stage = Stage.HTTP_INITRD) -> float:
         clock.monotonic = lambda: now
         span = StageSpan(stage, 0.0, None, "running", percent=percent)
-        return standstill.left(BootTimeline("n1", 1, 0.0, None, "stopped", (span,)))
+        return stopped.left(BootTimeline("n1", 1, 0.0, None, "stopped", (span,)))
 
     assert left(0, 0, Stage.DHCP_LOADER) > 32, "the longest pause between two requests of firmware"
     assert left(30, 10) > 0
     assert left(60, 20) > 0
-    assert left(60 + boot.GRACE, 20) <= 0
-    assert left(boot.LOOP_LIMIT, 30) <= 0
+    assert left(60 + standstill.GRACE, 20) <= 0
+    assert left(standstill.LOOP_LIMIT, 30) <= 0

@@ -94,6 +94,7 @@ class BootWatch:
         self._offers = BootOffers()
         self._correlator = Correlator(self._know(nodes), self.usual.of)
         self._correlator.rules = self.rules
+        self._correlator.hostname = self._hostname
         self._own_rules: Rulebook | None = None
         self.event_logs = EventLogs(self.rules, self._logged)
         self.on_power_off: Callable[[str], None] = lambda _: None
@@ -110,6 +111,11 @@ class BootWatch:
     def rules(self) -> Rulebook:
         """Return the rules for consoles."""
         return self._own_rules or shipped_rules()
+
+    def _hostname(self, node: str) -> str:
+        state = self._store.states.get(node)
+        reading = None if state is None else state.facts.identity("ssh")
+        return "" if reading is None else reading.hostname
 
     def use_findings(self, own: tuple[Entry, ...]) -> None:
         """Use a site's own findings from now on."""
@@ -281,6 +287,12 @@ class BootWatch:
         now = time.time()
         self.feed(Signal(kind=SignalKind.HOST_KEY, evidence=evidence, wall=now, node=node, text=fingerprint), now)
 
+    def expect(self, node: str, toplevel: str, hostname: str) -> None:
+        """See `operations.runner.ports.Boots`."""
+        evidence = Evidence("operation", 0, "an order waits for the node's system")
+        signal = Signal(kind=SignalKind.EXPECTED, evidence=evidence, node=node, file=toplevel, host=hostname)
+        self.feed(signal, time.time())
+
     def cycled(self, node: str, text: str) -> None:
         """Record that a power cycle ended the node's boot: polls may miss the "off", and logs alone would continue the
         boot before."""
@@ -428,7 +440,8 @@ class BootWatch:
 
     def _look_again(self, node: str, boot: BootTimeline, former: BootTimeline | None, now: float) -> None:
         """Re-evaluate a running boot without new signals, at growing intervals."""
-        if boot.outcome != "running":
+        awaits_finding = boot.dead_end and not boot.findings  # a prompt gets one only after it has stood a while
+        if boot.outcome != "running" and not awaits_finding:
             self._due.pop(node, None)
             return
         since = self._due.get(node, (0.0, now))[1]

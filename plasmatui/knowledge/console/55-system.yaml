@@ -23,7 +23,7 @@ rules:
       - Reached target ${UNIT}(?:Emergency|Rescue) Mode
       - root account is locked
       - Give root password for maintenance
-      - ^Gave up waiting for (?:root|suspend)
+      - ^Gave up waiting for root
       - ^ALERT! .*(?:does not exist|[Dd]ropping to a shell)
       - '[Ee]ntering emergency mode'
       - stage 2 init script .{0,300} not found
@@ -44,6 +44,7 @@ rules:
   - signal: systemd
     match: ^Welcome to (?P<text>[^!]+)!
     phases: [system]
+    code: greeting
     example: Welcome to NixOS 25.11 (Xantusia)!
 
   - signal: systemd

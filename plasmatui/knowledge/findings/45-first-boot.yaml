@@ -26,6 +26,36 @@ findings:
       - iPXE initialising devices...ok
       - 'nixos login:'
 
+  - id: other-system
+    severity: error
+    cause: Another system than the node's has booted, probably an old one on another disk.
+    remedy: >-
+      Put the node's disk first in the boot order: run `plasmatui bootdev bios NODE` and `plasmatui power cycle NODE`,
+      and change the order in `plasmatui console NODE`. The node's own system needs no new installation.
+    seen: >-
+      The login prompt has another host's name, or another distribution greets, and nothing answers on SSH with the
+      node's host key.
+    example:
+      - 'oldweb7 login:'
+
+  - id: shutdown-hangs
+    severity: error
+    cause: The running system does not finish its shutdown, so the next boot has not begun.
+    remedy: >-
+      See what it waits for in `plasmatui console NODE`, such as a mount whose server is gone. If that has nothing left
+      to write, run `plasmatui power cycle NODE`.
+    seen: After a reboot was ordered, the console shows a stop job, or the same boot still answers on SSH.
+    example:
+      - A stop job is running for /mnt/data (27min 4s / no limit)
+
+  - id: power-lost
+    severity: error
+    cause: The machine lost its power during an order.
+    remedy: Read `plasmatui sel NODE`, and check its power supply. When the power is stable, give the order again.
+    seen: The BMC reports off while an order waits for the boot, or nodes outside the order went down at the same time.
+    example:
+      - node04 is off, although no order has switched it off
+
   - id: first-boot-timeout
     severity: error
     cause: The installed system did not come up in time.

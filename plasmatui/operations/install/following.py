@@ -10,7 +10,8 @@ from typing import Final
 from plasmatui.model.boot import BootTimeline
 from plasmatui.model.words import Power
 from plasmatui.operations.install.dialogs import Screen, read_screen
-from plasmatui.operations.power.boot import GRACE, iso_still_tries, why_stopped
+from plasmatui.operations.power.boot_goals import iso_still_tries
+from plasmatui.operations.power.boot_wait import why_stopped
 from plasmatui.operations.runner.endings import STOP, NodeFailedError, NodeLeftError
 from plasmatui.operations.runner.polling import Polls
 from plasmatui.operations.runner.work import NodeWork
@@ -34,18 +35,24 @@ WAIT: Final = "wait"
 """Answer that lets the operation wait on at a dialog."""
 
 
+def switched_off_error(work: NodeWork) -> NodeFailedError:
+    text = (
+        f"{work.node} is off. Change its answer file so that the installer sends its report and then reboots, instead "
+        "of switching off"
+    )
+    return NodeFailedError("installer-failed", text)
+
+
 class Follower:
     """Follows one step.
 
     Args:
         if_left: the state of the node if a person gives up at a dialog.
-        dialogs: False before an installer runs.
     """
 
-    def __init__(self, work: NodeWork, if_left: str = "", *, dialogs: bool = True) -> None:
+    def __init__(self, work: NodeWork, if_left: str) -> None:
         self._work = work
         self._if_left = if_left
-        self._dialogs = dialogs
         self._screen = Screen()
         self._output = b""
         self._asked = False
@@ -70,24 +77,24 @@ class Follower:
         span = boot.stages[-1] if boot is not None and boot.stages else None
         stage = span.stage.words if span else ""
         work.progress("; ".join(filter(None, (doing, stage))), span.percent if span else None)
-        if self._dialogs and time.monotonic() - self._read >= INTERVAL:
+        await self.hold_at_dialog(over)
+        off = work.site.state(work.node).power.value is Power.OFF
+        stopped = boot is not None and (boot.halted if installing else boot.outcome == "stopped")
+        if not off and (boot is None or not stopped or self._screen.title or iso_still_tries(work, boot)):
+            self._alive = time.monotonic()
+        elif time.monotonic() - self._alive >= DEAD:
+            if off or boot is None:
+                raise switched_off_error(work)
+            raise why_stopped(work, boot)
+        await work.site.boots.news(work.node, 1.0)
+
+    async def hold_at_dialog(self, over: Callable[[], bool]) -> None:
+        """Hold the node if its console stands at a dialog. For `over` and the error, see `follow`."""
+        if time.monotonic() - self._read >= INTERVAL:
             await self._read_console()
         if self._screen.title and not self._asked and time.monotonic() - self._moved >= STILL:
             await self._hold(over)
             self._alive = time.monotonic()
-        off = self._dialogs and work.site.state(work.node).power.value is Power.OFF
-        stopped = boot is not None and (boot.halted if installing else boot.outcome == "stopped")
-        if not off and (boot is None or not stopped or self._screen.title or iso_still_tries(work, boot)):
-            self._alive = time.monotonic()
-        elif time.monotonic() - self._alive >= (DEAD if self._dialogs else GRACE):
-            if off or boot is None:
-                text = (
-                    f"{work.node} is off. Change its answer file so that the installer sends its report and then "
-                    "reboots, instead of switching off"
-                )
-                raise NodeFailedError("installer-failed", text)
-            raise why_stopped(work, boot)
-        await work.site.boots.news(work.node, 1.0)
 
     async def _read_console(self) -> bool:
         """Return whether the console shows something new."""

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+from plasmatui.model.boot import OTHER_SYSTEM
 from plasmatui.model.command import CommandError
+from plasmatui.model.findings import FINDINGS
 from plasmatui.model.operation import Step
 from plasmatui.model.words import Stage
 from plasmatui.operations.install.boot_order import arranged
 from plasmatui.operations.members.passphrase import answers_while as answers_while  # released under this module
-from plasmatui.operations.members.passphrase import wait_for_system
-from plasmatui.operations.power.boot_after import boot_after
+from plasmatui.operations.power.boot_goals import System
+from plasmatui.operations.power.boot_wait import wait_for_boot
 from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import system
@@ -45,29 +47,15 @@ async def wait_system(work: NodeWork, toplevel: str) -> None:
     Raises:
         NodeFailedError: "rebooted-to-network": the installer came up again; a boot's finding if the boot stopped.
     """
-    limit = BACK_LIMIT * 0.95
+    goal = System(toplevel=toplevel, is_new=True)
     try:
-        await work.look("wait-system", lambda: wait_for_system(work, limit, look=lambda: _look_at_boot(work)))
+        await work.look("wait-system", lambda: wait_for_boot(work, goal, "reboot", "power-up"))
         await work.look("check-system", lambda: _check(work, toplevel))
     except NodeFailedError as error:
         if problems := arranged(work).problems:
             error.message = f"{error.message.removesuffix('.')}. {problems}"
         raise
     work.site.boots.stage(work.node, Stage.DISK_BOOT, "done", "the new system answers on SSH")
-
-
-def _look_at_boot(work: NodeWork) -> None:
-    boot = boot_after(work, "reboot", "power-up")
-    if boot is None:
-        return
-    if boot.stages:
-        work.progress(boot.stages[-1].stage.words, boot.stages[-1].percent)
-    if boot.outcome == "installer-up":
-        raise NodeFailedError(
-            "rebooted-to-network",
-            f"{work.node} came up in the installer again instead of its new system. Run `plasmatui bootdev disk "
-            f"{work.node} --persistent`, or change the boot order in its firmware.",
-        )
 
 
 async def _check(work: NodeWork, toplevel: str) -> None:
@@ -77,8 +65,10 @@ async def _check(work: NodeWork, toplevel: str) -> None:
         raise NodeFailedError(error.id, error.message) from error
     found = ran.out.decode(errors="replace").strip()
     if found != toplevel:
+        work.site.boots.stage(work.node, Stage.DISK_BOOT, "failed", "Another system than the installed one has booted.")
         raise NodeFailedError(
             "generation-drift",
             f"{work.node} runs a different system from the one that was installed",
             (f"{found} instead of {toplevel}",),
+            FINDINGS[OTHER_SYSTEM].remedy.replace("NODE", work.node),
         )

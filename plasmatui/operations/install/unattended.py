@@ -21,6 +21,7 @@ from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.machines import Installer
 from plasmatui.inventory.secrets import SecretError, secrets_in
 from plasmatui.model.bmc import BootDevice, Device
+from plasmatui.model.boot import BootTimeline
 from plasmatui.model.event import LifecycleChanged
 from plasmatui.model.node import Node
 from plasmatui.model.operation import NodePlan, Step
@@ -28,17 +29,17 @@ from plasmatui.model.step import Effect
 from plasmatui.model.step import Phase as StepPhase
 from plasmatui.model.words import Lifecycle, Stage
 from plasmatui.operations.install import boot_order
-from plasmatui.operations.install.following import Follower
+from plasmatui.operations.install.following import Follower, switched_off_error
 from plasmatui.operations.install.needs import with_ignored_keys
 from plasmatui.operations.install.system import BACK_LIMIT
-from plasmatui.operations.members.passphrase import while_unlocking
 from plasmatui.operations.power.boot import BOOT_LIMIT, power_steps, power_up
 from plasmatui.operations.power.boot_after import boot_after
+from plasmatui.operations.power.boot_goals import WRONG_BOOT, FromNetwork, System, poll_until
+from plasmatui.operations.power.boot_wait import POWER_LOST, wait_for_boot
 from plasmatui.operations.power.netboot import leave_to_disk, offers_of
 from plasmatui.operations.power.virtual_cd import eject_if_kernel_runs
 from plasmatui.operations.runner.endings import STOP, NodeFailedError, NodeLeftError
 from plasmatui.operations.runner.site import Site
-from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
 from plasmatui.pxe.installers.answers import Answers, AnswersError, fill, missing_files
 from plasmatui.pxe.installers.offers import Offer, Phase
@@ -156,7 +157,7 @@ async def install(work: NodeWork, filled: Filled, uefi: bool | None) -> None:
         await work.check_plan()
         await _announce(work)
         await power_up(work, device)
-        await work.look("wait-request", lambda: _wait_request(work))
+        await work.look("wait-request", lambda: wait_for_boot(work, _Request(), "power-up"))
 
     def stop() -> None:
         work.answer(STOP)
@@ -173,7 +174,7 @@ async def install(work: NodeWork, filled: Filled, uefi: bool | None) -> None:
     await work.act("run-installer", run, seen=seen, stop=stop)
     await leave_to_disk(work)
     await boot_order.boot_from(work, ())
-    await work.look("wait-system", lambda: while_unlocking(work, _wait_system(work)))
+    await work.look("wait-system", lambda: _wait_system(work))
     work.site.boots.stage(work.node, Stage.DISK_BOOT, "done", "the new system answers on SSH")
 
 
@@ -264,23 +265,25 @@ def _stranger(offer: Offer) -> str:
 # --- waiting ------------------------------------------------------------------------------------------------------
 
 
-async def _wait_request(work: NodeWork) -> None:
-    """Wait until the boot that we began asks for its script, and check that it is this node's."""
-    follower, order = Follower(work, dialogs=False), work.history.last("power-up")
-    assert order is not None
-    while True:
-        work.check_identity()
-        offer, boot = _offer(work), boot_after(work, "power-up")
-        if boot is not None and offer.asked > (order.end or order.begin):
-            return
-        if boot is not None and boot.outcome in ("healthy", "installer-up"):
-            why = _stranger(offer) or (
+class _Request(FromNetwork):
+    """The boot that we began asks for its script, and is this node's."""
+
+    async def reach(self, work: NodeWork, timeout: float, follow: Callable[[], None]) -> None:
+        await poll_until(work, lambda: self._has_asked(work), timeout, follow)
+
+    async def _has_asked(self, work: NodeWork) -> bool:
+        order = work.history.last("power-up")
+        assert order is not None
+        offer = _offer(work)
+        self.obstacle = _stranger(offer)
+        return boot_after(work, "power-up") is not None and offer.asked > (order.end or order.begin)
+
+    def check(self, work: NodeWork, boot: BootTimeline) -> None:
+        if boot.is_up_from_disk or boot.outcome == "installer-up":
+            why = self.obstacle or (
                 "Check the boot order in its firmware. Also check that the DHCP server points iPXE to `plasmatui serve`"
             )
-            raise NodeFailedError(
-                "wrong-boot", f"{work.node} came up without its installer, so nothing was wiped. {why}"
-            )
-        await follower.follow(boot, _stranger(offer))
+            raise NodeFailedError(WRONG_BOOT, f"{work.node} came up without its installer, so nothing was wiped. {why}")
 
 
 async def _wait_report(work: NodeWork) -> None:
@@ -297,7 +300,7 @@ async def _wait_report(work: NodeWork) -> None:
                 work.site.boots.stage(node, Stage.INSTALLER_UP, "done", _DOING[phase])
         await eject_if_kernel_runs(work)
         boot = work.site.boots.current(node)
-        if boot is None or boot.outcome != "healthy":
+        if boot is None or not boot.is_up_from_disk:
             quiet_since = time.monotonic()
         elif time.monotonic() - quiet_since > REPORT_WAIT:
             why = _stranger(offer) or "Check that the command in the answer file which posts to {{ report }} works"
@@ -336,12 +339,14 @@ async def _wait_system(work: NodeWork) -> None:
             f"`plasmatui ops retry {work.number}`. For the next installation, make the answer file post "
             f"/etc/ssh/ssh_host_*.pub to {{{{ report }}}}",
         )
-    waiting = system(work).wait_up(BACK_LIMIT, on_try=lambda each: work.log_attempt(each.reason))
-    answers = asyncio.create_task(waiting, name=f"ssh to {work.node}")
+    answers = asyncio.create_task(wait_for_boot(work, System(is_new=True), "wait-system"), name=f"boot of {work.node}")
     try:
         while not answers.done():
-            await follower.follow(boot_after(work, "wait-system"), "", installing=True, over=answers.done)
+            await follower.hold_at_dialog(over=answers.done)  # the installer may still ask before it reboots
+            await asyncio.wait({answers}, timeout=1.0)
         answers.result()
+    except NodeFailedError as error:
+        raise switched_off_error(work) if error.id == POWER_LOST else error from None
     finally:
         answers.cancel()
         await asyncio.gather(answers, return_exceptions=True)

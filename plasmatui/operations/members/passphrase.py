@@ -17,7 +17,7 @@ from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
 
 if TYPE_CHECKING:
-    from plasmatui.remote.waiting import Try
+    from plasmatui.remote.waiting import OnTry, Try
 
 DISK_LOCKED: Final = "disk-locked"
 GO_ON, NO_PROMPT = "continue", "failed"
@@ -59,10 +59,15 @@ async def answers_while(work: NodeWork, answers: Coroutine[object, object, None]
 
 
 async def wait_for_system(
-    work: NodeWork, timeout: float, *, other_than: str = "", look: Callable[[], None] = lambda: None
+    work: NodeWork,
+    timeout: float,
+    *,
+    other_than: str = "",
+    look: Callable[[], None] = lambda: None,
+    on_try: OnTry = lambda _: None,
 ) -> None:
     """Wait until the installed system answers on SSH, and open its disk on the way. The time for which the node is
-    held does not count.
+    held does not count. For a boot that an order has started, use `wait_for_boot`.
 
     Args:
         other_than: the id of the boot before. look: checks the boot, as in `answers_while`; not while it is locked.
@@ -71,7 +76,7 @@ async def wait_for_system(
         NodeFailedError: `DISK_LOCKED`: a person has ended the wait at the prompt; or what `look` raises.
         CommandError: it did not answer in time.
     """
-    await _Wait(work, other_than).run(timeout, look)
+    await _Wait(work, other_than, on_try).run(timeout, look)
 
 
 async def while_unlocking(work: NodeWork, watch: Coroutine[object, object, None]) -> None:
@@ -82,12 +87,13 @@ async def while_unlocking(work: NodeWork, watch: Coroutine[object, object, None]
         if (boot := work.site.boots.current(work.node)) is not None and boot.passphrase_prompt:
             prompted.set()
 
-    async with _in_background(Unlocker(work).run(prompted), f"unlock {work.node}"):
+    async with in_background(Unlocker(work).run(prompted), f"unlock {work.node}"):
         await answers_while(work, watch, look)
 
 
 @contextlib.asynccontextmanager
-async def _in_background(work: Coroutine[object, object, None], name: str) -> AsyncIterator[asyncio.Task[None]]:
+async def in_background(work: Coroutine[object, object, None], name: str) -> AsyncIterator[asyncio.Task[None]]:
+    """Run a task for as long as the block lasts."""
     task = asyncio.create_task(work, name=name)
     try:
         yield task
@@ -99,7 +105,8 @@ async def _in_background(work: Coroutine[object, object, None], name: str) -> As
 
 
 class _Wait:
-    def __init__(self, work: NodeWork, other_than: str) -> None:
+    def __init__(self, work: NodeWork, other_than: str, on_try: OnTry) -> None:
+        self._on_try = on_try
         self._work = work
         self._other_than = other_than
         self._unlocker = Unlocker(work)
@@ -115,14 +122,14 @@ class _Wait:
                 look()
 
         end = self._now() + timeout
-        async with _in_background(self._unlock(), f"unlock {self._work.node}"):
+        async with in_background(self._unlock(), f"unlock {self._work.node}"):
             while not self._answers:
                 try:
                     await answers_while(self._work, self._wait_up(max(1.0, end - self._now())), look_unless_locked)
                     return
                 except _NeedsPersonError as error:
                     seen, doubt = str(error), None
-                except (CommandError, NodeFailedError) as error:
+                except CommandError as error:
                     if not self._may_be_locked(error):
                         raise
                     seen, doubt = self._prompt_text(), error
@@ -137,6 +144,7 @@ class _Wait:
     async def _wait_up(self, timeout: float) -> None:
         def failed(attempt: Try) -> None:
             self._work.log_attempt(attempt.reason)
+            self._on_try(attempt)
             if attempt.why is not None:
                 self._down.set()
 
@@ -167,13 +175,13 @@ class _Wait:
         work.progress("unlocking its disk" if tries else "it waits for the passphrase of its disk")
         return True
 
-    def _may_be_locked(self, error: CommandError | NodeFailedError) -> bool:
+    def _may_be_locked(self, error: CommandError) -> bool:
         """Whether a node that the wait has given up on stands at a prompt, or may do so where no console shows it."""
         if self._prompt_text():
             return True
         work, inventory = self._work, self._work.site.inventory()
         encrypted = layout_of(inventory, inventory.nodes[work.node]) == "luks" or has_keys(inventory, work.node)
-        silent = not error.lasting if isinstance(error, CommandError) else error.id == "stalled"
+        silent = not error.lasting
         boot = work.site.boots.current(work.node)
         watched = boot is not None and boot.number != work.former_boot and boot.programs_seen
         return encrypted and silent and self._down.is_set() and not watched and not self._unlocker.opened
@@ -193,7 +201,7 @@ class _Wait:
             "goes on by itself, and the power is left alone"
         )
         work.update(patient_until=time.time() + patience)
-        async with _in_background(self._release(), f"watch the prompt of {node}"):
+        async with in_background(self._release(), f"watch the prompt of {node}"):
             answer = await work.ask(question, {GO_ON: "keep waiting", **failed, **LEAVE}, undisturbed=True)
         work.update(patient_until=0.0)
         self._prompted_at = None

@@ -29,6 +29,8 @@ from plasmatui.operations.members.silence import (
 )
 from plasmatui.operations.members.unlock import can_unlock
 from plasmatui.operations.power.boot_after import remember_boot
+from plasmatui.operations.power.boot_goals import System
+from plasmatui.operations.power.boot_wait import wait_for_boot
 from plasmatui.operations.runner.endings import NodeFailedError, NodeLeftError
 from plasmatui.operations.runner.limits import ASK_LIMIT
 from plasmatui.operations.runner.plans import is_off
@@ -39,7 +41,7 @@ from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
 from plasmatui.operations.update.change import change_steps, change_system, pin_step, pinned
 from plasmatui.operations.update.method import Method, Purpose
-from plasmatui.operations.update.reboots import BACK_LIMIT, back_up, read_boot_id, reboot, rebooted
+from plasmatui.operations.update.reboots import BACK_LIMIT, read_boot_id, reboot, rebooted
 from plasmatui.operations.update.rollback import remember_target, target_step
 
 SETTLE = 90
@@ -352,7 +354,7 @@ async def _settled(work: NodeWork, repair: Repair, former_boot: str | None) -> C
     than `former_boot`."""
     if former_boot is not None:
         try:
-            await back_up(work, former_boot, repair)
+            await wait_for_boot(work, System(other_than=former_boot), repair)
         except (NodeFailedError, CommandError) as error:
             work.log(error.message)
             return await observe(work.node, work.site)

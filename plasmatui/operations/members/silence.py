@@ -9,9 +9,8 @@ from enum import Enum
 from typing import Final
 
 from plasmatui.bmc.controller import BmcError
-from plasmatui.model.boot import BootTimeline
 from plasmatui.model.command import CommandError
-from plasmatui.model.words import Health, Power, PowerAction, Stage
+from plasmatui.model.words import Health, Power, PowerAction
 from plasmatui.operations.members.passphrase import wait_for_system
 from plasmatui.operations.members.unlock import is_in_initrd
 from plasmatui.operations.power.power import restart
@@ -31,16 +30,6 @@ SHUTDOWN_TIMEOUT: Final = 300.0
 
 RESTART_TIMEOUT: Final = SHUTDOWN_TIMEOUT + CYCLE_LIMIT + 120.0
 INTERVAL: Final = 5.0
-
-_ENDS: Final = (
-    "boot-loop",
-    "firmware-crash",
-    "secure-boot-refused",
-    "kernel-not-executable",
-    "kernel-missing",
-    "initrd-",
-)
-"""Beginnings of the ids of findings after which a kernel never starts. Silence and prompts are not among them."""
 
 
 class Life(Enum):
@@ -69,18 +58,6 @@ class Signs:
     text: str = ""
 
 
-def has_ended(boot: BootTimeline | None) -> bool:
-    """Whether the console or the logs show that a boot cannot go on."""
-    if boot is None or boot.outcome != "stopped" or not boot.findings or boot.passphrase_prompt:
-        return False
-    return boot.halted or any(each.id.startswith(_ENDS) for each in boot.findings)
-
-
-def kernel_started(boot: BootTimeline) -> bool:
-    """Whether a boot is past the firmware, which alone may be silent for very long."""
-    return any(span.stage in (Stage.KERNEL_START, Stage.INITRD_START, Stage.DISK_BOOT) for span in boot.stages)
-
-
 async def signs_of(node: str, site: Site) -> Signs:
     """Ask SSH, the node's services and its BMC, and read its last boot."""
     from plasmatui.cluster.health import HealthChecks
@@ -102,8 +79,8 @@ async def signs_of(node: str, site: Site) -> Signs:
     boot = site.boots.current(node)
     if (boot is not None and boot.passphrase_prompt) or await is_in_initrd(node, site):
         return Signs(Life.PASSPHRASE, "it waits for the passphrase of its disk")
-    if boot is not None and has_ended(boot):
-        return Signs(Life.DEAD, boot.findings[0].cause)
+    if boot is not None and boot.dead_end and boot.findings:
+        return Signs(Life.DEAD, (boot.error or boot.findings[0]).cause)
     return Signs(Life.SILENT, "neither SSH nor a service answers")
 
 

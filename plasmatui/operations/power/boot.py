@@ -4,7 +4,6 @@ login."""
 from __future__ import annotations
 
 import asyncio
-import math
 import time
 from functools import partial
 from typing import TYPE_CHECKING
@@ -17,18 +16,20 @@ from plasmatui.model.boot import BootTimeline
 from plasmatui.model.command import CommandError
 from plasmatui.model.operation import BootOrder, NodePlan, Order, Step
 from plasmatui.model.step import Effect, Phase
-from plasmatui.model.words import Power, PowerAction, Severity, Stage, StepResult, without_node
+from plasmatui.model.words import Power, PowerAction, Stage, StepResult, without_node
 from plasmatui.operations.kind import does
-from plasmatui.operations.members.passphrase import while_unlocking
 from plasmatui.operations.power import chosen_image, netboot, virtual_cd
-from plasmatui.operations.power.architecture import check_architecture
 from plasmatui.operations.power.boot_after import boot_after, remember_boot
+from plasmatui.operations.power.boot_goals import Installer, LoginPrompt
+from plasmatui.operations.power.boot_goals import iso_still_tries as iso_still_tries  # released under this module
+from plasmatui.operations.power.boot_wait import PRESS, failure_of, is_by_hand, wait_for_boot
+from plasmatui.operations.power.boot_wait import why_stopped as why_stopped  # released under this module
 from plasmatui.operations.power.bootdev import IN_POST, KEPT, in_mode, override, override_steps
-from plasmatui.operations.power.firewall import FirewallWatch
 from plasmatui.operations.power.iso_check import ready_iso
 from plasmatui.operations.power.learning import Learner
 from plasmatui.operations.power.power import ON_LIMIT, restart, restart_from
 from plasmatui.operations.power.serial_port import learn_serial_port
+from plasmatui.operations.power.standstill import Standstill as Standstill  # released under this module
 from plasmatui.operations.runner.endings import LEAVE, STOP, NodeFailedError, NodeLeftError
 from plasmatui.operations.runner.limits import ASK_LIMIT, CYCLE_LIMIT
 from plasmatui.operations.runner.polling import Polls
@@ -51,32 +52,11 @@ SSH_LIMIT = 240.0
 KEY_WAIT = 25.0
 """Seconds that the console gets to show the host key before a person is asked."""
 
-GRACE = 15.0
-"""Seconds that a boot with an error must stand still before the order fails. iPXE scripts retry after 10 s."""
-
-DHCP_GRACE = 35.0
-"""The same until a boot script runs: firmware retries DHCP after up to 32 s (PXE 2.1), and then tries its next card."""
-
-SETTLED = 3.0
-"""The same after a panic. Nothing retries there, but another log may still show the cause."""
-
-LOOP_LIMIT = 180.0
-"""Seconds after which a boot that keeps moving without getting past its error counts as a loop."""
-
-_TRIED_AGAIN = frozenset(
-    (Stage.OVERRIDE_SET, Stage.POWERING_ON, Stage.FIRMWARE, Stage.DHCP_LOADER, Stage.TFTP_LOADER, Stage.DHCP_IPXE)
-)
-
 TRUST = "trust"
 """Answer that accepts a host key which the console did not show."""
 
 SIGN = 20.0
 """Seconds within which a machine that was switched on prints to its console, or its BMC reports power on."""
-
-PRESS = "press its power button now"
-
-PROBE = 10.0
-"""Seconds between two SSH attempts while logs and console are silent."""
 
 
 def steps(order: BootOrder, node: str, site: Site) -> tuple[Step, ...]:
@@ -103,14 +83,6 @@ def _by_its_way(boot: BootDevice, node: str, site: Site) -> BootDevice:
         return boot
     image = iso_path(node) if has_virtual_cd(inventory, node) else None
     return msgspec.structs.replace(boot, device=Device.CD, image=image)
-
-
-def is_by_hand(node: str, site: Site) -> bool:
-    """Whether a person switches the node on. Only the built-in servers are sure to see it boot."""
-    inventory = site.inventory()
-    return (
-        inventory.pxe.builtin and node in inventory.nodes and node not in inventory.bmcs and node not in inventory.power
-    )
 
 
 def power_steps(boot: BootDevice, node: str, site: Site) -> tuple[Step, ...]:
@@ -172,7 +144,7 @@ async def boot(work: NodeWork, order: BootOrder) -> None:
     """Boot the node and watch it come up."""
     if order.disk:
         await power_up(work, _device(order))
-        await work.look("wait-login", lambda: while_unlocking(work, watch(work, "healthy")))
+        await work.look("wait-login", lambda: wait_for_boot(work, LoginPrompt(), "power-up"))
         work.update(after="login prompt")
     elif order.netboot:
         init = await chosen_image.expected_init(work, order.netboot)
@@ -249,7 +221,7 @@ async def to_installer(work: NodeWork, boot_device: BootDevice) -> None:
     while True:
         await power_up(work, boot_device)
         learner = Learner(work, work.history.begun("power-up"))
-        await work.look("wait-installer", partial(watch, work, "installer-up", learner))
+        await work.look("wait-installer", partial(wait_for_boot, work, Installer(learner), "power-up"))
         await virtual_cd.eject(work)  # a silent console has not shown the kernel
         if await work.look("wait-ssh", partial(_ssh, work, learner)):
             break
@@ -259,81 +231,6 @@ async def to_installer(work: NodeWork, boot_device: BootDevice) -> None:
     await netboot.end_offer(work)
     await learn_serial_port(work)
     work.site.boots.stage(work.node, Stage.SSH_READY, "done", "the installer answers on SSH")
-
-
-async def watch(work: NodeWork, goal: str, learner: Learner | None = None) -> None:
-    """Wait until the boot that follows the power order reaches `goal` ("installer-up", "healthy").
-
-    Raises:
-        NodeFailedError: with the finding that explains why the boot stopped, or "wrong-boot" if another system came
-            up.
-    """
-    probe = asyncio.create_task(_probe(work, goal), name=f"probe {work.node}")
-    firewall = FirewallWatch(work, work.history.begun("power-up") if learner else math.inf)
-    try:
-        standstill = Standstill()
-        while True:
-            work.check_identity()
-            deciding = learner is not None and await learner.poll()
-            if learner is not None:
-                check_architecture(work)
-            await virtual_cd.eject_if_kernel_runs(work)
-            boot = _current(work)
-            if probe.done() or (boot is not None and (boot.outcome == goal or _is_up_somehow(boot))):
-                return
-            blocked = firewall.poll()
-            if boot is not None:
-                if not blocked:
-                    _report(work, boot)
-                if boot.outcome in ("installer-up", "healthy"):
-                    raise _other(work, boot, goal)
-            elif is_by_hand(work.node, work.site) and not blocked:
-                work.progress(PRESS)
-            if boot is None or boot.outcome != "stopped" or deciding or iso_still_tries(work, boot):
-                standstill = Standstill()
-            elif (left := standstill.left(boot)) <= 0:
-                raise firewall.explain(why_stopped(work, boot))
-            elif boot.stages:
-                work.progress(
-                    f"stopped at {boot.stages[-1].stage.words}; the boot fails in {left:.0f} s if it makes no progress"
-                )
-            await work.site.boots.news(work.node, 1.0)
-    finally:
-        firewall.clear()
-        probe.cancel()
-        await asyncio.gather(probe, return_exceptions=True)
-
-
-def _is_up_somehow(boot: BootTimeline) -> bool:
-    """Whether a system is up, and nothing shows what the machine booted from. The steps after this one ask it."""
-    return boot.outcome == "healthy" and any(span.stage is Stage.DISK_BOOT and span.inferred for span in boot.stages)
-
-
-def iso_still_tries(work: NodeWork, boot: BootTimeline) -> bool:
-    """Whether the ISO's script may yet reach the server. It tries the cards in turn, and shows each failure."""
-    gave_up = any(finding.id == "iso-no-network" for finding in boot.findings)
-    if gave_up or not boot.stages or work.site.inventory().boot_way(work.node) is not BootWay.CD:
-        return False
-    span = boot.stages[-1]
-    return span.stage is Stage.IPXE_SCRIPT and time.time() - (span.heard or span.begin or 0.0) < LOOP_LIMIT
-
-
-class Standstill:
-    """Decides when a boot with an error has failed: not on one line, but when nothing more happens."""
-
-    def __init__(self) -> None:
-        self._began = self._moved = time.monotonic()
-        self._signs: object = None
-
-    def left(self, boot: BootTimeline) -> float:
-        """Return the seconds that the boot still has to go on."""
-        now = time.monotonic()
-        signs = boot.number, [(span.stage, span.state, span.percent, span.evidence) for span in boot.stages]
-        if signs != self._signs:
-            self._signs, self._moved = signs, now
-        early = not boot.stages or boot.stages[-1].stage in _TRIED_AGAIN
-        grace = SETTLED if boot.halted else DHCP_GRACE if early else GRACE
-        return min(self._moved + grace, self._began + LOOP_LIMIT) - now
 
 
 def _current(work: NodeWork) -> BootTimeline | None:
@@ -352,37 +249,6 @@ async def _booted(work: NodeWork) -> bool | None:
         return False
     left = await controller.boot_device()
     return None if left is None or left.persistent or left.device is Device.NONE else False
-
-
-def _report(work: NodeWork, boot: BootTimeline) -> None:
-    if boot.stages:
-        span = boot.stages[-1]
-        usual = f", usually {span.usual:.0f} s" if span.usual else ""
-        work.progress(f"{span.stage.words}{usual}", span.percent)
-
-
-def why_stopped(work: NodeWork, boot: BootTimeline) -> NodeFailedError:
-    """Return the finding that explains why a boot stopped."""
-    errors = [finding for finding in boot.findings if finding.severity is Severity.ERROR]
-    if not errors:
-        at = boot.reached or "the beginning"
-        return NodeFailedError("stalled", f"{work.node}: the boot stopped after {at}. Look at its console.")
-    root = errors[0]
-    return NodeFailedError(root.id, f"{work.node}: {root.cause} {root.remedy}", root.evidence)
-
-
-def _other(work: NodeWork, boot: BootTimeline, goal: str) -> NodeFailedError:
-    if goal == "healthy":
-        return NodeFailedError(
-            "rebooted-to-network",
-            f"{work.node} came up in the installer instead of the system on its disk. Run `plasmatui bootdev disk "
-            f"{work.node}`, and then boot it again.",
-        )
-    return NodeFailedError(
-        "wrong-boot",
-        f"{work.node} came up from its disk instead of the network. Check the boot order in its firmware. `plasmatui "
-        f"timeline {work.node}` shows whether the boot server answered.",
-    )
 
 
 async def _ssh(work: NodeWork, learner: Learner) -> bool:
@@ -483,7 +349,7 @@ def _without_network(work: NodeWork) -> NodeFailedError | None:
     found = next((each for each in (boot.findings if boot else ()) if each.id == "installer-no-network"), None)
     if found is None:
         return None
-    return NodeFailedError(found.id, f"{work.node}: {found.cause} {found.remedy}", found.evidence)
+    return failure_of(work.node, found)
 
 
 def _elsewhere(work: NodeWork) -> NodeFailedError | None:
@@ -499,22 +365,3 @@ def _elsewhere(work: NodeWork) -> NodeFailedError | None:
         f"{work.node}: its installer is up, but booted with the address {seen}{expected and f' instead of {expected}'}"
     )
     return NodeFailedError("ssh-refused", f"{text}: {cure}")
-
-
-async def _probe(work: NodeWork, goal: str) -> None:
-    """Wait until SSH answers at the installer's address. This detects machines that boot with a silent console.
-    Whether it is an installer, and the right one, is checked afterwards."""
-    from plasmatui.remote.target import NoAddressError, Role
-
-    while goal != "installer-up" or _current(work) is None:
-        await work.site.boots.news(work.node, PROBE)
-    await asyncio.sleep(PROBE)
-    async for _ in Polls(PROBE):
-        try:
-            await work.site.hosts().offered(work.node, Role.INSTALLER)
-        except NoAddressError:
-            continue  # it may be learnt yet
-        except CommandError as error:
-            work.log_attempt(error.fault)
-        else:
-            return

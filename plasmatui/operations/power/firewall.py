@@ -54,7 +54,6 @@ class FirewallWatch:
             self._work.log(f"{cause} {remedy}")
         if silent >= (OWN_CARD_LIMIT if self._offer.mac in self._own_macs() else UNKNOWN_CARD_LIMIT):
             raise self._failure(self._offer)
-        self._work.progress("no request came after this host's DHCP offer. Check its firewall")
         return True
 
     def explain(self, error: NodeFailedError) -> NodeFailedError:

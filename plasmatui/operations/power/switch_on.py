@@ -11,9 +11,10 @@ from plasmatui.model.operation import NodePlan, Order, Step, UndrainOrder
 from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import Power, PowerAction
 from plasmatui.operations.kinds import kind_of
-from plasmatui.operations.members.passphrase import wait_for_system
 from plasmatui.operations.power.boot import BOOT_LIMIT
 from plasmatui.operations.power.boot_after import remember_boot
+from plasmatui.operations.power.boot_goals import System
+from plasmatui.operations.power.boot_wait import wait_for_boot
 from plasmatui.operations.runner.limits import ASK_LIMIT
 from plasmatui.operations.runner.plans import is_off
 from plasmatui.operations.runner.site import Site
@@ -67,5 +68,4 @@ async def if_off(work: NodeWork, order: UndrainOrder) -> None:
             return False
 
     await work.act("power-on", power_on, seen=is_on)
-    timeout = work.limit("wait-ssh") * 0.95
-    await work.look("wait-ssh", lambda: wait_for_system(work, timeout))
+    await work.look("wait-ssh", lambda: wait_for_boot(work, System(), "power-on"))

@@ -147,6 +147,10 @@ class Boots(Protocol):
         """Record that an operation saw a stage begin ("running"), end ("done") or fail ("failed"). `text` is the
         evidence."""
 
+    def expect(self, node: str, toplevel: str, hostname: str) -> None:
+        """Name the system that the node's disk should boot, so that another is recognised: its store path, and the
+        name that it had until now. Each is "" if there is none."""
+
     def cycled(self, node: str, text: str) -> None:
         """Record that a power cycle ended the node's boot, because "off" may be too short to be polled. `text` is the
         evidence."""

@@ -25,6 +25,8 @@ from plasmatui.operations.members.silence import (
 from plasmatui.operations.members.subject import Subject, lines_before_boot, reset_error
 from plasmatui.operations.members.verdict import regressions
 from plasmatui.operations.power.boot_after import boot_after
+from plasmatui.operations.power.boot_goals import System
+from plasmatui.operations.power.boot_wait import wait_for_boot
 from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.rolling import LeftOutError
 from plasmatui.operations.runner.site import Site
@@ -36,7 +38,7 @@ from plasmatui.operations.update.boot_state import NO_WAY_BACK, read_changes
 from plasmatui.operations.update.generations import LIMIT, mark, observe_nixos, read_history
 from plasmatui.operations.update.method import NO_HELP, Change, Method, Purpose, Target
 from plasmatui.operations.update.on_trial import observe_own, on_trial, overtaken_error
-from plasmatui.operations.update.reboots import BACK_LIMIT, back_up, read_boot_id, reboot, rebooted
+from plasmatui.operations.update.reboots import BACK_LIMIT, read_boot_id, reboot, rebooted
 from plasmatui.operations.update.trial import disarm, silence
 from plasmatui.remote.batch import Required, ask_batch
 
@@ -161,12 +163,15 @@ async def go_back(work: NodeWork, change: Change, why: NodeFailedError | None) -
     work.update(message="")
     try:
         if not work.history.was_begun("reboot-back"):
-            await _reach(work, change.method)
+            await _reach(work, change)
             reason = await _with_hindsight(work, change, reason)
         await work.act("go-back", lambda: _restore(work, change, reason.id), restores=True)
         if boot := await work.remember("check-back", lambda: _boot_to_end(work, change), str):
             await work.act("reboot-back", lambda: reboot(work, boot), seen=lambda: rebooted(work, boot), restores=True)
-            await work.look("wait-old", lambda: back_up(work, boot, "reboot-back"))
+            await work.look(
+                "wait-old",
+                lambda: wait_for_boot(work, System(other_than=boot, toplevel=change.old.default), "reboot-back"),
+            )
         work.log(await work.look("see-back", lambda: _see_back(work, change)))
     except NodeFailedError as error:
         return await _left_out(work, change, reason, error)
@@ -219,14 +224,14 @@ async def _why(why: NodeFailedError | None) -> Reason:
     return Reason(why.id, why.message)
 
 
-async def _reach(work: NodeWork, method: Method) -> None:
+async def _reach(work: NodeWork, change: Change) -> None:
     """Wait until the node answers, and boot it by its BMC if it does not. While its rollback timer is armed, it gets
     time to come back without help; a boot that was waited for in vain has had its time."""
     waited = work.history.last("wait-system")
     if work.history.was_begun("power-cycle") or (waited is not None and waited.result is StepResult.FAILED):
         patience = silent = 0.0
     else:
-        patience, silent = PATIENCE if work.history.begun("disarm") else silence(method), SILENCE
+        patience, silent = PATIENCE if work.history.begun("disarm") else silence(change.method), SILENCE
     signs = await work.look("read-answers", lambda: wait_for_life(work, patience, silent))
     if signs.life is Life.ANSWERS:
         return
@@ -235,7 +240,9 @@ async def _reach(work: NodeWork, method: Method) -> None:
         raise NodeFailedError("no-bmc", "it does not answer, and had no BMC when the order was given")
     before = work.recall("read-boot", str) or ""
     await work.act("power-cycle", lambda: restart_by_bmc(work, signs), seen=lambda: _cycled(work), restores=True)
-    await work.look("wait-back", lambda: back_up(work, before, "power-cycle"))
+    await work.look(
+        "wait-back", lambda: wait_for_boot(work, System(other_than=before, toplevel=change.old.default), "power-cycle")
+    )
 
 
 async def _cycled(work: NodeWork) -> bool:

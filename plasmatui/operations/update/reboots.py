@@ -8,7 +8,6 @@ import time
 
 import msgspec
 
-from plasmatui.model.boot import BootTimeline
 from plasmatui.model.command import CommandError
 from plasmatui.model.consequences import Reboot
 from plasmatui.model.facts import SystemFacts
@@ -16,11 +15,10 @@ from plasmatui.model.operation import Step
 from plasmatui.model.step import Case, Effect, Phase
 from plasmatui.model.words import RebootRule, Stage
 from plasmatui.nix import trials
-from plasmatui.operations.members.passphrase import wait_for_system
-from plasmatui.operations.members.silence import SILENCE, has_ended, kernel_started
 from plasmatui.operations.members.subject import Subject, lines_before_boot, reset_error
-from plasmatui.operations.power.boot import why_stopped
-from plasmatui.operations.power.boot_after import boot_after, remember_boot
+from plasmatui.operations.power.boot_after import remember_boot
+from plasmatui.operations.power.boot_goals import System
+from plasmatui.operations.power.boot_wait import wait_for_boot
 from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
@@ -36,9 +34,6 @@ from plasmatui.remote.batch import Guard, run_batch
 
 BACK_LIMIT = 1800.0
 """Seconds from the reboot to SSH. Servers test their memory for minutes."""
-
-GRACE = 15.0
-"""Seconds that a boot which the console shows as ended gets to continue without help."""
 
 INHIBIT_DELAY = 6.0
 """Seconds after which an ordered reboot has begun: programs may delay it by five (logind.conf, InhibitDelayMaxSec)."""
@@ -166,7 +161,9 @@ async def boot_new(work: NodeWork, change: Change) -> bool:
     await work.act("boot-once", choose)
     before = await work.remember("read-boot", read_boot, str)
     await work.act("reboot", order_reboot, seen=lambda: rebooted(work, before))
-    await work.look("wait-system", lambda: back_up(work, before, "reboot"))
+    await work.look(
+        "wait-system", lambda: wait_for_boot(work, System(other_than=before, toplevel=change.new.system), "reboot")
+    )
     await work.remember("check-system", lambda: _check(work, change), Subject)
     work.site.boots.stage(work.node, Stage.DISK_BOOT, "done", "the new system answers on SSH")
     return True
@@ -230,47 +227,6 @@ async def rebooted(work: NodeWork, before: str) -> bool:
         return await read_boot_id(work) != before
     except CommandError:
         return True
-
-
-async def back_up(work: NodeWork, before: str, ordered: str) -> None:
-    """Wait until the machine answers with a boot id other than `before`, and watch its console meanwhile. An
-    encrypted disk is opened, or holds the node: see `wait_for_system`.
-
-    Args:
-        ordered: the step that ordered the boot.
-
-    Raises:
-        NodeFailedError: with the finding that explains why the boot stopped; "rebooted-to-network" for an
-            installer.
-        CommandError: it did not answer in time.
-    """
-    stopped = 0.0
-    loop = asyncio.get_running_loop()
-
-    def look() -> None:
-        nonlocal stopped
-        boot = boot_after(work, ordered)
-        if boot is not None:
-            if boot.stages:
-                work.progress(boot.stages[-1].stage.words, boot.stages[-1].percent)
-            if boot.outcome == "installer-up":
-                text = f"{work.node} came up in the installer instead of its system"
-                raise NodeFailedError("rebooted-to-network", text)
-        if boot is None or boot.outcome != "stopped":
-            stopped = 0.0
-        elif not stopped:
-            stopped = loop.time()
-        elif loop.time() - stopped >= _grace(boot):
-            raise why_stopped(work, boot)
-
-    await wait_for_system(work, BACK_LIMIT * 0.95, other_than=before, look=look)
-
-
-def _grace(boot: BootTimeline) -> float:
-    """Return the seconds that a boot which seems to have stopped gets to go on."""
-    if has_ended(boot):
-        return GRACE
-    return SILENCE if kernel_started(boot) else BACK_LIMIT
 
 
 async def _check(work: NodeWork, change: Change) -> Subject:

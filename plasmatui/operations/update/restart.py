@@ -18,6 +18,8 @@ from plasmatui.operations.kind import does
 from plasmatui.operations.members.gate import before_step, gate_step, remember_health, sample_of, soak_of, wait_healthy
 from plasmatui.operations.members.subject import Subject, require_subject
 from plasmatui.operations.members.verdict import NodeHealth, ailments
+from plasmatui.operations.power.boot_goals import System
+from plasmatui.operations.power.boot_wait import wait_for_boot
 from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.facts import observe_system
 from plasmatui.operations.runner.rolling import (
@@ -35,7 +37,7 @@ from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.work import NodeWork
 from plasmatui.operations.update.boot_state import read_changes
 from plasmatui.operations.update.generations import LIMIT, mark
-from plasmatui.operations.update.reboots import BACK_LIMIT, back_up, read_boot_id, reboot, rebooted
+from plasmatui.operations.update.reboots import BACK_LIMIT, read_boot_id, reboot, rebooted
 
 
 def steps(order: RebootOrder, node: str, site: Site) -> tuple[Step, ...]:
@@ -117,7 +119,7 @@ async def _reboot(work: NodeWork, order: RebootOrder, before: NodeHealth, soak: 
     boot = await work.remember("read-boot", lambda: read_boot_id(work), str)
     try:
         await work.act("reboot", lambda: reboot(work, boot), seen=lambda: rebooted(work, boot))
-        await work.look("wait-system", lambda: back_up(work, boot, "reboot"))
+        await work.look("wait-system", lambda: wait_for_boot(work, System(other_than=boot), "reboot"))
         subject = await work.remember("check-system", lambda: _check(work), Subject)
         work.site.boots.stage(work.node, Stage.DISK_BOOT, "done", "the system answers on SSH")
         await work.look("see-health-again", lambda: _gate(work, order, subject, before, soak))

@@ -78,6 +78,7 @@ class Case:
         restarts: last signal of each boot in a row before this one that broke off while the kernel was running.
         servers: state of the servers and sizes of their files, as their logs show.
         normal: alarming lines that good boots have, too. rules: returns the causes that consoles name.
+        hostname: what the node's system called itself at our last login, or "".
     """
 
     reading: Reading
@@ -90,6 +91,7 @@ class Case:
     servers: Servers = field(default_factory=Servers)
     normal: NormalLines = field(default_factory=NormalLines)
     rules: Callable[[], Rulebook] = shipped_rules
+    hostname: str = ""
 
     def after(self, *kinds: SignalKind) -> int:
         """Return the order of the last signal of these kinds, -1 if there is none."""

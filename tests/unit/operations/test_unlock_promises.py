@@ -211,17 +211,23 @@ async def test_a_node_that_may_stand_at_its_prompt_is_held_instead_of_failed(
     assert bool(node.questions) == bool(seen)
 
 
-@pytest.mark.parametrize(("failure", "held"), [("stalled", True), ("kernel-panic", False)])
-async def test_only_a_silent_boot_may_be_a_prompt_and_a_person_may_call_it_failed(node, failure, held):
+async def test_a_boot_that_was_seen_to_stop_is_not_taken_for_a_prompt(node):
     def look():
         if node.passed > 20:
-            raise NodeFailedError(failure, "the boot has stopped")
+            raise NodeFailedError("kernel-panic", "the boot has stopped")
 
     node.write(**LUKS)
-    node.answers = ["failed"]
     with pytest.raises(NodeFailedError, match="the boot has stopped"):
         await passphrase.wait_for_system(node, 200, look=look)
-    assert bool(node.questions) == held
+    assert node.questions == []
+
+
+async def test_a_person_may_call_a_silent_boot_failed(node):
+    node.write(**LUKS)
+    node.answers = ["failed"]
+    with pytest.raises(CommandError, match="it is silent"):
+        await passphrase.wait_for_system(node, 200)
+    assert len(node.questions) == 1
 
 
 @pytest.mark.parametrize("timeout", [10, 60])

@@ -1,0 +1,260 @@
+"""The one wait for a boot. It follows the boot's timeline until a goal is reached; `boot_goals.py` has the goals."""
+
+from __future__ import annotations
+
+import re
+import time
+from abc import ABC, abstractmethod
+from collections.abc import Callable
+from typing import Final
+
+from plasmatui import units
+from plasmatui.model.boot import BootTimeline
+from plasmatui.model.command import CommandError
+from plasmatui.model.findings import FINDINGS
+from plasmatui.model.node import Finding
+from plasmatui.model.words import Power
+from plasmatui.operations.members.passphrase import in_background
+from plasmatui.operations.power.boot_after import boot_after
+from plasmatui.operations.power.standstill import GRACE, Standstill
+from plasmatui.operations.runner.endings import NodeFailedError
+from plasmatui.operations.runner.polling import Polls
+from plasmatui.operations.runner.site import Site
+from plasmatui.operations.runner.work import NodeWork
+from plasmatui.text import last_lines
+
+SHUTDOWN_HANGS: Final = "shutdown-hangs"
+POWER_LOST: Final = "power-lost"
+STALLED: Final = "stalled"
+
+PRESS: Final = "press its power button now"
+
+TIMEOUT: Final = 1710.0
+"""Seconds for a boot. Its step has 1800, as Ironic allows, and the wait must end first to say what it has seen."""
+
+OFF_TIMEOUT: Final = 60.0
+"""Seconds for which a booting machine may be off. Firmware cuts the power for some seconds to apply a setting."""
+
+SLOW_SHUTDOWN: Final = 100.0
+"""Seconds after which a shutdown is logged as hanging. systemd gives a unit 90 s (DefaultTimeoutStopSec)."""
+
+CONSOLE_INTERVAL: Final = 10.0
+CONSOLE_BYTES: Final = 1024
+CONSOLE_LINES: Final = 3
+
+_HOLDS_SHUTDOWN: Final = re.compile(r"(?:A stop job is running|Job \S+/stop running|Waiting for process:).*")
+"""systemd's words for what it waits for (src/core/manager.c, src/shared/killall.c)."""
+
+_ENDS_SHUTDOWN: Final = re.compile(r"\breboot: ")
+_SEE_CONSOLE: Final = (
+    "See where it stands, in `plasmatui console NODE` or on its screen, and read `plasmatui sel NODE`."
+)
+
+
+class Goal(ABC):
+    """What a boot is to reach. Each wait has a goal of its own.
+
+    Attributes:
+        after_halt: see `Standstill`.
+        obstacle: what holds the boot up outside the machine, for the step's progress; "" if nothing does.
+        old_boot_answers: the boot that should have ended has answered the last attempt to log in.
+    """
+
+    after_halt = GRACE
+    obstacle = ""
+    old_boot_answers = False
+
+    @abstractmethod
+    async def reach(self, work: NodeWork, timeout: float, follow: Callable[[], None]) -> None:
+        """Return when the goal is reached. Call `follow` meanwhile, which raises if the boot has failed.
+
+        Raises:
+            TimeoutError, CommandError: the time is up.
+        """
+
+    @abstractmethod
+    def check(self, work: NodeWork, boot: BootTimeline) -> None:
+        """Raise `NodeFailedError` if something else has come up."""
+
+    @abstractmethod
+    def has_stopped(self, work: NodeWork, boot: BootTimeline) -> bool:
+        """Whether the boot cannot reach the goal from where it stands."""
+
+
+async def wait_for_boot(work: NodeWork, goal: Goal, *ordered: str) -> None:
+    """Wait until a boot reaches its goal, and show where it is meanwhile.
+
+    Args:
+        ordered: the steps that start a boot. The last one that ran counts.
+
+    Raises:
+        NodeFailedError: with the timeline's finding if the boot has stopped; `SHUTDOWN_HANGS`; `POWER_LOST`; as the
+            goal. At the time limit, it says how far the boot was seen to come.
+        CommandError: the system is up, and SSH fails.
+    """
+    wait = _Wait(work, goal, ordered)
+    async with in_background(wait.read_console(), f"console of {work.node}"):
+        try:
+            await goal.reach(work, TIMEOUT, wait.follow)
+        except TimeoutError:
+            raise wait.why_late(None) from None
+        except CommandError as error:
+            if wait.is_fault_of_ssh(error):
+                raise
+            raise wait.why_late(error) from None
+
+
+def is_by_hand(node: str, site: Site) -> bool:
+    """Whether a person switches the node on. Only the built-in servers are sure to see it boot."""
+    inventory = site.inventory()
+    return (
+        inventory.pxe.builtin and node in inventory.nodes and node not in inventory.bmcs and node not in inventory.power
+    )
+
+
+def failure_of(node: str, finding: Finding) -> NodeFailedError:
+    """Return a finding of a boot as the result of an order."""
+    return NodeFailedError(
+        finding.id, f"{node}: {finding.cause}", finding.evidence, finding.remedy.replace("NODE", node)
+    )
+
+
+def why_stopped(work: NodeWork, boot: BootTimeline) -> NodeFailedError:
+    """Return the finding that explains why a boot stopped."""
+    finding = boot.error or _stall_of(boot)
+    if finding is not None:
+        return failure_of(work.node, finding)
+    reached = boot.reached or "the beginning"
+    return NodeFailedError(STALLED, f"{work.node}: the boot stopped after {reached}. Look at its console.")
+
+
+def _stall_of(boot: BootTimeline) -> Finding | None:
+    return next((finding for finding in boot.findings if finding.id == STALLED), None)
+
+
+class _Wait:
+    """What one wait has seen of its machine."""
+
+    def __init__(self, work: NodeWork, goal: Goal, ordered: tuple[str, ...]) -> None:
+        self._work = work
+        self._goal = goal
+        self._ordered = ordered
+        self._began = time.monotonic()
+        self._last_on = self._began
+        self._standstill: Standstill | None = None
+        self._halted_boots: set[int] = set()
+        self._console: tuple[str, ...] = ()
+        self._has_logged_shutdown = False
+
+    def _boot(self) -> BootTimeline | None:
+        return boot_after(self._work, *self._ordered)
+
+    async def read_console(self) -> None:
+        """Keep the last lines that the console has shown since the order."""
+        work = self._work
+        async for poll in Polls(CONSOLE_INTERVAL):
+            if poll.elapsed:
+                since = max(map(work.history.begun, self._ordered))
+                output = await work.site.console(work.node, since, CONSOLE_BYTES)
+                self._console = last_lines(output.replace(b"\r", b"\n"), CONSOLE_LINES)
+
+    def follow(self) -> None:
+        """Show where the boot is. Raises `NodeFailedError` if it has failed."""
+        work = self._work
+        self._check_power()
+        boot = self._boot()
+        if boot is None:
+            self._standstill = None
+            work.progress(self._goal.obstacle or self._before_boot())
+            return
+        self._goal.check(work, boot)
+        if self._goal.has_stopped(work, boot):
+            self._follow_stop(boot)
+            return
+        self._standstill = None
+        percent = boot.stages[-1].percent if boot.stages else None
+        work.progress(self._goal.obstacle or _position(boot), percent)
+
+    def _check_power(self) -> None:
+        work = self._work
+        power = work.site.state(work.node).power
+        if power.value is not Power.OFF or power.by:  # who has switched it off may switch it on again
+            self._last_on = time.monotonic()
+        elif time.monotonic() - self._last_on >= OFF_TIMEOUT:
+            text = f"{work.node} is off, although no order has switched it off"
+            raise NodeFailedError(POWER_LOST, text, self._evidence())
+
+    def _follow_stop(self, boot: BootTimeline) -> None:
+        if boot.halted:
+            self._halted_boots.add(boot.number)
+        self._standstill = self._standstill or Standstill(self._goal.after_halt)
+        left = self._standstill.left(boot)
+        resets_in_a_loop = len(self._halted_boots) > 1  # with panic=N, a boot never stands still for long
+        if left <= 0 or resets_in_a_loop:
+            raise why_stopped(self._work, boot)
+        self._work.progress(f"stopped at {_stage(boot)}; the boot fails in {left:.0f} s if it makes no progress")
+
+    def _before_boot(self) -> str:
+        """Return what the machine does while its boot has not begun."""
+        work = self._work
+        stop_job = self._stop_job()
+        if not stop_job and not self._goal.old_boot_answers:
+            asked_for_power = self._ordered == ("power-up",) and is_by_hand(work.node, work.site)
+            return PRESS if asked_for_power else "no sign of its boot yet"
+        text = f"it is still shutting down: {stop_job or 'the old system answers on SSH'}"
+        if time.monotonic() - self._began >= SLOW_SHUTDOWN and not self._has_logged_shutdown:
+            self._has_logged_shutdown = True
+            work.log(f"{text}. {FINDINGS[SHUTDOWN_HANGS].remedy.replace('NODE', work.node)}")
+        return text
+
+    def _stop_job(self) -> str:
+        """Return what the console says that the shutdown waits for, or ""."""
+        for line in reversed(self._console):
+            if _ENDS_SHUTDOWN.search(line):
+                break
+            if found := _HOLDS_SHUTDOWN.search(line):
+                return found[0]
+        return ""
+
+    def _evidence(self) -> tuple[str, ...]:
+        return tuple(f"console: {line}" for line in self._console)
+
+    def is_fault_of_ssh(self, error: CommandError) -> bool:
+        """Whether an error of SSH is the cause, and not only what follows from a boot that has not ended."""
+        boot = self._boot()
+        is_early = time.monotonic() - self._began < TIMEOUT - 1.0
+        return error.lasting or is_early or (boot is not None and boot.outcome == "healthy")
+
+    def why_late(self, ssh_error: CommandError | None) -> NodeFailedError:
+        """Return the failure of a boot whose time is up."""
+        node = self._work.node
+        boot = self._boot()
+        limit = units.duration(TIMEOUT)
+        if boot is None and (self._stop_job() or self._goal.old_boot_answers):
+            sign = self._stop_job() or "the old system still answers on SSH"
+            return NodeFailedError(SHUTDOWN_HANGS, f"{node} did not shut down within {limit}: {sign}", self._evidence())
+        remedy = _SEE_CONSOLE.replace("NODE", node)
+        id_ = "timeout" if ssh_error is None else ssh_error.id
+        late = f"{node} did not come up within {limit}."
+        if boot is None:
+            text = f"{late} Neither a console nor a log has shown anything of its boot"
+            return NodeFailedError(id_, text, self._evidence(), remedy)
+        text = f'{late} Its boot was last seen at "{_stage(boot)}"'
+        finding = boot.error or _stall_of(boot)
+        if finding is None:
+            return NodeFailedError(id_, text, self._evidence(), remedy)
+        found = failure_of(node, finding)
+        return NodeFailedError(found.id, f"{text}. {finding.cause}", found.evidence, found.remedy)
+
+
+def _stage(boot: BootTimeline) -> str:
+    return boot.stages[-1].stage.words if boot.stages else "the beginning"
+
+
+def _position(boot: BootTimeline) -> str:
+    """Return the stage of a running boot, and what seems to hold it up."""
+    finding = boot.error or _stall_of(boot)
+    if finding is not None:
+        return f"{_stage(boot)}: {finding.cause}"
+    usual = boot.stages[-1].usual if boot.stages else None
+    return f"{_stage(boot)}, usually {usual:.0f} s" if usual else _stage(boot)

@@ -1,0 +1,61 @@
+"""Decides whether a boot has stopped for good. Orders end on this, and power is cut on it, so a guess never counts."""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+from plasmatui.model.boot import SignalKind
+from plasmatui.model.node import Finding
+from plasmatui.model.words import Severity
+from plasmatui.watch.facts import LOGS
+from plasmatui.watch.rules.diagnosis import PROGRESS, Case
+
+K = SignalKind
+
+_NO_KERNEL_STARTS: Final = frozenset(
+    {
+        "boot-loop",
+        "firmware-crash",
+        "secure-boot-refused",
+        "kernel-not-executable",
+        "kernel-missing",
+        "initrd-missing",
+        "initrd-too-large",
+        "initrd-truncated",
+    }
+)
+_NOT_IN_EMERGENCY: Final = ("System Initialization", "Basic System", "Multi-User System")
+"""Targets that systemd does not reach in emergency mode. It may still bring the network up."""
+
+_LAST_RESORT: Final = re.compile(r"^(?:grub(?: rescue)?|Shell)>|(?i:system halted)|Please RESET the board")
+"""Prompts without a countdown. Firmware's questions, such as "Press F1", may have one."""
+
+_GOES_ON: Final = frozenset(SignalKind) - LOGS - {K.NO_BOOT_DEVICE, K.FIRMWARE, K.CONSOLE_WAITS}
+
+
+def is_halted(case: Case) -> bool:
+    """Whether a panic or an emergency shell is the last sign of the boot."""
+    halt = case.after(K.PANIC, K.EMERGENCY)
+    targets = [mark.last_order for mark in case.reading.facts.find(K.SYSTEMD) if mark.last.text in _NOT_IN_EMERGENCY]
+    return halt > max([case.after(K.STAGE2, K.LOGIN, K.SSH_UP, K.RECOVERED), *targets])
+
+
+def nothing_boots(case: Case) -> bool:
+    """Whether the last sign of the boot is that the firmware found nothing to boot."""
+    return case.after(K.NO_BOOT_DEVICE) > case.after(*_GOES_ON)
+
+
+def is_dead_end(case: Case, findings: tuple[Finding, ...]) -> bool:
+    """See `BootTimeline.dead_end`."""
+    if any(each.id in _NO_KERNEL_STARTS and each.severity is Severity.ERROR for each in findings):
+        return True
+    return is_halted(case) or nothing_boots(case) or _is_at_last_resort(case)
+
+
+def _is_at_last_resort(case: Case) -> bool:
+    for mark in case.reading.facts.find(K.CONSOLE_WAITS):
+        is_last = mark.last_order > case.after(K.FIRMWARE, K.BOOT_ID, K.STAGE_DONE, *PROGRESS)
+        if is_last and _LAST_RESORT.search(mark.last.evidence.text):
+            return True
+    return False
