@@ -20,6 +20,7 @@ from plasmatui.model.operation import (
 )
 from plasmatui.model.words import OperationState, PowerAction
 from plasmatui.operations.members import passphrase
+from plasmatui.operations.power import boot_wait
 from plasmatui.operations.update import reboots
 from plasmatui.sim import toyflake
 from plasmatui.sim.machine import boot_text
@@ -145,7 +146,7 @@ def node(monkeypatch):
 def short_waits(monkeypatch):
     """Half an hour of polls would cost seconds of processor time."""
     monkeypatch.setattr(reboots, "BACK_LIMIT", 120.0)
-    monkeypatch.setattr(reboots, "SILENCE", 60.0)
+    monkeypatch.setattr(boot_wait, "TIMEOUT", 60.0)
     monkeypatch.setattr(passphrase, "UNLOCK_GRACE", 40.0)
 
 
