@@ -81,10 +81,18 @@ def read_by(machines: Iterable[Machine]) -> set[str]:
     return found - {""}
 
 
+def named_in(notes: Notes) -> set[str]:
+    """Return the addresses that the user is told of."""
+    return {value for note in (*notes.taken, *notes.open) for value, _ in values_in(note)}
+
+
+def is_secret(seen: Seen) -> bool:
+    return "password" in concepts(seen.context[-30:])
+
+
 def unread(seen: Iterable[Seen], machines: Iterable[Machine], notes: Notes) -> list[Seen]:
     """Return the first place of each address that was not read, and that no note accounts for."""
-    named = {value for note in (*notes.taken, *notes.open) for value, _ in values_in(note)}
-    known = read_by(machines) | named | notes.explained
+    known = read_by(machines) | named_in(notes) | notes.explained
     found: dict[str, Seen] = {}
     for each in seen:
         if each.value not in known:
@@ -95,7 +103,7 @@ def unread(seen: Iterable[Seen], machines: Iterable[Machine], notes: Notes) -> l
 def account(machines: Sequence[Machine], notes: Notes) -> None:
     """Name the addresses of all files that were not read. Those that may be a machine's leave the import open."""
     for name, seen in notes.seen.items():
-        secret = {each.value for each in seen if "password" in concepts(each.context[-30:])}
+        secret = {each.value for each in seen if is_secret(each)}
         set_aside = _set_aside(name, machines, notes)
         left = [each for each in unread(seen, machines, notes) if not set_aside(each)]
         other = (lambda _: True) if name in notes.scans else _of_something_else

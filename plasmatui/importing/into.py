@@ -11,6 +11,7 @@ from typing import Final
 
 from plasmatui.importing import values, write
 from plasmatui.importing.machine import Machine, Notes
+from plasmatui.importing.unwritten import name_unwritten
 from plasmatui.inventory.checks import HOMES
 from plasmatui.inventory.fields import Problems, Section
 from plasmatui.inventory.inventory import Inventory
@@ -56,6 +57,7 @@ def edit_into(
         owner = next((owners[mac] for mac in machine.macs if mac in owners), own)
         if owner != own:
             notes.ask(machine.place, f"{machine.name} has the MAC address of {owner} in the inventory: it is left out")
+            notes.others.add(machine.name.lower())
             continue
         machine = _fitted(_free(machine, own, owners, notes), inventory, notes)
         fields = write.fields(machine, login, references)
@@ -82,6 +84,7 @@ def edit_into(
         editor.fill_nodes(lacking)
     editor.add_nodes(added, flow_style=True)
     written = flow([*added.values(), *lacking.values()])  # a BMC that was left out, or is there, needs no file
+    name_unwritten(machines, " ".join((written, *owners)), notes)
     for file in [file for file in references.files if flow({"file": portable(file, folder)}) not in written]:
         del references.files[file]
     return editor.edit(), references

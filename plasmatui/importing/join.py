@@ -8,8 +8,9 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from typing import Final
 
-from plasmatui.importing import values
+from plasmatui.importing import values, write
 from plasmatui.importing.machine import Bmc, Machine, Notes
+from plasmatui.importing.unwritten import name_unwritten
 from plasmatui.inventory.ranges import fold
 from plasmatui.inventory.values import NAME
 
@@ -24,17 +25,23 @@ _LOCAL: Final = frozenset(("localhost", "localhost4", "localhost6", "127.0.0.1",
 
 def join(found: Iterable[Machine], notes: Notes) -> list[Machine]:
     """Return one machine for each name, in the order of the lists, with names that are valid in an inventory."""
-    parts = [part for part in _named(list(found), notes) if part.name.lower() not in notes.others | _LOCAL]
+    entries = list(_named(list(found), notes))
+    for entry in entries:
+        if entry.name.lower() in _LOCAL and entry.name.lower() not in notes.others:
+            notes.set_aside(entry.name, entry.place, "it is this host")
+    parts = [part for part in entries if part.name.lower() not in notes.others]
     parts = _without_cards(parts, notes)
     described = any(part.described for part in parts)
     groups: dict[str, list[Machine]] = defaultdict(list)
     names = _short_names(parts)
-    for part in _with_controllers(parts, names, notes):
+    parts = _with_controllers(parts, names, notes)
+    for part in parts:
         groups[names.get(part.name.lower(), values.host(part.name)).lower()].append(part)
     machines: list[Machine] = []
     for key, same in groups.items():
         name = next((own for part in same if (own := names.get(part.name.lower(), "")).lower() == key), key)
         if described and not any(part.described for part in same):
+            notes.set_aside(same[0].name, same[0].place, "no list of machines has it")
             continue
         if not name:
             notes.ask(same[0].place, "found a name without a letter or digit; the machine is left out")
@@ -54,6 +61,7 @@ def join(found: Iterable[Machine], notes: Notes) -> list[Machine]:
         if lacking:
             listed = ", ".join(lacking) if len(lacking) <= 20 else fold(lacking)
             notes.took(f"without {what}: {listed}")
+    name_unwritten([*parts, *entries], write.inventory(machines, domain="", origin=""), notes)
     return machines
 
 
@@ -193,6 +201,12 @@ def _by_number(names: Sequence[str]) -> dict[str, tuple[str, bool]]:
 def machine_behind(bmc: str) -> str:
     """Return the machine's name for a BMC such as `node01-ipmi`; any other name stays as it is."""
     return _owner(bmc.lower(), set())[0] or bmc.lower()
+
+
+def names_a_bmc(name: str, hosts: set[str]) -> bool:
+    """Whether a name, such as `db1bmc`, is certainly that of a BMC. `hosts`: the list's names in lower case."""
+    _, is_certain = _owner(name.lower(), hosts)
+    return is_certain
 
 
 def _owner(name: str, known: set[str]) -> tuple[str, bool]:

@@ -106,6 +106,7 @@ class Notes:
         later: entries that can only be read when all files are known.
         chosen: the user's column for a role. form, sheets: the user's format, and sheets of workbooks.
         seen: the addresses in each file. explained: those that a note covers without naming them.
+        passwords: those that look like addresses, and so must not be named.
         asides: places at which something other than a machine begins. scans: files that list all hosts of a network.
     """
 
@@ -120,6 +121,7 @@ class Notes:
     sheets: tuple[str, ...] = ()
     seen: dict[str, list[Seen]] = field(default_factory=dict)
     explained: set[str] = field(default_factory=set)
+    passwords: set[str] = field(default_factory=set)
     asides: set[str] = field(default_factory=set)
     scans: set[str] = field(default_factory=set)
 

@@ -104,6 +104,8 @@ def roles_of(columns: Sequence[Column], block: Block, notes: Notes, *, named: bo
         if role:
             found.setdefault(role, []).append(column)
     _settle_bmc_names(found, chosen, notes, place)
+    # Beside BMC_IP, ADMIN_IP is the system's address. Then ADMIN_MAC is the system's, too.
+    manages_system = "bmc_mac" in found or ("management" in found and "bmc" in found)
     _settle_bmc(found, rows, notes, place, decided="bmc" in chosen)
     _settle_name(found, columns)
     _settle_login(found, chosen, notes, place, ordered=not named)
@@ -112,8 +114,8 @@ def roles_of(columns: Sequence[Column], block: Block, notes: Notes, *, named: bo
         if kept := [column for column in found.get(role, ()) if len(set(column.cells)) * 2 > len(column.cells)]:
             found[role] = kept
     _settle_addresses(found, notes, place)
-    if own := found.pop("management_mac", None):  # belongs to the BMC, unless the table has another column for it
-        found.setdefault("mac" if "bmc_mac" in found and "mac" not in found else "bmc_mac", []).extend(own)
+    if own := found.pop("management_mac", None):
+        found.setdefault("mac" if manages_system and "mac" not in found else "bmc_mac", []).extend(own)
     if "mac" not in chosen:
         _settle_macs(found, notes, place)
     found.get("mac", []).sort(key=lambda column: "provisioning" not in column.means)

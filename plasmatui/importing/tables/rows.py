@@ -88,6 +88,8 @@ def machines_of(sheet: Sheet, notes: Notes, origin: str, titles: Sequence[str] =
             )
             for index in range(width)
         ]
+        secret_cells = (cell for column in columns if "password" in column.means for cell in column.cells)
+        notes.passwords.update(value for cell in secret_cells for value, _ in values_in(cell))
         _name_uncalculated(block.rows, heads, notes)
         asked = len(notes.open)
         roles = roles_of(columns, block, notes, named=bool(titles))

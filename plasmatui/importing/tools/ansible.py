@@ -15,6 +15,7 @@ from typing import Final
 from plasmatui.importing import values
 from plasmatui.importing.documents import Fields, Item, Items, Word, fields, items, word
 from plasmatui.importing.files import Source
+from plasmatui.importing.join import names_a_bmc
 from plasmatui.importing.machine import Machine, Notes
 from plasmatui.importing.ranges import expand_names
 from plasmatui.importing.records import machines_of_records, name_in
@@ -175,13 +176,16 @@ def _machines(source: Source, groups: _Groups, notes: Notes) -> list[Machine]:
                 given.line = given.line or own.line
                 for key, value in own.items():
                     given[key] = _counted(source, pattern, key, value, index, len(hosts), notes)
+    host_names = {host.lower().partition(".")[0] for host in records}
     templates: dict[tuple[str, int], list[str]] = defaultdict(list)
     for host, given in records.items():
         for name in member_of[host]:
             for key, value in groups[name].variables.items():
                 given.setdefault(key, value)
-        if word(given, "ansible_connection") == "local" or word(given, "ansible_network_os"):
-            notes.others.add(host.lower())
+        if word(given, "ansible_network_os"):
+            notes.set_aside(host, source.at(given.line), "it has ansible_network_os")
+        elif word(given, "ansible_connection") == "local" and not names_a_bmc(host, host_names):
+            notes.set_aside(host, source.at(given.line), "it has ansible_connection=local")
         if values.is_address(host):
             given.setdefault(_KEPT, Word(host, given.line))
         for unresolved in _fill_in(host, given):
@@ -190,7 +194,7 @@ def _machines(source: Source, groups: _Groups, notes: Notes) -> list[Machine]:
         notes.ask(source.at(line), f"{fold(hosts)}: {key} is a template that is not worked out here")
     for host, names in member_of.items():
         own_groups = [name for name in names if name not in ("all", "ungrouped")]
-        if own_groups and all(OTHER_KINDS.search(name) for name in own_groups):
+        if own_groups and host.lower() not in notes.others and all(OTHER_KINDS.search(name) for name in own_groups):
             notes.set_aside(host, source.at(records[host].line), f"group {own_groups[0]}")
     named = [
         (host if not values.is_address(host) else name_in(given) or host, given) for host, given in records.items()
