@@ -38,8 +38,9 @@ rules:
     match: ${DOWNLOAD}.*(?:resolve host|\(6\)|name resolution)
     cause: FETCHER cannot resolve the name {server}
     remedy: >-
-      Check DNS and the network of FETCHER: `getent hosts {server}`. If it has no internet access, remove the cache:
-      `substituters =` in nix.conf.
+      Check DNS and the network of FETCHER: `getent hosts {server}`. Behind a proxy, run `plasmatui setup` in a shell
+      that has it, so that the engine gets it; the daemon of nix needs it too. If it has no internet access, remove the
+      cache: `substituters =` in nix.conf.
     example: 'error: unable to download ''https://c.example/x.narinfo'': Could not resolve host'
 
   - id: build-failed
@@ -65,21 +66,26 @@ rules:
   - id: build-failed
     match: ${DOWNLOAD}HTTP error (?P<code>5\d\d)
     cause: '{server} has an error (HTTP {code})'
-    remedy: 'Try again later, or run without this cache: `--option substituters https://cache.nixos.org`.'
+    remedy: >-
+      Try again later, or run without this cache: `policy.nix_options: [--option, substituters, https://cache.nixos.org]` in
+      the inventory.
     example: 'error: unable to download ''https://cache.example.org/nix-cache-info'': HTTP error 503'
 
   - id: build-failed
     match: ${DOWNLOAD}(?P<why>HTTP error \d+)
     cause: 'the download from {server} failed: {why}'
-    remedy: 'Check the address. If it is a cache, run without it: `--option substituters https://cache.nixos.org`.'
+    remedy: >-
+      Check the address. If it is a cache, run without it: `policy.nix_options: [--option, substituters,
+      https://cache.nixos.org]` in the inventory.
     example: 'error: unable to download ''https://cache.example.org/nix-cache-info'': HTTP error 418'
 
   - id: build-failed
     match: ${DOWNLOAD}(?P<why>.+)
     cause: 'FETCHER gets no answer from {server}: {why}'
     remedy: >-
-      Check the network, proxy and firewall of FETCHER. If a cache is down, run without it: `--option substituters
-      https://cache.nixos.org`.
+      Check the network, proxy and firewall of FETCHER. Behind a proxy, run `plasmatui setup` in a shell that has it, so
+      that the engine gets it; the daemon of nix needs it too. If a cache is down, run without it: `policy.nix_options:
+      [--option, substituters, https://cache.nixos.org]` in the inventory.
     example: 'error: unable to download ''https://cache.example.org/nix-cache-info'': Unsupported protocol (1)'
 
   - id: build-failed
@@ -148,6 +154,6 @@ rules:
     places: [kexec]
     cause: 'the node cannot download the kexec image: {why}'
     remedy: >-
-      Boot the installer from the network instead (`plasmatui boot NODE`), or copy the image from this host:
-      `nixos-anywhere --kexec FILE`. A node with only IPv6 cannot reach github.com.
+      Boot the installer from the network instead (`plasmatui boot NODE`), or copy the image from this host: name its
+      file as `install.kexec` in the inventory. A node with only IPv6 cannot reach github.com.
     example: 'wget: server returned error: HTTP/1.1 404 Not Found'

@@ -33,8 +33,8 @@ rules:
     follow: Did you mean
     cause: the flake {flake} has no {node}
     remedy: >-
-      `nix flake show` lists the configurations. Without a name, nix uses the host's name. If that has changed, give the
-      old one (`--flake .#NAME`), or rename the configuration in `nixosConfigurations`.
+      `nix flake show` lists the configurations. If the node has another name there, set its `configuration` in the
+      inventory, or rename the configuration in `nixosConfigurations`.
     example: 'error: flake ''path:/x'' does not provide attribute ''nixosConfigurations."n.example.org".config.system.build.toplevel'''
 
   - id: install-flake-missing

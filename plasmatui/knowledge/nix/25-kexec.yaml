@@ -68,15 +68,15 @@ rules:
     match: 'nixos-facter: (?:command )?not found'
     cause: the installer that runs on the node has no nixos-facter
     remedy: >-
-      Use `--generate-hardware-config nixos-generate-config FILE`, or add `pkgs.nixos-facter` to the installer's image.
+      Add `pkgs.nixos-facter` to the installer's image.
     example: 'bash: line 1: nixos-facter: command not found'
 
   - id: kexec-failed
     match: 'aborted: Unsupported architecture: (?P<arch>[^.\s]+)'
     cause: nixos-anywhere has no kexec image for {arch}
     remedy: >-
-      Build an installer image for {arch}. Boot it from the network (`plasmatui boot NODE`), or use it for kexec:
-      `nixos-anywhere --kexec FILE`.
+      Build an installer image for {arch}. Boot it from the network (`plasmatui boot NODE`), or use it for kexec: name
+      its file as `install.kexec` in the inventory.
     example: 'aborted: Unsupported architecture: riscv64.'
 
   - id: install-failed

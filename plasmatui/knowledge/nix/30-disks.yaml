@@ -7,9 +7,8 @@ rules:
     places: [disks]
     cause: 'the key of an encrypted disk is not on the installer: {path}'
     remedy: &put-key-file >-
-      Put the key's file into the node's directory below `secrets` (see the inventory), or use `nixos-anywhere
-      --disk-encryption-keys REMOTE LOCAL`. The path must be the one in the disko layout. Then run `plasmatui ops retry
-      NUMBER`.
+      Put the key's file into the node's directory below `secrets` (see the inventory). The path must be the one in the
+      disko layout. Then run `plasmatui ops retry NUMBER`.
     example: |-
       cat: /tmp/k: No such file or directory
       Nothing to read on input.
@@ -294,8 +293,7 @@ rules:
     places: [disks]
     cause: the installer has no program {name}
     remedy: >-
-      Run nixos-anywhere without `--no-disko-deps`, so that disko copies its programs. Or add the program to the
-      installer's image.
+      Add the program to the installer's image. If you ran nixos-anywhere yourself, leave out `--no-disko-deps`.
     example: 'bash: line 12: mkfs.bcachefs: command not found'
 
   - id: install-failed

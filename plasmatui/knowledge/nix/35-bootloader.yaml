@@ -124,7 +124,8 @@ rules:
       - Could not find any previously installed systemd-boot
       - systemd-boot not installed in ESP
     cause: systemd-boot was never installed on this machine
-    remedy: 'Install it once: `nixos-rebuild boot --install-bootloader` on the node.'
+    remedy: >-
+      Install it once: `NIXOS_INSTALL_BOOTLOADER=1 /run/current-system/bin/switch-to-configuration boot` on the node.
     example: 'Exception: Could not find any previously installed systemd-boot.'
 
   - id: bootloader-failed
@@ -141,7 +142,10 @@ rules:
       - same boot loader version in place already
     near: updating systemd-boot
     cause: the boot partition has a newer systemd-boot than this system, and it is not replaced
-    remedy: 'Update nixpkgs, or install the older version: `nixos-rebuild boot --install-bootloader` on the node.'
+    remedy: >-
+      Update nixpkgs, or install the older version: `NIXOS_INSTALL_BOOTLOADER=1
+      /run/current-system/bin/switch-to-configuration boot` on the node.
+      If you ran nixos-rebuild yourself, add `--install-bootloader`.
     example: |-
       Skipping "/boot/EFI/a.efi", newer boot loader version in place already
       updating systemd-boot from 9 to 8
@@ -236,7 +240,8 @@ rules:
     cause: >-
       nixos-install was started from another distribution, and found no `mount` in the new system: there is no boot
       loader yet
-    remedy: 'Install from a NixOS installer: `plasmatui boot NODE`, or nixos-anywhere.'
+    remedy: >-
+      Install from a NixOS installer: `plasmatui boot NODE`, or `plasmatui install NODE --kexec`.
     example: 'bash: line 10: mount: command not found'
 
   - id: bootloader-failed
@@ -261,7 +266,9 @@ rules:
     match: occurred while switching
     near: CalledProcessError.*bootctl
     cause: 'the boot loader could not be installed: its program failed without a message'
-    remedy: 'Run it by hand on the node to see why: `bootctl status`, then `nixos-rebuild boot --install-bootloader`.'
+    remedy: >-
+      Run it by hand on the node to see why: `bootctl status`, then `NIXOS_INSTALL_BOOTLOADER=1
+      /run/current-system/bin/switch-to-configuration boot`.
     example: |-
       subprocess.CalledProcessError: Command '['/nix/store/0-systemd/bin/bootctl', 'status']' returned non-zero exit status 1.
       warning: error(s) occurred while switching to the new configuration

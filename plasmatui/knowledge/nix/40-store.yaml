@@ -21,8 +21,7 @@ rules:
     match: cannot pivot old root directory
     cause: 'the sandbox for builds does not work on HERE: its root is a RAM disk, as in rescue systems'
     remedy: >-
-      Turn off the sandbox: `sandbox = false` in nix.conf, or `--option sandbox false`. Or use a NixOS installer:
-      `plasmatui boot NODE`.
+      Turn off the sandbox: `sandbox = false` in nix.conf. Or use a NixOS installer: `plasmatui boot NODE`.
     example: '       error: cannot pivot old root directory onto ''/nix/store/0-a.drv.chroot/root/real-root'': Invalid argument'
 
   - id: build-failed

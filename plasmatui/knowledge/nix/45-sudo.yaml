@@ -4,7 +4,9 @@ rules:
     match: '(?P<path>(?<![\w-])/(?:boot|efi|etc|run|nix/var)/[^\s'':]*)''?: Permission denied'
     places: [install, switch]
     cause: the user who logs in may not write {path} on the node
-    remedy: 'Log in as root, or let the tool use sudo: `user = "root";` for deploy-rs, `nixos-rebuild --sudo`.'
+    remedy: >-
+      Log in as root, or use sudo: `ssh.sudo` in the inventory. If you ran deploy-rs yourself, it needs `user =
+      "root";`.
     example: '/nix/store/0-builder.sh: line 84: /boot/old/a: Permission denied'
 
   - id: activation-failed
@@ -45,5 +47,6 @@ rules:
       - must be run as (?:the )?root
       - 'opening lock file ''/nix/var/nix/profiles[^'']*'': Permission denied'
     cause: the user who logs in is not root on the node
-    remedy: 'Log in as root, or use sudo: `ssh.sudo` in the inventory, `nixos-rebuild --sudo`.'
+    remedy: >-
+      Log in as root, or use sudo: `ssh.sudo` in the inventory.
     example: 'error: opening lock file ''/nix/var/nix/profiles/system.lock'': Permission denied'

@@ -27,8 +27,8 @@ rules:
     cause: >-
       the installer's memory is full during this: {what}
     remedy: >-
-      The installer keeps its store in memory. Add memory to the node, or copy less to it: `nixos-anywhere --build-on
-      local --no-disko-deps`.
+      The installer keeps its store in memory. Add memory to the node, or build on this host: `build: here` in its
+      profile.
     example: 'error: writing to file: No space left on device'
 
   - id: activation-failed

@@ -95,8 +95,8 @@ rules:
     cause: this host cannot build for {system}, which {drv} needs
     remedy: &add-remote-builder >-
       Add a remote builder for {system} to HERE (`builders` in nix.conf), or emulate it: `boot.binfmt.emulatedSystems =
-      [ "{system}" ];`. Or build on the node: `nixos-anywhere --build-on remote`. Nix ignores the inventory's
-      `builders` unless your user is in `trusted-users` of nix.conf.
+      [ "{system}" ];`. Or build on the node: `build: node` in its profile. Nix ignores the inventory's `builders`
+      unless your user is in `trusted-users` of nix.conf.
     example: 'error: a ''aarch64-linux'' with features {} is required to build ''/nix/store/0-etc.drv'', but I am a ''x86_64-linux'''
 
   - id: build-failed
@@ -156,5 +156,7 @@ rules:
       - path '(?P<path>[^']+)' is required, but (?:there is no substituter|it has no)
       - some substitutes for .* failed
     cause: a path can be neither built nor downloaded
-    remedy: The binary cache does not answer or no longer has the path. Try again, or add `--fallback` to build it.
+    remedy: >-
+      The binary cache does not answer or no longer has the path. Try again, or build it: `policy.nix_options: [--fallback]` in
+      the inventory.
     example: 'error: path ''/nix/store/0-etc'' is required, but there is no substituter that can build it'

@@ -51,7 +51,9 @@ rules:
     match: 'stopping the following units: (?:.*, )?-\.mount'
     near: occurred while switching
     cause: the new system mounts / in another way, which needs a reboot
-    remedy: &run-nixos-rebuild Run `nixos-rebuild boot`, then reboot the node.
+    remedy: &run-nixos-rebuild >-
+      Run `plasmatui update NODE --next-boot`, then `plasmatui reboot NODE`.
+      If you ran nixos-rebuild yourself, use `nixos-rebuild boot`.
     example: |-
       stopping the following units: -.mount
       warning: error(s) occurred while switching to the new configuration
