@@ -137,6 +137,7 @@ in
         ExecReload = "${pkgs.coreutils}/bin/kill -HUP $MAINPID";
         EnvironmentFile = lib.optional (cfg.environmentFile != null) cfg.environmentFile;
         WatchdogSec = 60;
+        OOMPolicy = "continue"; # an evaluation that is killed for memory is tried again
         # Installations and copies go on while the engine restarts.
         KillMode = "process";
       };

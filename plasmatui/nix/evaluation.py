@@ -15,7 +15,7 @@ from plasmatui.nix import flake
 from plasmatui.nix.flake import Location
 from plasmatui.nix.programs import Ran, run_local
 from plasmatui.nix.tools import OutputError, find_tool, nix_environment
-from plasmatui.nix.turns import Show, turn
+from plasmatui.nix.turns import Show, evaluations
 
 LIMIT: Final = 600.0
 """Seconds for evaluating a configuration. Large ones take minutes."""
@@ -75,9 +75,12 @@ async def evaluate(
         messages.clear()
         return await run_local(argv(nix, at), env, messages.keep)
 
+    async def within_limit() -> Ran:
+        async with asyncio.timeout(LIMIT):
+            return await run_at(at, nix, env, attempt)
+
     try:
-        async with turn(show), asyncio.timeout(LIMIT):
-            ran = await run_at(at, nix, env, attempt)
+        ran = await evaluations().run(within_limit, show=show, log=show)
     except TimeoutError:
         raise CommandError("timeout", f"the flake was not evaluated within {LIMIT:.0f} s") from None
     if ran.code != 0:

@@ -21,6 +21,7 @@ from plasmatui.nix import ending
 from plasmatui.nix.ending import ERROR, SOFT_ERROR, WENT_ON, Ending
 from plasmatui.nix.failrules import all_rules, rules_by_file
 from plasmatui.nix.printed import STAMP, printed_lines
+from plasmatui.nix.programs import KILLED
 from plasmatui.nix.rules.rule import Place, Rule, Source
 
 LAST_LINES: Final = 400
@@ -38,7 +39,6 @@ _FOLLOWED: Final = 16
 """Number of lines after the main one that are searched for more evidence."""
 _READ_ON: Final = "Correct what its lines report; `journalctl -b` on the node has more."
 _READ_AROUND: Final = "Read the lines shown here and those around them."
-_KILLED: Final = (137, -9)
 
 _PLACES: Final = {
     Place.HOST: ("build-failed", "the build"),
@@ -100,7 +100,7 @@ def _explain(end: Ending, code: int | None, stage: Stage | Place | None) -> Fail
     if found is not None:
         return found
     finding, what = _part(end)
-    if code in _KILLED:
+    if code in KILLED:
         return _by_rules(ending.read(("Killed",), stage)) or Failure(finding, f"{what} was ended by force")
     ended = "did not end in time" if code is None else f"ended with code {code}"
     at = _reason(end, end.telling)

@@ -19,7 +19,7 @@ from plasmatui.nix.failures import explain
 from plasmatui.nix.jsonlog import BuildLog, BuildProgress
 from plasmatui.nix.programs import Ran, run_local
 from plasmatui.nix.tools import OutputError
-from plasmatui.nix.turns import turn
+from plasmatui.nix.turns import evaluations
 
 PREFIX: Final = "netboot-"
 ATTRIBUTES: Final = ("toplevel", "kernel", "netbootRamdisk", "netbootIpxeScript")
@@ -130,9 +130,12 @@ async def _run(argv: Sequence[str], env: Mapping[str, str], log: BuildLog, on_pr
         log.feed(data)
         on_progress(log.progress)
 
+    async def attempt() -> Ran:
+        async with asyncio.timeout(limit):
+            return await run_local(argv, env, take)
+
     try:
-        async with turn(), asyncio.timeout(limit):
-            ran = await run_local(argv, env, take)
+        ran = await evaluations().run(attempt)
     except TimeoutError:
         failure = explain(None, log.printed)
         text = f"after {limit:.0f} s: {failure.message}"

@@ -12,6 +12,9 @@ from plasmatui.model.command import CommandError
 MOST_OUTPUT = 16 * 1024 * 1024
 """Most bytes of a program's result that are read."""
 
+KILLED = (-9, 137)
+"""Exit codes after SIGKILL, which the kernel sends when memory runs out: of a program, and of a shell around it."""
+
 
 @dataclass(frozen=True)
 class Ran:

@@ -44,10 +44,12 @@ ExecStart={command}
 WantedBy=multi-user.target
 """
 # With `KillMode=process`, a running installation outlives a restart of the engine. 75: another engine runs already.
+# By default, systemd would stop the engine when the kernel kills one of its evaluations for memory.
 _ENGINE: Final = """\
 Type=notify
 WatchdogSec=60
 KillMode=process
+OOMPolicy=continue
 Restart=on-failure
 RestartPreventExitStatus=75"""
 _SERVE: Final = """\

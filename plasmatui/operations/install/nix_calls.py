@@ -18,7 +18,7 @@ from plasmatui.nix.flake import Built, Location
 from plasmatui.nix.jsonlog import BuildLog
 from plasmatui.nix.programs import Ran, run_local
 from plasmatui.nix.tools import OutputError, find_tool, nix_environment
-from plasmatui.nix.turns import turn
+from plasmatui.nix.turns import evaluations
 from plasmatui.operations.runner.endings import NodeFailedError, explained
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.work import NodeWork
@@ -205,8 +205,13 @@ class Nix:
             logs.append(log)
             return ran
 
-        async with self._after(turn(self.listener.progress)):
-            return await run_at(location, program, self._environment(), attempt), logs[-1]
+        ran = await evaluations().run(
+            lambda: run_at(location, program, self._environment(), attempt),
+            show=self.listener.progress,
+            log=self.listener.log,
+            waiting=self.listener.unlimited,
+        )
+        return ran, logs[-1]
 
     async def _run(self, argv: tuple[str, ...]) -> tuple[Ran, BuildLog]:
         lines = 0

@@ -6,6 +6,7 @@ from types import SimpleNamespace
 import pytest
 
 from plasmatui.nix import tools
+from plasmatui.nix.programs import Ran
 from plasmatui.nix.turns import BYTES_EACH, Turns, free_memory
 
 pytestmark = pytest.mark.simulated_time
@@ -63,3 +64,27 @@ def test_limit_of_a_cgroup_counts_without_its_caches(tmp_path):
     assert free_memory(tmp_path) == 4000
     (tmp_path / "proc/self/cgroup").unlink()
     assert free_memory(tmp_path) == 8000 * 1024
+
+
+@pytest.mark.parametrize(("fitting", "code", "tries"), [(8, 0, 8), (2, 0, 24), (1, 0, 32), (0, -9, 32)])
+async def test_killed_evaluations_are_repeated_fewer_at_a_time_and_fail_only_alone(fitting, code, tries):
+    turns = Turns(8, lambda: 64 * BYTES_EACH)
+    running, log = [], []
+
+    async def attempt():
+        running.append(None)
+        await asyncio.sleep(1)
+        is_killed = len(running) > fitting
+        running.pop()
+        return Ran(-9 if is_killed else 0, b"")
+
+    results = await asyncio.gather(*(turns.run(attempt, log=log.append) for _ in range(8)))
+    assert {ran.code for ran in results} == {code}
+    assert bool(log) == (fitting < 8)
+    assert 8 + len(log) <= tries
+
+
+async def test_error_of_an_evaluation_is_not_repeated():
+    turns, log = Turns(2, lambda: 64 * BYTES_EACH), []
+    await asyncio.gather(*(turns.run(lambda: asyncio.sleep(1, Ran(1, b"")), log=log.append) for _ in range(2)))
+    assert log == []
