@@ -12,6 +12,7 @@ from collections.abc import Callable, Mapping
 from typing import Final
 
 from plasmatui.base import process
+from plasmatui.base.proxies import direct_environment
 from plasmatui.bmc.controller import BmcError, BmcTarget, Console, Controller
 from plasmatui.bmc.powering import off_and_on
 from plasmatui.inventory.inventory import PowerCommands
@@ -157,7 +158,9 @@ class ProgramPower:
         turns = _turns.setdefault(asyncio.get_running_loop(), asyncio.Semaphore(AT_ONCE))
         async with turns:
             try:
-                done = await process.run(command, timeout=timeout, max_bytes=_LONGEST, merged=True)
+                done = await process.run(
+                    command, timeout=timeout, max_bytes=_LONGEST, merged=True, env=direct_environment()
+                )
             except TimeoutError:
                 raise self._error("timeout", f"{name} was not done within {timeout:g} s") from None
             except (OSError, ValueError) as error:

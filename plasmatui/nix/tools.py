@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
+from plasmatui.base.proxies import mask_proxy_passwords
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.command import CommandError
 from plasmatui.nix.turns import HEAP, free_memory, has_room_for_heap
@@ -46,6 +47,7 @@ def tool_path(inventory: Inventory, environ: Mapping[str, str] | None = None) ->
 def nix_environment(inventory: Inventory, environ: Mapping[str, str] | None = None) -> dict[str, str]:
     """Return the environment for nix and programs that call it, with the inventory's tools first in PATH, its
     builders, and a larger heap if the user has set none and memory allows."""
+    mask_proxy_passwords()
     given = os.environ if environ is None else environ
     found = {**given, "PATH": tool_path(inventory, given)}
     if inventory.nix_path:

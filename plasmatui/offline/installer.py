@@ -8,9 +8,11 @@ from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path, PurePath
 from typing import Final
 from urllib.parse import urlsplit
+from urllib.request import getproxies
 
 import httpx
 import msgspec
+import socksio
 
 from plasmatui import units
 from plasmatui.inventory.catalogue import ARCHITECTURES
@@ -92,10 +94,28 @@ def _chunks(source: str, name: str, max_bytes: int, progress: Progress) -> Itera
                 yield chunk
     except httpx.TimeoutException:
         raise FetchError(f"{where}: no answer within {TIMEOUT:g} s") from None
+    except (httpx.ProxyError, socksio.SOCKSError) as error:
+        raise FetchError(f"{where}: the proxy does not pass the request on: {error}") from None
+    except httpx.ConnectError as error:
+        hint = "; check the proxy that this shell names" if getproxies().keys() - {"no"} else ""
+        raise FetchError(f"{where}: {error}{hint}") from None
     except (httpx.HTTPError, httpx.InvalidURL, ValueError) as error:
         raise FetchError(f"{where}: {error}") from None
     except OSError as error:
         raise FetchError(f"{where}: {error.strerror or error}") from None
+
+
+def _client(on_request: Callable[[httpx.Request], None]) -> httpx.Client:
+    """Return a client with the proxy and the certificates that the environment names."""
+    try:
+        return httpx.Client(timeout=TIMEOUT, follow_redirects=True, event_hooks={"request": [on_request]})
+    except (ValueError, httpx.InvalidURL):  # its message can quote the proxy's password
+        raise FetchError(
+            "the proxy settings cannot be used: check http_proxy, https_proxy, all_proxy and no_proxy. A proxy's "
+            "address must begin with http://, https://, socks5:// or socks5h://"
+        ) from None
+    except OSError as error:
+        raise FetchError(f"the certificates of SSL_CERT_FILE cannot be read: {error.strerror}") from None
 
 
 @contextlib.contextmanager
@@ -108,7 +128,7 @@ def _download(source: str, name: str) -> Iterator[tuple[int, Iterator[bytes]]]:
             raise FetchError(f"{_location(source, name)} is redirected to an address without TLS")
 
     with (
-        httpx.Client(timeout=TIMEOUT, follow_redirects=True, event_hooks={"request": [require_tls]}) as client,
+        _client(require_tls) as client,
         client.stream("GET", url, headers={"Accept-Encoding": "identity"}) as response,
     ):
         if response.status_code != httpx.codes.OK:

@@ -23,6 +23,7 @@ from plasmatui.inventory.text.plain import read_plain
 from plasmatui.inventory.text.splice import Value, flow, spliced
 from plasmatui.inventory.text.tree import Node, Scalar, parse
 from plasmatui.paths import engine_paths, is_there, make_directory, make_private, portable, site_known_hosts
+from plasmatui.setup.environment import EnvironmentFile
 from plasmatui.setup.firewall import Opening
 
 
@@ -133,8 +134,7 @@ class Files:
     def create_environment(self, variables: Mapping[str, str]) -> None:
         """Write the engine's variables for `EnvironmentFile=` (systemd.exec(5))."""
         self.claim(self.environment)
-        quoted = {name: re.sub(r'(["\\`$])', r"\\\1", value) for name, value in variables.items()}
-        write_atomic(self.environment, "".join(f'{name}="{value}"\n' for name, value in quoted.items()).encode())
+        EnvironmentFile(self.environment).write(variables)
 
     def to_move_away(self) -> list[Path]:
         """Return the created files. If the inventory has moved without them, it still needs them, and they stay."""

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import os
 import re
 import shlex
 from collections.abc import Callable, Sequence
@@ -12,6 +11,7 @@ from typing import TYPE_CHECKING, Final, TypeVar
 import msgspec
 
 from plasmatui.base import sent
+from plasmatui.base.proxies import direct_environment
 from plasmatui.inventory.inventory import Inventory, Service
 from plasmatui.model.command import CommandError, Completed, shown
 from plasmatui.nix.programs import run_local
@@ -133,7 +133,7 @@ class Programs:
         return WorkloadError(f"{self._service.name}: {program} is not found on {self._where}", remedy, lasting=True)
 
     async def _here(self, argv: Sequence[str], stdin: bytes) -> Completed:
-        errors, env = bytearray(), {**_GO, **os.environ, "PATH": self._path}
+        errors, env = bytearray(), {**_GO, **direct_environment(), "PATH": self._path}
 
         def take(data: bytes) -> None:
             errors.extend(data)

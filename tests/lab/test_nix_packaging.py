@@ -18,7 +18,7 @@ ROOT = Path(__file__).parents[2]
 
 IN_NIXPKGS = """
     asyncssh click clustershell cryptography dnspython grpcio hatchling httptools httpx jinja2 msgspec prometheus-client
-    protobuf pyghmi pyyaml sniffio starlette textual uvicorn
+    protobuf pyghmi pyyaml sniffio socksio starlette textual uvicorn
 """
 """Names in pkgs/top-level/python-packages.nix. Look there before you add one."""
 

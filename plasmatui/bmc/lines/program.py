@@ -17,6 +17,7 @@ from io import FileIO
 from typing import Final
 
 from plasmatui.base.masking import mask
+from plasmatui.base.proxies import direct_environment
 from plasmatui.bmc.controller import BmcError, Console
 from plasmatui.bmc.lines.stream import Stream
 
@@ -81,7 +82,7 @@ class _ProgramConsole:
                 stdout=theirs,
                 stderr=theirs,
                 start_new_session=True,
-                env={"TERM": "vt100", **os.environ},
+                env={"TERM": "vt100", **direct_environment()},
             )
         except (OSError, ValueError) as error:
             os.close(ours)

@@ -14,6 +14,7 @@ from plasmatui.cli.engine_link import run_async
 from plasmatui.cli.failure import FAILED, REFUSED, Failure
 from plasmatui.cli.output import LiveLine, clean, note
 from plasmatui.cli.settings import Settings
+from plasmatui.cli.setup.downloads import keep_download_settings
 from plasmatui.cli.setup.questions import Questions
 from plasmatui.client.errors import NOBODY
 from plasmatui.inventory.inventory import Inventory, Pxe
@@ -45,6 +46,7 @@ def start_services(
     pxe = inventory.pxe
     capabilities, opening = host.serve_capabilities(inventory), find_opening(inventory)
     if wanted and nixos.is_nixos():
+        keep_download_settings(files)
         _refuse_taken_port(pxe, files)
         if read_status(pxe).error == NOT_RUNNING:
             _explain_module(inventory, files)
@@ -60,7 +62,9 @@ def start_services(
             raise Failure(REFUSED, f"{foreign[0]} belongs to another inventory or user; it is not replaced", hint)
         if services.SERVE not in units.orphaned():  # otherwise that unit has the port, until it is replaced
             _refuse_taken_port(pxe, files)
-        if packages or not units.are_current():  # the engine gets the group of nix's users by a restart
+        has_new_variables = keep_download_settings(files)
+        # The engine gets them, and the group of nix's users, by a restart.
+        if packages or has_new_variables or not units.are_current():
             try:
                 _install(units, opening, packages, settings, files, questions)
             except DeclinedError:

@@ -37,6 +37,7 @@ from plasmatui.inventory.text.edit import EditError, Value
 from plasmatui.paths import UnsafeDirectoryError, is_there
 from plasmatui.pxe.images.repair import repair_installers
 from plasmatui.pxe.images.store import Store
+from plasmatui.setup.environment import EnvironmentFile
 from plasmatui.setup.files import Files, check, setting_lines
 from plasmatui.setup.host import free_port
 from plasmatui.setup.missing import find_missing, usable_images
@@ -307,7 +308,13 @@ def _fetch_installer(inventory: Inventory, answers: Answers) -> bool:
 def _keep_variables(inventory: Inventory, files: Files, questions: Questions) -> None:
     """An engine under systemd does not have the user's variables, so secrets in them go into a private file."""
     names = sorted({secret.env for secret in secrets_in(inventory) if secret.env})
-    if names and not is_there(files.environment):
+    if names and _lacks_secrets(files.environment):
         values = {name: os.environ.get(name) or questions.secret(f"Value of {name}", f"${name}") for name in names}
         files.create_environment(values)
         note(clean(f"wrote {files.environment}, with {', '.join(names)}"))
+
+
+def _lacks_secrets(environment: Path) -> bool:
+    if not is_there(environment):
+        return True
+    return os.access(environment, os.R_OK) and EnvironmentFile(environment).has_only_download_settings

@@ -71,9 +71,17 @@ def server():
     files = release()
 
     class Handler(BaseHTTPRequestHandler):
+        def handle(self):
+            if self.rfile.peek(1)[:1] == b"\5":  # it is its own SOCKS proxy, RFC 1928
+                self.rfile.read(3)
+                self.wfile.write(b"\5\0")
+                self.rfile.read(self.rfile.read(5)[4] + 2)
+                self.wfile.write(b"\5\0\0\1" + bytes(6))
+            super().handle()
+
         def do_GET(self):
             name = self.path.rpartition("/")[2]
-            moved = not self.path.startswith("/objects/")
+            moved = "/objects/" not in self.path
             data = b"" if moved else files.get(name, b"")
             data = data.pop(0) if isinstance(data, list) else data
             self.send_response(302 if moved else 200 if name in files else 404)
@@ -315,3 +323,16 @@ def test_a_redirect_may_not_drop_tls(tmp_path, monkeypatch):
     with pytest.raises(FetchError, match="without TLS"):
         fetch_installer("https://127.0.0.1:9/release", "x86-64", ["key"], tmp_path, lambda *_: None)
     assert asked == ["https"]
+
+
+@pytest.mark.parametrize("scheme", ["http", "socks5", "socks5h"])
+def test_the_installer_comes_through_a_proxy(site, server, monkeypatch, scheme):
+    monkeypatch.setenv("all_proxy", f"{scheme}://127.0.0.1:{httpx.URL(server[0]).port}")
+    assert site.fetch("http://releases.invalid/download") == 0
+
+
+def test_unknown_kind_of_proxy_is_explained_without_its_password(site, server, monkeypatch, capsys):
+    monkeypatch.setenv("all_proxy", "socks4://ops:S3cret@127.0.0.1:1080")
+    assert site.fetch(server[0]) == 1
+    said = capsys.readouterr().err
+    assert ("socks5h://" in said, "S3cret" in said) == (True, False)

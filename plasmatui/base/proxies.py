@@ -1,0 +1,34 @@
+"""The variables by which programs find a proxy. Downloads use it, and BMCs, nodes and services are reached directly."""
+
+from __future__ import annotations
+
+import os
+from typing import Final
+from urllib.parse import unquote
+
+from plasmatui.base import masking
+
+_LOWER_CASE: Final = ("http_proxy", "https_proxy", "ftp_proxy", "all_proxy", "no_proxy")
+PROXY_VARIABLES: Final = (*_LOWER_CASE, *(name.upper() for name in _LOWER_CASE))
+
+FROM_SETUP: Final = "PLASMATUI_FROM_SETUP"
+"""A variable that names the variables which `setup` has copied from its shell to the engine."""
+
+
+def direct_environment() -> dict[str, str]:
+    """Return the environment for a program that reaches a machine or a service, such as kubectl.
+
+    It lacks the proxy that `setup` has given to the engine. A proxy that the user has set for the engine stays.
+    """
+    hidden = set(os.environ.get(FROM_SETUP, "").split()).intersection(PROXY_VARIABLES)
+    return {name: value for name, value in os.environ.items() if name not in hidden}
+
+
+def mask_proxy_passwords() -> None:
+    """Mask them from now on: curl and git quote a proxy's address in some errors."""
+    for name in PROXY_VARIABLES:
+        address = os.environ.get(name, "").split("://", 1)[-1]
+        login = address.rpartition("@")[0]
+        password = login.partition(":")[2]
+        masking.add(password)
+        masking.add(unquote(password))

@@ -1,0 +1,71 @@
+"""The engine's private file of variables, for `EnvironmentFile=` (systemd.exec(5)). The user's own lines stay."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Final
+
+from plasmatui.base.files import write_atomic
+from plasmatui.base.proxies import FROM_SETUP, PROXY_VARIABLES
+
+_CERTIFICATE_VARIABLES: Final = (
+    "NIX_SSL_CERT_FILE",
+    "SSL_CERT_FILE",
+    "SSL_CERT_DIR",
+    "CURL_CA_BUNDLE",
+    "GIT_SSL_CAINFO",
+)
+_ASSIGNMENT: Final = re.compile(r"^[ \t]*(\w+)[ \t]*=(.*)$", re.MULTILINE)
+
+
+def download_settings() -> dict[str, str]:
+    """Return the proxy and certificate settings of this process."""
+    settings = {name: os.environ.get(name, "").strip() for name in PROXY_VARIABLES}
+    for name in _CERTIFICATE_VARIABLES:
+        path = os.environ.get(name, "")
+        if os.path.exists(path):  # nix-shell names a file that does not exist
+            settings[name] = os.path.abspath(path)
+    return {name: value for name, value in settings.items() if value and value.isprintable()}
+
+
+class EnvironmentFile:
+    """The file as it was when this was made. Methods raise OSError."""
+
+    def __init__(self, path: Path) -> None:
+        self._path = path
+        try:
+            self._text = os.fsdecode(path.read_bytes())
+        except FileNotFoundError:
+            self._text = ""
+        self._written: dict[str, str] = dict(_ASSIGNMENT.findall(self._text))
+        self._from_setup = set(self._written.get(FROM_SETUP, "").strip('"').split())
+
+    @property
+    def has_only_download_settings(self) -> bool:
+        return self._written.keys() - self._from_setup == {FROM_SETUP}
+
+    def changes_for(self, settings: Mapping[str, str]) -> dict[str, str]:
+        """Return the variables to write, so that the file has these settings. Those of the user win, in either case."""
+        of_user = {name.lower() for name in self._written.keys() - self._from_setup}
+        changes = {}
+        for name, value in settings.items():
+            if name.lower() not in of_user and self._written.get(name) != _quoted(value):
+                changes[name] = value
+        if changes:
+            changes[FROM_SETUP] = " ".join(sorted(self._from_setup | changes.keys()))
+        return changes
+
+    def write(self, variables: Mapping[str, str]) -> None:
+        """Add or replace variables. Only the owner can read the file afterwards."""
+        lines = self._text.removesuffix("\n").split("\n") if self._text else []
+        lines = [line for line in lines if line.partition("=")[0].strip() not in variables]
+        lines += [f"{name}={_quoted(value)}" for name, value in variables.items()]
+        write_atomic(self._path, os.fsencode("".join(f"{line}\n" for line in lines)))
+
+
+def _quoted(value: str) -> str:
+    escaped = re.sub(r'(["\\`$])', r"\\\1", value)
+    return f'"{escaped}"'

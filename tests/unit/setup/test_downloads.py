@@ -1,0 +1,72 @@
+"""`setup` gives the engine the proxy of its shell."""
+
+import os
+import subprocess
+
+import pytest
+
+from plasmatui.base import proxies
+from plasmatui.cli.setup.downloads import keep_download_settings
+from plasmatui.inventory.inventory import Inventory
+from plasmatui.nix.tools import nix_environment
+from plasmatui.setup.environment import EnvironmentFile
+from plasmatui.setup.files import Files
+from plasmatui.text import clean_line
+
+PROXY = 'http://ops:S3$c"ret@proxy.example:3128'
+
+
+@pytest.fixture
+def files(tmp_path, monkeypatch):
+    monkeypatch.setenv("https_proxy", PROXY)
+    return Files(tmp_path / "inventory.yaml")
+
+
+def variables_of_engine(files):
+    argv = ["sh", "-c", 'set -a; . "$0"; env', files.environment]
+    output = subprocess.check_output(argv, env={"PATH": os.environ["PATH"]}, text=True)
+    return dict(line.split("=", 1) for line in output.splitlines())
+
+
+def test_settings_reach_a_private_file_once_and_only_their_names_are_printed(files, monkeypatch, capsys):
+    monkeypatch.setenv("NIX_SSL_CERT_FILE", __file__)
+    monkeypatch.setenv("SSL_CERT_FILE", "/no-cert-file.crt")
+    assert [keep_download_settings(files) for _ in range(2)] == [True, False]
+    found = variables_of_engine(files)
+    assert (found["https_proxy"], found["NIX_SSL_CERT_FILE"], found.get("SSL_CERT_FILE")) == (PROXY, __file__, None)
+    assert files.environment.stat().st_mode & 0o077 == 0
+    assert EnvironmentFile(files.environment).has_only_download_settings
+    said = capsys.readouterr().err
+    assert "https_proxy, NIX_SSL_CERT_FILE" in said
+    assert "S3$c" not in said
+
+
+def test_new_value_replaces_ours_and_never_that_of_the_user(files, monkeypatch):
+    files.create_environment({"HTTP_PROXY": "mine", "SECRET": "kept"})
+    keep_download_settings(files)
+    monkeypatch.setenv("https_proxy", "new")
+    monkeypatch.setenv("http_proxy", "new")
+    assert keep_download_settings(files)
+    monkeypatch.delenv("https_proxy")
+    assert not keep_download_settings(files)
+    found = variables_of_engine(files)
+    names = ("https_proxy", "http_proxy", "HTTP_PROXY", "SECRET")
+    assert [found.get(name) for name in names] == ["new", None, "mine", "kept"]
+
+
+def test_linked_file_is_left_alone(files, tmp_path, capsys):
+    files.claim(files.environment)
+    files.environment.symlink_to(tmp_path / "decrypted")
+    assert not keep_download_settings(files)
+    assert files.environment.is_symlink()
+    assert "https_proxy" in capsys.readouterr().err
+
+
+def test_nix_gets_the_proxy_with_its_password_masked_and_programs_for_services_do_not(files, monkeypatch):
+    assert proxies.direct_environment()["https_proxy"] == PROXY, "the user has set it"
+    keep_download_settings(files)
+    monkeypatch.setenv(proxies.FROM_SETUP, variables_of_engine(files)[proxies.FROM_SETUP])
+    assert "https_proxy" not in proxies.direct_environment()
+    inventory = Inventory(path=files.inventory, cluster="c", domain="", environment="", nodes={}, bmcs={})
+    assert nix_environment(inventory)["https_proxy"] == PROXY
+    assert "S3$c" not in clean_line(f"Unsupported proxy syntax in '{PROXY.removeprefix('http://')}'")
