@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Collection
 from enum import StrEnum
 from functools import lru_cache
+from itertools import islice
 from math import floor
 
 _SECONDS = {"ms": 0.001, "s": 1.0, "sec": 1.0, "m": 60.0, "min": 60.0, "h": 3600.0, "d": 86400.0}
@@ -150,3 +152,9 @@ def _offset(seconds: int) -> str:
         return "Z"
     hours, minutes = divmod(abs(seconds) // 60, 60)
     return f"{'-' if seconds < 0 else '+'}{hours:02d}" + (f":{minutes:02d}" if minutes else "")
+
+
+def first_few(items: Collection[str], most: int = 3, separator: str = ", ") -> str:
+    """Return "a, b, c and 2 more"."""
+    shown = separator.join(islice(items, most))
+    return f"{shown} and {len(items) - most} more" if len(items) > most else shown

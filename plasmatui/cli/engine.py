@@ -140,6 +140,7 @@ def _end_process(pid: int) -> None:
 @click.pass_obj
 def reload(settings: Settings) -> int:
     """Make the running engine read the inventory again. It refuses an invalid one and lists every error."""
+    require_writable(settings)
     return run_async(_reload(settings))
 
 
@@ -162,7 +163,7 @@ async def _reload(settings: Settings) -> int:
     async with await running_engine(settings) as client:
         read = expect(await client.ask(wire.Reload()), wire.Snapshot)
         result(f"engine has read {_inventory(client)} again: {len(read.nodes)} nodes")
-        for notice in read.notices:
+        for notice in (*read.files, *read.notices):
             if notice not in client.welcome.notices:
                 note(f"plasmatui: {clean(notice)}")
     return DONE

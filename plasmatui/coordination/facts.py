@@ -33,11 +33,12 @@ Call: TypeAlias = Callable[[str, Mapping[str, Any]], Awaitable[dict[str, Any]]]
 
 
 class StoredFact(msgspec.Struct, frozen=True):
-    """A stored fact. `value`: one of the engine's own structs."""
+    """A stored fact. `value`: one of the engine's own structs. `marks`: of the machine that it is about."""
 
     engine: str = ""
     host: str = "?"
     value: bytes = b""
+    marks: frozenset[str] = frozenset()
 
 
 class Listener:
@@ -45,6 +46,14 @@ class Listener:
 
     def fact(self, kind: str, node: str, host: str, value: bytes) -> None:
         """Handle a fact from another engine."""
+
+    def marks_of(self, node: str) -> frozenset[str]:
+        """Return the marks by which other engines recognise a node's machine, whatever they call it."""
+        return frozenset()
+
+    def name_here(self, node: str, marks: frozenset[str]) -> str:
+        """Return this engine's name for the machine of a fact."""
+        return node
 
     def line(self, host: str, line: AuditLine) -> None:
         """Handle an audit line from another engine."""
@@ -80,18 +89,27 @@ class SharedFacts:
             self._seen = 0
             self._known.clear()
             return
+        latest: dict[tuple[str, str], StoredFact] = {}  # a renamed machine has facts under both names
+        audits: dict[str, StoredFact] = {}
         for kv in sorted(kvs, key=lambda kv: int(kv["mod_revision"])):
             key = decoded(kv["key"]).decode().removeprefix(f"{self._prefix}facts/")
             new = int(kv["mod_revision"]) > self._known.get(key, 0)
             self._known[key] = max(int(kv["mod_revision"]), self._known.get(key, 0))
             fact = _decoded(decoded(kv["value"]))
             kind, _, name = key.partition("/")
-            if not new or fact.engine == self._id:
+            if not new:
                 continue
-            if kind == "audit":
-                await self._read_lines(name, fact)
-            elif key not in self._later:
+            if kind != "audit":
+                subject = (kind, self._listener.name_here(name, fact.marks))
+                latest.pop(subject, None)  # this keeps the order in which they were written
+                latest[subject] = fact
+            elif fact.engine != self._id:
+                audits[name] = fact
+        for (kind, name), fact in latest.items():
+            if fact.engine != self._id and f"{kind}/{name}" not in self._later:
                 self._listener.fact(kind, name, fact.host, fact.value)
+        for engine, fact in audits.items():
+            await self._read_lines(engine, fact)
         self._seen = max(self._seen, revision)
 
     def knows(self, key: str) -> bool:
@@ -100,7 +118,7 @@ class SharedFacts:
     async def put(self, key: str, value: bytes) -> bool:
         name = encoded(f"{self._prefix}facts/{key}")
         same = {"key": name, "target": "MOD", "result": "EQUAL", "mod_revision": str(self._known.get(key, 0))}
-        put = {"requestPut": {"key": name, "value": encoded(self._stored(value))}}
+        put = {"requestPut": {"key": name, "value": encoded(self._stored(value, key))}}
         done = await self._call("kv/txn", {"compare": [same], "success": [put]})
         if done.get("succeeded"):
             self._known[key] = int(done["header"]["revision"])
@@ -119,7 +137,7 @@ class SharedFacts:
         """Write everything that is queued. Raises `CoordinationError`."""
         while self._later:
             key, value = next(iter(self._later.items()))
-            put = {"key": encoded(f"{self._prefix}facts/{key}"), "value": encoded(self._stored(value))}
+            put = {"key": encoded(f"{self._prefix}facts/{key}"), "value": encoded(self._stored(value, key))}
             done = await self._call("kv/put", put)
             self._known[key] = int(done["header"]["revision"])
             if self._later.get(key) is value:
@@ -167,8 +185,9 @@ class SharedFacts:
     def _line(self, engine: str, number: int) -> str:
         return encoded(f"{self._prefix}audit/{engine}/{number:012d}")
 
-    def _stored(self, value: bytes) -> bytes:
-        return msgspec.msgpack.encode(StoredFact(self._id, self._host, value))
+    def _stored(self, value: bytes, key: str = "") -> bytes:
+        marks = self._listener.marks_of(key.partition("/")[2])
+        return msgspec.msgpack.encode(StoredFact(self._id, self._host, value, marks))
 
 
 def _decoded(value: bytes) -> StoredFact:

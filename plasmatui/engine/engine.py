@@ -27,6 +27,7 @@ from plasmatui.engine.health.undeclared import UndeclaredMembers
 from plasmatui.engine.health.workloads import WorkloadWatch
 from plasmatui.engine.identity.belongings import Belongings
 from plasmatui.engine.identity.known import KnownMachines
+from plasmatui.engine.identity.node_files import NodeFiles
 from plasmatui.engine.identity.survey import Survey
 from plasmatui.engine.operations.amendments import Amendments
 from plasmatui.engine.operations.failed import FailedOperations
@@ -163,13 +164,16 @@ class Engine:
         self._ledger = JournalLedger(self._store, journal, self._logs, self._touched)
         self._systems = Systems(inventory, paths)
         self._belongings = Belongings(self._store, self._memory, self._systems.keys)
+        self.files = NodeFiles(
+            self._store, self._memory, self._systems.keys, lambda: self._inventory.latest, self._inventory.reading
+        )
         self._known = KnownMachines(self._store, in_use, self._memory)
         self._survey = Survey(self._store, self._known, self._backend, self._systems)
         self._store.on_identity, self._watch.boots.on_signal = self._survey.on_facts, self._known.on_signal
         self._standstills = Standstills(self._stood_still)
         id_ = engine_id(paths.engine_id)
         locks = MemoryLocks()
-        self._team = TeamFacts(self._store, self._memory)
+        self._team = TeamFacts(self._store, self._memory, self._belongings)
         self._coordinator = self._marks.coordinator = self._agree(agreed, locks, id_)
         self._marks.refuse_older = self._refuse_older
         workloads = Workloads(in_use, lambda: self._systems.hosts, lambda: self._systems.cluster, self._store.cordoned)
@@ -453,6 +457,8 @@ class Engine:
     async def reload(self, changed: frozenset[str] = frozenset()) -> None:
         """Read the inventory again; see `UsedInventory.reload`."""
         await self._inventory.reload(changed)
+        if changed:  # an order may have retired them
+            await self.files.move(only=changed)
 
     async def refresh(self) -> bool:
         """See `UsedInventory.refresh`."""
@@ -460,7 +466,7 @@ class Engine:
 
     def reload_soon(self) -> None:
         """Call `reload` after a signal."""
-        self._tasks.spawn(self._inventory.reload_and_say(), "reload")
+        self._tasks.spawn(self._reload_after_signal(), "reload")
 
     def attached(self) -> None:
         """Update clients and idle time after a client connected, left, or opened another view."""
@@ -471,6 +477,11 @@ class Engine:
         return self._description.status()
 
     # --- inside ---------------------------------------------------------------------------------------------------
+
+    async def _reload_after_signal(self) -> None:
+        if await self._inventory.reload_and_say():
+            await self.files.move()
+            await self.files.save_host_keys()
 
     async def _use(self, inventory: Inventory) -> None:
         """Make all parts use a changed inventory."""

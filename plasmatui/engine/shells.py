@@ -96,7 +96,7 @@ class ShellRequests:
 
         inventory = self._inventory()
         target = await self._hosts().target(node, Role.SYSTEM)
-        await self._hosts().keys.store()  # ssh reads the engine's file, and the site's may have changed
+        await self._hosts().keys.store(to_site=False)  # ssh reads the engine's file; the site's may have changed
         return self._command(target, guest, self._hosts().keys.keys(target.known_as), site=inventory.ssh.known_hosts)
 
     async def _installer(self, node: str, guest: bool) -> tuple[str, ...]:

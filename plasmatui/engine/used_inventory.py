@@ -36,6 +36,7 @@ class UsedInventory:
 
     Attributes:
         current: the inventory in use. latest: as it was read last, also for nodes that operations work on.
+        reading: held while an inventory is read and applied.
     """
 
     def __init__(
@@ -56,7 +57,7 @@ class UsedInventory:
         self._ordered = ordered
         self._apply = apply
         self._retry = retry
-        self._reloading = asyncio.Lock()
+        self.reading = asyncio.Lock()
         self._router = RouterAddresses(store)
 
     async def reload(self, changed: frozenset[str] = frozenset()) -> None:
@@ -66,7 +67,7 @@ class UsedInventory:
             changed: nodes that an operation has just changed itself. Changes of other busy nodes wait. Without any, a
                 user has asked, who may have corrected a password in its file: refused logins are tried again.
         """
-        async with self._reloading:
+        async with self.reading:
             states = self._store.states
             refused = [] if changed else [node for node, state in states.items() if state.bmc.finding == "bmc-auth"]
             await self._read("the old inventory stays in use", changed)
@@ -80,7 +81,7 @@ class UsedInventory:
         return await asyncio.shield(self._refresh())  # a cancelled plan or node must not leave it half applied
 
     async def _refresh(self) -> bool:
-        async with self._reloading:
+        async with self.reading:
             version = self._version_now()
             if version == self._version:
                 return True
@@ -113,14 +114,16 @@ class UsedInventory:
         self._version = version
         self._store.note("inventory read again")
 
-    async def reload_and_say(self) -> None:
-        """Call `reload`. Errors go to the log and to the clients."""
+    async def reload_and_say(self) -> bool:
+        """Call `reload`. Errors go to the log and to the clients. Return whether it was read."""
         try:
             await self.reload()
         except ProblemError as error:
             log.error("%s", error)
             first, *errors = str(error).splitlines()
             self._store.note(f"{first} {'; '.join(errors)}")
+            return False
+        return True
 
     @property
     def waits(self) -> bool:
@@ -129,7 +132,7 @@ class UsedInventory:
 
     async def release(self) -> None:
         """Apply these changes."""
-        async with self._reloading:
+        async with self.reading:
             if self.waits:
                 await self._use()
 
@@ -139,7 +142,7 @@ class UsedInventory:
 
     async def follow_addresses(self) -> None:
         """Use these addresses, also for nodes that operations work on."""
-        async with self._reloading:
+        async with self.reading:
             if with_router_addresses(self.current).nodes != self.current.nodes:
                 await self._use()
 

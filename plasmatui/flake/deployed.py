@@ -14,7 +14,8 @@ from pathlib import Path
 from plasmatui.flake.console_password import HASH_FILE
 from plasmatui.flake.own_flake import FLEET, converted
 from plasmatui.flake.records import read_record
-from plasmatui.model.node import Node
+from plasmatui.inventory.inventory import Inventory
+from plasmatui.inventory.renames import Machine, identify, machines_of
 from plasmatui.pxe.render.quoting import GENERATED
 
 FIRST_RELEASE = "26.11"
@@ -29,6 +30,8 @@ installed."""
 _LONGEST = 1 << 20
 _RELEASE = re.compile(r"(?m)^[^#\n]*?nixos-(\d\d\.\d\d)\b")
 STATE_VERSION = re.compile(r'(?<!# )\bsystem\.stateVersion = "(\d\d\.\d\d)"')
+_MAC = re.compile(r'"((?:[0-9a-f]{2}:){5}[0-9a-f]{2})"')
+_SOURCE = re.compile(rf"# {GENERATED} from ([^/\n]+)\. Do not edit")
 _HOST_ID = re.compile(r'\bnetworking\.hostId = "([0-9a-f]{8})"')
 
 
@@ -50,12 +53,18 @@ class Deployed:
     releases: Mapping[str, str] = field(default_factory=dict)
     password_hash: str = ""
 
-    def name_of(self, node: Node) -> str:
-        """Return the name that a node has in the flake. One that was renamed is recognised by its MAC address."""
-        if node.name in self.configurations or node.name in self.layouts:
-            return node.name
-        former = (name for name, text in self.configurations.items() if any(f'"{mac}"' in text for mac in node.macs))
-        return next(former, node.name)
+    def renames(self, inventory: Inventory) -> dict[str, str]:
+        """Return the new names of the machines for which the folders were generated."""
+        before = {name: machine_in(text) for name, text in self.configurations.items()}
+        return identify(before, machines_of(inventory)).renamed
+
+    def folders(self, inventory: Inventory) -> dict[str, str]:
+        """Return the folder that tells each node's past. That of a renamed node may still have the old name."""
+        folders = {name: name for name in inventory.nodes}
+        for old, new in self.renames(inventory).items():
+            if new not in self.configurations and new not in self.layouts:
+                folders[new] = old
+        return folders
 
     def release_of(self, node: str) -> str:
         """Return the node's own release, or the channel's for a new node."""
@@ -88,6 +97,17 @@ def look(directory: Path | None) -> Deployed:
     imported = {path: text_of(directory / path) for path in imports_of(*layouts.values())}
     releases = {each.name: read_record(each).state_version for each in nodes}
     return Deployed(flake, configurations, layouts, imported, releases, password_hash)
+
+
+def machine_in(configuration: str) -> Machine:
+    """Return the machine for which a node's `configuration.nix` was generated."""
+    return Machine(frozenset(f"mac={mac}" for mac in _MAC.findall(configuration)))
+
+
+def source_of(directory: Path | None) -> str:
+    """Return the file name of the inventory from which a flake was generated, or ""."""
+    found = _SOURCE.match(text_of(directory / FLEET)) if directory else None
+    return found[1] if found else ""
 
 
 def layouts_in(directory: Path | None, nodes: Collection[str]) -> dict[str, str]:

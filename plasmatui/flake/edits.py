@@ -3,12 +3,26 @@
 from __future__ import annotations
 
 import hashlib
+import re
 from enum import Enum, auto
 from pathlib import Path
+from typing import Final
 
 from plasmatui.flake.deployed import PLANNED, STATE_VERSION, has_header, text_of
+from plasmatui.flake.git import earlier_texts
 from plasmatui.flake.own_flake import HEADER
 from plasmatui.flake.records import read_record
+
+_TOKEN: Final = re.compile(
+    r"""(?P<comment> \#[^\n]* )
+      | (?P<indented> ''(?: ''['$\\] | '(?!') | [^'] )*+'' )
+      | "(?: \\. | [^"\\] )*+"
+      | (?P<last_comma> ,(?=\s*\}) )
+      | \w[\w'-]*
+      | \S""",
+    re.VERBOSE | re.DOTALL,
+)
+"""Enough of Nix's syntax to tell the white space between its words from that in its strings."""
 
 
 class State(Enum):
@@ -29,21 +43,61 @@ def locate(path: str) -> tuple[str, str]:
 
 def digest(text: str) -> str:
     """The header, the layout's mark and the release do not count: none of them is a change of the inventory."""
-    body = STATE_VERSION.sub("", HEADER.sub("", text).replace(PLANNED, ""))
-    return hashlib.sha256(body.encode(errors="surrogateescape")).hexdigest()[:16]
+    return _hash(_body(text))
+
+
+def token_digest(text: str) -> str:
+    """Same as `digest`, and what a formatter changes does not count either."""
+    return _hash("\0".join(_tokens(_body(text))))
+
+
+def is_same(text: str, other: str) -> bool:
+    return token_digest(text) == token_digest(other)
+
+
+def is_recorded(flake: Path, path: str, text: str) -> bool:
+    """Whether a text is the one that was last generated for a file, however it is formatted."""
+    folder, name = locate(path)
+    record = read_record(flake / folder)
+    if name not in record.digests:
+        return False
+    if digest(text) == record.digests[name]:
+        return True
+    if name in record.token_digests:
+        return token_digest(text) == record.token_digests[name]
+    # A record of 0.7.0 knows only the exact text, which git may still have.
+    return any(digest(each) == record.digests[name] and is_same(each, text) for each in earlier_texts(flake, path))
 
 
 def state_of(flake: Path, path: str, wanted: str) -> State:
     text = text_of(flake / path)
-    if HEADER.sub("", text) == HEADER.sub("", wanted):
+    if text == wanted or _tokens(HEADER.sub("", text)) == _tokens(HEADER.sub("", wanted)):
         return State.CURRENT
-    folder, name = locate(path)
-    recorded = read_record(flake / folder).digests.get(name)
-    if not text or digest(text) in (recorded, digest(wanted)):
+    if not text or is_same(text, wanted) or is_recorded(flake, path, text):
         return State.OUTDATED
-    if recorded is None:
+    folder, name = locate(path)
+    if name not in read_record(flake / folder).digests:
         return State.UNKNOWN if has_header(flake / path) else State.EDITED
-    return State.EDITED if recorded == digest(wanted) else State.CONFLICT
+    return State.EDITED if is_recorded(flake, path, wanted) else State.CONFLICT
+
+
+def _body(text: str) -> str:
+    return STATE_VERSION.sub("", HEADER.sub("", text).replace(PLANNED, ""))
+
+
+def _hash(text: str) -> str:
+    return hashlib.sha256(text.encode(errors="surrogateescape")).hexdigest()[:16]
+
+
+def _tokens(text: str) -> list[str]:
+    """Formatters break lines, indent strings, and put a comma after a function's last argument."""
+    tokens = []
+    for token in _TOKEN.finditer(text):
+        if token["comment"] or token["indented"]:
+            tokens += [line.strip() for line in token[0].splitlines()]
+        elif not token["last_comma"]:
+            tokens.append(token[0])
+    return tokens
 
 
 def conflict_text(paths: str) -> str:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import itertools
 import os
-import subprocess
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -14,23 +13,26 @@ from plasmatui.base.files import write_atomic
 from plasmatui.flake import node_configs
 from plasmatui.flake.boot_network import differences, network_of, with_recorded_network
 from plasmatui.flake.console_password import HASH_FILE
-from plasmatui.flake.deployed import has_header, look, text_of, was_rendered
-from plasmatui.flake.edits import State, conflict_text, digest, locate, state_of
+from plasmatui.flake.deployed import has_header, look, machine_in, text_of, was_rendered
+from plasmatui.flake.edits import State, conflict_text, digest, is_recorded, is_same, locate, state_of, token_digest
+from plasmatui.flake.git import GIT_TIMEOUT as GIT_TIMEOUT
+from plasmatui.flake.git import committed_files, tell_git
+from plasmatui.flake.git import tell_git_of_moves as tell_git_of_moves  # released under this module
 from plasmatui.flake.node_disks import layout_notes, wanted_layout
 from plasmatui.flake.own_flake import FLEET
 from plasmatui.flake.records import RECORD, Record, read_record, write_record
 from plasmatui.inventory.inventory import Inventory
+from plasmatui.inventory.renames import machines_of, new_names
 from plasmatui.model.system import EditConflictError
 from plasmatui.pxe.render.earlier import find_kept
 from plasmatui.pxe.render.files import WriteError, rendered_in, write
 from plasmatui.pxe.render.output import File
 from plasmatui.pxe.render.site import make_site
 from plasmatui.text import clean_line
+from plasmatui.units import first_few
 
 REPLACED: Final = "flake.replaced"
 """Directory beside the flake with every replaced text that somebody has edited, or may have."""
-
-GIT_TIMEOUT: Final = 60.0
 
 
 @dataclass(frozen=True)
@@ -42,6 +44,10 @@ class Draft:
 
     def having(self, *states: State) -> dict[str, str]:
         return {path: text for path, text in sorted(self.texts.items()) if self.states[path] in states}
+
+    def without(self, nodes: Collection[str]) -> Draft:
+        folders = {f"nodes/{name}" for name in nodes}
+        return Draft({path: text for path, text in self.texts.items() if locate(path)[0] not in folders}, self.states)
 
     @property
     def changes(self) -> dict[str, str]:
@@ -106,8 +112,7 @@ def files_to_install(inventory: Inventory, nodes: Collection[str]) -> dict[str, 
         node.name: ""
         for node in node_configs.nodes_of(inventory)
         if node.name in installed
-        and read_record(directory / "nodes" / node.name).digests.get("disko.nix")
-        != digest(wanted_layout(inventory, node))
+        and not is_recorded(directory, f"nodes/{node.name}/disko.nix", wanted_layout(inventory, node))
     }
     draft = draft_of(inventory, renewed)
     draft.check_edits(nodes)
@@ -120,6 +125,7 @@ def generate_again(
     wiping: Collection[str] = (),
     *,
     building: Collection[str] = (),
+    untouched: Collection[str] = (),
     replace_edits: bool = False,
 ) -> list[str]:
     """Write the files that the inventory has outdated, and tell git of new ones. Edited files stay. So do those that
@@ -129,16 +135,19 @@ def generate_again(
         installed: the `disko.nix` of nodes that are known to be installed with it; "" for that of the inventory.
         wiping: nodes that are to be installed, so that their present layout needs no note.
         building: nodes whose systems are to be built.
+        untouched: nodes whose folders are not written, because they may still be those of other machines.
 
     Raises:
         EditConflictError, SiteError, RefusedError, WriteError, OSError: the flake stays as it is.
     """
-    directory, draft = place_of(inventory), draft_of(inventory, installed or {})
+    directory = place_of(inventory)
+    draft = draft_of(inventory, installed or {}).without(untouched)
     if not was_rendered(directory) and (foreign := draft.having(State.EDITED)):
         raise WriteError(f"{directory / min(foreign)} is there already and was not rendered; move it away")
     notes = [] if replace_edits else draft.check_edits(building)
     changes = draft.changes | (draft.having(State.EDITED, State.CONFLICT) if replace_edits else {})
     replaced = [path for path in changes if text_of(directory / path)]
+    lacks_records = not all(text_of(directory / path) for path in _record_paths(draft))
     copies = _save(inventory, draft, changes)
     if replaced:
         notes.append(f"The flake was generated again: {_some(replaced)}.")
@@ -153,46 +162,108 @@ def generate_again(
     if stray := _left_behind(inventory):
         notes.append(f"No node is built with {_some(stray)}. If its node was renamed, move it to the new folder.")
     notes += layout_notes(inventory, staying, look(directory))
+    return notes + _stage(inventory, draft, has_new_records=lacks_records)
+
+
+def _stage(inventory: Inventory, draft: Draft, *, has_new_records: bool) -> list[str]:
+    """Tell git of our new files, and return sentences for the user.
+
+    A system may contain its flake's revision, which changes with the first staged file. Nix never reads the records, so
+    they wait until something else has changed.
+    """
+    directory = place_of(inventory)
+    drivers = (f"nodes/{name}/hardware.nix" for name in inventory.nodes)
+    notes = []
     try:
-        others = (f"nodes/{name}/{file}" for name in inventory.nodes for file in ("hardware.nix", RECORD))
-        if unseen := tell_git(directory, {*draft.texts, *others, RECORD, HASH_FILE, "authorized_keys"}):
+        unseen = tell_git(directory, {*draft.texts, *drivers, HASH_FILE, "authorized_keys"})
+        if unseen:
             notes.append(f"nix ignores files that git does not track: {_some(unseen)}. Run `git add` for them.")
+        if not committed_files(directory):
+            tell_git(directory, _record_paths(draft))
+        elif has_new_records:
+            notes.append(
+                f"The flake has new {RECORD} files, which nix does not read. Commit them with your next change."
+            )
     except OSError as error:
         notes.append(f"nix sees only files that git tracks, so run `git add` in {directory}: {error}")
     return notes
 
 
+def _record_paths(draft: Draft) -> list[str]:
+    return sorted({os.path.join(locate(path)[0], RECORD) for path in draft.texts})
+
+
 def _save(inventory: Inventory, draft: Draft, changes: Mapping[str, str]) -> list[str]:
     """Write the changes and the records. First copy each file that is not as it was generated; return the copies."""
-    directory, copies = place_of(inventory), []
+    directory = place_of(inventory)
     records = _records(inventory, {locate(path)[0] for path in draft.texts})
+    copies = _copy_edited_files(directory, draft, changes, records)
+    for path, text in _texts_to_record(inventory, draft, changes).items():
+        folder, name = locate(path)
+        records[folder].digests[name] = digest(text)
+        records[folder].token_digests[name] = token_digest(text)
+    _write_files(directory, changes)
+    _write_records(directory, records, alone=not changes)
+    return copies
+
+
+def _copy_edited_files(
+    directory: Path, draft: Draft, changes: Mapping[str, str], records: Mapping[str, Record]
+) -> list[str]:
+    """Copy the files whose edits would be lost. The records get those copies that the user has yet to check."""
+    copies = []
+    for path, text in changes.items():
+        old = text_of(directory / path)
+        if not old or is_same(old, text) or is_recorded(directory, path, old):
+            continue
+        copy = f"{REPLACED}/{path}"
+        keep_copy(directory / path, directory.parent / copy)
+        copies.append(copy)
+        nodes_lose_the_edit = not path.startswith(("flake.nix", "netboot/"))
+        if draft.states[path] is State.UNKNOWN and nodes_lose_the_edit:
+            folder, _ = locate(path)
+            records[folder].copies.append(copy)
+    return copies
+
+
+def _texts_to_record(inventory: Inventory, draft: Draft, changes: Mapping[str, str]) -> dict[str, str]:
+    """Return the texts that are ours, and with which the files are compared from now on."""
     layouts = {f"nodes/{node.name}": wanted_layout(inventory, node) for node in node_configs.nodes_of(inventory)}
+    texts = {}
     for path, text in draft.texts.items():
         folder, name = locate(path)
-        record, old = records[folder], text_of(directory / path)
-        if path in changes and old and digest(old) not in (record.digests.get(name), digest(text)):
-            copies.append(copy := f"{REPLACED}/{path}")
-            _copy(directory / path, directory.parent / copy)
-            if draft.states[path] is State.UNKNOWN and not path.startswith(("flake.nix", "netboot/")):
-                record.copies.append(copy)
-        is_users = path == "flake.nix" or (name == "disko.nix" and digest(text) != digest(layouts.get(folder, "")))
-        if not is_users and (path in changes or draft.states[path] is not State.CONFLICT):
-            record.digests[name] = digest(text)
+        is_users_layout = name == "disko.nix" and not is_same(text, layouts.get(folder, ""))
+        stays_in_conflict = draft.states[path] is State.CONFLICT and path not in changes
+        if path != "flake.nix" and not is_users_layout and not stays_in_conflict:
+            texts[path] = text
+    return texts
+
+
+def _write_files(directory: Path, changes: Mapping[str, str]) -> None:
     files = [File("flake", "flake", path, text) for path, text in changes.items()]
     ours = {file.relative for file in files if text_of(directory / file.path)}  # the manifest decides about the others
     write(files, directory.parent, ours=ours, prune=False)
+
+
+def _write_records(directory: Path, records: Mapping[str, Record], *, alone: bool) -> None:
+    """Records `alone` leave a committed repository as it is; see `_stage`. They are written with its next change."""
+    committed = committed_files(directory) if alone else frozenset()
     for folder, record in records.items():
-        write_record(directory / folder, record)
-    return copies
+        if os.path.join(folder, RECORD) not in committed:
+            write_record(directory / folder, record)
 
 
 def _records(inventory: Inventory, folders: Collection[str]) -> dict[str, Record]:
     """Return the records of these folders, with the network and the releases that the files are generated for."""
     directory = place_of(inventory)
-    deployed, records = look(directory), {folder: read_record(directory / folder, strict=True) for folder in folders}
+    records = {folder: read_record(directory / folder, strict=True) for folder in folders}
     records[""].network = network_of(with_recorded_network(inventory, directory))
+    deployed = look(directory)
+    known_as = deployed.folders(inventory)
     for node in node_configs.nodes_of(inventory):
-        records[f"nodes/{node.name}"].state_version = deployed.release_of(deployed.name_of(node))
+        folder = f"nodes/{node.name}"
+        if folder in records:
+            records[folder].state_version = deployed.release_of(known_as[node.name])
     return records
 
 
@@ -206,21 +277,23 @@ def unchecked_copies(inventory: Inventory, nodes: Collection[str]) -> tuple[str,
 
 def _left_behind(inventory: Inventory) -> list[str]:
     """Return each `local.nix` that may not have followed a rename. Version 0.6.0 left it without a configuration."""
-    directory, found = place_of(inventory), []
+    directory = place_of(inventory)
+    found = []
     for file in sorted(directory.glob("nodes/*/local.nix")):
-        if file.parent.name not in inventory.nodes:
-            text = text_of(file.with_name("configuration.nix"))
-            if not text or any(f'"{mac}"' in text for node in inventory.nodes.values() for mac in node.macs):
-                found.append(str(file.relative_to(directory)))
+        name = file.parent.name
+        if name in inventory.nodes:
+            continue
+        text = text_of(file.with_name("configuration.nix"))
+        if not text or new_names({name: machine_in(text)}, machines_of(inventory)):
+            found.append(str(file.relative_to(directory)))
     return found
 
 
 def _some(paths: Collection[str]) -> str:
-    more = f" and {len(paths) - 3} more" if len(paths) > 3 else ""
-    return clean_line(", ".join(itertools.islice(paths, 3))) + more
+    return clean_line(first_few(paths))
 
 
-def _copy(file: Path, copy: Path) -> None:
+def keep_copy(file: Path, copy: Path) -> None:
     """Copy a file. An earlier copy gets a number, since it may be the only one with somebody's edit."""
     if text_of(copy) == text_of(file):
         return
@@ -229,40 +302,3 @@ def _copy(file: Path, copy: Path) -> None:
         numbered = (copy.with_name(f"{copy.name}.~{number}~") for number in itertools.count(1))
         copy.rename(next(each for each in numbered if not each.exists()))
     write_atomic(copy, file.read_bytes(), file.stat().st_mode & 0o666)
-
-
-def tell_git(directory: Path, paths: Collection[str]) -> list[str]:
-    """Make git track these files, if the directory lies in a repository: nix sees no others there. Return the other
-    Nix files that git does not track. Raises OSError."""
-    if not _is_in_git(directory):
-        return []
-    untracked = _git(directory, "ls-files", "--others", "-z").split("\0")
-    # Version 0.6.0 used --intent-to-add. `git stash` refuses such files, and `git restore` empties them.
-    announced = _git(directory, "diff", "--name-only", "--no-renames", "--diff-filter=A", "--relative", "-z")
-    if new := [path for path in (*untracked, *announced.split("\0")) if path in paths]:
-        _git(directory, "add", "--force", "--", *new)
-    return [path for path in untracked if path.endswith(".nix") and path not in paths]
-
-
-def tell_git_of_moves(directory: Path, moves: Mapping[str, str]) -> None:
-    """Make git track the files of moved folders under their new names, or no longer for "". Raises OSError."""
-    if moves and directory.is_dir() and _is_in_git(directory):
-        tracked = [path.partition("/") for path in _git(directory, "ls-files", "-z", "--", *moves).split("\0") if path]
-        tell_git(directory, {f"{moves[old]}/{path}" for old, _, path in tracked})
-        if tracked:
-            _git(directory, "add", "--update", "--", *{old for old, _, _ in tracked})
-
-
-def _is_in_git(directory: Path) -> bool:
-    return any((each / ".git").exists() for each in (directory, *directory.parents))
-
-
-def _git(directory: Path, *words: str) -> str:
-    argv = ("git", "-C", str(directory), *words)
-    try:
-        ran = subprocess.run(argv, capture_output=True, stdin=subprocess.DEVNULL, timeout=GIT_TIMEOUT, check=False)
-    except subprocess.TimeoutExpired:
-        raise OSError(f"git {words[0]} timed out after {GIT_TIMEOUT:g} s") from None
-    if ran.returncode:
-        raise OSError(f"git {words[0]} failed: {clean_line(ran.stderr.decode(errors='replace').strip(), 200)}")
-    return os.fsdecode(ran.stdout)

@@ -60,6 +60,7 @@ def flake(
     inventory = with_recorded_network(inventory, kept.flake)
     nodes = nodes_of(inventory)
     deployed = look(kept.flake)
+    folders = deployed.folders(inventory)
     profiles = tuple(dict.fromkeys((*site.profiles, RESCUE)))
     marked = header(NIX, site.source, "nodes, profiles, networks and services")
     lists: dict[str, Value] = {
@@ -77,9 +78,11 @@ def flake(
     layouts = dict(deployed.layouts)
     for node in nodes:
         mark = "" if node.name in installed else PLANNED
-        own = installed_layout(node, installed.get(node.name, deployed.layouts.get(deployed.name_of(node), "")))
+        own = installed_layout(node, installed.get(node.name, deployed.layouts.get(folders[node.name], "")))
         layouts[node.name] = own or marked + mark + wanted_layout(inventory, node)
-        configuration = _configuration(inventory, site, node, layouts[node.name], deployed, kept)
+        configuration = _configuration(
+            inventory, site, node, layouts[node.name], deployed, kept, known_as=folders[node.name]
+        )
         files[f"nodes/{node.name}/configuration.nix"] = configuration
     files |= {f"nodes/{name}/disko.nix": text for name, text in layouts.items()}
     for path in imports_of(*layouts.values()):
@@ -141,8 +144,10 @@ def _has_module(inventory: Inventory, service: str, kept: Kept) -> bool:
     return service in SERVICES or service in kept.modules or inventory.render.service_modules == "all"
 
 
-def _configuration(inventory: Inventory, site: Site, node: Node, disko: str, deployed: Deployed, kept: Kept) -> str:
-    layout, known_as = name_of_layout(disko) or layout_of(inventory, node), deployed.name_of(node)
+def _configuration(
+    inventory: Inventory, site: Site, node: Node, disko: str, deployed: Deployed, kept: Kept, *, known_as: str
+) -> str:
+    layout = name_of_layout(disko) or layout_of(inventory, node)
     arm = bool(_systems(inventory, (node,)).get(node.name))
     own = inventory.ssh_entries.get(node.name, SshEntry())
     user = own.user or inventory.ssh.user

@@ -32,12 +32,14 @@ class Record(msgspec.Struct, omit_defaults=True):
 
     Attributes:
         digests: of the texts that were generated, by path in the folder.
+        token_digests: the same, without what a formatter changes. Version 0.7.0 wrote none.
         copies: of files that were replaced although they may have had edits, as paths from the inventory's folder.
     """
 
     network: BootNetwork | None = None
     state_version: str = ""
     digests: dict[str, str] = {}
+    token_digests: dict[str, str] = {}
     copies: list[str] = []
 
 

@@ -1,14 +1,22 @@
-"""Recognise a machine under a new name, and a new machine under an old name, by what the inventory says of them."""
+"""Which machine is an entry of the inventory? `identify` answers that for host keys, secrets, folders, notes and locks.
+
+A MAC address or a BMC proves a machine. A disk's serial name only shows that a machine is still there, because disks
+wander, and virtual machines repeat their names. An address proves nothing: it is given to the next machine.
+"""
 
 from __future__ import annotations
 
 import re
-from collections import Counter
+from collections import defaultdict
 from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Final
 
 import msgspec
 
 from plasmatui.inventory.inventory import Inventory, SshEntry
+
+HARDWARE: Final = ("mac", "bmc", "disk")
 
 
 class Machine(msgspec.Struct, frozen=True):
@@ -21,8 +29,29 @@ class Machine(msgspec.Struct, frozen=True):
         return frozenset(mark for mark in self.marks if mark.partition("=")[0] in kinds)
 
 
+@dataclass(frozen=True)
+class Identified:
+    """What an edit of the inventory has done to its machines.
+
+    Attributes:
+        renamed: the new name of each machine that has one, by its old name.
+        displaced: the machines that have no name any more, while another machine has theirs.
+        doubts: the entries for which we cannot tell, each with the old name of the machine that it may be. That is its
+            own name if it may be a new machine. Nothing moves for them.
+    """
+
+    renamed: dict[str, str]
+    displaced: frozenset[str]
+    doubts: dict[str, str]
+
+
+def machines_of(inventory: Inventory) -> dict[str, Machine]:
+    return {name: machine_of(name, inventory) for name in inventory.nodes}
+
+
 def machine_of(name: str, inventory: Inventory) -> Machine:
-    node, bmc = inventory.nodes[name], inventory.bmcs.get(name)
+    node = inventory.nodes[name]
+    bmc = inventory.bmcs.get(name)
     ssh = inventory.ssh_entries.get(name) or SshEntry()
     addresses = (ssh.address, node.production_ip, inventory.moved.get(name, node.provisioning_ip))
     marks = [f"mac={mac}" for mac in node.macs] + [f"address={each}/{ssh.port}" for each in addresses if each]
@@ -32,29 +61,119 @@ def machine_of(name: str, inventory: Inventory) -> Machine:
     return Machine(frozenset(marks))
 
 
-def new_names(before: Mapping[str, Machine], now: Mapping[str, Machine]) -> dict[str, str]:
-    """Return the new name of each machine that has lost its name, or "" if it has none and another machine has that.
+def identify(before: Mapping[str, Machine], now: Mapping[str, Machine]) -> Identified:
+    """Compare what the names stood for with what they stand for now."""
+    edit = _Edit(before, now)
+    renamed = edit.without_renumbered_bmcs(edit.renames())
+    targets = set(renamed.values())
+    taken_over = targets & before.keys()
+    reused = {name for name in now if edit.has_other_hardware(name) and before[name].absent}
+    displaced = (taken_over | reused) - renamed.keys()
+    doubts = {}
+    for old in sorted(before.keys() - renamed.keys() - displaced):
+        for entry in edit.entries_in_doubt(old) - targets:
+            doubts[entry] = old
+    return Identified(renamed, frozenset(displaced), doubts)
 
-    A name that keeps any of its marks keeps its machine: somebody has corrected a line, or has changed a part.
-    """
-    counts = Counter(mark for machine in now.values() for mark in machine.marks)
-    owners = {mark: name for name, machine in now.items() for mark in machine.marks if counts[mark] == 1}
-    staying, moves = set(), {}
-    for name in before.keys() & now.keys():
-        old = before[name]
-        # The addresses of a machine that has left go to the next one, so another MAC address outweighs them.
-        kinds = ["mac", "disk"]
-        if not (old.absent and old.of("mac") and now[name].of("mac")):
-            kinds += ["bmc", "address"]
-        if any(owners.get(mark) == name for mark in old.of(*kinds)):
-            staying.add(name)
-        elif old.absent and old.of("mac", "bmc"):
-            moves[name] = ""
-    taken = set(staying)
-    for name in sorted(before.keys() - staying, key=lambda name: (before[name].absent, name)):
-        old = before[name]
-        proof = old.of("mac") if old.absent else old.of("mac") or old.of("bmc") or old.of("address")
-        if found := {owners[mark] for mark in proof if mark in owners} - taken:
-            moves[name] = min(found)
-            taken.add(moves[name])
-    return {name: "" for name in moves.values() if name in before} | moves
+
+def new_names(before: Mapping[str, Machine], now: Mapping[str, Machine]) -> dict[str, str]:
+    """Return the new name of each machine that has lost its name, or "" if it has none and another machine has that."""
+    found = identify(before, now)
+    return dict.fromkeys(found.displaced, "") | found.renamed
+
+
+class _Edit:
+    """The steps of `identify`."""
+
+    def __init__(self, before: Mapping[str, Machine], now: Mapping[str, Machine]) -> None:
+        self._before = before
+        self._now = now
+        holders = defaultdict(list)
+        for name, machine in now.items():
+            for mark in machine.marks:
+                holders[mark].append(name)
+        # A mark that several entries have says nothing about any of them.
+        self._owners = {mark: names[0] for mark, names in holders.items() if len(names) == 1}
+
+    def renames(self) -> dict[str, str]:
+        """Return the new names. Of two machines that fit an entry, the one that was never absent gets it."""
+        staying = {name for name in self._before if self._keeps_hardware(name)}
+        taken = set(staying)
+        renamed = {}
+        for old in sorted(self._before.keys() - staying, key=lambda name: (self._before[name].absent, name)):
+            candidates = self._candidates(old) - taken
+            if len(candidates) == 1:
+                renamed[old] = candidates.pop()
+                taken.add(renamed[old])
+        return renamed
+
+    def without_renumbered_bmcs(self, renamed: Mapping[str, str]) -> dict[str, str]:
+        """A BMC is known by its address. If the next node has got that, and its own machine is found nowhere, then the
+        BMCs may only have been renumbered."""
+        proven = dict(renamed)
+        former = {new: old for old, new in renamed.items()}
+        for name in former.keys() & self._before.keys() - renamed.keys():
+            if self._before[name].absent:
+                continue
+            while name in former and name not in self._entries_with(former[name], "mac"):
+                name = former[name]
+                del proven[name]
+        return proven
+
+    def has_other_hardware(self, name: str) -> bool:
+        """Whether a name has kept no part, has got another, and has lost at least two. One lost part is a repair."""
+        if name not in self._before or self._keeps_hardware(name):
+            return False
+        parts = [self._before[name].of(kind) for kind in HARDWARE]
+        lost = [marks for marks in parts if marks and marks.isdisjoint(self._now[name].marks)]
+        return len(lost) >= 2 and self._has_new_part(name, name)
+
+    def entries_in_doubt(self, old: str) -> set[str]:
+        """Return the entries that may or may not be a machine which is neither renamed nor displaced."""
+        was_absent = self._before[old].absent
+        if old not in self._now:
+            return self._entries_with(old, *HARDWARE, "address") - self._before.keys()
+        entries = self._entries_with(old, "mac", "bmc") - {old}
+        if self._keeps_hardware(old):
+            is_repaired_or_new = (
+                was_absent and self._differs(old, old, "mac") and old not in self._entries_with(old, "disk")
+            )
+        else:
+            entries |= self._entries_with(old, "address") - {old}
+            is_repaired_or_new = (was_absent and self._has_new_part(old, old)) or self.has_other_hardware(old)
+        if is_repaired_or_new:
+            entries.add(old)
+        return entries
+
+    def _keeps_hardware(self, name: str) -> bool:
+        """If so, somebody has at most corrected a line, or has changed a part."""
+        return name in self._entries_with(name, *HARDWARE)
+
+    def _candidates(self, old: str) -> set[str]:
+        """Return the entries that the best evidence for a machine points to."""
+        machine = self._before[old]
+        by_mac = self._entries_with(old, "mac")
+        if by_mac:
+            return by_mac
+        if machine.absent:  # its addresses, also that of its BMC, may have gone to the next machine
+            return set()
+        if machine.of("mac", "bmc"):
+            entries = self._entries_with(old, "bmc")
+        elif old in self._now:
+            return set()
+        else:
+            entries = self._entries_with(old, "address") - self._before.keys()
+        return {new for new in entries if not self._has_new_part(old, new)}
+
+    def _entries_with(self, old: str, *kinds: str) -> set[str]:
+        """Return the entries that now have a mark of a machine."""
+        return {self._owners[mark] for mark in self._before[old].of(*kinds) if mark in self._owners}
+
+    def _has_new_part(self, old: str, new: str) -> bool:
+        return any(self._differs(old, new, kind) for kind in HARDWARE)
+
+    def _differs(self, old: str, new: str, kind: str) -> bool:
+        """Whether a machine and an entry both have marks of a kind, but none in common."""
+        had = self._before[old].of(kind)
+        has = self._now[new].of(kind)
+        return bool(had and has) and had.isdisjoint(has)

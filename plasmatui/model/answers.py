@@ -115,6 +115,7 @@ class Snapshot(msgspec.Struct, frozen=True, tag="snapshot"):
     systems: tuple[NodeSystem, ...] = ()
     failed: tuple[FailedOperation, ...] = ()
     pending: tuple[PendingPlan, ...] = ()
+    files: tuple[str, ...] = ()  # only after `Reload`: which files of nodes have moved, and which have not
 
 
 class Operations(msgspec.Struct, frozen=True, tag="operations"):

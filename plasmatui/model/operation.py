@@ -188,6 +188,7 @@ class Plan(msgspec.Struct, frozen=True):
         routine: those of the `notes` that only explain why a healthy cluster can spare the nodes.
         judged: those of the `notes` that are the guards'.
         larger_batch: for a long rollout, another `--batch` and the seconds that it would take.
+        files: those of the `notes` that say which files of nodes have moved, and which have not.
     """
 
     order: Order
@@ -204,6 +205,7 @@ class Plan(msgspec.Struct, frozen=True):
     routine: tuple[str, ...] = ()
     judged: tuple[str, ...] = ()
     larger_batch: tuple[int, float] | None = None
+    files: tuple[str, ...] = ()
 
 
 class NodeRecord(msgspec.Struct, frozen=True):

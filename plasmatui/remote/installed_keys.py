@@ -18,7 +18,7 @@ import contextlib
 import logging
 import re
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final
@@ -26,7 +26,7 @@ from typing import Final
 from plasmatui.base.files import stamp_of, write_atomic
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.nodesets import fold
-from plasmatui.inventory.renames import machine_of
+from plasmatui.inventory.renames import Machine, identify, machine_of, machines_of
 from plasmatui.model.command import CommandError
 from plasmatui.paths import make_directory, site_known_hosts
 from plasmatui.remote.hostkeys import fingerprint_of
@@ -70,6 +70,8 @@ class HostKeyFile:
         self._last_seen = path.with_name(f"{path.name}.site")
         self._writing = asyncio.Lock()
         self._cached: tuple[object, Inventory | None, _Entries] | None = None
+        self._followed: Mapping[str, Machine] | None = None  # the machines that the own file's names stand for
+        self._unsaved: _Entries | None = None  # what the own file should hold, while it cannot be written
 
     def keys(self, name: str) -> tuple[str, ...]:
         """Return the public keys of a system, each as `TYPE BASE64`.
@@ -85,8 +87,10 @@ class HostKeyFile:
 
     def machines(self) -> dict[str, frozenset[str]]:
         """Return the marks of the machines with keys, by the names that the files have for them. Raises as `keys`."""
-        own, site = _read(self.path), _read(site_known_hosts(self.inventory.path)) if self.inventory else {}
-        return {name: entry.machine for name, entry in _merge(own, site, site).items() if entry.keys}
+        entries = dict(self._own())
+        for name, entry in self._site().items():
+            entries.setdefault(name, entry)
+        return {name: entry.machine for name, entry in entries.items() if entry.keys and _is_shared(name)}
 
     def problem(self) -> str:
         """Return why the site's file would not serve another host, or ""."""
@@ -124,11 +128,26 @@ class HostKeyFile:
         """Remove all keys of a system. Raises as `replace`."""
         await self._change(name, lambda _: ())
 
-    async def store(self) -> None:
-        """Give each file what only the other one has, and follow renamed nodes. Raises as `replace`."""
+    async def store(self, *, to_site: bool = True) -> None:
+        """Give each file what only the other one has. A look leaves the site's file alone. Raises as `replace`."""
         async with self._writing:
-            if (entries := self._entries()) or self.path.exists():
-                await asyncio.to_thread(self._write, entries)
+            entries = self._entries()
+            if entries or self.path.exists():
+                await asyncio.to_thread(self._write, entries, to_site=to_site)
+
+    async def follow(self, moves: Mapping[str, str], machines: Mapping[str, Machine]) -> None:
+        """Give the engine's keys the new names of their machines. From now on they move only by this method, since the
+        engine knows more of the machines than the marks in the file. Raises as `replace`."""
+        async with self._writing:
+            self._followed = None
+            self._cached = None
+            own = self._own()
+            # An engine that crashed may have moved a key, and not have noted that.
+            due = {old: new for old, new in moves.items() if old in own and not _fits(own[old], machines.get(old))}
+            self._followed = machines
+            self._unsaved = _with_marks(_moved(own, due), machines)
+            entries = _with_marks(self._entries(), machines)
+            await asyncio.to_thread(self._write, entries, to_site=False)
 
     async def _change(self, name: str, change: Callable[[tuple[str, ...]], tuple[str, ...]]) -> None:
         if not _NAME.fullmatch(name):
@@ -137,39 +156,64 @@ class HostKeyFile:
             entries = dict(self._entries())
             before = entries.pop(name, _Entry())
             if (after := change(before.keys)) != before.keys:
-                if "." not in name:
+                if _is_shared(name):
                     changed = max(int(time.time()), before.changed + 1)  # a colleague's clock may be ahead
                     entries[name] = _Entry(after, _machine(name, self.inventory), changed).replacing(before)
                 elif after:
                     entries[name] = _Entry(after)
-                await asyncio.to_thread(self._write, entries)
+                await asyncio.to_thread(self._write, entries, to_site=_is_shared(name))
 
     def _entries(self) -> _Entries:
         inventory = self.inventory
         files = (self.path, *((self._last_seen, site_known_hosts(inventory.path)) if inventory else ()))
         stamps = tuple(map(stamp_of, files))
         if self._cached is None or self._cached[0] != stamps or self._cached[1] is not inventory:
-            entries = _read(self.path)
-            if inventory is not None:
-                own, seen, site = (_follow_renames(each, inventory) for each in (entries, *map(_read, files[1:])))
-                entries = _merge(own, seen, site)
+            entries = self._own() if inventory is None else self._merged(inventory)
             self._cached = stamps, inventory, entries
         return self._cached[2]
 
-    def _write(self, entries: _Entries) -> None:
+    def _merged(self, inventory: Inventory) -> _Entries:
+        """Return the entries of both files, under the names that their machines have now."""
+        own = self._own()
+        site = self._site()
+        news = _news(site, _read(self._last_seen), own)
+        machines = self._followed or machines_of(inventory)
+        news = _moved(news, _renames(site, machines))
+        if self._followed is not None:
+            return _merge(own, news)
+        own = _moved(own, _renames(own, machines))
+        return _with_marks(_merge(own, news), machines)
+
+    def _own(self) -> _Entries:
+        return _read(self.path) if self._unsaved is None else self._unsaved
+
+    def _site(self) -> _Entries:
+        return {} if self.inventory is None else _read(site_known_hosts(self.inventory.path))
+
+    def _write(self, entries: _Entries, *, to_site: bool) -> None:
         try:
             make_directory(self.path.parent)
             _update(self.path, entries)
+            self._unsaved = None
             if self.inventory is not None:
-                site = site_known_hosts(self.inventory.path)
-                try:  # an installer's key lasts for one boot, and has a dot in its name
-                    if not _conflict_in(site):
-                        _update(site, {name: each for name, each in entries.items() if "." not in name}, 0o644)
-                except OSError as error:
-                    log.warning("%s cannot be written (%s), so the host keys stay in %s", site, error, self.path)
-                _update(self._last_seen, _read(site))
+                if to_site:
+                    self._write_site(site_known_hosts(self.inventory.path), entries)
+                _update(self._last_seen, self._site())
         except OSError as error:
             raise _unusable(self.path, "written", error) from error
+
+    def _write_site(self, site: Path, entries: _Entries) -> None:
+        if _conflict_in(site):
+            return
+        try:
+            _update(site, {name: entry for name, entry in entries.items() if _is_shared(name)}, 0o644)
+        except OSError as error:
+            log.warning("%s cannot be written (%s), so the host keys stay in %s", site, error, self.path)
+
+
+def _is_shared(name: str) -> bool:
+    """The keys of installers, and of machines that have lost their name, stay on this host. Their names have a dot."""
+    return "." not in name
 
 
 def _machine(name: str, inventory: Inventory | None) -> frozenset[str]:
@@ -178,42 +222,76 @@ def _machine(name: str, inventory: Inventory | None) -> frozenset[str]:
     return machine_of(name, inventory).of("mac", "bmc")
 
 
-def _merge(own: _Entries, seen: _Entries, site: _Entries) -> _Entries:
-    """Return the newer entry of each system. `seen`: the site's entries when the engine last saw them."""
-    merged = site | own
-    for name in own.keys() & site.keys():
-        ours, theirs = own[name], site[name]
-        is_undated_news = not theirs.changed and ours.former.isdisjoint(theirs.keys)
-        is_edited = theirs != seen.get(name) and (theirs.changed == ours.changed or is_undated_news)
-        if theirs.changed > ours.changed:
-            merged[name] = theirs.replacing(ours)
-        elif is_edited and theirs.keys != ours.keys:
-            merged[name] = replace(theirs, changed=ours.changed and ours.changed + 1).replacing(ours)
+def _news(site: _Entries, seen: _Entries, own: _Entries) -> _Entries:
+    """Return the site's entries that the engine has not taken in yet. The others may still have their old names."""
+    known = {key for entry in own.values() for key in (*entry.keys, *entry.former)}
+    return {
+        name: entry
+        for name, entry in site.items()
+        if entry != seen.get(name) or not known.issuperset(entry.keys or entry.former)
+    }
+
+
+def _merge(own: _Entries, news: _Entries) -> _Entries:
+    """Return the newer entry of each system."""
+    merged = news | own
+    for name in own.keys() & news.keys():
+        merged[name] = _newer(own[name], news[name])
     return merged
 
 
-def _follow_renames(entries: _Entries, inventory: Inventory) -> _Entries:
-    """Return the entries under the names that their machines have now. A machine that has left keeps its name."""
-    machines = {name: _machine(name, inventory) for name in inventory.nodes} if entries else {}
-    owners = {mark: name for name, marks in machines.items() for mark in marks}
-    same: _Entries = {}
-    renamed: _Entries = {}
-    others: _Entries = {}
+def _newer(ours: _Entry, theirs: _Entry) -> _Entry:
+    if theirs.changed > ours.changed:
+        return theirs.replacing(ours)
+    if not _is_edited(ours, theirs):
+        return ours
+    # The edit gets a later date, so that it also wins on the other hosts.
+    date = ours.changed + 1 if ours.changed else 0
+    return replace(theirs, changed=date).replacing(ours)
+
+
+def _is_edited(ours: _Entry, theirs: _Entry) -> bool:
+    """Whether a person or version 0.6.0 has changed the site's keys. Otherwise they are from an older copy."""
+    if theirs.keys == ours.keys:
+        return False
+    if theirs.changed == ours.changed:
+        return True
+    has_no_date = not theirs.changed
+    return has_no_date and ours.former.isdisjoint(theirs.keys)
+
+
+def _renames(entries: _Entries, machines: Mapping[str, Machine]) -> dict[str, str]:
+    before = {
+        name: Machine(entry.machine, absent=not entry.keys) for name, entry in entries.items() if _is_shared(name)
+    }
+    return identify(before, machines).renamed
+
+
+def _moved(entries: _Entries, moves: Mapping[str, str]) -> _Entries:
+    """Return the entries under their new names."""
+    found = {name: entry for name, entry in entries.items() if name not in moves}
+    for old in moves.keys() & entries.keys():
+        entry = entries[old]
+        new = moves[old]
+        if entry.keys or new not in found:
+            found[new] = entry.replacing(found.get(new, _Entry()))
+        if not _is_shared(new) and old not in moves.values():
+            # The other hosts must learn that this key is not the name's any more.
+            found[old] = _Entry(changed=entry.changed + 1).replacing(entry) if entry.keys else entry
+    return found
+
+
+def _fits(entry: _Entry, machine: Machine | None) -> bool:
+    return machine is not None and bool(entry.machine) and entry.machine == machine.of("mac", "bmc")
+
+
+def _with_marks(entries: _Entries, machines: Mapping[str, Machine]) -> _Entries:
+    """Return the entries with the marks that their machines have now."""
+    marked = {}
     for name, entry in entries.items():
-        now = {owners[mark] for mark in entry.machine if mark in owners}
-        if name in now or (name in machines and not entry.machine):
-            same[name] = entry
-        elif now and (entry.keys or min(now) not in renamed):
-            renamed[min(now)] = entry
-        else:
-            others[name] = entry
-    found = dict(others)
-    for name, entry in (*renamed.items(), *same.items()):
-        if name not in found:
-            found[name] = entry
-        elif entry.keys:
-            found[name] = entry.replacing(found[name])
-    return {name: replace(entry, machine=machines.get(name) or entry.machine) for name, entry in found.items()}
+        marks = machines.get(name, Machine()).of("mac", "bmc")
+        marked[name] = replace(entry, machine=marks or entry.machine)
+    return marked
 
 
 def _lines(path: Path) -> list[str]:
@@ -260,7 +338,7 @@ def _update(path: Path, entries: _Entries, mode: int = 0o600) -> None:
         lines = []
         for name, entry in sorted(entries.items()):
             marks = sorted(entry.machine)
-            if "." not in name:
+            if _is_shared(name) or entry.changed:
                 lines.append(" ".join(("#changed", name, str(entry.changed), *marks)))
             lines += [" ".join((name, key, *marks)) for key in entry.keys]
             lines += [f"#former {name} {key}" for key in sorted(entry.former)]

@@ -14,7 +14,8 @@ from plasmatui.base.files import write_atomic
 from plasmatui.certs.sshkeys import login_keys
 from plasmatui.flake.console_password import HASH_FILE, hash_password
 from plasmatui.flake.deployed import text_of, was_rendered
-from plasmatui.flake.generated import generate_again, tell_git
+from plasmatui.flake.generated import generate_again
+from plasmatui.flake.git import tell_git
 from plasmatui.nix.disks.disks import LINKS_ARGV, LSBLK_ARGV, SMALLEST, lasting_name, parse_disks
 from plasmatui.nix.tools import OutputError
 from plasmatui.paths import is_there, make_private

@@ -1,139 +1,214 @@
-"""A node's folder, secrets, notes and host key belong to its machine, and not to its name."""
+"""A node's folder, secrets, notes, lock and host key belong to its machine. Looking at an edit moves no file."""
 
-import errno
+import random
 import re
-import shutil
+import shlex
+import subprocess
 
 import pytest
 
-from plasmatui.remote import installed_keys
-from tests.sim.test_site_life import LOGIN, install
-from tests.support.new_site import NewSite
+from plasmatui.cli.main import run
+from plasmatui.flake.generated import generate_again
+from plasmatui.inventory.loader import load
+from plasmatui.paths import engine_paths
+from plasmatui.remote.installed_keys import HostKeyFile
+from tests.support.quicksite import QuickSite
+from tests.support.site import DIRECTORIES
+from tests.unit.remote.rig import another_key
 
-pytestmark = pytest.mark.many
+pytestmark = pytest.mark.needs("git")
 
-KEY = "ssh_host_ed25519_key"
-
-
-@pytest.fixture
-def site(capfd):
-    """Two installed nodes. The flake is in git, and has gone on to a later release."""
-    with NewSite(capfd, nodes=3) as made:
-        made.set_up(f"--machines {made.bmcs(1, 2)} --names a,b {LOGIN}")
-        install(made, a=made.machines[0], b=made.machines[1])
-        for name in "ab":
-            (made.flake / "nodes" / name / "local.nix").write_text(f"{{ }} # of {name}\n")
-            made.type(f"note {name} fan-of-{name}")
-        flake = made.flake / "flake.nix"
-        flake.write_text(re.sub(r"nixos-\d\d\.\d\d", "nixos-39.05", flake.read_text()))
-        made.git("init")
-        made.git("add", "--all")
-        made.git("commit", "--message", "First day")
-        yield made
-
-
-def belongings(site, name):
-    site.type(f"generations {name}")  # this needs its host key
-    folder = site.flake / "nodes" / name
-    assert f"nodes/{name}/local.nix" in site.git("ls-files")
-    return (
-        (folder / "local.nix").read_text(),
-        re.findall(r"stateVersion = .*", (folder / "configuration.nix").read_text()),
-        (site.inventory.parent / "secrets" / name / KEY).read_text(),
-        re.findall(r"fan-of-.", site.type(f"note {name}").out),
-    )
+HEAD = """\
+version: 1
+cluster: {name: lab}
+networks: {provisioning: {cidr: 10.0.100.0/24, pool: 10.0.100.100-10.0.100.199}}
+pxe: {server: 10.0.100.10, interface: none0}
+ssh: {key: key, config: none, port: 1}
+tools: ./none
+flake: ./flake
+secrets: secrets
+nodes:
+"""
+KEYS = {1: another_key(), 2: another_key()}
 
 
-def rename(site, **names):
-    text = site.inventory.read_text()
-    site.inventory.write_text(re.sub(r"(?m)^  (\w+):", lambda found: f"  {names.get(found[1], found[1])}:", text))
+def entry(mac, address=None, disk=None):
+    card = f"mac: '52:54:00:00:00:0{mac}', provisioning_ip: 10.0.100.2{address or mac}, " if mac else ""
+    path = f"by-id/ata-{disk}" if disk else "by-path/first"
+    return f"{{{card}ssh: {{address: 127.0.9.{address or mac}}}, disks: [/dev/disk/{path}]}}"
 
 
-@pytest.mark.parametrize("first", ["update db1 --plan", "setup flake"])
-def test_everything_follows_a_rename(site, first):
-    before = belongings(site, "a")
-    rename(site, a="db1")
-    site.type(first)
-    site.order("accept db1 -y")
-    site.order("update db1 -y --soak 1")
-    assert belongings(site, "db1") == before
-    assert not (site.flake / "nodes/a").exists()
-    site.order("reprovision db1 --confirm db1")
-    assert belongings(site, "db1") == before
+WITH_MACS = {"a": entry(1, disk=1), "b": entry(2, disk=2)}
+WITH_ADDRESSES = {"a": entry(None, 1), "b": entry(None, 2)}
 
 
-def test_an_edit_follows_a_rename_on_another_host(site):
-    file = site.flake / "nodes/a/configuration.nix"
-    file.write_text(
-        edited := file.read_text().replace("networking.hostName", "zramSwap.enable = true; networking.hostName")
-    )
-    folder = site.inventory.parent
-    site.become("colleague")
-    shutil.copytree(folder, site.inventory.parent)
-    rename(site, a="db1")
-    site.set_up()
-    site.type("generations db1")
-    assert (site.flake / "nodes/db1/configuration.nix").read_text() == edited
-    assert (site.inventory.parent / "secrets/db1" / KEY).exists()
+class Folder(QuickSite):
+    """A site in git with the files that installations leave. Its machines, 1 and 2, are off."""
+
+    def __init__(self, capfd, nodes=WITH_MACS):
+        super().__init__(nodes=1, on=0)
+        self._capfd = capfd
+        self.top = self.directory / "site"
+        self.top.mkdir()
+        self.inventory = self.top / "inventory.yaml"
+        for name in ("HOME", *DIRECTORIES):
+            self._patch.setenv(name, self.env[name])
+        self._patch.setattr("plasmatui.operations.runner.locking._lock", without_nix)
+        self.write(nodes)
+        generate_again(load(self.inventory))
+        for number, name in enumerate(nodes, 1):
+            (self.top / "secrets" / name).mkdir(parents=True)
+            (self.top / "secrets" / name / "tls.key").write_text(f"machine-{number}")
+            (self.top / "flake/nodes" / name / "local.nix").write_text(f"machine-{number}")
+            self.do(HostKeyFile(self.own_keys(), load(self.inventory)).replace(name, [KEYS[number]]))
+        for words in ("init", "add flake inventory.known_hosts", "commit -m first"):
+            self.git(words)
+        self.engine()
+        for number, name in enumerate(nodes, 1):
+            self.type(f"note {name} machine-{number}")
+            self.type(f"lock {name} --reason machine-{number}")
+
+    def own_keys(self):
+        return engine_paths(self.inventory).known_hosts
+
+    def git(self, words):
+        argv = ["git", "-c", "user.name=test", "-c", "user.email=test@example.org", *words.split()]
+        return subprocess.run(argv, cwd=self.top, check=True, capture_output=True, text=True).stdout
+
+    def write(self, nodes):
+        self.inventory.write_text(HEAD + "".join(f"  {name}: {text}\n" for name, text in nodes.items()))
+
+    def type(self, line):
+        self._capfd.readouterr()
+        self.call(lambda: run(["-i", str(self.inventory), *shlex.split(line)]))
+        output = " ".join(" ".join(self._capfd.readouterr()).split())
+        assert not re.search("unexpected error|Usage:|No such option", output), output
+        return output
+
+    def restart(self):
+        self.stop_engine()
+        self._engines = None
+        self.engine()
+
+    def files(self):
+        """All files but the inventories, with git's index."""
+        paths = (path for path in self.top.rglob("*") if path.suffix != ".yaml")
+        return {path: path.is_file() and path.read_bytes() for path in paths}
+
+    def owners(self, name):
+        """The machines to which a node's folder, secrets, note, lock and host key belong."""
+        files = (*self.top.glob(f"flake/nodes/{name}/local.nix"), *self.top.glob(f"secrets/{name}/tls.key"))
+        text = " ".join((*(file.read_text() for file in files), self.type(f"nodes {name} --json")))
+        keys = HostKeyFile(self.own_keys()).keys(name)
+        return [*map(int, re.findall(r"machine-(\d)", text)), *(number for number in KEYS if KEYS[number] in keys)]
 
 
-@pytest.mark.parametrize("by_hand", [False, True])
-def test_nodes_exchange_their_names(site, by_hand):
-    before = belongings(site, "a"), belongings(site, "b")
-    for top in (site.flake / "nodes", site.inventory.parent / "secrets") if by_hand else ():
-        for old, new in ("ax", "ba", "xb"):
-            (top / old).rename(top / new)
-    rename(site, a="b", b="a")
+async def without_nix(_):
+    raise ValueError("this site has no nix")
+
+
+def all_of(machine):
+    return [machine] * 5 if machine else []
+
+
+# The nodes before and after, the machine whose things each one has then, and what the reload says.
+EDITS = {
+    "renamed": (WITH_MACS, {"x": WITH_MACS["a"], "b": WITH_MACS["b"]}, {"x": 1, "b": 2}, "secrets/a is now"),
+    "exchanged": (WITH_MACS, {"a": entry(2, 1, 2), "b": entry(1, 2, 1)}, {"a": 2, "b": 1}, "nodes/b is now"),
+    "takes a name": (WITH_MACS, {"b": WITH_MACS["a"]}, {"b": 1}, "moved aside"),
+    "only MACs exchanged": (WITH_MACS, {"a": entry(2, 1, 1), "b": entry(1, 2, 2)}, {"a": 1, "b": 2}, "does not prove"),
+    "renumbered": (WITH_ADDRESSES, {"a": entry(None, 2), "b": entry(None, 3)}, {"a": 1, "b": 2}, "does not prove"),
+    "renamed by address": (WITH_ADDRESSES, {"x": entry(None, 1), "b": entry(None, 2)}, {"x": 1}, "secrets/a is now"),
+}
+LOOKS = (
+    "nodes", "check", "audit", "ops list", "engine status", "note b", "timeline b", "generations b", "health b",
+    "accept b --plan", "--read-only provision b --plan", "--read-only update b --plan", "--read-only engine reload",
+    "--read-only accept b -y", "--read-only setup flake -y", "--read-only render -o {top}", "render --diff {top}",
+)  # fmt: skip
+
+
+@pytest.mark.parametrize("count", [2, pytest.param(len(LOOKS), marks=pytest.mark.many)])
+@pytest.mark.parametrize("edit", EDITS)
+def test_looks_change_no_file_and_a_reload_names_what_it_moves(capfd, edit, count):
+    before, after, expected, message = EDITS[edit]
+    with Folder(capfd, before) as site:
+        files = site.files()
+        site.write(after)
+        for line in ("--read-only update @all --plan", *random.Random(edit).sample(LOOKS, count)):
+            site.type(line.format(top=site.top))
+            assert site.files() == files, line
+        site.restart()
+        assert site.files() == files
+        assert message in site.type("engine reload")
+        assert "is now" not in site.type("engine reload")
+        for name, machine in expected.items():
+            assert site.owners(name) == all_of(machine)
+            assert HostKeyFile(site.top / "inventory.known_hosts").keys(name) == (KEYS[machine],)
+            assert f"flake/nodes/{name}/local.nix" in site.git("ls-files")
+
+
+def test_an_edit_that_was_only_looked_at_can_be_undone(capfd):
+    with Folder(capfd) as site:
+        files = site.files()
+        site.write({"b": WITH_MACS["a"]})
+        assert "not moved yet" in site.type("--read-only update b --plan")
+        site.write(WITH_MACS)
+        site.type("engine reload")
+        assert [site.owners(name) for name in "ab"] == [all_of(1), all_of(2)]
+        assert site.files() == files
+
+
+def test_the_engine_of_a_copied_inventory_changes_no_file(capfd):
+    with Folder(capfd) as site:
+        files = site.files()
+        site.stop_engine()
+        site.inventory = site.top / "try.yaml"
+        site.write(EDITS["renamed"][1])
+        site.restart()
+        for line in ("update x --plan", "engine reload"):
+            assert "make the change there" in site.type(line)
+            assert site.files() == files, line
+
+
+@pytest.mark.parametrize("line", ["accept a -y", "update a --plan", "render --only flake -o {top}"])
+def test_a_command_that_writes_names_the_moves(capfd, line):
+    with Folder(capfd) as site:
+        site.write(EDITS["exchanged"][1])
+        assert "secrets/a is now" in site.type(line.format(top=site.top))
+        assert site.owners("a") == all_of(2)
+
+
+def test_a_move_that_fails_halfway_is_taken_back(capfd):
+    with Folder(capfd) as site:
+        obstacle = site.top / "secrets/_retired"
+        obstacle.touch()
+        site.write(EDITS["exchanged"][1])
+        files = site.files()
+        assert "not moved yet" in site.type("update a --plan")
+        assert site.files() == files
+        obstacle.unlink()
+        site.type("engine reload")
+        assert site.owners("a") == all_of(2)
+
+
+def return_b_as(site, text):
+    site.write({"a": WITH_MACS["a"]})
     site.type("engine reload")
-    assert (belongings(site, "b"), belongings(site, "a")) == before
+    site.write({"a": WITH_MACS["a"], "b": text})
+    return site.type("update b --plan")
 
 
-def test_the_plan_warns_while_the_folder_cannot_follow(site):
-    before = belongings(site, "a")
-    (obstacle := site.flake.with_name("flake.retired")).touch()
-    rename(site, a="db1")
-    assert "nodes/a/local.nix" in site.type("update db1 --plan").out
-    obstacle.unlink()
-    site.type("engine reload")
-    assert belongings(site, "db1") == before
+def test_a_node_that_returns_from_repair_keeps_everything(capfd):
+    with Folder(capfd) as site:
+        assert "hardware of b has changed" in return_b_as(site, entry(9, 2))
+        assert site.owners("b") == all_of(2)
+        site.type("accept b -y")
+        assert "has changed" not in site.type("engine reload")
 
 
-def take_out_b(site):
-    site.inventory.write_text(re.sub(r"(?m)^  b:.*\n(    .*\n)*", "", site.inventory.read_text()))
-    site.type("update a --plan")
-
-
-def test_everything_waits_for_an_absent_node(site):
-    before, text = belongings(site, "b"), site.inventory.read_text()
-    take_out_b(site)
-    site.inventory.write_text(text)
-    site.type("update b --plan")
-    assert belongings(site, "b") == before
-
-
-@pytest.mark.parametrize("retire", [lambda site: site.order("decommission b --confirm b"), take_out_b])
-def test_a_new_machine_inherits_nothing(site, retire):
-    local, _, key, _ = belongings(site, "b")
-    retire(site)
-    site.set_up(f"--machines {site.bmcs(3)} --names b")
-    install(site, "provision", b=site.machines[2])
-    top = site.inventory.parent
-    assert not (site.flake / "nodes/b/local.nix").exists()
-    assert '"39.05"' in (site.flake / "nodes/b/configuration.nix").read_text()
-    assert (top / "secrets/b" / KEY).read_text() != key
-    assert "fan" not in site.type("note b").out
-    kept = (*top.glob("flake.retired/*/b/local.nix"), *top.glob(f"secrets/_retired/*/b/{KEY}"))
-    assert [file.read_text() for file in kept] == [local, key]
-
-
-def test_result_and_check_say_that_a_full_folder_lacks_the_new_host_key(site, monkeypatch):
-    def write(path, *arguments, real=installed_keys.write_atomic):
-        if path.parent == site.inventory.parent:
-            raise OSError(errno.ENOSPC, "No space left on device")
-        real(path, *arguments)
-
-    monkeypatch.setattr(installed_keys, "write_atomic", write)
-    (site.inventory.parent / "secrets/a" / KEY).unlink()
-    for line in ("reprovision a --confirm a", "check"):
-        done = site.type(line)
-        assert "lacks the host key of a" in " ".join((done.out + done.err).split())
+def test_a_new_machine_inherits_nothing(capfd):
+    with Folder(capfd) as site:
+        assert "moved aside" in return_b_as(site, entry(9, 2, 9))
+        assert site.owners("b") == []
+        kept = (*site.top.glob("flake.retired/*/b/local.nix"), *site.top.glob("secrets/_retired/*/b/tls.key"))
+        assert [file.read_text() for file in kept] == ["machine-2"] * 2

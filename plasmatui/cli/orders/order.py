@@ -49,6 +49,7 @@ def give_order(settings: Settings, order: Order, node_set: str, options: OrderOp
     plan = run_async(_plan(settings, order, node_set, options))
     if isinstance(order, UpdateOrder) and wants_new_packages(plan, options):
         order = msgspec.structs.replace(order, renew_lock=True)
+        _name_files(plan)  # the next plan finds them moved
         plan = run_async(_plan(settings, order, node_set, options))
     if options.plan:
         print_plan(plan, options.as_json)
@@ -91,6 +92,7 @@ def start(
     """
     started: list[OperationRecord] = []
     while True:
+        _name_files(plan)
         check_guard(plan, options)
         warn_of_skipped(plan, options.as_json)
         confirm(plan, options)
@@ -111,6 +113,12 @@ def start(
             raise Failure(REFUSED, text, "to see the new plan, run the same command with --plan")
         note(f"plasmatui: {text}")
         plan = outcome.plan
+
+
+def _name_files(plan: Plan) -> None:
+    """Say which files have moved, also if the plan is refused or is not shown."""
+    for sentence in plan.files:
+        note(f"plasmatui: {clean(sentence)}")
 
 
 def check_guard(plan: Plan, options: OrderOptions) -> None:

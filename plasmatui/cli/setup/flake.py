@@ -15,6 +15,7 @@ from plasmatui.cli.sets import fold, pick
 from plasmatui.cli.settings import Settings
 from plasmatui.cli.setup.questions import Questions
 from plasmatui.cli.setup.steps import reported
+from plasmatui.cli.site.renamed import move_renamed_folders
 from plasmatui.client import EngineError
 from plasmatui.flake.deployed import was_rendered
 from plasmatui.flake.generated import is_generated, place_of
@@ -57,6 +58,7 @@ def set_up_flake(
             editor.fill_nodes(fields)
             editor.edit().apply()
         if generated:
+            move_renamed_folders(settings, inventory)
             _generate(files, emergency_access=emergency_access)
         if not inventory.flake:
             files.add_settings({"flake": flake or f"./{files.flake.name}"})

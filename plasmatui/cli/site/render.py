@@ -60,10 +60,12 @@ def render(
         raise Failure(USAGE, "nothing to do: neither -o nor --diff is given", "plasmatui render -o DIR")
     path = settings.inventory_path()
     inventory, site, warnings = _load(path, engine)
+    if output is not None:
+        _prepare_output(settings, inventory, output, only)
     request = _request(inventory, site, only, images, pending).replacing(*_replaced(inventory, site, output, diff))
     files = _render(request, only)
     kept = request.notices({file.name for file in files})
-    written = _write(files, output, only) if output is not None else None
+    written = _write(inventory, files, output, only) if output is not None else None
     checked = _check(files) if with_check else ()
     lines = _diff(files, diff) if diff is not None else ()
     if as_json:
@@ -146,13 +148,31 @@ def _images(directory: Path, site: Site) -> dict[str, Netboot]:
     return found
 
 
-def _write(files: tuple[File, ...], output: Path, only: tuple[str, ...]) -> Written:
-    from plasmatui.pxe.render.files import WriteError, write
+def _prepare_output(settings: Settings, inventory: Inventory, output: Path, only: tuple[str, ...]) -> None:
+    """Rendering into the site changes it, as `setup flake` does."""
+    from plasmatui.cli.engine_link import require_writable
+    from plasmatui.cli.site.renamed import move_renamed_folders
+    from plasmatui.flake.in_place import outputs_in_use
+
+    in_use = outputs_in_use(inventory, output)
+    if in_use.intersection(only or in_use):
+        require_writable(settings)
+        move_renamed_folders(settings, inventory)
+
+
+def _write(inventory: Inventory, files: tuple[File, ...], output: Path, only: tuple[str, ...]) -> Written:
+    from plasmatui.flake.in_place import write_keeping_edits
+    from plasmatui.pxe.render.files import WriteError
 
     try:
-        return write(files, output, only)
+        written, copies = write_keeping_edits(inventory, files, output, only)
     except WriteError as error:
         raise Failure(FAILED, f"nothing was written: {error}") from None
+    except OSError as error:
+        raise Failure(FAILED, f"{output} could not be written: {error}") from None
+    for copy in copies:
+        note(clean(f"A replaced file may have had edits. It is kept as {copy}."))
+    return written
 
 
 def _check(files: tuple[File, ...]) -> tuple[Checked, ...]:

@@ -47,9 +47,9 @@ class Systems:
         return self._cluster
 
     async def take_over_keys(self) -> frozenset[str]:
-        """Bring the host keys in the site's folder and the engine's together. Return the systems that have one."""
+        """Give the engine the host keys in the site's folder. Return the systems that have one."""
         try:
-            await self.keys.store()
+            await self.keys.store(to_site=False)
             return self.keys.names()
         except CommandError:  # each login to a node reports it
             return frozenset()

@@ -1,19 +1,22 @@
-"""What is kept under a node's name belongs to its machine. It follows a rename, waits during an absence, and is moved
-aside when the machine is retired or another one takes its name."""
+"""What the engine keeps under a node's name belongs to its machine: notes, lock, host key and other facts.
+
+They follow a rename as soon as the inventory is read, since a lock must hold under the new name. Nothing in the site's
+folder changes here. Its moves are only noted, for `node_files.py`.
+"""
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
+import time
 from collections.abc import Mapping
 from typing import Final
 
 import msgspec
 
-from plasmatui import units
 from plasmatui.engine.health.machines import FOUND, LOGGED_IN
 from plasmatui.engine.health.power_loss import OFF
-from plasmatui.engine.identity.folders import macs_in_flake, move_folders
+from plasmatui.engine.identity.folders import machines_that_left_the_flake
 from plasmatui.engine.identity.known import ACCEPTED
 from plasmatui.engine.operations.lifecycles import ADOPTED
 from plasmatui.engine.process.notifier import NOTIFIED
@@ -22,20 +25,21 @@ from plasmatui.engine.state.installed import SYSTEM
 from plasmatui.engine.state.marks import LOCK, NOTES
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory
-from plasmatui.inventory.nodesets import fold
-from plasmatui.inventory.renames import Machine, machine_of, new_names
+from plasmatui.inventory.renames import HARDWARE, Machine, identify, machine_of, machines_of
 from plasmatui.journal.memory import Memory
 from plasmatui.model.command import CommandError
 from plasmatui.model.event import LifecycleChanged, LockChanged, NotesChanged
 from plasmatui.model.health import ANSWERED
 from plasmatui.model.words import Lifecycle
+from plasmatui.operations.runner.due_moves import DUE_MOVES, due_moves, followed_by, names_in
 from plasmatui.remote.installed_keys import HostKeyFile
 
 MACHINE: Final = "machine:"
-"""Journal key prefix, before a node's name."""
+DOUBT: Final = "machine-doubt:"
+"""Journal key prefixes, before a node's name. For the second one, see `Identified.doubts`."""
 
 _FOLLOWING: Final = (
-    MACHINE,
+    DOUBT,
     NOTES,
     LOCK,
     LIFECYCLE,
@@ -52,6 +56,15 @@ _MACHINES: Final = msgspec.msgpack.Decoder(Machine)
 _LIFECYCLES: Final = msgspec.msgpack.Decoder(LifecycleChanged)
 _NEW: Final = LifecycleChanged(Lifecycle.ENROLLED)
 
+_RETIRED: Final = ".retired-"
+_DISPLACED: Final = ".displaced-"
+"""A machine without a name is kept as its last name, one of these, and a time. No node's name has a dot. A displaced
+machine gets its facts back if it returns, as when a wrong edit is undone. A retired one does not."""
+
+
+def is_set_aside(name: str) -> bool:
+    return _RETIRED in name or _DISPLACED in name
+
 
 class Belongings:
     """See the module."""
@@ -60,59 +73,107 @@ class Belongings:
         self._store = store
         self._memory = memory
         self._keys = keys
+        self._machines: dict[str, Machine] = {}
 
     async def follow(self, inventory: Inventory, in_use: Inventory) -> bool:
         """Follow an inventory that was just read. `in_use` still has the old entries of nodes in operations.
         Return whether the journal's facts have moved, and must be recalled."""
-        before = self._memory.read(MACHINE, _MACHINES, Machine())
-        before = await asyncio.to_thread(self._named_by_files, inventory) | before
-        now = {name: machine_of(name, inventory) for name in inventory.nodes}
-        lifecycles = self._memory.read(LIFECYCLE, _LIFECYCLES, _NEW)
-        gone = lifecycles.keys() - now.keys() - in_use.nodes.keys()
-        retired = {name: "" for name in gone if lifecycles[name].lifecycle is Lifecycle.RETIRED}
-        moves = new_names({name: each for name, each in before.items() if name not in retired}, now) | retired
-        if any(name in in_use.nodes and machine_of(name, in_use) != now.get(name) for name in moves):
-            return False  # the inventory is applied again when the operation has ended
-        try:
-            await self._move(inventory, moves, before)
-        except (OSError, CommandError) as error:
-            way = "Mend that or move them yourself, and run `plasmatui engine reload`"
-            self._store.notice(MACHINE, f"the files of {fold(moves)} could not follow the inventory: {error}. {way}")
-            return False
-        self._store.notice(MACHINE, "")
-        absent = {name: Machine(each.marks, absent=True) for name, each in before.items() if name not in moves}
-        for name, machine in (absent | now).items():
-            self._memory.put(MACHINE + name, msgspec.msgpack.encode(machine))
-        lifecycles = self._memory.read(LIFECYCLE, _LIFECYCLES, _NEW)
-        returned = (name for name, each in before.items() if each.absent)
-        for name in now.keys() & {*moves, *moves.values(), *returned}:
-            for payload in (NotesChanged(()), LockChanged(None), lifecycles.get(name, _NEW)):
-                self._store.tell(name, "journal", payload)
+        before = await self._known_machines(inventory)
+        now = machines_of(inventory)
+        moves, doubts = self._decide(before, now, in_use)
+
+        # The inventory is applied again when the operations on these nodes have ended.
+        waiting = _waiting(moves, now, in_use)
+        moves = {old: new for old, new in moves.items() if old not in waiting}
+        now = {name: machine for name, machine in now.items() if name not in waiting}
+        now |= {name: before[name] for name in waiting & before.keys()}
+
+        with contextlib.suppress(CommandError):  # each login to a node reports it
+            await self._keys.follow(moves, now)
+        self._move_facts(moves)
+        self._record_machines(before, now, moves)
+        for name, old in doubts.items():
+            self._memory.put(DOUBT + name, old.encode())
+        returned = {name for name, machine in before.items() if machine.absent}
+        self._reset_states(now.keys() & (names_in(moves) | returned))
         return bool(moves)
 
-    def _named_by_files(self, inventory: Inventory) -> dict[str, Machine]:
-        """Return the machines that only the site's files still name. A new journal has never seen them."""
-        found = {}
-        with contextlib.suppress(OSError):
-            for name in {each.name for each in inventory.path.resolve().parent.glob("flake/nodes/*")} - {
-                *inventory.nodes
-            }:
-                found[name] = frozenset(f"mac={mac}" for mac in macs_in_flake(inventory, name))
-        with contextlib.suppress(CommandError):  # each login to a node reports it
-            found |= self._keys.machines()
-        return {name: Machine(marks) for name, marks in found.items() if marks and name not in inventory.nodes}
+    def marks_of(self, node: str) -> frozenset[str]:
+        return self._machines.get(node, Machine()).of(*HARDWARE)
 
-    async def _move(self, inventory: Inventory, moves: Mapping[str, str], before: Mapping[str, Machine]) -> None:
+    def name_here(self, name: str, marks: frozenset[str]) -> str:
+        """Return our name for a machine that another engine has described, perhaps with an older inventory."""
+        if not marks or marks == self.marks_of(name):
+            return name
+        return identify({name: Machine(marks)}, self._machines).renamed.get(name, name)
+
+    async def _known_machines(self, inventory: Inventory) -> dict[str, Machine]:
+        """Return what the names stood for. Of machines that a new journal has never seen, the site's files tell."""
+        known = self._memory.read(MACHINE, _MACHINES, Machine())
+        in_files = list((await asyncio.to_thread(machines_that_left_the_flake, inventory)).items())
+        with contextlib.suppress(CommandError):  # each login to a node reports it
+            in_files += [(name, Machine(marks)) for name, marks in self._keys.machines().items()]
+        known_marks = {mark for machine in known.values() for mark in machine.marks}
+        due = due_moves(self._memory.get(DUE_MOVES))
+        for name, machine in in_files:
+            is_new_name = name not in known and name not in due
+            if is_new_name and machine.marks and known_marks.isdisjoint(machine.marks):
+                known[name] = machine
+                known_marks |= machine.marks
+        return known
+
+    def _decide(
+        self, before: Mapping[str, Machine], now: Mapping[str, Machine], in_use: Inventory
+    ) -> tuple[dict[str, str], dict[str, str]]:
+        """Return the new name of each machine that has lost its name, and the doubts."""
+        lifecycles = self._memory.read(LIFECYCLE, _LIFECYCLES, _NEW)
+        gone = lifecycles.keys() - now.keys() - in_use.nodes.keys()
+        retired = {name for name in gone if lifecycles[name].lifecycle is Lifecycle.RETIRED}
+        may_return = {name: each for name, each in before.items() if name not in retired and _RETIRED not in name}
+        found = identify(may_return, now)
+        moment = time.time_ns()
+        moves = dict(found.renamed)
+        moves |= {name: f"{name}{_DISPLACED}{moment}" for name in found.displaced}
+        moves |= {name: f"{name}{_RETIRED}{moment}" for name in retired}
+        return moves, {name: old for name, old in found.doubts.items() if not is_set_aside(old)}
+
+    def _move_facts(self, moves: Mapping[str, str]) -> None:
         if not moves:
             return
-        installed, targets = self._keys.machines(), set(moves.values())
+        keys = {}
         for old, new in moves.items():
-            is_former = not before.get(old, Machine()).marks.isdisjoint(installed.get(old, ()))
-            if is_former and not new and old not in targets:
-                await self._keys.remove(old)
-        for note in await asyncio.to_thread(move_folders, inventory, moves, self._keys.keys):
-            self._store.note(note)
-        aside = f"retired {units.stamp()}:"
-        self._memory.rename(
-            {key + old: key + new if new else aside + key + old for key in _FOLLOWING for old, new in moves.items()}
-        )
+            keys[MACHINE + old] = MACHINE + new
+            keys |= {_key(prefix, old): _key(prefix, new) for prefix in _FOLLOWING}
+        self._memory.rename(keys)
+        due = followed_by(due_moves(self._memory.get(DUE_MOVES)), moves)
+        self._memory.put(DUE_MOVES, msgspec.msgpack.encode(due))
+
+    def _record_machines(
+        self, before: Mapping[str, Machine], now: Mapping[str, Machine], moves: Mapping[str, str]
+    ) -> None:
+        self._machines = {moves.get(name, name): Machine(each.marks, absent=True) for name, each in before.items()}
+        self._machines.update(now)
+        for name, machine in self._machines.items():
+            self._memory.put(MACHINE + name, msgspec.msgpack.encode(machine))
+
+    def _reset_states(self, nodes: set[str]) -> None:
+        """Drop what the clients were told of the machines that had these names."""
+        lifecycles = self._memory.read(LIFECYCLE, _LIFECYCLES, _NEW)
+        for name in nodes:
+            for payload in (NotesChanged(()), LockChanged(None), lifecycles.get(name, _NEW)):
+                self._store.tell(name, "journal", payload)
+
+
+def _key(prefix: str, name: str) -> str:
+    """Return the journal's key of a fact. Those who read all facts under a prefix must find only nodes there."""
+    return f"aside:{prefix}{name}" if is_set_aside(name) else prefix + name
+
+
+def _waiting(moves: Mapping[str, str], now: Mapping[str, Machine], in_use: Inventory) -> set[str]:
+    """Return the names that an operation still uses for their old machines, and those that move together with them."""
+    waiting = {name for name in in_use.nodes if machine_of(name, in_use) != now.get(name)}
+    while True:
+        linked = names_in({old: new for old, new in moves.items() if old in waiting or new in waiting})
+        if linked <= waiting:
+            return waiting
+        waiting |= linked

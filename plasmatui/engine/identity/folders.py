@@ -4,85 +4,132 @@ from __future__ import annotations
 
 import contextlib
 import os
-import re
 import tempfile
 from collections.abc import Callable, Mapping
+from dataclasses import dataclass
 from pathlib import Path
 
 from plasmatui import units
+from plasmatui.flake.deployed import has_header, machine_in, text_of
+from plasmatui.flake.git import tell_git_of_moves
+from plasmatui.flake.records import RECORD
 from plasmatui.inventory.inventory import Inventory
+from plasmatui.inventory.renames import Machine, machine_of
 from plasmatui.inventory.secret_paths import node_secrets
 from plasmatui.paths import make_directory
 
+HostKeys = Callable[[str], tuple[str, ...]]
 
-def macs_in_flake(inventory: Inventory, name: str) -> set[str]:
-    """Return the MAC addresses for which a node's configuration was generated."""
+
+@dataclass(frozen=True)
+class _Place:
+    """A directory with a folder for each node, the moves that are due in it, and the directory for retired folders."""
+
+    top: Path
+    moves: dict[str, str]
+    aside: Path
+    is_flake: bool = False
+
+
+def machines_that_left_the_flake(inventory: Inventory) -> dict[str, Machine]:
+    """Return the machines that have a folder in the flake beside the inventory, and no entry of that name."""
     with contextlib.suppress(OSError):
-        text = (inventory.path.resolve().parent / "flake/nodes" / name / "configuration.nix").read_text("latin-1")
-        return set(re.findall(r'"((?:[0-9a-f]{2}:){5}[0-9a-f]{2})"', text))
-    return set()
+        folders = sorted(inventory.path.resolve().parent.glob("flake/nodes/*"))
+        return {each.name: _generated_for(each) for each in folders if each.name not in inventory.nodes}
+    return {}
 
 
-def move_folders(
-    inventory: Inventory, moves: Mapping[str, str], host_keys: Callable[[str], tuple[str, ...]]
-) -> list[str]:
-    """Give the folders their new names, or move them aside for "". Return sentences for the user. Raises OSError.
+def waiting_folders(inventory: Inventory, moves: Mapping[str, str], host_keys: HostKeys) -> list[Path]:
+    """Return the folders that `move_folders` would move. Raises OSError."""
+    return [place.top / old for place in _places(inventory, moves, host_keys) for old in place.moves]
 
-    A folder stays if it fits the node that has its name now, because the user or a colleague has moved it already.
+
+def move_folders(inventory: Inventory, moves: Mapping[str, str], host_keys: HostKeys) -> list[str]:
+    """Give the folders their new names, or move them aside for "". Return sentences for the user.
+
+    Raises:
+        OSError: all files are back in their old places, so that the next try exchanges nothing twice.
     """
-    from plasmatui.flake.deployed import has_header, text_of
-    from plasmatui.flake.generated import is_generated, place_of, tell_git_of_moves
-    from plasmatui.flake.records import RECORD
-    from plasmatui.nix.extrafiles import HOST_KEY  # these imports are too slow for every start of an engine
-    from plasmatui.nix.recipients import ssh_public
-
-    notes, reused = [], moves.keys() & inventory.nodes.keys()
-    if is_generated(inventory):
-        top = place_of(inventory) / "nodes"
-        fitting = {name for name in reused if macs_in_flake(inventory, name) & set(inventory.nodes[name].macs)}
-        due = {old: new for old, new in moves.items() if old not in fitting}
-        # `setup flake` may have generated files for the new name, which know nothing of the node's past.
-        blank = {top / new for new in due.values() if not (top / new / "hardware.nix").exists()}
-        aside = top.parent.with_name("flake.retired")
-        notes += _move(top, due, aside, lambda file: file.parent in blank and (has_header(file) or file.name == RECORD))
-        tell_git_of_moves(top, due)
-    for top in node_secrets(inventory):
-        fitting = {
-            name for name in reused if ssh_public(os.fsencode(text_of(top / name / HOST_KEY))) in host_keys(name)
-        }
-        due = {old: new for old, new in moves.items() if old not in fitting}
-        notes += _move(top, due, top / "_retired", lambda _: False)
+    places = _places(inventory, moves, host_keys)
+    notes = []
+    with contextlib.ExitStack() as cleanup, contextlib.ExitStack() as undo:
+        for place in places:
+            make_directory(place.aside)
+            cleanup.callback(_remove_if_empty, place.aside)
+            kept = Path(tempfile.mkdtemp(prefix=f"{units.stamp()}-", dir=place.aside))
+            cleanup.callback(_remove_if_empty, kept)
+            notes += _move(place, kept, undo)
+        undo.pop_all()
+    for place in places:
+        if place.is_flake:
+            try:
+                tell_git_of_moves(place.top, place.moves)
+            except OSError as error:
+                notes.append(f"nix sees only files that git tracks, so run `git add` in {place.top}: {error}")
     return notes
 
 
-def _move(top: Path, moves: Mapping[str, str], aside: Path, gives_way: Callable[[Path], bool]) -> list[str]:
-    moves = {old: new for old, new in moves.items() if (top / old).is_dir()}
-    if not moves:
-        return []
-    make_directory(aside)
-    kept = Path(tempfile.mkdtemp(prefix=f"{units.stamp()}-", dir=aside))
-    try:
-        for old in moves:  # all leave first, since nodes may have exchanged their names
-            (top / old).rename(kept / old)
-        for old, new in moves.items():
-            if new:
-                _merge(kept / old, top / new, gives_way)
-    finally:
-        with contextlib.suppress(OSError):  # they are not empty
-            kept.rmdir()
-            aside.rmdir()
-    notes = [f"{top / old} is now {top / new}" for old, new in moves.items() if new]
-    return notes + [f"files of {top / old} were moved aside to {kept / old}" for old in moves if (kept / old).exists()]
+def _places(inventory: Inventory, moves: Mapping[str, str], host_keys: HostKeys) -> list[_Place]:
+    """A folder stays if it fits the node that has its name now: the user or a colleague has moved it already."""
+    from plasmatui.flake.generated import is_generated, place_of  # too slow for every start of an engine
+    from plasmatui.nix.extrafiles import HOST_KEY
+    from plasmatui.nix.recipients import ssh_public
+
+    def has_its_mac(folder: Path) -> bool:
+        return bool(_generated_for(folder).marks & machine_of(folder.name, inventory).marks)
+
+    def has_its_host_key(folder: Path) -> bool:
+        return ssh_public(os.fsencode(text_of(folder / HOST_KEY))) in host_keys(folder.name)
+
+    def due_in(top: Path, fits: Callable[[Path], bool]) -> dict[str, str]:
+        moved = {name for name in moves if name in inventory.nodes and fits(top / name)}
+        return {old: new for old, new in moves.items() if old not in moved and (top / old).is_dir()}
+
+    places = []
+    if is_generated(inventory):
+        top = place_of(inventory) / "nodes"
+        places.append(_Place(top, due_in(top, has_its_mac), top.parent.with_name("flake.retired"), is_flake=True))
+    places += [_Place(top, due_in(top, has_its_host_key), top / "_retired") for top in node_secrets(inventory)]
+    return [place for place in places if place.moves]
 
 
-def _merge(source: Path, target: Path, gives_way: Callable[[Path], bool]) -> None:
+def _generated_for(folder: Path) -> Machine:
+    return machine_in(text_of(folder / "configuration.nix"))
+
+
+def _move(place: _Place, kept: Path, undo: contextlib.ExitStack) -> list[str]:
+    for old in place.moves:  # all leave first, since nodes may have exchanged their names
+        _rename(place.top / old, kept / old, undo)
+    notes = []
+    for old, new in place.moves.items():
+        if new:
+            # Files that were generated for the new name know nothing of the node's past.
+            is_blank = place.is_flake and not (place.top / new / "hardware.nix").exists()
+            _merge(kept / old, place.top / new, undo, replace_generated=is_blank)
+            notes.append(f"{place.top / old} is now {place.top / new}.")
+        if (kept / old).exists():
+            notes.append(f"Files of {place.top / old} were moved aside to {kept / old}.")
+    return notes
+
+
+def _merge(source: Path, target: Path, undo: contextlib.ExitStack, *, replace_generated: bool) -> None:
     """Move what the target lacks. Of two files with one name, the one that is not used stays beside `source`."""
-    if gives_way(target) and target.is_file():
-        target.rename(source.with_name(f"{source.name}.generated"))
+    if replace_generated and target.is_file() and (has_header(target) or target.name == RECORD):
+        _rename(target, source.with_name(f"{source.name}.generated"), undo)
     if not os.path.lexists(target):
-        source.rename(target)
+        _rename(source, target, undo)
     elif source.is_dir() and target.is_dir() and not source.is_symlink():
         for each in sorted(source.iterdir()):
-            _merge(each, target / each.name, gives_way)
-        with contextlib.suppress(OSError):  # it is not empty
-            source.rmdir()
+            _merge(each, target / each.name, undo, replace_generated=replace_generated)
+        undo.callback(source.mkdir, source.stat().st_mode, exist_ok=True)
+        _remove_if_empty(source)
+
+
+def _rename(source: Path, target: Path, undo: contextlib.ExitStack) -> None:
+    source.rename(target)
+    undo.callback(target.rename, source)
+
+
+def _remove_if_empty(folder: Path) -> None:
+    with contextlib.suppress(OSError):
+        folder.rmdir()

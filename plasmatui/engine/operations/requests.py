@@ -8,6 +8,7 @@ from typing import Any
 
 import msgspec
 
+from plasmatui.engine.identity.node_files import NodeFiles
 from plasmatui.engine.operations.failed import FailedOperations
 from plasmatui.engine.operations.pending import PendingPlans, Show
 from plasmatui.engine.operations.step_logs import OperationLogs
@@ -24,7 +25,7 @@ from plasmatui.model.retries import failed_nodes, order_again, order_of_retry, p
 from plasmatui.model.rows import summarized
 from plasmatui.model.system import EditConflictError, flake_of
 from plasmatui.model.words import Role
-from plasmatui.operations.runner.locking import with_flake, with_nix_path
+from plasmatui.operations.runner.locking import builds, with_flake, with_nix_path
 from plasmatui.operations.runner.runner import Runner, StoppingError, UnknownOperationError
 
 MAX_RECORDS = 10_000
@@ -45,11 +46,11 @@ Handler = Callable[[Session, int, Any], Awaitable[wire.ReplyBody]]
 
 
 @contextlib.asynccontextmanager
-async def _refusing_conflicts() -> AsyncIterator[None]:
+async def _refusing_conflicts(*moved: str) -> AsyncIterator[None]:
     try:
         yield
     except EditConflictError as error:
-        raise ProblemError("refused", str(error)) from None
+        raise ProblemError("refused", " ".join((*moved, str(error)))) from None
 
 
 class OperationRequests:
@@ -72,7 +73,9 @@ class OperationRequests:
         refresh: Callable[[], Awaitable[bool]],
         pending: PendingPlans,
         failed: FailedOperations,
+        files: NodeFiles,
     ) -> None:
+        self._files = files
         self._pending = pending
         self._store = store
         self._runner = runner
@@ -105,12 +108,12 @@ class OperationRequests:
             self._runner.take_back(number, session.id.user, session.id.origin)
 
     def _started(self, session: Session, record: OperationRecord, *, attached: bool) -> wire.OperationReply:
+        self._files.end_doubts([row.node for row in record.nodes])
         if attached:
             self._attached.setdefault(session.id.number, []).append(record.number)
         return wire.OperationReply(record)
 
     async def _plan(self, session: Session, number: int, body: wire.PlanOrder) -> wire.ReplyBody:
-        @_refusing_conflicts()
         async def planner(progress: Show, output: Show) -> Plan:
             await self._refresh()
             nodes = self._known(body.nodes)
@@ -118,9 +121,16 @@ class OperationRequests:
             shown = None if body.unattended else progress
             order = with_nix_path(body.order, session.nix_path)
             read_only = session.read_only or session.role is Role.VIEWER
-            return await self._runner.plan(
-                order, nodes, body.pace, body.choice, shown, retry=body.retry, output=output, read_only=read_only
-            )
+            if builds(order) and not body.to_start and await self._files.original() is not None:
+                read_only = True  # somebody tries out a copy of the inventory
+            writes = not read_only and (body.to_start or builds(order))
+            moved = await self._files.move() if writes else []
+            async with _refusing_conflicts(*moved):
+                plan = await self._runner.plan(
+                    order, nodes, body.pace, body.choice, shown, retry=body.retry, output=output, read_only=read_only
+                )
+            files = (*moved, *await self._files.warnings(nodes))
+            return msgspec.structs.replace(plan, notes=(*files, *plan.notes), files=files)
 
         def show(text: str) -> None:
             session.item(number, wire.PlanProgress(text))
@@ -140,6 +150,7 @@ class OperationRequests:
         override = self._overridden(body)
         await self._marks.refresh()
         self._marks.refuse(session, nodes, break_lock=body.break_lock)
+        await self._put_files_in_place(body.order, nodes)
         order = with_nix_path(body.order, session.nix_path, planned=body.order)
         if changed := await self._changed(session, body, order, nodes, body.pace):
             return changed
@@ -162,6 +173,11 @@ class OperationRequests:
         except StoppingError:
             raise _stopping() from None
         return self._started(session, record, attached=body.attached)
+
+    async def _put_files_in_place(self, order: Order, nodes: tuple[str, ...]) -> None:
+        await self._files.move()
+        if builds(order):
+            await self._files.require_moved(nodes)
 
     async def _changed(
         self,
@@ -259,6 +275,7 @@ class OperationRequests:
         nodes = self._known(tuple(node.node for node in failed))
         await self._marks.refresh()
         self._marks.refuse(session, nodes, break_lock=body.break_lock)
+        await self._put_files_in_place(order, nodes)
         order = with_flake(order, flake_of(body.planned))  # the flake may have been mended since the first try
         order = with_nix_path(order_of_retry(order, body.planned, body.bases or {}), session.nix_path, body.planned)
         if changed := await self._changed(session, body, order, nodes, record.pace, failed):

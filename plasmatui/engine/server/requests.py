@@ -6,12 +6,15 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Any, Protocol
 
+import msgspec
+
 from plasmatui.engine.boots.watch import WatchHub
 from plasmatui.engine.bundle.evidence import Collector
 from plasmatui.engine.consoles.consoles import ConsoleHub
 from plasmatui.engine.health.checks import ChecksRequests
 from plasmatui.engine.health.health import HealthWatch
 from plasmatui.engine.health.system_looks import SystemLooks
+from plasmatui.engine.identity.node_files import NodeFiles
 from plasmatui.engine.operations.failed import FailedOperations
 from plasmatui.engine.operations.pending import PendingPlans
 from plasmatui.engine.operations.requests import ACTING, OperationRequests
@@ -90,6 +93,7 @@ class Control(Protocol):
     """Controls the engine."""
 
     lost_journal: LostJournal
+    files: NodeFiles
 
     def status(self) -> wire.EngineStatus: ...
 
@@ -146,7 +150,7 @@ class RequestHandler:
             store, watch, journal, Collector(watch, consoles, store, journal, logs), control
         )
         self._operation_requests = OperationRequests(
-            store, runner, withheld, journal, logs, marks, cluster, control.refresh, pending, failed
+            store, runner, withheld, journal, logs, marks, cluster, control.refresh, pending, failed, control.files
         )
         self._handlers: dict[type, Callable[[Session, int, Any], Awaitable[wire.ReplyBody]]] = {
             wire.Watch: self._watch,
@@ -303,7 +307,11 @@ class RequestHandler:
     async def _reload(self, session: Session, _: int, __: wire.Reload) -> wire.ReplyBody:
         self._store.audit(session.id.user, "", "read the inventory again", "begun", origin=session.id.origin)
         await self._control.reload()
-        return self._store.snapshot()
+        files = self._control.files
+        moved = await files.move()
+        await files.save_host_keys()
+        warnings = await files.warnings(self._store.nodes)
+        return msgspec.structs.replace(self._store.snapshot(), files=(*moved, *warnings))
 
     async def _refresh(self, _: Session, __: int, ___: wire.RefreshInventory) -> wire.ReplyBody:
         return self._store.snapshot() if await self._control.refresh() else wire.Done()

@@ -6,6 +6,7 @@ import msgspec
 
 from plasmatui.coordination.coordinator import Facts
 from plasmatui.coordination.facts import Listener
+from plasmatui.engine.identity.belongings import Belongings
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.memory import Memory
 from plasmatui.model.event import AuditLine, LifecycleChanged, LockChanged, NotesChanged, StageSeen, SystemHeld
@@ -31,11 +32,18 @@ class TeamFacts(Listener):
         hearing: a fact from another engine is being applied and must not be sent back.
     """
 
-    def __init__(self, store: Store, memory: Memory) -> None:
+    def __init__(self, store: Store, memory: Memory, belongings: Belongings) -> None:
         self.hearing = False
         self._store = store
         self._stages: dict[str, tuple[str, ...]] = {}
         self._memory = memory
+        self._belongings = belongings
+
+    def marks_of(self, node: str) -> frozenset[str]:
+        return self._belongings.marks_of(node)
+
+    def name_here(self, node: str, marks: frozenset[str]) -> str:
+        return self._belongings.name_here(node, marks)
 
     def fact(self, kind: str, node: str, host: str, value: bytes) -> None:
         if kind not in KINDS or node not in self._store.states:

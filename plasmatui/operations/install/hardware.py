@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from plasmatui.base.files import write_atomic
-from plasmatui.flake.generated import tell_git
+from plasmatui.flake.git import tell_git
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.command import CommandError
 from plasmatui.model.system import Disk

@@ -5,6 +5,8 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Collection, Mapping
 
+from plasmatui.inventory.renames import machines_of, new_names
+from plasmatui.operations.runner.due_moves import DUE_MOVES, due_moves, names_in
 from plasmatui.operations.runner.site import Site
 
 
@@ -30,7 +32,17 @@ async def refresh_flake(
             if site.read_only:
                 notes = (await asyncio.to_thread(draft_of, inventory, installed or {})).check_edits(building)
             else:
-                notes = await asyncio.to_thread(generate_again, inventory, installed, wiping, building=building)
+                notes = await asyncio.to_thread(
+                    generate_again, inventory, installed, wiping, building=building, untouched=unsettled_nodes(site)
+                )
             return True, " ".join(notes)
         except (SiteError, RefusedError, WriteError, OSError) as error:
             return False, f"The flake could not be generated again, and is used as it is: {error}"
+
+
+def unsettled_nodes(site: Site) -> set[str]:
+    """Return the names whose folders have yet to follow their machines, now or when an operation has ended."""
+    names = names_in(due_moves(site.memory.get(DUE_MOVES)))
+    if site.latest is not None and site.latest().nodes is not site.inventory().nodes:
+        names |= names_in(new_names(machines_of(site.inventory()), machines_of(site.latest())))
+    return names

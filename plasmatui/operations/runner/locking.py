@@ -22,7 +22,7 @@ from plasmatui.inventory.ranges import fold
 from plasmatui.model.command import CommandError
 from plasmatui.model.operation import Order, UpdateOrder
 from plasmatui.model.system import LockedFlake, Pin, Renewal, flake_of
-from plasmatui.operations.runner.generating import refresh_flake
+from plasmatui.operations.runner.generating import refresh_flake, unsettled_nodes
 from plasmatui.operations.runner.site import Site
 
 ISSUED: Final = "flake:"
@@ -43,10 +43,14 @@ _NOT_LOCKED: Final = (
 )
 
 
+def builds(order: Order) -> bool:
+    return hasattr(order, "flake")
+
+
 async def locked(order: Order, nodes: tuple[str, ...], site: Site) -> tuple[Order, str]:
     """Return the order with its flake as it is now. Also return a note if that was generated again, or cannot be
     locked. Raises EditConflictError."""
-    if not hasattr(order, "flake"):
+    if not builds(order):
         return order, ""
     inventory = site.inventory()
     others = all(node in inventory.nodes and inventory.installer_of(node) for node in nodes)
@@ -85,7 +89,8 @@ async def locked(order: Order, nodes: tuple[str, ...], site: Site) -> tuple[Orde
     if is_ours:
         found = msgspec.structs.replace(found, copies=await asyncio.to_thread(unchecked_copies, inventory, nodes))
         generated = " ".join((generated, *found.warnings)).strip()
-    site.memory.put(_key(found, site), b"1")
+    if not (is_ours and unsettled_nodes(site).intersection(nodes)):  # otherwise it lacks their files, and is only shown
+        site.memory.put(_key(found, site), b"1")
     return with_flake(order, found), generated
 
 
@@ -117,7 +122,7 @@ def with_nix_path(order: Order, given: str | None, planned: Order | None = None)
 
 def with_flake(order: Order, flake: LockedFlake | None) -> Order:
     """Return an order with another lock, if it is one that builds."""
-    return msgspec.structs.replace(order, flake=flake or msgspec.UNSET) if hasattr(order, "flake") else order
+    return msgspec.structs.replace(order, flake=flake or msgspec.UNSET) if builds(order) else order
 
 
 def is_foreign(order: Order, site: Site) -> bool:

@@ -44,6 +44,7 @@ def write(
     ours: Collection[str] = (),
     *,
     prune: bool = True,
+    spared: Collection[str] = (),
 ) -> Written:
     """Write files into a directory, and remove earlier rendered files that are no longer needed.
 
@@ -53,6 +54,7 @@ def write(
         only: outputs that were rendered; files of other outputs stay unchanged.
         ours: paths that were rendered, although the manifest may not list them.
         prune: False to remove no file.
+        spared: outputs of which no file is removed.
 
     Raises:
         WriteError: a path is taken by a file that was not rendered, a path leads out of the directory, or the disk is
@@ -62,7 +64,9 @@ def write(
         directory.mkdir(parents=True, exist_ok=True)
         before = _manifest(directory)
         wanted = {file.relative: file for file in files}
-        kept = {path: name for path, name in before.items() if not prune or (only and name not in only)}
+        kept = {
+            path: name for path, name in before.items() if not prune or name in spared or (only and name not in only)
+        }
         stale = [path for path in before if path not in wanted and path not in kept]
         changed = [path for path, file in wanted.items() if _text(directory / path) != file.text]
         for path in changed:

@@ -4,7 +4,7 @@ import pytest
 
 from plasmatui.engine.identity.folders import move_folders
 from plasmatui.inventory.loader import load
-from plasmatui.inventory.renames import Machine, new_names
+from plasmatui.inventory.renames import Machine, identify, new_names
 
 
 def machines(text):
@@ -23,7 +23,24 @@ CASES = {
     "back": ("#a mac=1", "a mac=1", {}),
     "back with a new board": ("#a mac=1 disk=1", "a mac=2 disk=1", {}),
     "back under another name": ("#a mac=1", "x mac=1", {"a": "x"}),
-    "new machine with an old name": ("#a mac=1 bmc=1 address=1", "a mac=2 bmc=1 address=1", {"a": ""}),
+    "new machine with an old name": ("#a mac=1 bmc=1 address=1", "a mac=2 bmc=2 address=1", {"a": ""}),
+    "back with a new board, by its BMC": ("#a mac=1 bmc=1", "a mac=2 bmc=1", {}),
+    "back with a new board, and nothing else is known": ("#a mac=1", "a mac=2", {}),
+    "new machine whose MAC is not known yet": ("#a mac=1 bmc=1", "a bmc=2", {"a": ""}),
+    "renumbered": ("a address=1, b address=2", "a address=2, b address=3", {}),
+    "exchanged addresses": ("a address=1, b address=2", "a address=2, b address=1", {}),
+    "the address of a node that has left": ("a address=1, b address=2", "b address=1", {}),
+    "a new node at the address of one that stays": ("a address=1", "a address=2, x address=1", {}),
+    "the address of a known machine": ("a mac=1 address=1", "x address=1", {}),
+    "an old address with another disk": ("a disk=1 address=1", "x disk=2 address=1", {}),
+    "renumbered BMCs": ("a bmc=1, b bmc=2, c bmc=3", "a bmc=2, b bmc=3, c bmc=4", {}),
+    "exchanged BMCs": ("a bmc=1, b bmc=2", "a bmc=2, b bmc=1", {"a": "b", "b": "a"}),
+    "exchanged behind their addresses": (
+        "a mac=1 address=1, b mac=2 address=2",
+        "a mac=2 address=1, b mac=1 address=2",
+        {"a": "b", "b": "a"},
+    ),
+    "its cards are in two entries": ("a mac=1 mac=2", "x mac=1, y mac=2", {}),
     "new machine at an old address": ("a mac=1 bmc=1", "x mac=2 bmc=1", {}),
 }
 
@@ -31,6 +48,24 @@ CASES = {
 @pytest.mark.parametrize(("before", "now", "expected"), CASES.values(), ids=CASES)
 def test_new_names(before, now, expected):
     assert new_names(machines(before), machines(now)) == expected
+
+
+@pytest.mark.parametrize(
+    ("case", "doubts"),
+    [
+        ("renamed", {}),
+        ("back", {}),
+        ("back with a new board", {}),
+        ("renumbered", {"a": "b"}),
+        ("replaced", {"a": "a"}),
+        ("back with a new board, and nothing else is known", {"a": "a"}),
+        ("corrected MAC lines", {"a": "b", "b": "a"}),
+        ("new machine at an old address", {"x": "a"}),
+    ],
+)
+def test_doubts(case, doubts):
+    before, now, _ = CASES[case]
+    assert identify(machines(before), machines(now)).doubts == doubts
 
 
 def test_a_rename_overwrites_no_secret(tmp_path):

@@ -1,12 +1,15 @@
 """A flake that was generated beside the inventory follows it, and no other flake is touched."""
 
 import asyncio
+import json
 import shutil
 import subprocess
 from types import SimpleNamespace
 
 import pytest
 
+from plasmatui.cli.main import run
+from plasmatui.flake.edits import is_same
 from plasmatui.flake.generated import REPLACED, files_to_install, generate_again, is_generated, unchecked_copies
 from plasmatui.inventory.loader import load
 from plasmatui.model.operation import ProvisionOrder, UpdateOrder
@@ -47,7 +50,12 @@ def texts(inventory, pattern="**/*"):
 def note_of_a_plan(inventory, monkeypatch, order=ProvisionOrder) -> str:
     monkeypatch.setenv("PATH", str(inventory.parent))  # without nix, the flake is not locked
     site = SimpleNamespace(
-        inventory=lambda: load(inventory), latest=None, writing=asyncio.Lock(), progress=None, read_only=False
+        inventory=lambda: load(inventory),
+        latest=None,
+        writing=asyncio.Lock(),
+        progress=None,
+        read_only=False,
+        memory={},
     )
     return asyncio.run(locked(order(), ("n1",), site))[1]
 
@@ -276,3 +284,75 @@ def test_port_of_a_node_reaches_its_system_and_the_images(site, ssh, ports):
     generate(site)
     assert f"openssh.ports = lib.mkDefault [ {ports} ];".encode() in texts(site)["nodes/n1/configuration.nix"]
     assert b"openssh.ports = lib.mkDefault [ 22 2222 ];" in texts(site)["netboot/base.nix"]
+
+
+def git(site, words):
+    argv = ["git", "-c", "user.name=test", "-c", "user.email=test@example.org", *words.split()]
+    return subprocess.run(argv, cwd=site.parent, check=True, capture_output=True, text=True).stdout
+
+
+def commit(site):
+    for words in ("init", "add .", "commit -m site"):
+        git(site, words)
+
+
+def with_records_of(site, version):
+    for file in site.parent.rglob("generated.json"):
+        record = json.loads(file.read_text())
+        if version == "0.6.0":
+            file.unlink()
+        elif version == "0.7.0":
+            del record["token_digests"]
+            file.write_text(json.dumps(record))
+
+
+@pytest.mark.needs("git")
+@pytest.mark.parametrize("version", ["0.6.0", "0.7.0"])
+def test_records_wait_for_another_change_of_a_committed_flake(site, version):
+    with_records_of(site, version)
+    commit(site)
+    assert ("generated.json" in generate(site)) == (version == "0.6.0")
+    assert generate(site) == git(site, "status --porcelain --untracked-files=no") == ""
+    replace_in(site, "n1: {", f"n1: {{mac: '{MAC}', ")
+    generate(site)
+    assert git(site, "ls-files --others flake") == ""
+
+
+@pytest.mark.needs("git")
+@pytest.mark.parametrize("version", ["0.7.0", "today"])
+def test_a_formatter_makes_no_edit(site, version):
+    with_records_of(site, version)
+    commit(site)
+    for file in site.parent.rglob("*.nix"):
+        file.write_text(file.read_text().replace("\n  ", "\n\t").replace("= [ ", "= [\n"))
+    commit(site)
+    formatted = texts(site)
+    assert (generate(site, building=["n1"]), texts(site)) == ("", formatted)
+    replace_in(site, "n1: {", f"n1: {{mac: '{MAC}', ")
+    assert generate(site, building=["n1"]) == "The flake was generated again: nodes/n1/configuration.nix."
+
+
+@pytest.mark.parametrize(
+    ("text", "other", "expected"),
+    [
+        ("{ a, b }: [ a ]", "{\n a,\n b,\n}:\n[a]", True),
+        ("''\n  a\n''", "''\n    a\n  ''", True),
+        ('"a b"', '"a  b"', False),
+        ("''rm a/b''", "''rm a /b''", False),
+        ("[ a b ]", "[ ab ]", False),
+        ("# no\na = 1;", "# no a = 1;", False),
+    ],
+)
+def test_white_space_counts_only_where_nix_reads_it(text, other, expected):
+    assert is_same(text, other) == expected
+
+
+def test_render_into_the_site_keeps_edits_and_absent_nodes(site, capsys):
+    site.write_text(f"{SITE}  n2: {{disks: [/dev/disk/by-id/b]}}\n")
+    generate(site)
+    edited = edit(site, "nodes/n1/configuration.nix")
+    site.write_text(SITE)
+    assert run(["-i", str(site), "render", "-o", str(site.parent), "--only", "flake"]) == 0
+    assert REPLACED in capsys.readouterr().err
+    assert (site.with_name(REPLACED) / "nodes/n1/configuration.nix").read_bytes() == edited
+    assert "nodes/n2/configuration.nix" in texts(site)

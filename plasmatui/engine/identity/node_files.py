@@ -1,0 +1,135 @@
+"""Let the site's files follow their machines, for a command that may write, and tell its user what has moved."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from collections.abc import Callable, Collection, Mapping
+from pathlib import Path
+
+import msgspec
+
+from plasmatui.engine.identity.belongings import DOUBT, is_set_aside
+from plasmatui.engine.identity.folders import move_folders, waiting_folders
+from plasmatui.engine.ports import ProblemError
+from plasmatui.engine.state.store import Store
+from plasmatui.flake.deployed import source_of
+from plasmatui.inventory.copies import original_of
+from plasmatui.inventory.inventory import Inventory
+from plasmatui.inventory.ranges import fold
+from plasmatui.journal.memory import Memory
+from plasmatui.model.command import CommandError
+from plasmatui.operations.runner.due_moves import DUE_MOVES, due_moves, names_in
+from plasmatui.remote.installed_keys import HostKeyFile
+from plasmatui.units import first_few
+
+
+class NodeFiles:
+    """See the module. `reading` is held while an inventory is applied, which may add moves."""
+
+    def __init__(
+        self, store: Store, memory: Memory, keys: HostKeyFile, inventory: Callable[[], Inventory], reading: asyncio.Lock
+    ) -> None:
+        self._store = store
+        self._memory = memory
+        self._keys = keys
+        self._inventory = inventory
+        self._reading = reading
+        self._obstacle = ""
+
+    async def original(self) -> Path | None:
+        """Return the site's own inventory, if this engine has a copy of it."""
+        inventory = self._inventory()
+        return await asyncio.to_thread(lambda: original_of(inventory, source_of(inventory.flake_directory)))
+
+    async def move(self, only: Collection[str] = ()) -> list[str]:
+        """Move the folders that are due, or `only` put aside those of these retired nodes. Return what has moved."""
+        if not self._due():
+            return []
+        return await asyncio.shield(self._move(only))  # a cancelled plan must not forget that folders have moved
+
+    async def save_host_keys(self) -> None:
+        """Bring the site's file of host keys up to date."""
+        with contextlib.suppress(CommandError):  # each login to a node reports it
+            if self._keys.names() and await self.original() is None:
+                await self._keys.store()
+
+    async def warnings(self, nodes: Collection[str]) -> list[str]:
+        """Return which folders of these nodes have not moved, and which of them may be another machine."""
+        return [*await self._unmoved(nodes), *self._doubts(nodes)]
+
+    async def require_moved(self, nodes: Collection[str]) -> None:
+        """Raise `ProblemError` if one of these nodes would be built without its files, or with another one's."""
+        unmoved = await self._unmoved(nodes)
+        if unmoved:
+            raise ProblemError("refused", " ".join(unmoved))
+
+    def end_doubts(self, nodes: Collection[str]) -> None:
+        """Call this when a plan that has named the doubts is confirmed."""
+        for name in self._memory.under(DOUBT).keys() & nodes:
+            self._memory.put(DOUBT + name, b"")
+
+    def _due(self) -> dict[str, str]:
+        return due_moves(self._memory.get(DUE_MOVES))
+
+    async def _move(self, only: Collection[str]) -> list[str]:
+        if await self.original() is not None:
+            return []
+        async with self._reading:
+            due = self._due()
+            chosen = {old: new for old, new in due.items() if not only or (old in only and is_set_aside(new))}
+            try:
+                moved = await asyncio.to_thread(move_folders, self._inventory(), _targets(chosen), self._keys.keys)
+            except (OSError, CommandError) as error:
+                self._obstacle = f"{error}. Mend that or move them yourself, and run `plasmatui engine reload`."
+                self._store.notice(DUE_MOVES, f"the files of {fold(chosen)} could not be moved: {self._obstacle}")
+                return []
+            left = {old: new for old, new in due.items() if old not in chosen}
+            self._memory.put(DUE_MOVES, msgspec.msgpack.encode(left))
+        self._obstacle = ""
+        self._store.notice(DUE_MOVES, "")
+        for sentence in moved:
+            self._store.note(sentence)
+        await self.save_host_keys()
+        return moved
+
+    async def _unmoved(self, nodes: Collection[str]) -> list[str]:
+        due = {old: new for old, new in self._due().items() if old in nodes or new in nodes}
+        if not due:
+            return []
+        try:
+            folders = await asyncio.to_thread(waiting_folders, self._inventory(), _targets(due), self._keys.keys)
+        except (OSError, CommandError) as error:
+            return [f"The folders of {fold(due)} cannot follow their machines: {error}"]
+        if not folders:
+            return []
+        original = await self.original()
+        if original is not None:
+            way = f"They belong to {original}, so make the change there."
+        else:
+            way = self._obstacle or "They move with the next order, or with `plasmatui engine reload`."
+        lacking = fold(names_in(due).intersection(nodes))
+        return [
+            f"{first_few(list(map(str, folders)))}: not moved yet, so the files of {lacking} are not in place. {way}"
+        ]
+
+    def _doubts(self, nodes: Collection[str]) -> list[str]:
+        doubts = {name: old.decode() for name, old in self._memory.under(DOUBT).items() if old and name in nodes}
+        sentences = []
+        repaired = [name for name, old in doubts.items() if old == name]
+        if repaired:
+            sentences.append(
+                f"The hardware of {fold(repaired)} has changed. Folder, secrets, host key and notes stay with the "
+                "name. For a new machine, move its folders in the flake and in the secrets away."
+            )
+        pairs = [f"{name} is the former {old}" for name, old in sorted(doubts.items()) if old != name]
+        if pairs:
+            sentences.append(
+                f"The inventory does not prove that {first_few(pairs)}, so no folder, secrets, host key or notes have "
+                'moved. If it is so, see "Rename a node" in docs/second-day.md.'
+            )
+        return sentences
+
+
+def _targets(due: Mapping[str, str]) -> dict[str, str]:
+    return {old: "" if is_set_aside(new) else new for old, new in due.items()}

@@ -1,0 +1,39 @@
+"""Tell a site's inventory from a copy of it, with which somebody tries out a change."""
+
+from __future__ import annotations
+
+import contextlib
+from pathlib import Path
+
+from plasmatui.inventory.inventory import Inventory, InventoryError
+from plasmatui.inventory.loader import load
+from plasmatui.inventory.renames import machines_of
+from plasmatui.inventory.secret_paths import node_secrets
+
+
+def original_of(inventory: Inventory, name: str = "") -> Path | None:
+    """Return the inventory that owns the folders which this one uses, if that is another one. Reads files.
+
+    Args:
+        name: the file name of the site's own inventory, if it is known.
+    """
+    own = inventory.path.resolve()
+    folders = _folders(inventory)
+    places = dict.fromkeys((own.parent, *sorted(folder.parent for folder in folders)))
+    for place in places:
+        file = place / (name or "inventory.yaml")
+        with contextlib.suppress(InventoryError, OSError):
+            if not file.is_file() or file.resolve() == own:
+                continue
+            other = load(file)
+            if folders & _folders(other) and _marks(inventory) & _marks(other):
+                return file
+    return None
+
+
+def _folders(inventory: Inventory) -> set[Path]:
+    return {folder for folder in (inventory.flake_directory, *node_secrets(inventory)) if folder is not None}
+
+
+def _marks(inventory: Inventory) -> set[str]:
+    return {mark for machine in machines_of(inventory).values() for mark in machine.marks}
