@@ -21,6 +21,16 @@ missing, but prints the rest."""
 LIST_ARGV: Final = ("bootctl", "list", "--json=short")
 """List the entries that the boot loader sees, including unified kernel images; see `parse_list`."""
 
+_ONE_SHOT: Final = "/sys/firmware/efi/efivars/LoaderEntryOneShot-4a67b082-0a4c-41cf-b6c7-440b29bb8c4f"
+WRITE_ONCE_ARGV: Final = (
+    "sh",
+    "-c",
+    f"chattr -i {_ONE_SHOT} 2>/dev/null; dd of={_ONE_SHOT} bs=4096 iflag=fullblock conv=notrunc status=none "
+    f"&& cat {_ONE_SHOT}",
+)
+"""Store the input, a `once_variable`, and print it. This is for an installer: `bootctl set-oneshot` refuses in a system
+that systemd-boot has not started. efivarfs takes a variable in a single write, and makes its file immutable."""
+
 _LINE: Final = re.compile(r"(?:.*/)?(?P<file>[^/:]+\.conf):(?P<key>version|options|default|preferred)\s+(?P<value>.*)")
 _COUNTERS: Final = re.compile(r"\+\d+(?:-\d+)?(?=\.\w+$)")
 _NUMBER: Final = re.compile(r"\bGeneration (\d+)")
@@ -93,6 +103,12 @@ def find_entry(entries: Iterable[BootEntry], number: int, toplevel: str) -> Boot
 def once_argv(id_: str) -> tuple[str, ...]:
     """Boot an entry once; later boots use the default again. "" cancels this. The reboot is a separate command."""
     return ("bootctl", "set-oneshot", id_)
+
+
+def once_variable(id_: str) -> bytes:
+    """Return the EFI variable that boots an entry once, as systemd's Boot Loader Interface defines it."""
+    attributes = 0b111  # non-volatile, and accessible during the boot and at run time
+    return attributes.to_bytes(4, "little") + f"{id_}\0".encode("utf-16-le")
 
 
 def default_argv(id_: str) -> tuple[str, ...]:

@@ -270,3 +270,14 @@ def test_recover_unlocks_a_node_after_a_power_cut_or_names_the_passphrase(node, 
     part = node.operator.ended(node.operator.start(RecoverOrder(), node.name), LONG).nodes[0]
     assert (part.state, "passphrase" in part.message) == ((DONE, False) if has_keys else (FAILED, True)), part.message
     assert node.machine.counters.orders == cuts
+
+
+@pytest.mark.many
+def test_recover_opens_the_disk_for_the_last_good_generation(node):
+    system = node.machine.system
+    node.unlock_over_ssh()
+    node.rack.rack.fault(node.name, "generation-unbootable")
+    assert node.operator.ended(node.operator.start(RebootOrder(**QUICK), node.name), LONG).state is FAILED
+    record = node.operator.ended(node.operator.start(RecoverOrder(), node.name), LONG)
+    assert record.state is DONE, told(record)
+    assert (node.machine.system, system.default) == (system, 2)

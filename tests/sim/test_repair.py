@@ -9,7 +9,7 @@ from plasmatui.flake.console_password import hash_password
 from tests.sim.test_site_life import LOGIN, install
 from tests.support.new_site import NewSite
 from tests.support.released_flakes import replace_in
-from tests.support.repair_page import BOARD, CONSOLE, DISK, RESCUE, on_host
+from tests.support.repair_page import BOARD, CONSOLE, DISK, MENU, RECOVER, RESCUE, on_host
 
 
 @pytest.fixture
@@ -85,6 +85,42 @@ def test_node_keeps_its_system_through_a_dead_disk_a_new_board_and_a_rescue(site
     follow(site, [end])
     assert "in rescue" not in site.type("nodes").out
     assert (machine.system, machine.disks[0].wipes, len(system.generations)) == (system, 1, 3)
+
+
+def update_and_fail_at_the_next_boot(site):
+    (machine,) = site.machines
+    install(site, node07=machine)
+    system = machine.system
+    (site.flake / "nodes/node07/local.nix").write_text('{ fileSystems."/srv".device = "/dev/gone"; }\n')
+    follow(site, ["update node07"])
+    assert system.default == 2
+    site.rack.fault(machine.name, "generation-unbootable")
+    follow(site, ["power cycle node07"])
+    site.do(asyncio.sleep(30))
+    assert machine.system is None
+    return system
+
+
+@pytest.mark.many
+def test_recover_brings_back_a_node_that_no_longer_boots(site):
+    system = update_and_fail_at_the_next_boot(site)
+    recover, generations = on_host(RECOVER)
+    follow(site, [recover])
+    assert "well after: reboot, last-good" in "".join(site.said)
+    assert "rejected" in site.type(generations).out
+    assert (site.machines[0].system, system.default) == (system, 1)
+
+
+@pytest.mark.many
+def test_generation_that_a_person_has_chosen_is_kept(site):
+    system = update_and_fail_at_the_next_boot(site)
+    _console, cycle, rollback = on_host(MENU)
+    system.oneshot = 1  # the simulated menu takes no keys
+    follow(site, [cycle])
+    site.do(asyncio.sleep(30))
+    follow(site, [rollback])
+    assert "generation 2 -> generation 1" in "".join(site.said)
+    assert (system.default, system.profile) == (1, 1)
 
 
 def test_node_in_rescue_can_be_wiped_on_purpose(site):

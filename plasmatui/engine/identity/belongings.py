@@ -32,6 +32,7 @@ from plasmatui.model.event import LifecycleChanged, LockChanged, NotesChanged
 from plasmatui.model.health import ANSWERED
 from plasmatui.model.words import Lifecycle
 from plasmatui.operations.runner.due_moves import DUE_MOVES, due_moves, followed_by, names_in
+from plasmatui.operations.update.known_marks import GENERATIONS
 from plasmatui.remote.installed_keys import HostKeyFile
 
 MACHINE: Final = "machine:"
@@ -51,6 +52,7 @@ _FOLLOWING: Final = (
     LOGGED_IN,
     NOTIFIED,
     SYSTEM,
+    GENERATIONS,
 )
 _MACHINES: Final = msgspec.msgpack.Decoder(Machine)
 _LIFECYCLES: Final = msgspec.msgpack.Decoder(LifecycleChanged)

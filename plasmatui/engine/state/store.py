@@ -56,6 +56,11 @@ Subscriber = Callable[[wire.Changes, bytes], None]
 """Called with each change set and its frame, which is encoded once for all clients. Must be quick."""
 
 
+def _does_not_list(group: GroupState, node: str) -> bool:
+    """Only a group with a leader knows its members, and a member whose node is not known may be this one."""
+    return bool(group.leader) and all(member.node not in (node, "") for member in group.members)
+
+
 class Store:
     """Current state, and subscribers to its changes.
 
@@ -190,7 +195,9 @@ class Store:
 
     def _note_raft_removal(self, node: str) -> None:
         state = self.states[node]
-        is_missing = any(group.leader and node in group.missing for group in self.groups)
+        services = {each.service for each in self.services.get(node, NodeServices(node)).services}
+        own_groups = [group for group in self.groups if group.name in services and self.nodes[node].voter]
+        is_missing = any(_does_not_list(group, node) for group in own_groups)
         has_yet_to_join = not state.holds_system or state.lifecycle in (Lifecycle.JOINING, Lifecycle.INSTALLED)
         removed = is_missing and not has_yet_to_join
         if removed != state.removed_from_raft:

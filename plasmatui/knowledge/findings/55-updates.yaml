@@ -106,12 +106,12 @@ findings:
 
   - id: not-recovered
     severity: error
-    command: replace NODE
+    command: console NODE
     cause: No repair that keeps the node's data has helped.
-    remedy: Read in the evidence what is wrong and what may help. Replace the node with `plasmatui replace NODE`.
+    remedy: Read in the evidence what is wrong and what may help. If the node does not boot, choose an older generation on `plasmatui console NODE`, or start a rescue with `plasmatui boot NODE`.
     seen: Every repair that deletes no data was tried, and the node is still unhealthy.
     example:
-      - 'node02 is still unhealthy after restart-units, cycle; suggested: plasmatui replace node02, which wipes its disks'
+      - 'node02 is still unhealthy after reboot'
 
   - id: uncertain
     severity: warning

@@ -71,6 +71,13 @@ class Group(msgspec.Struct, frozen=True):
     member: str
 
 
+class FileSystem(msgspec.Struct, frozen=True):
+    """A partition, array or volume, and its signature as lsblk names it ("vfat")."""
+
+    path: str
+    kind: str
+
+
 class Disk(msgspec.Struct, frozen=True):
     """A whole disk.
 
@@ -104,6 +111,7 @@ class Disk(msgspec.Struct, frozen=True):
     shared: str = ""
     wwn: str = ""
     groups: tuple[Group, ...] = ()
+    file_systems: tuple[FileSystem, ...] = ()
 
     @property
     def title(self) -> str:
@@ -228,6 +236,11 @@ def _disk(block: _Block, names: dict[str, tuple[str, ...]], volumes: dict[str, t
         shared=next((_SHARED[mark] for mark in marks if mark in _SHARED), ""),
         wwn=clean_line(block.wwn or "", 80),
         groups=tuple(_groups(block, path, volumes)),
+        file_systems=tuple(
+            FileSystem(clean_line(part.path, 120), clean_line(part.fstype, 80))
+            for part in parts
+            if part.path and part.fstype
+        ),
     )
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import time
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import TYPE_CHECKING
@@ -13,7 +14,7 @@ from plasmatui.model.command import CommandError
 from plasmatui.model.words import Health, Power
 from plasmatui.operations.install.joining import groups_of, services_of
 from plasmatui.operations.members.membership import groups_now
-from plasmatui.operations.members.silence import Life, signs_of
+from plasmatui.operations.members.silence import SILENCE, Life, signs_of
 from plasmatui.operations.runner.site import Site
 from plasmatui.remote.units import read_units
 from plasmatui.text import clean_line
@@ -33,6 +34,15 @@ class Repair(StrEnum):
     RESTART = "restart-units"
     REBOOT = "reboot"
     ROLLBACK = "rollback"
+    LAST_GOOD = "last-good"
+    """Its system does not boot, so another generation is selected from the installer."""
+
+    BOOT_MENU = "boot-menu"
+    """The same, where a person must do it."""
+
+    JOURNAL = "journal"
+    """It runs, but nothing has cured its services."""
+
     REPLACE = "replace"
     """Deletes data, so a person must order it."""
 
@@ -60,6 +70,7 @@ class Condition:
         ill: unhealthy services, each with what it reports.
         missed: raft groups in which it is not a healthy member, each with what they report.
         lost: a group that has a leader does not list the node at all.
+        is_booting: a boot is under way. A system that resets after each panic is seen so most of the time.
     """
 
     power: Power = Power.UNKNOWN
@@ -74,6 +85,24 @@ class Condition:
     lives: bool = False
     disk_locked: bool = False
     in_rescue: bool = False
+    is_booting: bool = False
+
+    @property
+    def accepts_login(self) -> bool:
+        return not self.ssh
+
+    @property
+    def has_bmc(self) -> bool:
+        """Whether its BMC answers."""
+        return not self.bmc
+
+    @property
+    def boot_has_failed(self) -> bool:
+        return bool(self.boot) and not self.accepts_login and not self.lives
+
+    @property
+    def was_removed_from_raft(self) -> bool:
+        return self.lost
 
     @property
     def serves(self) -> bool:
@@ -82,7 +111,7 @@ class Condition:
 
     @property
     def well(self) -> bool:
-        return self.serves and not self.ssh and not self.units
+        return self.serves and self.accepts_login and not self.units
 
     def lines(self) -> tuple[str, ...]:
         """Return the condition in words, one problem per line."""
@@ -109,19 +138,36 @@ def next_repair(now: Condition, tried: frozenset[Repair] = frozenset()) -> Repai
         return Repair.END_RESCUE
     if now.disk_locked:
         return Repair.UNLOCK if Repair.UNLOCK not in tried else Repair.PERSON
-    if now.ssh and (now.lives or (now.serves and not now.boot)):
-        return Repair.PERSON  # a reboot would disturb working services, and would not mend a login
-    if now.units and not now.ssh and Repair.RESTART not in tried:
+    if now.accepts_login:
+        return _repair_of_running(now, tried)
+    return _repair_of_silent(now, tried)
+
+
+def _repair_of_running(now: Condition, tried: frozenset[Repair]) -> Repair:
+    if now.units and Repair.RESTART not in tried:
         return Repair.RESTART
-    if now.serves and not now.ssh and not now.stopped:
+    if now.serves and not now.stopped:
         return Repair.UNIT
-    if now.lost and not now.ssh:
-        return Repair.REPLACE  # it was removed: no restart brings it back with its old data
-    if Repair.REBOOT not in tried and (not now.bmc or not now.ssh):
+    if now.was_removed_from_raft:
+        return Repair.REPLACE  # no restart brings it back with its old data
+    if Repair.REBOOT not in tried:
         return Repair.REBOOT
-    if not now.ssh and Repair.ROLLBACK not in tried:
+    if Repair.ROLLBACK not in tried:
         return Repair.ROLLBACK
-    return Repair.REPLACE if not now.bmc else Repair.PERSON
+    return Repair.JOURNAL
+
+
+def _repair_of_silent(now: Condition, tried: frozenset[Repair]) -> Repair:
+    may_be_working = now.lives or (now.serves and not now.boot_has_failed and not now.is_booting)
+    if may_be_working:
+        return Repair.PERSON  # a reboot would disturb its work, and would not mend a login
+    if now.has_bmc and Repair.REBOOT not in tried:
+        return Repair.REBOOT  # the cause may have passed, and then it keeps its newest system
+    if not now.boot_has_failed:
+        return Repair.PERSON
+    if now.has_bmc and Repair.LAST_GOOD not in tried:
+        return Repair.LAST_GOOD
+    return Repair.BOOT_MENU
 
 
 async def observe(node: str, site: Site) -> Condition:
@@ -135,7 +181,20 @@ async def observe(node: str, site: Site) -> Condition:
         return Condition(power, bmc, ssh="it runs the installer for a rescue", ill=ill, missed=missed, in_rescue=True)
     life = (await signs_of(node, site)).life if ssh else Life.ANSWERS
     lives, disk_locked = life in (Life.LOCKED, Life.RUNS), life is Life.PASSPHRASE
-    return Condition(power, bmc, _boot(node, site), ssh, units, ill, missed, lost, stopped, lives, disk_locked)
+    return Condition(
+        power=power,
+        bmc=bmc,
+        boot=why_boot_stopped(node, site),
+        ssh=ssh,
+        units=units,
+        ill=ill,
+        missed=missed,
+        lost=lost,
+        stopped=stopped,
+        lives=lives,
+        disk_locked=disk_locked,
+        is_booting=_is_booting(node, site),
+    )
 
 
 async def _power(node: str, site: Site) -> tuple[Power, str]:
@@ -145,9 +204,15 @@ async def _power(node: str, site: Site) -> tuple[Power, str]:
         return Power.UNKNOWN, clean_line(error.message)
 
 
-def _boot(node: str, site: Site) -> str:
+def _is_booting(node: str, site: Site) -> bool:
     boot = site.boots.current(node)
-    if boot is None or boot.outcome != "stopped":
+    return boot is not None and boot.outcome == "running" and time.time() - (boot.begin or 0.0) < SILENCE
+
+
+def why_boot_stopped(node: str, site: Site) -> str:
+    """Return where and why the node's last boot has stopped, or ""."""
+    boot = site.boots.current(node)
+    if boot is None or not (boot.outcome == "stopped" or boot.dead_end):
         return ""
     cause = boot.findings[0].cause if boot.findings else "nothing says why"
     return f"stopped after {boot.reached or 'the beginning'}: {cause}"

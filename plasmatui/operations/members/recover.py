@@ -1,8 +1,9 @@
-"""Repairs a node with the smallest action that works: restart units, reboot, previous system."""
+"""Repairs a node with the smallest action that works: restart units, reboot, previous system, last good boot."""
 
 from __future__ import annotations
 
 import asyncio
+import dataclasses
 import time
 from functools import partial
 
@@ -16,8 +17,9 @@ from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import Lifecycle, PowerAction, RebootRule
 from plasmatui.operations.install.provision import with_note
 from plasmatui.operations.kind import does
+from plasmatui.operations.members import last_good
 from plasmatui.operations.members.accept import way_back
-from plasmatui.operations.members.condition import LOOK_LIMIT, Condition, Repair, next_repair, observe
+from plasmatui.operations.members.condition import LOOK_LIMIT, Condition, Repair, next_repair, observe, why_boot_stopped
 from plasmatui.operations.members.silence import (
     RESTART_TIMEOUT,
     SILENCE,
@@ -55,7 +57,8 @@ PACE = 2.0
 DIAGNOSE_LIMIT = 60.0
 RESTART_LIMIT = 300.0
 
-_REPAIRS = (Repair.POWER_ON, Repair.UNLOCK, Repair.RESTART, Repair.REBOOT, Repair.ROLLBACK)
+_REPAIRS = (Repair.POWER_ON, Repair.UNLOCK, Repair.RESTART, Repair.REBOOT, Repair.ROLLBACK, Repair.LAST_GOOD)
+_FIRST_STEPS = {Repair.REBOOT: "read-boot", Repair.ROLLBACK: "read-generations", Repair.LAST_GOOD: last_good.FIRST_STEP}
 
 _METHOD = Method(RebootRule.AUTO, True, SETTLE, confirm=90, purpose=Purpose.ATTEMPT, lifecycle=Lifecycle.ROLLING_BACK)
 
@@ -139,7 +142,17 @@ def steps(order: RecoverOrder, node: str, site: Site) -> tuple[Step, ...]:
             if each.id not in ids
         ),
         _see("see-rollback", "Check its health", SETTLE),
+        *_last_good_steps(node, site),
     )
+
+
+def _last_good_steps(node: str, site: Site) -> tuple[Step, ...]:
+    if last_good.why_impossible(node, site):
+        return ()
+    try:
+        return (*last_good.last_good_steps(node, site), _see("see-last-good", "Check its health", SETTLE))
+    except BmcError:  # nothing can set its boot device
+        return ()
 
 
 def _see(id_: str, text: str, limit: float) -> Step:
@@ -160,11 +173,11 @@ async def look(order: RecoverOrder, plans: tuple[NodePlan, ...], site: Site) -> 
 
 async def _look(plan: NodePlan, site: Site) -> NodePlan:
     node = plan.node
-    if was_drained(node, site) or site.state(node).is_draining:
+    now = await observe(node, site)
+    if _is_out_on_purpose(node, site) and not now.boot_has_failed:
         return NodePlan(
             node, skipped=f"{node} is out of service on purpose. To bring it back, run `plasmatui undrain {node}`."
         )
-    now = await observe(node, site)
     repair = next_repair(now)
     if repair is None:
         return NodePlan(
@@ -172,15 +185,36 @@ async def _look(plan: NodePlan, site: Site) -> NodePlan:
         )
     for line in (*now.lines(), f"suggested: {_words(repair, node, now)}"):
         plan = with_note(plan, f"{node}: {line}")
+    if repair in (Repair.POWER_ON, Repair.REBOOT) and not now.accepts_login:
+        plan = with_note(plan, await _about_last_good(node, site))
     return with_note(plan, _new_hardware(node, site, now))
+
+
+def _is_out_on_purpose(node: str, site: Site) -> bool:
+    return was_drained(node, site) or site.state(node).is_draining
+
+
+async def _about_last_good(node: str, site: Site) -> str:
+    if why := await last_good.netboot_obstacle(node, site):
+        return f"{node}: if its system does not boot, no other generation can be tried: {why}"
+    return (
+        f"{node}: if its system does not boot, the installer selects its last good generation for one boot. That is "
+        "kept if it is healthy. Nothing is formatted"
+    )
 
 
 def _new_hardware(node: str, site: Site, now: Condition) -> str:
     """Return the way back for a silent node. From outside, a new card looks like any other dead network."""
-    return way_back(node, site) if now.ssh and not (now.lives or now.in_rescue or now.disk_locked) else ""
+    return (
+        way_back(node, site)
+        if now.ssh and not (now.lives or now.boot_has_failed or now.in_rescue or now.disk_locked)
+        else ""
+    )
 
 
 def _left_out(node: str, site: Site) -> tuple[str, ...]:
+    if _is_out_on_purpose(node, site):
+        return (f"It is still drained. To bring it back, run `plasmatui undrain {node}`.",)
     left = f"A failed order has left it out of service. Run `plasmatui undrain {node}`."
     return (left,) if node in site.cordoned() else ()
 
@@ -192,6 +226,9 @@ def _words(repair: Repair, node: str, now: Condition) -> str:
         Repair.RESTART: "starting its units",
         Repair.REBOOT: "a boot",
         Repair.ROLLBACK: "a rollback to its previous generation",
+        Repair.LAST_GOOD: "a boot of its last good generation",
+        Repair.BOOT_MENU: last_good.by_hand(node),
+        Repair.JOURNAL: f"log in with `plasmatui ssh {node}`, and read in its journal why its services fail",
         Repair.REPLACE: f"plasmatui replace {node}, which wipes its disks",
         Repair.UNIT: (
             f"its services work, so log in with `plasmatui ssh {node}` and read in its journal why "
@@ -225,8 +262,13 @@ async def recover(work: NodeWork, order: RecoverOrder) -> None:
             _skip(work, repair, "it is healthy" if now.well else "it would not help")
     after, done = next_repair(now, frozenset(tried)), ", ".join(each for each in _REPAIRS if each in tried)
     if after is None:
-        work.update(after=f"well after: {done}" if done else "well", message="; ".join(_left_out(work.node, work.site)))
+        remarks = filter(None, (last_good.outcome(work), *_left_out(work.node, work.site)))
+        work.update(after=f"well after: {done}" if done else "well", message=" ".join(remarks))
         return
+    if after is Repair.LAST_GOOD and not work.is_planned("see-last-good"):
+        why = last_good.why_impossible(work.node, work.site) or "its boot device cannot be set"
+        text = f"{work.node} does not boot, and no other generation can be tried, because {why}"
+        raise NodeFailedError("not-recovered", f"{text}. You can {last_good.by_hand(work.node)}", now.lines())
     text = (
         f"{work.node} is still unhealthy after {done or 'the check'}. Suggested next step: "
         f"{_words(after, work.node, now)}"
@@ -240,7 +282,7 @@ async def recover(work: NodeWork, order: RecoverOrder) -> None:
 
 def _halfway(work: NodeWork, repair: Repair) -> bool:
     """Whether the previous engine started this action but did not see its result."""
-    first = {Repair.ROLLBACK: "read-generations", Repair.REBOOT: "read-boot"}.get(repair, str(repair))
+    first = _FIRST_STEPS.get(repair, str(repair))
     return work.history.was_begun(first) or (repair is not Repair.ROLLBACK and work.history.was_begun(repair))
 
 
@@ -254,6 +296,8 @@ async def _repaired(work: NodeWork, repair: Repair, now: Condition) -> Condition
         await work.act("power-on", lambda: _power_on(work))
     elif repair is Repair.RESTART:
         await work.act("restart-units", lambda: _restart(work, now.units))
+    elif repair is Repair.LAST_GOOD:
+        await last_good.boot_last_good(work)
     else:
         await _try_previous(work)
     return await _see_result(work, repair, "" if repair is Repair.POWER_ON else None)
@@ -357,7 +401,9 @@ async def _settled(work: NodeWork, repair: Repair, former_boot: str | None) -> C
             await wait_for_boot(work, System(other_than=former_boot), repair)
         except (NodeFailedError, CommandError) as error:
             work.log(error.message)
-            return await observe(work.node, work.site)
+            stopped = why_boot_stopped(work.node, work.site)  # after a panic, the next boot may begin at any moment
+            now = await observe(work.node, work.site)
+            return dataclasses.replace(now, boot=now.boot or stopped)
     same, before = 0, Condition()
     async for poll in Polls(PACE, SETTLE):
         now = await observe(work.node, work.site)

@@ -29,6 +29,9 @@ KEPT_BIOS = "it boots in BIOS mode, as before. A UEFI machine needs --uefi, or `
 IN_POST = "the BMC accepts no boot override during the self-test, so the override is set while the machine is off"
 KEPT = "the BMC applies the override to every boot, not only the next. Run `plasmatui bootdev none` after the boot"
 
+READ_OVERRIDE = "read-override"
+"""The id of the step "read-boot" in an order that also reboots, where the reading of the boot id has that name."""
+
 
 def steps(order: BootDeviceOrder, node: str, site: Site) -> tuple[Step, ...]:
     """Return the steps: read, set, read back."""
@@ -93,7 +96,7 @@ async def override(work: NodeWork, wanted: BootDevice, tell: Callable[..., None]
     """
     wanted = in_mode(wanted, work.node, work.site)
     chosen = wanted.uefi
-    before = await _read(work, "read-boot")
+    before = await _read(work, READ_OVERRIDE if work.is_planned(READ_OVERRIDE) else "read-boot")
     tell(before=words(before))
     if chosen is None and before is not None:
         wanted = msgspec.structs.replace(wanted, uefi=before.uefi)

@@ -152,8 +152,8 @@ class Contract:
         ):
             return None
         ways = (
-            f"To drain and reinstall it, run `plasmatui reprovision {node}`. If it is dead or off, run `plasmatui "
-            f"replace {node}`."
+            f"To drain and reinstall it, run `plasmatui reprovision {node}`. If it is dead or off, `plasmatui recover "
+            f"{node}` tries to bring it back, and `plasmatui replace {node}` wipes it."
         )
         if self._site.state(node).runs_installer:
             ways = f"`plasmatui boot {node} --disk` starts its system, and `plasmatui replace {node}` wipes it."

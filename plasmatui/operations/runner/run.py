@@ -26,7 +26,7 @@ from plasmatui.model.operation import (
 )
 from plasmatui.model.phases import ended
 from plasmatui.model.retries import kept_steps
-from plasmatui.model.step import Effect
+from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import OperationState, PowerAction
 from plasmatui.operations.kind import Leaves
 from plasmatui.operations.kinds import kind_of, order_of, word_of
@@ -567,7 +567,8 @@ class Run:
 
     def _end(self, node: NodeRecord) -> None:
         self._site.guard.leave(node.node, self.header.number)
-        if self._kind.downloads and node.steps:  # here, since a node may end without running again
+        may_have_offer = self._kind.downloads or any(step.phase is Phase.BOOT for step in node.steps)
+        if may_have_offer and node.steps:  # here, since a node may end without running again
             from plasmatui.operations.power.netboot import withdraw
 
             node = _with_problem(node, withdraw(self._site.inventory(), node.node, self.header.mark))

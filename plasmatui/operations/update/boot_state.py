@@ -14,6 +14,7 @@ from plasmatui.nix import bootparts, history, loader
 from plasmatui.nix.bootparts import BootParts
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.update.generations import LIMIT, nixos_facts, parse_history, systems_at
+from plasmatui.operations.update.known_marks import note_history
 from plasmatui.operations.update.method import OldSystem
 from plasmatui.remote.batch import ask_batch
 from plasmatui.remote.facts import FACTS_ARGV, parse_links
@@ -85,9 +86,11 @@ async def read_boot_state(node: str, site: Site, new: str, parts: BootParts | No
         changes = await read_changes(host, runs or new)
     else:
         runs, changes = "", parse_changes(results[middle:], parts)
+    generations = parse_history(node, results[: len(history.ARGVS)])
+    note_history(node, site.memory, generations)
     return BootState(
         facts,
-        parse_history(node, results[: len(history.ARGVS)]),
+        generations,
         loader.parse_loader([each.out for each in results[len(history.ARGVS) : middle]], facts.next),
         changes,
         runs or new,

@@ -18,6 +18,7 @@ from plasmatui.operations.runner.facts import observe_system
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
+from plasmatui.operations.update.known_marks import note_marks
 from plasmatui.remote.asking import ask
 from plasmatui.remote.batch import ask_batch
 from plasmatui.remote.facts import facts_of, parse_links, read_facts, system_of
@@ -82,6 +83,7 @@ async def systems_at(host: Host, paths: list[str]) -> list[str]:
 async def mark(work: NodeWork, marks: Mapping[str, Mark], before: Sequence[Sequence[str]] = ()) -> None:
     """Run programs, and mark systems on the node. A full disk must not fail a change that has worked, so a mark that
     fails is only logged."""
+    note_marks(work.node, work.site.memory, marks)
     programs = (*before, *(history.mark_argv(path, word) for path, word in marks.items()))
     results = await ask_batch(system(work), programs, limit=LIMIT) if programs else []
     for (path, word), ran in zip(marks.items(), results[len(before) :], strict=True):

@@ -23,6 +23,7 @@ class Partition:
     filesystem: str
     size: int
     mountpoint: str = ""
+    read_only: bool = False
 
 
 @dataclass

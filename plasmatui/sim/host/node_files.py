@@ -113,7 +113,7 @@ def _everything(host: Host) -> Iterator[tuple[str, File]]:
         return
     if host.system is not None:
         yield from _system(host.system)
-        yield from _boot_menu(host.system, uefi=host.identity.uefi)
+        yield from boot_menu_files(host.system, uefi=host.identity.uefi)
     else:
         version = host.version
         yield "/run/current-system", _link(store_path(f"nixos-system-nixos-{version}", "installer"))
@@ -184,7 +184,7 @@ def _system(system: InstalledSystem) -> Iterator[tuple[str, File]]:
         yield f"{PROFILE}-{generation.number}-link", _link(generation.build.path, generation.date)
 
 
-def _boot_menu(system: InstalledSystem, *, uefi: bool) -> Iterator[tuple[str, File]]:
+def boot_menu_files(system: InstalledSystem, *, uefi: bool) -> Iterator[tuple[str, File]]:
     """Add the entries of systemd-boot, or GRUB's menu on BIOS machines."""
     if not uefi:
         yield "/boot/grub/grub.cfg", _text(system.grub_menu(), 0o644)

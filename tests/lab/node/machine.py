@@ -185,10 +185,10 @@ class VirtualMachine:
                 disk = network = ""
         boot_disks = " ".join(
             f"-drive if=none,id=boot{index},format=raw,cache=unsafe,file={image} "
-            f"-device virtio-blk-pci,drive=boot{index},bootindex={index}"
+            f"-device virtio-blk-pci,drive=boot{index},bootindex={index + 5 if network_first else index}"
             for index, image in enumerate(filter(Path.exists, BOOT_DISKS))
         )
-        if boot_disks:
+        if boot_disks and not network_first:
             disk = network = ""
         uefi = f"""
             -drive if=pflash,format=raw,readonly=on,file={FIRMWARE} -drive if=pflash,format=raw,file={self._variables}

@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from plasmatui.sim.host.commands.arguments import Options
+from plasmatui.sim.host.commands.boot_partition import write_back
 from plasmatui.sim.host.disk import GIB, Disk, Partition
 from plasmatui.sim.host.host import Host
 from plasmatui.sim.host.shell import Call, Command
@@ -227,6 +228,8 @@ async def _umount(call: Call) -> int:
         below = [part for disk in call.host.disks for part in disk.partitions if part.mountpoint in chosen]
         if not below:
             return call.fail(f"umount: {place}: not mounted.", 32)
+        if call.host.installer and place == "/boot":
+            write_back(call.host)
         for partition in below:
             partition.mountpoint = ""
     return 0

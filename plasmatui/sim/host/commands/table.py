@@ -10,6 +10,7 @@ from plasmatui.sim.host.builds import DiskoScript
 from plasmatui.sim.host.commands import (
     archives,
     basic,
+    boot_partition,
     curl,
     disks,
     erase,
@@ -30,6 +31,7 @@ _TABLE: dict[str, Command] = {
     **files.COMMANDS,
     **archives.COMMANDS,
     **basic.COMMANDS,
+    **boot_partition.COMMANDS,
     **curl.COMMANDS,
     **disks.COMMANDS,
     **systemd.COMMANDS,

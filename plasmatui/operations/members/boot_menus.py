@@ -1,0 +1,143 @@
+"""Reads the boot menus on a node's disks from its installer, and selects an entry for one boot.
+
+Each file system is mounted at the installer's /boot for one command, so that the commands for a running system work
+there. Only GRUB's is ever mounted for writing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Final
+
+from plasmatui.model.command import Completed
+from plasmatui.nix import bootentries, grub, loader
+from plasmatui.nix.disks.disks import Disk, FileSystem, find_disk, is_lasting
+from plasmatui.nix.fallback import system_of_entry
+from plasmatui.nix.loader import Kind, Loader
+from plasmatui.operations.install.disks import read_disks
+from plasmatui.operations.runner.endings import NodeFailedError
+from plasmatui.remote.asking import ask
+from plasmatui.remote.batch import Guard, ask_batch
+from plasmatui.text import last_lines
+
+if TYPE_CHECKING:
+    from plasmatui.remote.host import Host
+
+TIMEOUT: Final = 90.0
+"""Seconds for one file system: as long as systemd gives a mount (DefaultTimeoutStartSec)."""
+
+_READ_ONLY: Final = {"vfat": "ro", "ext2": "ro", "ext3": "ro,noload", "ext4": "ro,noload", "xfs": "ro,norecovery"}
+"""Mount options by file system. With `ro` alone, Linux would replay a journal (ext4(5), xfs(5))."""
+
+_ENTER_ROOT: Final = ("sh", "-c", f"test ! -e /boot{grub.MENU} || mount --bind /boot/boot /boot")
+"""GRUB's /boot may be a directory of the root file system."""
+
+_UNMOUNT: Final = ("umount", "/boot")
+
+
+@dataclass(frozen=True)
+class Menu:
+    """A boot menu, and the file system that holds it. A mirror has one on each disk."""
+
+    place: FileSystem
+    loader: Loader
+
+    @property
+    def systems(self) -> frozenset[str]:
+        return frozenset(map(system_of_entry, self.loader.entries))
+
+    @property
+    def newest(self) -> int:
+        return max(entry.number for entry in self.loader.entries)
+
+
+async def read_menus(host: Host, disk_names: Sequence[str], known_systems: Collection[str]) -> list[Menu]:
+    """Return the menus of the node's own installation, the most recent first. Another disk may hold an old one.
+
+    Args:
+        disk_names: the node's `disks` in the inventory. known_systems: those that the node is known to have had.
+
+    Raises:
+        NodeFailedError: there is no such menu, or it is not clear which one is the node's.
+    """
+    disks = [disk for disk in await read_disks(host.node, host) if not disk.virtual and not disk.shared]
+    own_disks = disks
+    if disk_names and all(map(is_lasting, disk_names)):
+        own_disks = [disk for name in disk_names for disk in find_disk(name, disks)]
+
+    def known(menus: list[Menu]) -> list[Menu]:
+        return [menu for menu in menus if not menu.systems.isdisjoint(known_systems)]
+
+    menus = await _menus_on(host, own_disks, ("vfat",))
+    if not menus:
+        menus = await _menus_on(host, own_disks, _READ_ONLY.keys() - {"vfat"})
+    if not menus:
+        other_disks = [disk for disk in disks if disk not in own_disks]
+        menus = known(await _menus_on(host, other_disks, ("vfat",)))
+    if not menus:
+        why = "its disks have no readable menu of GRUB or systemd-boot" if own_disks else "its disk is missing"
+        raise _error(host, why)
+    menus = sorted(known(menus) or menus, key=lambda menu: menu.newest, reverse=True)
+    if any(menu.systems.isdisjoint(menus[0].systems) for menu in menus):
+        places = " and ".join(menu.place.path for menu in menus)
+        raise _error(host, f"{places} belong to different installations. Name its `disks` by /dev/disk/by-id")
+    return menus
+
+
+async def _menus_on(host: Host, disks: Iterable[Disk], kinds: Collection[str]) -> list[Menu]:
+    menus = []
+    places = dict.fromkeys(place for disk in disks for place in disk.file_systems if place.kind in kinds)
+    # On RAID, GRUB cannot clear its choice. That does no harm here, since the default does not boot anyway.
+    programs = [("true",) if argv == grub.STORAGE_ARGV else argv for argv in loader.ARGVS]
+    for place in places:
+        results = await _while_mounted(host, place, _READ_ONLY[place.kind], programs)
+        found = loader.parse_loader([each.out for each in results], "") if results else Loader()
+        if any(entry.number for entry in found.entries):
+            menus.append(Menu(place, found))
+    return menus
+
+
+async def select_once(host: Host, menus: Sequence[Menu], entry_id: str) -> None:
+    """Select an entry of the first menu for the next boot, and read that back. Raises `NodeFailedError`."""
+    if obstacle := menus[0].loader.obstacle:
+        raise _error(host, obstacle)
+    if menus[0].loader.kind is Kind.SYSTEMD_BOOT:
+        await _select_in_firmware(host, entry_id)
+        return
+    # The firmware may start the GRUB of any disk of a mirror, and one of those disks may be failing.
+    copies = [menu for menu in menus if any(entry.id == entry_id for entry in menu.loader.entries)]
+    written = [await _select_in_grub(host, menu, entry_id) for menu in copies]
+    if not any(written):
+        raise _error(host, f"GRUB's environment on {menus[0].place.path} cannot be written")
+
+
+async def _select_in_firmware(host: Host, entry_id: str) -> None:
+    value = bootentries.once_variable(entry_id)
+    ran = await ask(host, bootentries.WRITE_ONCE_ARGV, input=value, limit=TIMEOUT)
+    if ran.out != value:
+        raise _error(host, f"its EFI variables cannot be written ({' '.join(last_lines(ran.err))})")
+
+
+async def _select_in_grub(host: Host, menu: Menu, entry_id: str) -> bool:
+    try:
+        choose = menu.loader.once_argv(entry_id)
+    except ValueError as error:
+        raise _error(host, str(error)) from error
+    results = await _while_mounted(host, menu.place, "rw", (choose, grub.ENVIRONMENTS_ARGV))
+    return bool(results) and grub.next_entries(results[-1].out.decode(errors="replace")) == (entry_id,)
+
+
+async def _while_mounted(
+    host: Host, place: FileSystem, options: str, programs: Sequence[Sequence[str]]
+) -> list[Completed]:
+    """Return the results of the programs, or none if the file system cannot be mounted."""
+    mount = Guard(("mount", "-t", place.kind, "-o", options, "--", place.path, "/boot"))
+    before = (("mkdir", "-p", "/boot"), mount, _ENTER_ROOT)
+    after = (_UNMOUNT, _UNMOUNT)  # `_ENTER_ROOT` may have added a second mount
+    results = await ask_batch(host, (*before, *programs, *after), limit=TIMEOUT)
+    return results[len(before) : len(before) + len(programs)]
+
+
+def _error(host: Host, why: str) -> NodeFailedError:
+    return NodeFailedError("bootloader-failed", f"{host.node}: {why}")

@@ -1,0 +1,195 @@
+"""`recover` brings back a node that no longer boots. tests/lab/test_node_recover.py has real boot loaders."""
+
+import asyncio
+import dataclasses
+import signal
+
+import msgspec
+import pytest
+
+from plasmatui.model import wire
+from plasmatui.model.operation import DrainOrder, RecoverOrder, UpdateOrder
+from plasmatui.model.words import OperationState, PowerAction, RebootRule
+from plasmatui.nix.history import MARKS
+from plasmatui.sim.host.system import InstalledSystem, make_toplevel
+from tests.support.operator import Operator, told
+from tests.support.quicksite import quick_site
+from tests.support.updates import has_begun, release
+
+pytestmark = pytest.mark.usefixtures("services_without_tls")
+
+DONE = OperationState.DONE
+DATA = "/var/lib/precious"
+LONG = 4000.0
+
+
+@pytest.fixture
+def site():
+    with quick_site(nodes=5, on=5, voters=1, speed=40.0) as made:
+        made.engine()
+        made.consoles_open(5)
+        yield made
+
+
+class Node:
+    """A worker that was found running, with the generations 1 to 3."""
+
+    def __init__(self, site, *, uefi=True):
+        self.site = site
+        self.operator = Operator(site)
+        workers = list(site.rack.rack.machines.values())[1:]
+        self.machine = next(machine for machine in workers if machine.identity.uefi is uefi)
+        self.name = self.machine.name
+        self.system = self.machine.system
+        self.system.files.put(DATA, b"precious")
+
+    def spoil(self, number, flaw="panics"):
+        generation = self.system.generations[number]
+        build = msgspec.structs.replace(generation.build, flaw=flaw)
+        self.system.generations[number] = dataclasses.replace(generation, build=build)
+
+    def reset(self):
+        async def cycle():
+            self.machine.order(PowerAction.CYCLE)
+            await asyncio.sleep(20)
+
+        self.site.do(cycle())
+
+    def stop_booting(self):
+        self.site.rack.fault(self.name, "generation-unbootable")
+        self.reset()
+        assert self.machine.system is None
+
+    def recover(self):
+        return self.operator.ended(self.operator.start(RecoverOrder(), self.name), LONG)
+
+    def mark_path(self, number):
+        return f"{MARKS}/{self.system.generations[number].build.path.rpartition('/')[2]}"
+
+    def mark(self, number):
+        return self.system.files.find(self.mark_path(number), follow=False).data.decode()
+
+    def assert_keeps(self, number):
+        assert self.machine.system is self.system
+        assert self.system.booted is self.system.generations[number].build
+        assert (self.system.default, self.system.profile, self.system.oneshot) == (number, number, None)
+        assert self.system.files.read(DATA) == b"precious"
+        assert not any(disk.wipes for disk in self.machine.disks)
+
+
+def test_node_with_systemd_boot_and_a_missing_mount_comes_back(site):
+    node = Node(site)
+    node.stop_booting()
+    assert "last good generation" in " ".join(node.operator.plan(RecoverOrder(), node.name).nodes[0].notes)
+    record = node.recover()
+    assert record.state is DONE, told(record)
+    node.assert_keeps(2)
+    assert (node.mark(2), node.mark(3)) == ("good", "rejected")
+
+
+def test_grub_never_tries_a_generation_that_panicked_twice(site):
+    node = Node(site, uefi=False)
+    node.spoil(3)
+    node.spoil(2)
+    node.reset()
+    assert "generation 2 does not boot either" in node.recover().nodes[0].message
+    site.stop_engine()
+    site.engine()
+    record = node.recover()
+    assert record.state is DONE, told(record)
+    node.assert_keeps(1)
+    assert node.mark(2) == "rejected"
+
+
+@pytest.mark.many
+def test_generation_that_an_update_has_rejected_is_passed_over(site):
+    node = Node(site)
+    site.rack.fault(node.name, "update-unhealthy")
+    release(site, 1)
+    assert node.operator.run(UpdateOrder(reboot=RebootRule.INSTEAD, settle=8, drain=False), node.name).state is not DONE
+    site.rack.clear(node.name)
+    release(site, 2)
+    assert node.operator.run(UpdateOrder(soak=1, drain=False), node.name).state is DONE
+    assert node.system.profile == 5
+    node.stop_booting()
+    assert node.recover().state is DONE
+    node.assert_keeps(3)
+
+
+@pytest.mark.many
+@pytest.mark.parametrize("fault", ["unhealthy", "rejected elsewhere"])
+def test_generation_that_boots_but_is_bad_is_not_kept(site, fault):
+    node = Node(site)
+    if fault == "unhealthy":
+        node.spoil(2, "unhealthy")
+    else:
+        node.system.files.mkdir(MARKS, parents=True)
+        node.system.files.link(node.mark_path(2), "rejected")
+    node.stop_booting()
+    (row,) = node.recover().nodes
+    assert (row.error, node.system.default) == ("not-recovered", 3)
+    assert "rollback" in row.message
+
+
+@pytest.mark.many
+@pytest.mark.parametrize(
+    ("fault", "reason"),
+    [
+        ("kernel-missing", "No other generation was tried"),
+        ("disko-device-missing", "its disk is missing"),
+        ("", "no earlier"),
+    ],
+)
+def test_where_it_cannot_work_the_result_leads_to_the_menu_and_the_rescue(site, fault, reason):
+    """Another disk has an old installation, which must never be started."""
+    node = Node(site)
+    old_builds = [make_toplevel("old", version, "6.1.1", ()) for version in ("23.05", "23.11")]
+    other_disk = node.machine.disks[1]
+    other_disk.lay_out()
+    other_disk.system = InstalledSystem.with_history(old_builds, node.machine.clock.wall, None)
+    if fault:
+        site.rack.fault(node.name, fault)
+    else:
+        del node.system.generations[1], node.system.generations[2]
+    node.stop_booting()
+    (row,) = node.recover().nodes
+    assert row.error == "not-recovered"
+    for words in (reason, "boot menu", "rescue"):
+        assert words in row.message
+    assert "plasmatui replace" not in f"{row.message} {row.remedy}"
+    assert other_disk.system.oneshot is None
+
+
+@pytest.mark.many
+def test_drained_node_with_grub_on_raid_comes_back_and_stays_drained(site):
+    node = Node(site, uefi=False)
+    assert node.operator.run(DrainOrder(), node.name).state is DONE
+    site.rack.fault(node.name, "grub-on-raid")
+    node.stop_booting()
+    assert "undrain" in node.recover().nodes[0].message
+    node.assert_keeps(2)
+    assert node.operator.states()[node.name].is_drained
+
+
+@pytest.mark.many
+@pytest.mark.parametrize("step", ["wait-installer", "choose-good", "boot-good", "wait-good", "judge-good", "keep-good"])
+def test_next_engine_finishes_it(site, step):
+    node = Node(site)
+    node.stop_booting()
+    number = node.operator.start(RecoverOrder(), node.name)
+    node.operator.wait(number, step, lambda record: has_begun(step, record), LONG)
+    site.stop_engine(signal.SIGKILL)
+    site.engine()
+    record = node.operator.ended(number, LONG)
+    assert record.state is DONE, told(record)
+    node.assert_keeps(2)
+
+
+@pytest.mark.many
+def test_cancel_says_that_the_default_is_still_broken(site):
+    node = Node(site)
+    node.stop_booting()
+    number = node.operator.start(RecoverOrder(), node.name)
+    node.operator.wait(number, "the gate", lambda record: has_begun("judge-good", record), LONG)
+    node.operator.ask(wire.CancelOperation(number))
+    assert "generation 2 for this once" in node.operator.ended(number).nodes[0].message
