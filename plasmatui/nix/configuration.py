@@ -56,6 +56,7 @@ in {
     else if !(grub.enable or false) then ""
     else if !(grub.efiSupport or false) then "grub-bios"
     else if disks != [ ] && b.all (disk: disk == "nodev") disks then "grub-efi" else "grub");
+  kernel = known "" (boot.kernelPackages.kernel.version or "");
   networks = known null (NETWORKS config);
   reads = if config ? sops || config ? age then [ ] else b.concatMap read [ NAMES ];
 }"""
@@ -74,6 +75,7 @@ class Configuration(msgspec.Struct, frozen=True):
         reads: strings in the settings of the cluster's services; none if sops or agenix may provide the files.
         modules: drivers of the initrd; none when not known.
         loader: "systemd-boot", "grub" for both kinds of firmware, "grub-efi", "grub-bios"; "" for others.
+        kernel: the version of its Linux; "" when not known.
         options: the values of `keyplaces.OPTIONS`.
         networks: None if it may set up any network card.
         to_build, toplevel: the derivations of the system and of disko's script, and the system's path, if asked for.
@@ -91,6 +93,7 @@ class Configuration(msgspec.Struct, frozen=True):
     networks: Networks | None = None
     to_build: tuple[derivations.Derivation, ...] = ()
     toplevel: Annotated[str, msgspec.Meta(pattern=r"^/\S+$")] = ""
+    kernel: str = ""
 
     def lets_in(self, user: str) -> str | None:
         """Return the keys that may log in as a user, in the form of authorized_keys; None if they come from another

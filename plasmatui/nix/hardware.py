@@ -31,6 +31,7 @@ drivers() {
 }
 sys=${1:-/sys}
 [ -d "$sys/firmware/efi" ] && echo 'mode uefi' || echo 'mode bios'
+echo "kernel $(uname -r)"
 for each in "$sys"/class/net/*; do
   [ -e "$each/device" ] || continue
   echo "card ${each##*/} $(cat "$each/address") $(cat "$each/carrier" 2>/dev/null || echo 0) $(drivers "$each/device")"
@@ -62,6 +63,10 @@ _MODULE: Final = """\
 """
 _NAME: Final = re.compile(r"[A-Za-z0-9_-]+")
 
+_NEW_MD_SUPERBLOCK: Final = (6, 19)
+"""From this version on, Linux writes a field into the superblock of a new md array for which older kernels refuse the
+array (nix-community/disko, issue 1276)."""
+
 
 class Card(msgspec.Struct, frozen=True):
     """A port of a network card. `link`: a cable is connected to an active port. `other_names`: the kernel's
@@ -81,12 +86,14 @@ class Hardware(msgspec.Struct, frozen=True):
         uefi: it was booted by UEFI; None when not known.
         disks: drivers by the disk's kernel name.
         login: name of the interface with the address of this SSH session; "" when not known.
+        kernel: the release of the Linux that runs on it; "" when not known.
     """
 
     uefi: bool | None = None
     cards: tuple[Card, ...] = ()
     disks: dict[str, tuple[str, ...]] = {}
     login: str = ""
+    kernel: str = ""
 
     @property
     def drivers(self) -> tuple[str, ...]:
@@ -110,6 +117,7 @@ def parse_hardware(output: str) -> Hardware:
     uefi: bool | None = None
     cards: list[Card] = []
     login = ""
+    kernel = ""
     disks: dict[str, tuple[str, ...]] = {}
     for line in output.splitlines():
         words = clean_line(line, 500).split()
@@ -121,9 +129,11 @@ def parse_hardware(output: str) -> Hardware:
             cards[-1] = msgspec.structs.replace(cards[-1], other_names=_names(words[2:]))
         elif words[:1] == ["login"] and len(words) == 2:
             login = words[1]
+        elif words[:1] == ["kernel"] and len(words) == 2:
+            kernel = words[1]
         elif words[:1] == ["disk"] and len(words) >= 2:
             disks[words[1]] = _names(words[2:])
-    return Hardware(uefi, tuple(cards), disks, login)
+    return Hardware(uefi, tuple(cards), disks, login, kernel)
 
 
 def _names(words: list[str]) -> tuple[str, ...]:
@@ -152,6 +162,12 @@ def obstacles(configuration: Configuration, hardware: Hardware, disks: Collectio
         yield f"it boots by BIOS, and the configuration's boot loader ({configuration.loader}) needs UEFI"
     if hardware.uefi and configuration.loader == "grub-bios":
         yield "it boots by UEFI, and the configuration's GRUB has no efiSupport"
+    if _cannot_read_arrays(configuration, hardware):
+        yield (
+            f"the installer's Linux {hardware.kernel} creates md arrays that need Linux 6.19 or newer, and the system "
+            f"has {clean_line(configuration.kernel, 40)}. Set boot.kernelPackages = pkgs.linuxPackages_latest, or use "
+            "an installer with an older kernel (for --kexec, name its image in install.kexec)"
+        )
     if configuration.modules:
         there = {name.replace("-", "_") for name in configuration.modules}
         needed = dict.fromkeys(driver for disk in disks for driver in hardware.disks.get(disk, ()))
@@ -160,3 +176,16 @@ def obstacles(configuration: Configuration, hardware: Hardware, disks: Collectio
                 f"its disk needs {', '.join(missing)}, which the initrd lacks: add it to "
                 "boot.initrd.availableKernelModules"
             )
+
+
+def _cannot_read_arrays(configuration: Configuration, hardware: Hardware) -> bool:
+    installer = _linux_version(hardware.kernel)
+    system = _linux_version(configuration.kernel)
+    if not configuration.layout.mdadm or installer is None or system is None:
+        return False
+    return system < _NEW_MD_SUPERBLOCK <= installer
+
+
+def _linux_version(release: str) -> tuple[int, int] | None:
+    found = re.match(r"(\d{1,4})\.(\d{1,4})", release)
+    return (int(found[1]), int(found[2])) if found else None

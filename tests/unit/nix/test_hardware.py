@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import os
 import subprocess
 from pathlib import Path
 
 import pytest
 
 from plasmatui.nix.configuration import Configuration
-from plasmatui.nix.disks.layout import Layout
+from plasmatui.nix.disks.layout import Layout, Part
 from plasmatui.nix.hardware import HARDWARE_ARGV, Card, Hardware, module, obstacles, parse_hardware
 
 DRIVERS = {
@@ -63,6 +64,7 @@ def test_drivers_are_found_from_the_disk_up_to_its_bus(tmp_path: Path) -> None:
         True,
         (Card("ens1f0", "b4:96:91:00:00:01", True, ("ice",)),),
         {"nvme0n1": ("nvme", "vmd"), "sda": ("ahci", "sd_mod")},
+        kernel=os.uname().release,
     )
 
 
@@ -90,3 +92,22 @@ def test_what_would_not_boot_is_told(loader: str, uefi: bool, modules: tuple[str
 def test_only_a_module_is_written() -> None:
     with pytest.raises(ValueError, match="command not found"):
         module("node01", "sh: nixos-generate-config: command not found\n", SEEN)
+
+
+@pytest.mark.parametrize(
+    ("installer", "system", "has_array", "refused"),
+    [
+        ("7.0.14", "6.18.37", True, True),
+        ("6.19.0-rc1", "6.6", True, True),
+        ("6.18.30", "6.12.1", True, False),
+        ("7.0.14", "6.19", True, False),
+        ("6.9.1", "5.15.2", True, False),
+        ("7.0.14", "6.18.37", False, False),
+        ("7.0.14", "", True, False),
+        ("", "6.18.37", True, False),
+    ],
+)
+def test_array_from_a_newer_linux_is_an_obstacle(installer, system, has_array, refused):
+    layout = Layout(mdadm={"root": Part("mdadm")} if has_array else {})
+    found = obstacles(Configuration(layout, kernel=system), parse_hardware(f"kernel {installer}"), ())
+    assert any("linuxPackages_latest" in reason for reason in found) is refused

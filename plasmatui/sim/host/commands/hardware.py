@@ -41,7 +41,7 @@ async def show_drivers(call: Call) -> int:
     call.say(f"mode {'uefi' if identity.uefi else 'bios'}")
     for number, mac in enumerate(identity.macs):
         call.say(f"card eth{number} {mac} 1 {identity.hardware.nic}")
-    call.say("login eth0")
+    call.say("login eth0", f"kernel {call.host.kernel}")
     for disk in call.host.visible_disks:
         call.say(f"disk {disk.kernel} {' '.join(disk_drivers(call.host))}")
     return 0
