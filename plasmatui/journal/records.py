@@ -121,7 +121,8 @@ def _unknown(record: OperationRecord) -> str:
         return f"its record has format {record.format}, and this version knows {RECORD_FORMAT}"
     if isinstance(record.order, UnknownOrder):
         return f"it does not know the order {record.order.word}"
-    if record.format == RECORD_FORMAT and _version(record.program) <= _version(__version__):
+    # `known_step` has only the steps of format 1. Later ones declare what they do.
+    if record.format >= 2 and _version(record.program) <= _version(__version__):
         return ""
     for node in record.nodes:
         for step in node.steps:

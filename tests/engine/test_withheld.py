@@ -13,6 +13,7 @@ import pytest
 from plasmatui.client import EngineClient, EngineError
 from plasmatui.engine.process.process import make_directories
 from plasmatui.journal import past
+from plasmatui.journal.records import read_record
 from plasmatui.journal.schema import prepare
 from plasmatui.model import wire
 from plasmatui.model.boot import BootTimeline
@@ -244,3 +245,14 @@ async def test_a_moment_is_told_although_another_version_wrote_some_of_it(
         assert isinstance(told, wire.Past)
         states = {state.name: state for state in told.states}
         assert (states["n1"].power.value, states["n2"].lifecycle) == ("on", "active")
+
+
+@pytest.mark.parametrize(
+    ("program", "format_", "step"), [("0.1.0", 0, "install"), ("0.3.0", 1, "install"), ("0.7.0", 2, "begin-build")]
+)
+def test_records_of_earlier_formats_can_be_continued(program, format_, step):
+    record = begun() | {"program": program, "format": format_}
+    record["nodes"][0]["steps"][1]["id"] = step
+    opened = read_record(1, 1.0, 0, msgspec.msgpack.encode(record))
+    assert (opened.unknown, opened.state) == ("", OperationState.RUNNING)
+    assert [each.id for each in opened.nodes[0].steps] == ["disko", step]
