@@ -243,7 +243,7 @@ def test_system_with_a_failed_unit_does_not_stay_without_its_trial_boot(rack, no
 
 
 @pytest.mark.slow
-def test_plan_says_that_the_same_system_has_failed_before(rack, node):
+def test_plan_and_result_say_that_the_same_system_has_failed_before(rack, node):
     def warns():
         return any("has failed here before" in note for note in Operator(rack).plan(UpdateOrder(), node).nodes[0].notes)
 
@@ -252,6 +252,11 @@ def test_plan_says_that_the_same_system_has_failed_before(rack, node):
     rack.rack.fault(node, "start-job-fails")
     assert update(rack, node).state is FAILED
     assert warns()
+    assert "has failed here before" in update(rack, node).nodes[0].message
+    rack.rack.clear(node)
+    (passed,) = update(rack, node).nodes
+    assert not passed.error
+    assert "has failed here before" in passed.message
 
 
 @pytest.mark.slow

@@ -41,6 +41,8 @@ MOST_TOLD: Final = 12
 
 MOST_LOGGED: Final = 500
 
+REJECTED_BEFORE: Final = "this same system has failed here before, and was rejected"
+
 
 def changes_step(node: str) -> Step:
     """Return the step that lists the changes. The operation's log has the full list."""
@@ -167,7 +169,7 @@ class _Preview:
             self.details.setdefault(("nothing to change: it already runs the flake's system",), set()).add(plan.node)
             return replace(plan, consequences=replace(plan.consequences, restarts=(), packages=0, unchanged=True))
         if state.new_mark is Mark.REJECTED:
-            self._note(plan.node, "this same system has failed here before, and was rejected")
+            self._note(plan.node, REJECTED_BEFORE)
         return plan
 
     async def _with_packages(self, plan: NodePlan, new: str) -> NodePlan:

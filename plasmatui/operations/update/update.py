@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
+from collections.abc import Iterator
 
 import msgspec
 
 from plasmatui.model.command import CommandError
 from plasmatui.model.operation import NodePlan, Order, Step, UpdateOrder
+from plasmatui.model.system import Mark
 from plasmatui.model.words import RebootRule
 from plasmatui.operations.install.closures import build_closure, builds_itself, closure_steps, copy_closure
 from plasmatui.operations.kind import does
@@ -24,7 +27,7 @@ from plasmatui.operations.update.consequences import OPTIONS, entry_limit
 from plasmatui.operations.update.generations import LIMIT, observe_nixos
 from plasmatui.operations.update.method import Method, OldSystem, Target
 from plasmatui.operations.update.new_packages import keep_lock, lock_steps, not_renewed, with_lock_notes
-from plasmatui.operations.update.packages import changes_step, see_changes, with_changes
+from plasmatui.operations.update.packages import REJECTED_BEFORE, changes_step, see_changes, with_changes
 from plasmatui.operations.update.trial import not_live
 
 
@@ -125,7 +128,9 @@ async def _update(work: NodeWork, order: UpdateOrder) -> bool:
         state = await _state(work, target)
         if _ends_unchanged(work, order, state, target):  # somebody has switched it while it waited
             return False
-        await change_system(work, _method(order, canary=is_canary(work)), target, state, entry_limit(options or {}))
+        method = _method(order, canary=is_canary(work))
+        with _naming_earlier_rejection(work, state):
+            await change_system(work, method, target, state, entry_limit(options or {}))
         if order.reboot is RebootRule.NEVER and not_live(work):
             work.turns.spare(work.node)  # the new system has not run, so the next node is the canary
     if order.ssh_port and system(work).target.port == order.ssh_port:
@@ -134,6 +139,22 @@ async def _update(work: NodeWork, order: UpdateOrder) -> bool:
             "configuration"
         )
     return True
+
+
+@contextlib.contextmanager
+def _naming_earlier_rejection(work: NodeWork, state: BootState | None) -> Iterator[None]:
+    """Put an earlier rejection of the new system into the log and the result: with -y, nobody has read the plan."""
+    if state is None or state.new_mark is not Mark.REJECTED:
+        yield
+        return
+    warning = f"Warning: {REJECTED_BEFORE}"
+    work.log(warning)
+    try:
+        yield
+    except NodeFailedError as error:
+        error.message = f"{error.message.removesuffix('.')}. {warning}"
+        raise
+    work.update(message="; ".join(filter(None, (work.record.message, warning))))
 
 
 async def _read(work: NodeWork) -> OldSystem:
