@@ -43,7 +43,8 @@ def back_argv(unit: str, trial: str, toplevel: str, confirm: int, new: str = "")
     """
     command: tuple[str, ...] = (_script(toplevel), "test")
     if new:
-        ours = " || ".join(f"test /run/current-system/init -ef {shlex.quote(each)}/init" for each in (new, toplevel))
+        # The directories are compared, because an optimised store hard-links equal files of different systems.
+        ours = " || ".join(f"test /run/current-system -ef {shlex.quote(each)}" for each in (new, toplevel))
         command = ("/bin/sh", "-c", f"{ours} || exit 0; exec {shlex.join(command)}")
     sleep = f"{toplevel}/sw/bin/sleep {confirm}"
     return (

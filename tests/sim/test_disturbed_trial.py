@@ -258,3 +258,23 @@ def test_rejected_system_does_not_stay_the_default_that_an_earlier_order_made_it
         assert row.error == "unordered-reset"
         assert LAST_WORDS in node.site.cli("ops", "follow", "2").err
         assert node.system.current == node.default == node.old
+
+
+@pytest.mark.many
+@pytest.mark.parametrize("engine_runs", [True, False])
+def test_restart_that_no_sample_shows_ends_a_long_gate_early(engine_runs):
+    with new_node() as node:
+        site = node.site
+        release(site, 1)
+        number = node.operator.start(UpdateOrder(settle=8, soak=3000, drain=False), NODE)
+        node.operator.wait(number, "the gate", lambda record: has_begun("see-health", record))
+        site.do(asyncio.sleep(10))
+        begin = site.passed
+        if engine_runs:
+            node.machine.host.boot_id = "5b1d6a52-0000-4000-8000-000000000001"
+        else:
+            site.stop_engine()
+            site.do(node.resets())
+            site.engine()
+        assert node.result(number).nodes[0].error == "unordered-reset"
+        assert site.passed - begin < 300

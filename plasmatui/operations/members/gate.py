@@ -180,6 +180,9 @@ async def wait_healthy(
     deadline, passed, restarts = begin + settle, 0, _Restarts(before)
     settled: Units | None = None
     read_at, stays = begin, soak
+    subject_due = begin + UNITS_INTERVAL
+    if work.history.was_begun(work.record.steps[-1].id):
+        subject_due = begin  # the node may have restarted while no engine ran
     while True:
         now = loop.time()
         decides = now - healthy_since >= stays and passed + 1 >= STEADY if passed else now >= deadline
@@ -188,9 +191,12 @@ async def wait_healthy(
         try:
             sample = await sample_of(work.node, work.site, known)
             found = [*judge(sample, before), *restarts.since_last(sample.units)]
-            # A reset or another switch shows as a problem now or in the last sample, and ends the wait at once.
-            if found or (not passed and healthy_since != begin):
+            # A reset or another switch ends the wait at once. It mostly shows as a problem, now or in the last sample,
+            # but a node without services may restart unseen between two readings of its units.
+            had_problem = not passed and healthy_since != begin
+            if found or had_problem or now >= subject_due:
                 await require_subject(work, subject)
+                subject_due = now + UNITS_INTERVAL
             if sample.units.booting and not before.boot:
                 found.append(
                     Problem(

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import subprocess
+
 import pytest
 
 from plasmatui.nix import trials
@@ -35,3 +37,16 @@ def test_only_store_paths_are_activated(path: str) -> None:
         trials.activate_argv(TRIAL, path, "switch")
     with pytest.raises(ValueError, match="store path"):
         trials.back_argv(BACK, TRIAL, path, 90)
+
+
+@pytest.mark.parametrize(("running", "goes_back"), [("new", True), ("old", True), ("third", False)])
+def test_timer_tells_systems_apart_that_share_their_init(tmp_path, running, goes_back):
+    (tmp_path / "init").touch()
+    for name in ("old", "new", "third"):
+        (tmp_path / name).mkdir()
+        (tmp_path / name / "init").hardlink_to(tmp_path / "init")
+    (tmp_path / "current-system").symlink_to(running)
+    script = trials.back_argv(BACK, TRIAL, "/nix/store/old", 90, "/nix/store/new")[-1]
+    harmless = script.replace("/nix/store/", "").replace("/run/", "").replace("exec ", "echo ")
+    ran = subprocess.run(["sh", "-c", harmless], cwd=tmp_path, capture_output=True, text=True, check=True)
+    assert ("switch-to-configuration" in ran.stdout) is goes_back
