@@ -162,7 +162,7 @@ class Engine:
         self._marks = MarkRequests(self._store, self._memory)
         self._logs = OperationLogs(paths.operations)
         self._ledger = JournalLedger(self._store, journal, self._logs, self._touched)
-        self._systems = Systems(inventory, paths)
+        self._systems = Systems(inventory, paths, self._runs_installer)
         self._belongings = Belongings(self._store, self._memory, self._systems.keys)
         self.files = NodeFiles(
             self._store, self._memory, self._systems.keys, lambda: self._inventory.latest, self._inventory.reading
@@ -548,6 +548,9 @@ class Engine:
             self._memory.put(SERVED + node, b"%d" % (times_served(node, self._memory) + 1))
         if self._begun and not self._team.hearing:
             self._coordinator.facts.tell(f"lifecycle/{node}", msgspec.msgpack.encode(payload))
+
+    def _runs_installer(self, node: str) -> bool:
+        return node in self._store.states and self._store.states[node].runs_installer
 
     def _share_system(self, node: str, fact: bytes) -> None:
         if self._begun and not self._team.hearing:

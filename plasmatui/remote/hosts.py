@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from pathlib import Path
 
@@ -28,6 +28,7 @@ class Hosts:
         keys_file: the engine's own host-key file.
         known_hosts: the system's host-key files; None for the default ones.
         offers: the directory in which clients offer their SSH agents.
+        runs_installer: whether a node is known to run an installer, which explains another host key.
     """
 
     def __init__(
@@ -38,11 +39,17 @@ class Hosts:
         known_hosts: Sequence[Path] | None = None,
         connect_limit: float = CONNECT_LIMIT,
         offers: Path | None = None,
+        runs_installer: Callable[[str], bool] = lambda _: False,
     ) -> None:
         self.keys = keys_file if isinstance(keys_file, HostKeyFile) else HostKeyFile(keys_file)
         self._inventory = inventory
         self._opener = Opener(
-            inventory.ssh, self.keys, known_hosts=known_hosts, connect_limit=connect_limit, offers=offers
+            inventory.ssh,
+            self.keys,
+            known_hosts=known_hosts,
+            connect_limit=connect_limit,
+            offers=offers,
+            runs_installer=runs_installer,
         )
         self._hosts: dict[tuple[str, str], Host] = {}
 

@@ -55,6 +55,7 @@ class Judge(asyncssh.SSHClient):
         algorithms: signature algorithms to offer.
         name: the host's name in known_hosts, which its certificate must have.
         keys_of_ip: those that are known for its address, if ssh would compare them (`CheckHostIP`).
+        in_installer: the machine is known to run an installer in place of the system that is wanted.
         on_lost: called when the connection has ended.
     """
 
@@ -65,6 +66,7 @@ class Judge(asyncssh.SSHClient):
         self.name = target.address
         self.keys_of_ip: Sequence[asyncssh.SSHKey] = ()
         self.on_lost: Callable[[], None] = lambda: None
+        self.in_installer = False
         self._target = target
         self._trust = trust
         self._offered: asyncssh.SSHKey | None = None
@@ -148,6 +150,10 @@ class Judge(asyncssh.SSHClient):
         where = f"ssh to {self._target}: its host key {_shown(self._offered)}"
         if self._forbidden:
             return ConnectError("ssh-refused", f"{where}{self._forbidden}", Why.UNKNOWN_KEY, lasting=True)
+        if self.in_installer and self.known[0]:
+            node = self._target.node
+            message = f"{node} runs the installer, not its own system. `plasmatui ssh {node}` opens a shell there"
+            return ConnectError("ssh-hostkey-changed", message, Why.HOST_KEY, lasting=True)
         if self._bad_certificate and not self.known[0]:
             message = f"{where}has a certificate that is not valid: {clean_line(self._bad_certificate, 200)}"
             return ConnectError("ssh-hostkey-changed", message, Why.HOST_KEY, lasting=True)

@@ -6,7 +6,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections import deque
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from ipaddress import ip_address
 from pathlib import Path
@@ -89,11 +89,13 @@ class Opener:
         known_hosts: Sequence[Path] | None = None,
         connect_limit: float = CONNECT_LIMIT,
         offers: Path | None = None,
+        runs_installer: Callable[[str], bool] = lambda _: False,
     ) -> None:
         self._host_keys = host_keys
         self._ssh = ssh
         self._files = known_hosts
         self._offers = offers
+        self._runs_installer = runs_installer
         self._limit = connect_limit
         self._resolver = Resolver(SshConfig(ssh.config))
         self._known_hosts: dict[tuple[Path, ...], KnownHosts] = {}
@@ -346,6 +348,7 @@ class Opener:
         # For systems that we installed, the engine's file is right: another file may still have the old key.
         judge = Judge(target, trust, [asyncssh.import_public_key(key) for key in installed] or system[0], system[1:])
         judge.name = name.lower()
+        judge.in_installer = target.role is Role.SYSTEM and self._runs_installer(target.node)
         # ssh does not check a loopback address either: there it may be a tunnel to any host.
         if target.settings.rules.check_ip and peer and not installed and not ip_address(peer).is_loopback:
             judge.keys_of_ip = match(peer, "", port)[0]

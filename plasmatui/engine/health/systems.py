@@ -3,6 +3,7 @@ stops."""
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from plasmatui.inventory.inventory import Inventory
@@ -21,7 +22,10 @@ if TYPE_CHECKING:  # asyncssh and httpx take a fifth of a second each
 class Systems:
     """Connections that operations use besides the BMCs."""
 
-    def __init__(self, inventory: Inventory, paths: EnginePaths) -> None:
+    def __init__(
+        self, inventory: Inventory, paths: EnginePaths, runs_installer: Callable[[str], bool] = lambda _: False
+    ) -> None:
+        self._runs_installer = runs_installer
         self._inventory = inventory
         self._paths = paths
         self.keys = HostKeyFile(paths.known_hosts, inventory)
@@ -34,7 +38,9 @@ class Systems:
         if self._hosts is None:
             from plasmatui.remote.hosts import Hosts
 
-            self._hosts = Hosts(self._inventory, self.keys, offers=self._paths.agents)
+            self._hosts = Hosts(
+                self._inventory, self.keys, offers=self._paths.agents, runs_installer=self._runs_installer
+            )
         return self._hosts
 
     @property
