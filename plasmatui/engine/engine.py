@@ -68,7 +68,7 @@ from plasmatui.engine.team.facts import TeamFacts
 from plasmatui.engine.team.shared_store import open_shared_store
 from plasmatui.engine.used_inventory import UsedInventory
 from plasmatui.inventory.inventory import Inventory
-from plasmatui.inventory.masked import mask_all
+from plasmatui.inventory.masked import mask_all, mask_unnamed
 from plasmatui.journal.boots import BootJournal
 from plasmatui.journal.journal import Numbers
 from plasmatui.journal.locks import MemoryLocks
@@ -467,6 +467,9 @@ class Engine:
     def reload_soon(self) -> None:
         """Call `reload` after a signal."""
         self._tasks.spawn(self._reload_after_signal(), "reload")
+
+    def mask_new_secrets(self) -> None:
+        mask_unnamed(self._inventory.latest)
 
     def attached(self) -> None:
         """Update clients and idle time after a client connected, left, or opened another view."""

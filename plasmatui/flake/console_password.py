@@ -4,7 +4,10 @@ from __future__ import annotations
 
 import hashlib
 import secrets
+from pathlib import Path
 from typing import Final
+
+from plasmatui.inventory.secrets import Secret, SecretError
 
 HASH_FILE: Final = "console.hash"
 
@@ -19,7 +22,19 @@ NixOS and in Python's library."""
 
 def hash_password(password: bytes, former: str = "") -> str:
     """Return a hash for /etc/shadow. The salt of the `former` one stays, so the same password changes no system."""
-    salt = former.removeprefix(_SETTING).partition("$")[0] if former.startswith(_SETTING) else secrets.token_hex(8)
+    salt = former.removeprefix(_SETTING).partition("$")[0] if is_our_hash(former) else secrets.token_hex(8)
     key = hashlib.scrypt(password, salt=f"{SALT_PREFIX}{salt}".encode(), n=1 << 14, r=32, p=1, maxmem=1 << 27, dklen=32)
     number = int.from_bytes(key, "little")
     return f"{_SETTING}{salt}$" + "".join(_DIGITS[number >> shift & 63] for shift in range(0, 256, 6))
+
+
+def is_our_hash(hashed: str) -> bool:
+    return hashed.startswith(_SETTING)
+
+
+def read_password(file: Path) -> bytes:
+    """Read the password like any other secret. Raises SecretError."""
+    password = Secret(file=str(file)).reveal()
+    if not password.strip():
+        raise SecretError(f"{file} must have one line with a password")
+    return password.encode()

@@ -14,7 +14,7 @@ from ipaddress import IPv4Address
 from pathlib import Path
 
 from plasmatui.inventory.catalogue import DEFAULT_BMC_PORTS, DEFAULT_SSH_PORT, SERVICES, VENDOR_LOGINS
-from plasmatui.inventory.exposure import exposed_files, exposure
+from plasmatui.inventory.exposure import Risk, exposure, risks
 from plasmatui.inventory.fields import Problems, close_to
 from plasmatui.inventory.inventory import BmcEntry, Inventory, Links, Network
 from plasmatui.inventory.machines import BootWay
@@ -23,6 +23,7 @@ from plasmatui.inventory.ranges import fold
 from plasmatui.inventory.secrets import Secret, SecretError
 from plasmatui.inventory.sections.bmcs import jump_host
 from plasmatui.inventory.sections.nodes import Places
+from plasmatui.units import first_few
 
 STABLE_DISKS = ("/dev/disk/by-id/", "/dev/disk/by-path/", "/dev/disk/by-diskseq/", "/dev/mapper/", "/dev/md/")
 """Disk names that stay the same across reboots. /dev/sda does not."""
@@ -358,7 +359,12 @@ def _disks(inventory: Inventory, places: Places, problems: Problems) -> None:
 def _secrets(inventory: Inventory, places: Places, problems: Problems) -> None:
     if exposed := exposure(inventory):
         problems.warning(place_of(places, "flake"), f"flake: nothing is built from it, because {exposed}")
-    for file in exposed_files(inventory, with_passphrase=True):
+    copied = risks(inventory)
+    unknown = [str(file) for file, risk in copied.items() if risk is Risk.UNKNOWN]
+    if unknown:
+        text = f"flake: nix copies {first_few(unknown)} into its store, which everybody can read."
+        problems.warning(place_of(places, "flake"), f"{text} Keep no plain secret in such files")
+    for file in (file for file, risk in copied.items() if risk is Risk.HAS_PASSPHRASE):
         text = f"flake: nix copies the key {file} into its store, where only its passphrase protects it"
         problems.warning(place_of(places, "flake"), text)
     flake = inventory.flake_directory

@@ -6,36 +6,87 @@ import contextlib
 import os
 import re
 import subprocess
+from enum import Enum, auto
 from pathlib import Path
 from typing import Final
 
 from plasmatui.inventory.inventory import Inventory
-from plasmatui.inventory.secret_paths import secret_paths
+from plasmatui.inventory.secret_paths import node_secrets, passwords_folder, private_folder, secret_paths
 from plasmatui.text import clean_line
+from plasmatui.units import first_few
 
 GIT_TIMEOUT = 10.0
 
-_PUBLIC_NAMES: Final = (".pub", ".nix", ".md", ".gitignore", ".gitattributes", "cluster-config.json")
+_PUBLIC_NAMES: Final = (
+    ".pub",
+    ".nix",
+    ".md",
+    ".gitignore",
+    ".gitattributes",
+    "cluster-config.json",
+    "README",
+    ".sops.yaml",
+    ".gpg",
+)
 _PUBLIC: Final = re.compile(
     rb"\A(ssh-|ecdsa-|sk-)\S+ AAAA|\A-----BEGIN (CERTIFICATE|PUBLIC KEY|AGE ENCRYPTED FILE|PGP MESSAGE)"
     rb"|\Aage-encryption\.org/|ENC\[AES256_GCM,|\A\Z"
+    rb"|\A(\$ANSIBLE_VAULT;|Salted__|U2FsdGVkX1|\x00GITCRYPT|age1[a-z0-9]{58}\b)"
 )
-"""Public keys, certificates, files that age, PGP or sops have encrypted, and empty files."""
+"""Public keys, certificates, empty files, and those of age, PGP, sops, ansible-vault, openssl enc and git-crypt."""
+
+_PRIVATE_KEY: Final = re.compile(rb"-----BEGIN [A-Z ]*PRIVATE KEY|AGE-SECRET-KEY-1[0-9A-Z]{58}")
 
 _PASSPHRASE: Final = re.compile(rb"BEGIN ENCRYPTED PRIVATE|Proc-Type: 4,ENCRYPTED|b3BlbnNzaC1rZXktdjEAAAAA(?!BG5vbmU)")
 """The last one is Base64 for "openssh-key-v1" with another cipher than "none" (OpenSSH's PROTOCOL.key)."""
 
 
+class Risk(Enum):
+    """Only what is certainly a secret stops a build. No list of harmless files is complete, so the rest warns."""
+
+    SECRET = auto()
+    HAS_PASSPHRASE = auto()
+    UNKNOWN = auto()
+
+
+def risks(inventory: Inventory) -> dict[Path, Risk]:
+    """Return the files that nix would copy from the places for secrets, without those that are known to be harmless."""
+    files = [file for file in _copied(inventory) if os.path.isfile(file) and not os.path.islink(file)]
+    certain = _certain_places(inventory) if files else set()
+    found = {}
+    for file in files:
+        text = _beginning(file)
+        is_key = bool(_PRIVATE_KEY.search(text))
+        if not is_key and (file.name.endswith(_PUBLIC_NAMES) or _PUBLIC.search(text)):
+            continue
+        if _PASSPHRASE.search(text):
+            found[file] = Risk.HAS_PASSPHRASE
+        elif is_key or certain.intersection((file, *file.parents)):
+            found[file] = Risk.SECRET
+        else:
+            found[file] = Risk.UNKNOWN
+    return found
+
+
 def exposed_files(inventory: Inventory, *, with_passphrase: bool = False) -> list[Path]:
     """Return the plain secrets, or else the keys that a passphrase protects."""
-    found = []
-    for file in _copied(inventory):
-        if os.path.isfile(file) and not os.path.islink(file):
-            text = _beginning(file)
-            is_public = b"PRIVATE KEY" not in text and (file.name.endswith(_PUBLIC_NAMES) or _PUBLIC.search(text))
-            if not is_public and bool(_PASSPHRASE.search(text)) == with_passphrase:
-                found.append(file)
-    return found
+    wanted = Risk.HAS_PASSPHRASE if with_passphrase else Risk.SECRET
+    return [file for file, risk in risks(inventory).items() if risk is wanted]
+
+
+def _certain_places(inventory: Inventory) -> set[Path]:
+    """Return the files and folders that plasmatui itself reads or writes as secrets."""
+    places = [*map(Path, inventory.secret_files)]
+    for top in node_secrets(inventory):
+        places += [top / name for name in (*inventory.nodes, "_retired")]
+    private = private_folder(inventory.path)
+    passwords = passwords_folder(inventory.path)
+    own = (private / "id_ed25519", private / "environment", passwords / "bmc", passwords / "console")
+    places += filter(os.path.isfile, own)
+    backups = inventory.path.resolve().parent / "backups"
+    for pattern in ("*/backup.json", "*/manifest.json", "*/*/manifest.json"):  # see backups/manifest.py
+        places += [file.parent for file in backups.glob(pattern)]
+    return {Path(os.path.realpath(each)) for each in places}
 
 
 def _beginning(file: Path) -> bytes:
@@ -73,7 +124,7 @@ def exposure(inventory: Inventory) -> str:
     """Return why the flake must not be given to nix, or ""."""
     if not (files := exposed_files(inventory)):
         return ""
-    named = clean_line(", ".join(map(str, files[:3]))) + (f" and {len(files) - 3} more" if files[3:] else "")
+    named = clean_line(first_few([str(file) for file in files]))
     flake, way = inventory.flake_directory, "Move them out of the flake, or keep the flake in git and do not track them"
     if not any(flake in file.parents for file in files):
         way = f"Run `git rm --cached` for them, or write `flake: path:{flake}`, so that nix copies only that folder"

@@ -3,10 +3,14 @@
 from __future__ import annotations
 
 import contextlib
+import os
+from collections.abc import Iterator
 
 from plasmatui.base import masking
+from plasmatui.inventory.initrd import DISK_KEY
 from plasmatui.inventory.inventory import Inventory
-from plasmatui.inventory.secrets import SecretError, secrets_in
+from plasmatui.inventory.secret_paths import console_password_file, node_secrets
+from plasmatui.inventory.secrets import SecretError, read_file, secrets_in
 
 
 def mask_all(inventory: Inventory) -> None:
@@ -17,3 +21,21 @@ def mask_all(inventory: Inventory) -> None:
         if not secret.command:
             with contextlib.suppress(SecretError):
                 secret.reveal()
+    mask_unnamed(inventory)
+
+
+def mask_unnamed(inventory: Inventory) -> None:
+    """Have `unnamed_secrets` masked. They can appear and change while the inventory stays the same."""
+    for secret in unnamed_secrets(inventory):
+        masking.add(secret)
+
+
+def unnamed_secrets(inventory: Inventory) -> Iterator[str]:
+    """Yield the secrets that the inventory does not name: the console password, and the passphrases of disks."""
+    files = [console_password_file(inventory.path)]
+    for top in node_secrets(inventory):
+        with contextlib.suppress(OSError):
+            files += top.glob(f"*/{DISK_KEY}")
+    for file in filter(os.path.isfile, files):
+        with contextlib.suppress(SecretError):
+            yield read_file(file, private=False)  # the nodes have it, whatever its mode is here

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Final
 
 from plasmatui.inventory.inventory import Inventory
-from plasmatui.paths import NoHomeError, config_dir, engine_paths, make_directory
+from plasmatui.paths import NoHomeError, config_dir, engine_paths, make_directory, site_known_hosts
 
 ROTATED_KEYS: Final = "id_ed25519-*"
 """The names that `sshkeys rotate` gives to later keys of a site."""
@@ -47,11 +47,30 @@ def node_secrets(inventory: Inventory) -> list[Path]:
     return list(dict.fromkeys(Path(os.path.realpath(each)) for each in places))
 
 
+def lacks_its_secrets(inventory: Inventory) -> bool:
+    """Whether the site has installed nodes, and its directory `secrets` is not here, as in a clone."""
+    if not inventory.secrets or os.path.isdir(inventory.secrets):
+        return False
+    return os.path.exists(site_known_hosts(inventory.path))
+
+
+def passwords_folder(inventory: Path) -> Path:
+    """Return the folder with the passwords of `setup`. It lies beside an inventory that was moved together with it."""
+    beside = inventory.parent / "passwords"
+    was_moved = os.path.isfile(beside / "bmc") or os.path.isfile(beside / "console")
+    return beside if was_moved else private_folder(inventory) / "passwords"
+
+
+def console_password_file(inventory: Path) -> Path:
+    return passwords_folder(inventory) / "console"
+
+
 def secret_paths(inventory: Inventory) -> list[Path]:
     """Return the real paths of the files and directories for secrets, whether they exist yet or not."""
     site, private = inventory.path.resolve().parent, private_folder(inventory.path)
     paths = [*map(Path, inventory.secret_files), *node_secrets(inventory), site / "secrets" / "bmc"]
     paths += [private / name for name in ("id_ed25519", "passwords", "environment", "secrets")]
+    paths.append(console_password_file(inventory.path))
     paths += private.glob(ROTATED_KEYS)
     # Inside a flake, a folder of this name may as well hold the user's modules and scripts.
     flake, backups = inventory.flake_directory, site / "backups"

@@ -78,7 +78,7 @@ class Secret:
                 raise SecretError(f"environment variable {self.env} is not set")
             return _line(value, f"environment variable {self.env}")
         if self.file:
-            return _from_file(Path(os.path.expanduser(self.file)))
+            return read_file(Path(os.path.expanduser(self.file)))
         if self.command:
             return _from_command(self.command)
         raise SecretError("no secret is given")
@@ -115,11 +115,12 @@ def secrets_in(value: object) -> Iterator[Secret]:
                 yield from secrets_in(each)
 
 
-def _from_file(path: Path) -> str:
+def read_file(path: Path, *, private: bool = True) -> str:
+    """Return the secret in a file, which only its owner may read if it is `private`. Raises SecretError."""
     try:
         with path.open("rb") as file:
             info = os.fstat(file.fileno())
-            if info.st_mode & (stat.S_IRWXG | stat.S_IRWXO):
+            if private and info.st_mode & (stat.S_IRWXG | stat.S_IRWXO):
                 raise SecretError(f"{path} is open to others (mode {stat.S_IMODE(info.st_mode):04o}): chmod 600 {path}")
             data = file.read(65536)
     except OSError as error:

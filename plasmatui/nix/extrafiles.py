@@ -27,9 +27,10 @@ import msgspec
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
+from plasmatui.base.files import staged, sync_directory
 from plasmatui.inventory import initrd, values
 from plasmatui.inventory.inventory import Inventory
-from plasmatui.inventory.secret_paths import create_key_store, node_secrets, private_folder
+from plasmatui.inventory.secret_paths import create_key_store, lacks_its_secrets, node_secrets, private_folder
 from plasmatui.nix import placing
 from plasmatui.nix.job import remove_all
 from plasmatui.nix.keyplaces import KeyPlaces
@@ -134,6 +135,11 @@ def inspect(
     for store in stores if key_name else ():
         with contextlib.suppress(OSError):
             secrets.setdefault(key_name, _read(store / node / key_name))
+            if not secrets[key_name]:
+                empty = store / node / key_name
+                raise SecretsError(
+                    (f"{_name(empty)} is empty. Restore it, or get a new key with: rm {_quoted(empty)}",)
+                )
     source = msgspec.structs.replace(source, key_directory=str(stores[0] / node) if stores else "")
     placed = placing.with_keys(extra, secrets, known)
     problems = [*placing.unusable(placed, known), *_unusable_passphrase(source, known)]
@@ -205,6 +211,7 @@ def _secrets(
     flake = inventory.flake_directory
     if flake is not None and directory.resolve().is_relative_to(flake):
         raise SecretsError((f"{directory} lies in the flake {flake}, which nix copies where everybody can read it",))
+    require_secrets(inventory)
     top = directory.parent
     if not top.is_dir() and top.resolve().parent != inventory.path.resolve().parent:  # perhaps it is not mounted
         raise SecretsError((f"{_name(top)} is not there: mkdir -m 700 {_quoted(top)}",))
@@ -239,6 +246,14 @@ def _secrets(
     except OSError as error:
         raise SecretsError((f"{clean_line(str(error.filename), 200)}: {error.strerror or error}",)) from error
     return Source(node, str(directory), tuple(entries), keys=brought), contents
+
+
+def require_secrets(inventory: Inventory) -> None:
+    """Raise SecretsError on a host that lacks the site's secrets. New ones would differ from those of the others."""
+    if lacks_its_secrets(inventory):
+        top = Path(inventory.secrets)
+        way = f"Copy it from the host that has it. To go on with new keys, run: mkdir -m 700 {_quoted(top)}"
+        raise SecretsError((f"{_name(top)} is not there, although this site has installed nodes. {way}",))
 
 
 def _name_here(key: str) -> str:
@@ -299,15 +314,17 @@ def _keep(path: Path, private: bytes) -> bytes:
     """Write a new key, and return it. If another process was first, return its key."""
     try:
         make_directory(path.parent)
-        try:
-            # O_EXCL: never replace a key, even if two processes create one at the same time.
-            handle = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW, 0o600)
-        except FileExistsError:
+        if os.path.lexists(path):
             return _read(path)
-        with os.fdopen(handle, "wb") as file:
-            file.write(private)
-            file.flush()
-            os.fsync(file.fileno())
+        # The key gets its name only when it is whole. Unlike a rename, a link never replaces another process's key.
+        with staged(path, private) as whole:
+            try:
+                os.link(whole, path)
+            except FileExistsError:
+                return _read(path)
+            except OSError:  # some encrypted and network file systems have no links
+                whole.rename(path)
+        sync_directory(path.parent)
     except OSError as error:
         raise SecretsError((f"{path} cannot be written: {error.strerror or error}",)) from error
     return private

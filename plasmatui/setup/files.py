@@ -17,7 +17,13 @@ from plasmatui.certs.sshkeys import make_key
 from plasmatui.inventory.checks import cross_check
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.loader import read, read_text
-from plasmatui.inventory.secret_paths import ROTATED_KEYS, create_key_store, private_folder, secret_paths
+from plasmatui.inventory.secret_paths import (
+    ROTATED_KEYS,
+    create_key_store,
+    passwords_folder,
+    private_folder,
+    secret_paths,
+)
 from plasmatui.inventory.text.edit import Edit, EditError
 from plasmatui.inventory.text.plain import read_plain
 from plasmatui.inventory.text.splice import Value, flow, spliced
@@ -52,8 +58,7 @@ class Files:
     def __init__(self, inventory: Path) -> None:
         self.inventory = inventory
         self._private = private_folder(inventory)
-        moved = os.path.isfile(inventory.parent / "passwords" / "bmc")  # the whole folder was brought here
-        self.passwords = (inventory.parent if moved else self._private) / "passwords"
+        self.passwords = passwords_folder(inventory)
         self.key = self._private / "id_ed25519"
         self.environment = self._private / "environment"
         self.flake = inventory.parent / "flake"

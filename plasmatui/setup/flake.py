@@ -12,10 +12,12 @@ from typing import Final
 from plasmatui.base import process
 from plasmatui.base.files import write_atomic
 from plasmatui.certs.sshkeys import login_keys
-from plasmatui.flake.console_password import HASH_FILE, hash_password
+from plasmatui.flake.console_password import HASH_FILE, hash_password, read_password
 from plasmatui.flake.deployed import text_of, was_rendered
 from plasmatui.flake.generated import generate_again
 from plasmatui.flake.git import tell_git
+from plasmatui.inventory.secret_paths import console_password_file
+from plasmatui.inventory.secrets import SecretError
 from plasmatui.nix.disks.disks import LINKS_ARGV, LSBLK_ARGV, SMALLEST, lasting_name, parse_disks
 from plasmatui.nix.tools import OutputError
 from plasmatui.paths import is_there, make_private
@@ -81,15 +83,26 @@ def generate(files: Files, *, emergency_access: bool = False) -> list[str]:
 
 
 def _write_console_password(files: Files) -> str:
-    """Create the password unless it exists, and put its hash into the flake. Return a sentence for the user."""
-    file, hashed = files.passwords / "console", files.flake / HASH_FILE
+    """Create the password unless the site has one, and put its hash into the flake. Return a sentence for the user."""
+    file = console_password_file(files.inventory)
+    hashed = files.flake / HASH_FILE
+    former = text_of(hashed).strip()
     if not is_there(file):
+        if former:
+            return (
+                f"The nodes have a console password already, and it stays. This host lacks it: copy it to {file} from "
+                "the host that made it. To replace it, write a new one there, and run this command again."
+            )
         make_private(files.passwords)
         files.claim(file)
         write_atomic(file, f"{secrets.token_hex(16)}\n".encode())
-    lines = file.read_bytes().splitlines()
-    if len(lines) != 1 or not lines[0].strip():
-        raise WriteError(f"{file} must have one line with a password. Delete it to get a random one")
+    try:
+        new = hash_password(read_password(file), former)
+    except SecretError as error:
+        raise WriteError(str(error)) from None
     files.flake.mkdir(exist_ok=True)
-    write_atomic(hashed, f"{hash_password(lines[0], text_of(hashed))}\n".encode(), 0o644)
-    return f"Root's password for the console is in {file}. Nodes get it with their next installation or update."
+    write_atomic(hashed, f"{new}\n".encode(), 0o644)
+    replaces = ", and replaces another one" if former not in ("", new) else ""
+    return (
+        f"Root's password for the console is in {file}{replaces}. Nodes get it with their next installation or update."
+    )

@@ -19,6 +19,7 @@ from plasmatui.model.operation import (
     UpdateOrder,
 )
 from plasmatui.model.words import OperationState, PowerAction
+from plasmatui.nix.extrafiles import initrd_host_key
 from plasmatui.operations.members import passphrase
 from plasmatui.operations.power import boot_wait
 from plasmatui.operations.update import reboots
@@ -220,6 +221,23 @@ def test_update_brings_the_host_key_to_a_node_whose_profile_has_chosen_ssh(node)
         (node.secrets / initrd.HOST_KEY).read_bytes(),
         0o600,
     )
+
+
+@pytest.mark.parametrize("here", ["missing", pytest.param("another", marks=pytest.mark.many)])
+def test_update_never_replaces_the_host_key_of_an_initrd(node, here):
+    text = node.rack.inventory.read_text()
+    node.rack.inventory.write_text(text.replace("  worker: {", "  worker: {disk_unlock: ssh, ", 1))
+    installed = system_of(node.rack, node.name).secrets
+    key = installed[initrd.HOST_KEY] = (initrd_host_key(node.secrets), 0o600)
+    (node.secrets / initrd.HOST_KEY).unlink()
+    if here == "another":
+        initrd_host_key(node.secrets)
+    release(node.rack, next(DAYS), "6.18.1")
+    number = node.operator.start(UpdateOrder(next_boot=True), node.name)
+    record = node.operator.ended(number, LONG)
+    assert "this host cannot unlock its disk" in record.nodes[0].message, told(record)
+    assert installed[initrd.HOST_KEY] == key
+    assert (node.secrets / initrd.HOST_KEY).exists() == (here == "another")
 
 
 def test_initrd_with_another_host_key_gets_no_passphrase(node, short_waits):

@@ -12,6 +12,7 @@ from plasmatui.flake.generated import generate_again
 from plasmatui.inventory.loader import load
 from plasmatui.paths import engine_paths
 from plasmatui.remote.installed_keys import HostKeyFile
+from tests.support import manual
 from tests.support.quicksite import QuickSite
 from tests.support.site import DIRECTORIES
 from tests.unit.remote.rig import another_key
@@ -212,3 +213,14 @@ def test_a_new_machine_inherits_nothing(capfd):
         assert site.owners("b") == []
         kept = (*site.top.glob("flake.retired/*/b/local.nix"), *site.top.glob("secrets/_retired/*/b/tls.key"))
         assert [file.read_text() for file in kept] == ["machine-2"] * 2
+
+
+def test_the_manual_s_steps_move_what_the_inventory_could_not_prove(capfd):
+    with Folder(capfd, WITH_ADDRESSES) as site:
+        (reload,) = {line.removeprefix("plasmatui ") for line in manual.commands("second-day.md", "Rename a node")}
+        exchanged = {"b": WITH_ADDRESSES["a"], "a": WITH_ADDRESSES["b"]}
+        for nodes in (exchanged, {"a": entry(1), "b": entry(2)}, {"b": entry(1), "a": entry(2)}):
+            site.write(nodes)
+            site.type(reload)
+        assert [site.owners(name) for name in "ba"] == [all_of(1), all_of(2)]
+        assert "does not prove" not in site.type(reload)

@@ -11,6 +11,7 @@ import msgspec
 
 from plasmatui.base.masking import forms_of
 from plasmatui.inventory.inventory import Inventory
+from plasmatui.inventory.masked import unnamed_secrets
 from plasmatui.inventory.secrets import SecretError, secrets_in
 
 LONG_ENOUGH = 8
@@ -90,9 +91,11 @@ class Redactor:
         return value
 
 
-def _values(value: object) -> Iterator[str]:
-    """Return all secrets that the inventory refers to and that can be read here. Unreadable ones were never used."""
-    for secret in set(secrets_in(value)):
+def _values(inventory: Inventory | None) -> Iterator[str]:
+    """Return all secrets of the site that can be read here. Unreadable ones were never used."""
+    if inventory is not None:
+        yield from unnamed_secrets(inventory)
+    for secret in set(secrets_in(inventory)):
         with contextlib.suppress(SecretError):
             yield secret.reveal()
 

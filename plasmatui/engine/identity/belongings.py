@@ -40,7 +40,6 @@ DOUBT: Final = "machine-doubt:"
 """Journal key prefixes, before a node's name. For the second one, see `Identified.doubts`."""
 
 _FOLLOWING: Final = (
-    DOUBT,
     NOTES,
     LOCK,
     LIFECYCLE,
@@ -94,6 +93,8 @@ class Belongings:
             await self._keys.follow(moves, now)
         self._move_facts(moves)
         self._record_machines(before, now, moves)
+        for name in self._memory.under(DOUBT).keys() & names_in(moves):
+            self._memory.put(DOUBT + name, b"")  # a move is proven
         for name, old in doubts.items():
             self._memory.put(DOUBT + name, old.encode())
         returned = {name for name, machine in before.items() if machine.absent}

@@ -70,6 +70,8 @@ _ACTING = (
 )
 """Requests that are refused to clients started with --read-only."""
 
+_MAY_SHOW_SECRETS = (wire.ConsolePen, wire.AskShell, wire.RunCommand, wire.StartOrder, wire.PutNote)
+"""Requests with or after which somebody may type a password that was made since the inventory was read."""
 
 MOST_REFUSALS = 20
 """Most nodes of one refused request that are written to the audit log."""
@@ -99,6 +101,8 @@ class Control(Protocol):
 
     def stop(self, reason: str) -> None:
         """Start the shutdown."""
+
+    def mask_new_secrets(self) -> None: ...
 
     def attached(self) -> None:
         """Process that a client opened another view."""
@@ -188,6 +192,8 @@ class RequestHandler:
         self._check_role(session, body)
         if session.read_only and isinstance(body, _ACTING):
             raise ProblemError("read-only", "this client was started with --read-only, so it cannot change anything")
+        if isinstance(body, _MAY_SHOW_SECRETS):
+            self._control.mask_new_secrets()
         return await self._handlers[type(body)](session, number, body)
 
     def _check_role(self, session: Session, body: wire.RequestBody) -> None:

@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
+from plasmatui.base import masking
 from plasmatui.inventory import initrd
 from plasmatui.inventory.inventory import Inventory, OwnCommand
 from plasmatui.model.command import CommandError
@@ -73,6 +74,7 @@ def read_keys(inventory: Inventory, node: str) -> Keys:
         raise CommandError("secrets", f"{host_key} is not an SSH private key without a passphrase")
     if not passphrase:
         raise CommandError("secrets", f"{disk_key} is not one line of text")
+    masking.add(passphrase.decode(errors="surrogateescape"))
     return Keys(public, passphrase, disk_key)
 
 

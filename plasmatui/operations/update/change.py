@@ -384,7 +384,7 @@ async def _verify(work: NodeWork, change: Change, *, live: bool) -> None:
     if not live and (why := not_live(work)):
         work.update(message=f"{why}. The node runs its old system until you run `plasmatui reboot {work.node}`")
     elif live and facts.reboot_needed:
-        work.update(message="reboot to use its kernel")
+        work.update(message="; ".join(filter(None, (work.record.message, "reboot to use its kernel"))))
     if (warning := live_trial(work).warning) not in work.record.message:
         work.update(message="; ".join(filter(None, (work.record.message, warning))))
     work.update(after=f"generation {facts.generation}{'' if live else ' at the next boot'}")

@@ -12,7 +12,15 @@ from plasmatui.paths import config_dir
 from plasmatui.setup.files import Files
 
 HEAD = "version: 1\ncluster: {name: c}\nnodes: {a: {}}\n"
-SECRETS = ["backups/monday/a/etcd.db", "environment", "id_ed25519", "my [key]", "passwords/bmc", "secrets/a/disk.key"]
+SECRETS = [
+    "backups/monday/a/etcd.db",
+    "backups/monday/manifest.json",
+    "environment",
+    "id_ed25519",
+    "my [key]",
+    "passwords/bmc",
+    "secrets/a/disk.key",
+]
 
 
 def git(folder, *words):
@@ -85,3 +93,24 @@ def test_a_secret_in_a_submodule_counts_if_nix_copies_submodules(tmp_path, query
     git(tmp_path, "submodule", "add", "./private")
     repository(tmp_path, {"flake.nix": "", "inventory.yaml": f"{HEAD}flake: .{query}\nssh: {{key: private/key}}\n"})
     assert bool(exposure(load(tmp_path / "inventory.yaml"))) == refused
+
+
+@pytest.mark.needs("git")
+@pytest.mark.parametrize(
+    ("name", "text", "refused", "warned"),
+    [
+        ("secrets/.sops.yaml", "creation_rules: []", False, False),
+        ("secrets/README", "Never commit a PRIVATE KEY.", False, False),
+        ("secrets/a/vault.yml", "$ANSIBLE_VAULT;1.1;AES256\n00", False, False),
+        ("secrets/of-git-crypt", "plain in the work tree", False, True),
+        ("backups/nightly.sh", "restic backup /srv", False, True),
+        ("secrets/a/token", "text", True, True),
+        ("secrets/keys.txt", "AGE-SECRET-KEY-1" + "Q" * 58, True, True),
+    ],
+)
+def test_only_a_certain_secret_stops_a_build(tmp_path, name, text, refused, warned):
+    repository(
+        tmp_path, {"inventory.yaml": f"{HEAD}flake: ./flake\nsecrets: secrets\n", "flake/flake.nix": "", name: text}
+    )
+    inventory = load(tmp_path / "inventory.yaml")
+    assert (bool(exposure(inventory)), name in str(inventory.warnings)) == (refused, warned)

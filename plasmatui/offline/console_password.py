@@ -1,0 +1,43 @@
+"""The check that this host's console password is the one that the nodes get."""
+
+from __future__ import annotations
+
+import os
+from typing import Final
+
+from plasmatui.flake.console_password import HASH_FILE, hash_password, is_our_hash, read_password
+from plasmatui.flake.deployed import text_of
+from plasmatui.inventory.checks import Check, place_of
+from plasmatui.inventory.fields import Problems
+from plasmatui.inventory.inventory import Inventory
+from plasmatui.inventory.secret_paths import console_password_file
+from plasmatui.inventory.secrets import SecretError
+from plasmatui.inventory.sections.nodes import Places
+
+
+def _password_problem(inventory: Inventory) -> str:
+    file = console_password_file(inventory.path)
+    if inventory.flake_directory is None or not os.path.isfile(file):  # it may be kept in a safer place
+        return ""
+    hash_file = inventory.flake_directory / HASH_FILE
+    hashed = text_of(hash_file).strip()
+    if not is_our_hash(hashed):
+        return ""
+    try:
+        if hashed.isascii() and hash_password(read_password(file), hashed) == hashed:
+            return ""
+    except SecretError as error:
+        return f"the console password cannot be read: {error}"
+    return (
+        f"the password in {file} does not fit {hash_file}, which the nodes get. Copy the right one from the host that "
+        "made the hash, or give the nodes this one with `plasmatui setup flake --emergency-access`"
+    )
+
+
+def _report(inventory: Inventory, places: Places, problems: Problems) -> None:
+    problem = _password_problem(inventory)
+    if problem:
+        problems.warning(place_of(places, "flake"), problem)
+
+
+CONSOLE_PASSWORD: Final = Check("console-password", "a console password on this host fits its hash", _report)

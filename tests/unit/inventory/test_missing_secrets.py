@@ -1,0 +1,76 @@
+"""A missing secret is not one that was never made, and the secrets that no inventory names are secrets, too."""
+
+import errno
+import shutil
+
+import pytest
+
+from plasmatui.base.masking import STARS, mask
+from plasmatui.engine.bundle.redact import Redactor
+from plasmatui.inventory.loader import load
+from plasmatui.inventory.masked import mask_all
+from plasmatui.inventory.report import check
+from plasmatui.nix.extrafiles import HOST_KEY, SecretsError, inspect, with_host_key
+from plasmatui.nix.keyplaces import KeyPlaces
+from plasmatui.offline.console_password import CONSOLE_PASSWORD
+from plasmatui.setup.files import Files
+from plasmatui.setup.flake import _write_console_password
+
+
+@pytest.fixture
+def site(tmp_path):
+    file = tmp_path / "inventory.yaml"
+    file.write_text("version: 1\ncluster: {name: c}\nflake: ./flake\nsecrets: secrets\nnodes: {a: {}}\n")
+    return Files(file)
+
+
+def test_a_clone_keeps_the_hash_of_the_console_password(site):
+    _write_console_password(site)
+    hashed = (site.flake / "console.hash").read_text()
+    shutil.rmtree(site.passwords)
+    assert "This host lacks it" in _write_console_password(site)
+    assert (site.flake / "console.hash").read_text() == hashed
+    assert not site.passwords.exists()
+
+
+def test_check_compares_the_password_with_its_hash_however_an_editor_has_saved_it(site):
+    _write_console_password(site)
+    file = site.passwords / "console"
+    file.write_bytes(f"{file.read_text().strip()}\r\n".encode("utf-16"))
+    assert str(file) not in str(check(site.inventory, [CONSOLE_PASSWORD]).warnings)
+    file.write_text("Another-0ne\n")
+    assert "does not fit" in str(check(site.inventory, [CONSOLE_PASSWORD]).warnings)
+
+
+@pytest.mark.parametrize(
+    ("path", "secret"), [("passwords/console", "Opens-r00t"), ("secrets/a/disk.key", "Opens-d1sk")]
+)
+def test_output_and_bundles_lack_the_unnamed_secrets(site, path, secret):
+    file = site.inventory.parent / path
+    file.parent.mkdir(parents=True)
+    file.write_text(f"{secret}\n")
+    mask_all(load(site.inventory))
+    assert mask(f"login: {secret}") == f"login: {STARS}"
+    assert Redactor(load(site.inventory)).text(f"login: {secret}") == f"login: {'*' * len(secret)}"
+
+
+def test_a_clone_installs_no_node_with_new_secrets_unasked(site):
+    site.inventory.with_suffix(".known_hosts").touch()
+    with pytest.raises(SecretsError, match="has installed nodes"):
+        inspect("a", load(site.inventory))
+    site.inventory.with_name("secrets").mkdir(0o700)
+    assert with_host_key(inspect("a", load(site.inventory)), KeyPlaces()).host_key
+
+
+def test_a_full_disk_leaves_no_host_key_and_an_empty_one_is_named(site, monkeypatch):
+    def full(_):
+        raise OSError(errno.ENOSPC, "No space left on device")
+
+    monkeypatch.setattr("os.fsync", full)
+    with pytest.raises(SecretsError, match="No space left"):
+        with_host_key(inspect("a", load(site.inventory)), KeyPlaces())
+    folder = site.inventory.parent / "secrets/a"
+    assert list(folder.iterdir()) == []
+    (folder / HOST_KEY).touch(0o600)
+    with pytest.raises(SecretsError, match=f"secrets/a/{HOST_KEY} is empty"):
+        inspect("a", load(site.inventory))
