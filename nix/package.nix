@@ -4,6 +4,8 @@ let
   inherit (lib.importTOML ../pyproject.toml) project;
   nameOf = requirement: lib.toLower (builtins.head (builtins.match "([A-Za-z0-9-]+).*" requirement));
 in
+# Earlier versions cannot turn off kitty's key protocol, with which a console does not recognise ctrl-e.
+assert lib.assertMsg (lib.versionAtLeast python3Packages.textual.version "8.2.7") "plasmatui needs Textual 8.2.7 or newer";
 python3Packages.buildPythonApplication {
   pname = project.name;
   inherit (project) version;
@@ -15,7 +17,7 @@ python3Packages.buildPythonApplication {
   dependencies = map (requirement: python3Packages.${nameOf requirement})
     (project.dependencies ++ project.optional-dependencies.matchbox);
 
-  # pyproject.toml holds these two to one version, and nixpkgs has its own. Textual must be 8.2.5 or newer.
+  # pyproject.toml holds these two to the tested versions, and nixpkgs has its own.
   pythonRelaxDeps = [ "textual" "uvicorn" ];
 
   # At the end of PATH, so that the user's own programs come first. nix is always the host's: it must fit the daemon.

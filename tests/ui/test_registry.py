@@ -215,3 +215,8 @@ def test_users_global_key_is_not_hidden_by_a_default_of_a_view() -> None:
     keymap, _ = load_keymap()
     assert keymap.find("nodes", "n") is None
     assert keymap.find("global", "n") is BY_ID["global.freeze"]
+
+
+def test_a_key_that_terminals_send_as_another_one_is_named(tmp_path):
+    (tmp_path / "keys.yaml").write_text("global.freeze: ctrl+i\n")
+    assert "send as tab" in " ".join(load_keymap(tmp_path / "keys.yaml")[1])

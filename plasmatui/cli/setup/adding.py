@@ -25,7 +25,8 @@ from plasmatui.setup.files import Files
 def add_machines(inventory: Inventory, files: Files, answers: Answers, questions: Questions) -> bool:
     """Return False if something that the user named was left out. Nothing is written before the last answer."""
     if answers.machines is None:
-        _explain_unchanged(inventory, files, answers)
+        _refuse_other_firmware(inventory, files, answers)
+        _explain_unchanged(files)
         return True
     defaults, password = bmc_defaults(files.inventory), None
     with contextlib.suppress(SecretError):  # then the user is asked
@@ -45,7 +46,7 @@ def add_machines(inventory: Inventory, files: Files, answers: Answers, questions
     for text in (*notes.taken, *notes.open):
         note(clean(text))
     if not edit.nodes:
-        _explain_unchanged(inventory, files, answers)
+        _explain_unchanged(files)
         return rack.complete
     save_passwords(references, files)
     edit.apply()
@@ -63,7 +64,8 @@ def _virsh_settings(rack: Rack, files: Files) -> dict[str, Value]:
     return {} if power is not None and rack.libvirt in power.status else {**virtual.defaults_of(rack.libvirt)}
 
 
-def _explain_unchanged(inventory: Inventory, files: Files, answers: Answers) -> None:
+def _refuse_other_firmware(inventory: Inventory, files: Files, answers: Answers) -> None:
+    """Without --machines, the option can only be meant for the machines that the inventory has."""
     modes = {bmc.firmware for bmc in inventory.bmcs.values()}
     if answers.firmware and any(modes) and answers.firmware not in modes:
         raise Failure(
@@ -71,4 +73,7 @@ def _explain_unchanged(inventory: Inventory, files: Files, answers: Answers) -> 
             "--firmware is only for new machines, and those of the inventory have another firmware",
             f"set `firmware: {answers.firmware}` in {files.inventory}, under bmc_defaults or at a node",
         )
+
+
+def _explain_unchanged(files: Files) -> None:
     note(clean(f"The machines in {files.inventory} stay as they are. To add more: plasmatui setup --machines WHERE"))

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 import click
 
 from plasmatui.cli.engine_link import require_writable, run_async
-from plasmatui.cli.failure import DONE, FAILED, USAGE, Failure
+from plasmatui.cli.failure import FAILED, USAGE, Failure, code_of_results
 from plasmatui.cli.output import LiveLine, note, table, verbatim
 from plasmatui.cli.settings import Settings
 from plasmatui.cli.site.imports import put_into
@@ -86,6 +86,7 @@ def discover(
     found = run_async(find_bmcs(hosts, ports, rate))
     if not found:
         raise Failure(FAILED, f"none of {len(hosts)} addresses answers as a BMC")
+    answering = len(found)
     if user is not None:
         found = run_async(log_on(found, user, Secret(env=PASSWORD), note))
         found = working(found)
@@ -95,7 +96,7 @@ def discover(
         verbatim(inventory(_named_apart(machines), "", f"a search in {' '.join(networks)}").rstrip("\n"))
     else:
         put_into(into, _unknown(machines, into), Notes(), write_it=write_it)
-    return DONE
+    return code_of_results(answering - len(found), answering)
 
 
 async def find_bmcs(hosts: Sequence[str | Place], ports: dict[str, int], rate: int = RATE) -> tuple[Found, ...]:

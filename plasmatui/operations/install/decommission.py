@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import asyncio
 from ipaddress import ip_address
+from pathlib import Path
 
 from msgspec.structs import replace
 
 from plasmatui.bmc.controller import BmcError
 from plasmatui.inventory.inventory import Inventory
+from plasmatui.inventory.secret_paths import node_secrets
 from plasmatui.inventory.text.edit import Editor
 from plasmatui.model.event import LifecycleChanged
 from plasmatui.model.operation import DecommissionOrder, DrainOrder, NodeDisks, NodePlan, Order, Step
@@ -108,12 +110,17 @@ def leftovers(inventory: Inventory, node: str) -> tuple[str, ...]:
     if targets:
         found.append(f"remove {', '.join(targets)} from your monitoring")
     from plasmatui.certs.files import in_secrets  # cryptography is too slow to import at every engine start
+    from plasmatui.flake.generated import is_generated, place_of
 
     for certificate in in_secrets(inventory, (node,)):
         if certificate.node == node and not certificate.problem:
-            found.append(f"revoke the certificate {certificate.place}")
+            found.append(f"revoke the certificate {Path(certificate.place).name}, which goes with its secrets")
     if inventory.secrets:
         found.append(f"delete its secrets in {inventory.secrets}/_retired, whose key works until then")
+    elif any((top / node).is_dir() for top in node_secrets(inventory)):
+        found.append(f"delete its host key, which moves to {node_secrets(inventory)[0]}/_retired")
+    if is_generated(inventory) and (place_of(inventory) / "nodes" / node).is_dir():
+        found.append(f"keep or delete its folder of the flake, which moves to {place_of(inventory)}.retired")
     return tuple(found)
 
 

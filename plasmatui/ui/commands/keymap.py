@@ -46,6 +46,7 @@ def long_name(key: str) -> str:
 
 
 _KEYS = frozenset(typed(key.value, None) for key in Keys)
+_SENT_AS = {"ctrl+i": "tab", "ctrl+m": "enter", "ctrl+h": "backspace"}
 """Keys that terminals send, besides characters."""
 
 
@@ -127,6 +128,8 @@ def _overridden(wanted: object) -> tuple[dict[str, tuple[str, ...]], list[str]]:
                 f"{shown(name)} is left out: there is no key {shown(strange)}; write p, P, f5, ctrl+x, esc, pgdn ..."
             )
         elif name == id_ or id_ not in wanted:
+            for key in filter(_SENT_AS.get, keys):
+                problems.append(f"{shown(name)} cannot be reached with {key}, which terminals send as {_SENT_AS[key]}")
             own[id_] = keys
     while faults := [fault for fault in check(_with(defaults, own)) if own.keys() & fault.ids]:
         problems += [f"{' and '.join(id_ for id_ in ids if id_ in own)} left out: {text}" for text, ids in faults]

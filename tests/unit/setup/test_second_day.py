@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shutil
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -52,6 +53,7 @@ def test_a_new_bmc_keeps_its_own_login_and_firmware(host, monkeypatch):
         ((*BOTH, "--names", "NODE01"), 2, "found 0 new names"),
         ((*BOTH, "--password", "env:HOME"), 1, "is refused by"),
         ((*BASIC, "--firmware", "bios"), 2, "set `firmware: bios`"),
+        ((*FIRST, "--firmware", "bios"), 0, "have no effect: --firmware"),
         ((*FIRST, "--firmware", "uefi"), 0, "have no effect: --firmware"),
         ((*BASIC, "--user", "root", "--password", "none"), 0, "have no effect: --user, --password"),
         ((*BASIC, "--public", "--ipmi-port", "624"), 0, "have no effect: --public, --ipmi-port"),
@@ -94,6 +96,14 @@ def test_discover_names_the_password_if_the_inventory_has_none(host, monkeypatch
     monkeypatch.setattr("plasmatui.offline.discovery.log_on", lambda found, *_: _same(found))
     assert run(["discover", "198.51.100.51", "--user", "root", "--into", str(host.inventory), "--write"]) == 0
     assert list(passwords(host.inventory).values()) == [PASSWORD]
+
+
+def test_discover_exits_with_3_if_a_bmc_is_left_out(host, monkeypatch):
+    monkeypatch.setenv("PLASMATUI_BMC_PASSWORD", PASSWORD)
+    monkeypatch.setattr(
+        "plasmatui.offline.discovery.log_on", lambda found, *_: _same([found[0], replace(found[1], failed=True)])
+    )
+    assert run(["discover", "198.51.100.51-52", "--user", "root"]) == 3
 
 
 async def _same(found):
