@@ -5,7 +5,7 @@ let
   nameOf = requirement: lib.toLower (builtins.head (builtins.match "([A-Za-z0-9-]+).*" requirement));
 in
 # Earlier versions cannot turn off kitty's key protocol, with which a console does not recognise ctrl-e.
-assert lib.assertMsg (lib.versionAtLeast python3Packages.textual.version "8.2.7") "plasmatui needs Textual 8.2.7 or newer";
+assert !lib.versionOlder python3Packages.textual.version "8.2.7" || throw "plasmatui needs Textual 8.2.7 or newer";
 python3Packages.buildPythonApplication {
   pname = project.name;
   inherit (project) version;

@@ -39,7 +39,10 @@ let
     platforms.linux = [ ];
     mkIf = condition: value: if condition then value else null;
   };
-  python3Packages = lib.genAttrs (b.fromJSON ''NAMES'') (name: name) // { buildPythonApplication = set: set; };
+  python3Packages = lib.genAttrs (b.fromJSON ''NAMES'') (name: name) // {
+    buildPythonApplication = set: set;
+    textual = { outPath = "textual"; version = "8.2.7"; };
+  };
   pkgs = {
     callPackage = file: _: import file {
       inherit lib python3Packages; mtools = "m"; nixos-anywhere = "a"; openssh = "o"; xorriso = "x";

@@ -227,16 +227,21 @@ def test_update_brings_the_host_key_to_a_node_whose_profile_has_chosen_ssh(node)
 def test_update_never_replaces_the_host_key_of_an_initrd(node, here):
     text = node.rack.inventory.read_text()
     node.rack.inventory.write_text(text.replace("  worker: {", "  worker: {disk_unlock: ssh, ", 1))
-    installed = system_of(node.rack, node.name).secrets
-    key = installed[initrd.HOST_KEY] = (initrd_host_key(node.secrets), 0o600)
+
+    def update():
+        release(node.rack, next(DAYS), "6.18.1")
+        record = node.operator.ended(node.operator.start(UpdateOrder(next_boot=True), node.name), LONG)
+        assert record.state is DONE, told(record)
+        return record.nodes[0].message
+
+    update()
+    key = (node.secrets / initrd.HOST_KEY).read_bytes()
+    assert "cannot unlock" not in update()
     (node.secrets / initrd.HOST_KEY).unlink()
     if here == "another":
         initrd_host_key(node.secrets)
-    release(node.rack, next(DAYS), "6.18.1")
-    number = node.operator.start(UpdateOrder(next_boot=True), node.name)
-    record = node.operator.ended(number, LONG)
-    assert "this host cannot unlock its disk" in record.nodes[0].message, told(record)
-    assert installed[initrd.HOST_KEY] == key
+    assert "this host cannot unlock its disk" in update()
+    assert system_of(node.rack, node.name).secrets[initrd.HOST_KEY] == (key, 0o600)
     assert (node.secrets / initrd.HOST_KEY).exists() == (here == "another")
 
 
