@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
+import itertools
 import logging
 from collections.abc import Callable
 from typing import cast
@@ -96,6 +98,7 @@ class _Session(asyncssh.SSHServerProcess[bytes]):
         self._user = user
         self._running: asyncio.Task[int] | None = None
         self._killed = ""
+        self._unsent: list[tuple[asyncssh.SSHWriter[bytes], bytes]] = []
         self._over = asyncio.Event()
 
     def signal_received(self, signal: str) -> None:
@@ -137,9 +140,18 @@ class _Session(asyncssh.SSHServerProcess[bytes]):
     def _writer(self, stream: asyncssh.SSHWriter[bytes]) -> Write:
         def write(data: bytes) -> None:
             if not self._over.is_set():
-                stream.write(data)
+                if not self._unsent:
+                    asyncio.get_running_loop().call_soon(self._send)
+                self._unsent.append((stream, data))
 
         return write
+
+    def _send(self) -> None:
+        """Send what a script has printed without waiting as one packet, as sshd does with what it finds in its pipe."""
+        for stream, writes in itertools.groupby(self._unsent, key=lambda write: write[0]):
+            with contextlib.suppress(BrokenPipeError):
+                stream.write(b"".join(data for _, data in writes))
+        self._unsent.clear()
 
     async def _typed(self, process: asyncssh.SSHServerProcess[bytes]) -> int:
         """Read lines from a terminal, or a script from a pipe."""
