@@ -86,6 +86,8 @@ def _is_there(name: str) -> bool:
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     for item in items:
+        if item.get_closest_marker("root") and os.geteuid() != 0 and not REQUIRE_LAB:
+            item.add_marker(pytest.mark.skip(reason="needs root"))
         missing = [name for marker in item.iter_markers("needs") for name in marker.args if not _is_there(name)]
         if missing and not REQUIRE_LAB:
             item.add_marker(pytest.mark.skip(reason=f"not installed: {', '.join(missing)}"))

@@ -14,7 +14,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        stage: [readme, lint, lowest, rest, vm]
+        stage: [readme, lint, lowest, newest, rest, vm]
     container:
       image: buildpack-deps:bookworm
       # The lab makes namespaces and control groups, and its daemons need an init that reaps them.
@@ -23,7 +23,7 @@ jobs:
       - uses: actions/checkout@v5
       # The checkout belongs to the runner's user, and the tests run as root.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - if: matrix.stage == 'rest'
+      - if: matrix.stage == 'rest' || matrix.stage == 'newest'
         uses: mamba-org/setup-micromamba@v2
       - run: .ci/run ${{ matrix.stage }}
 

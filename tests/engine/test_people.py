@@ -352,7 +352,7 @@ async def as_user(uid: int, gid: int, socket: Path) -> dict[str, str]:
     return answer
 
 
-@pytest.mark.skipif(os.getuid() != 0, reason="needs root: becomes another Unix user")
+@pytest.mark.root
 @pytest.mark.parametrize(
     ("access", "told"),
     [

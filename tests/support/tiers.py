@@ -33,6 +33,7 @@ LEFT_OUT = (
         ("lab", "vm", "needs"),
         (TESTS / "lab", *_files("unit/bmc", "pyghmi_driver")),
     ),
+    Group("tests that need root", ("root",)),
     Group("the screen in a real terminal", ("pty",), (TESTS / "pty",)),
     Group(
         "the simulated rack with the engine as a process, in real time",

@@ -109,7 +109,7 @@ def test_missing_keys_are_all_named(tmp_path: Path) -> None:
         (b"version: 1\ncluster: {name: \xff}\n", "2:17: error: found the byte 0xff, expected UTF-8 text"),
         (b"a\x00b", "1:2: error: YAML: found the control character \\x00, expected printable text"),
         (b"- 1\n", "1:1: error: inventory: found a list, expected a mapping (key: value)"),
-        (b"[" * 100_000, "1:33: error: found more than 32 levels of nesting"),
+        (b"[" * 500, "1:33: error: found more than 32 levels of nesting"),
         (b"a: 1\n---\nb: 1\n", "2:1: error: found a second YAML document, expected one"),
     ],
 )
@@ -635,3 +635,8 @@ def test_own_commands_are_lists_of_words(tmp_path: Path) -> None:
     assert "actions.b: found no command, expected command: [PROGRAM, ARGUMENT, ...]" in "".join(wrong)
     assert "actions.a: found" in wrong[0]
     assert "did you mean drain?" in wrong[-1]
+
+
+def test_endless_nesting_is_refused_by_us_or_by_a_newer_libyaml(tmp_path: Path) -> None:
+    (error,) = errors(tmp_path, b"[" * 100_000)
+    assert "nesting" in error

@@ -60,7 +60,7 @@ def test_another_users_file_in_a_sticky_directory(inventory: Path, monkeypatch: 
         check_writable(inventory)
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="only root can give files away")
+@pytest.mark.root
 @pytest.mark.parametrize(
     ("owner", "group", "mode", "may"),
     [(0, 0, 0o664, True), (0, 4711, 0o644, True), (0, 4711, 0o664, False), (4711, 0, 0o664, False)],

@@ -26,7 +26,7 @@ def test_cron_uses_the_directory_of_the_login(run_user: Path, monkeypatch: pytes
     assert runtime_root() == run_user / "plasmatui"
 
 
-@pytest.mark.skipif(os.getuid() != 0, reason="only root can give a directory to somebody else")
+@pytest.mark.root
 def test_the_variable_of_another_user_is_not_used(
     run_user: Path, private_directories: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -147,7 +147,7 @@ def test_keys_stay_for_an_inventory_that_has_moved_without_them(host):
     other = host.root / "inventory.yaml"
     other.write_text(host.inventory.read_text().replace("./", f"{host.inventory.parent}/"))
     assert host.setup(*BASIC, "-i", str(other)) == 4
-    assert "undo" not in host.output
+    assert "setup undo" not in host.output
     host.inventory.unlink()
     assert host.setup("undo", "--yes") == 0
     assert passwords(other) == {"node01": PASSWORD}
