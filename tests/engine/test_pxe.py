@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import threading
 import time
 from pathlib import Path
@@ -168,6 +169,7 @@ async def test_reading_all_bytes_finds_what_sizes_do_not_tell(rig: Rig) -> None:
     data = bytearray(kernel.read_bytes())
     data[-1] ^= 1
     kernel.write_bytes(data)
+    os.utime(kernel, (1, 1))  # the clock of files is coarse, and may not have moved since the deployment
     assert (await rig.images()).versions[0].state is ImageState.WHOLE, "what was read before holds no more"
     await rig.client.ask(wire.VerifyImage(name))
     seen = (await rig.images()).versions[0]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shlex
 
 import pytest
@@ -66,7 +67,7 @@ def test_import_then_update_through_a_jump_host_as_deploy_user(container: Node, 
     lab.next_system(initrdTag="1")
     assert container.plasmatui("-i", "fleet.yaml", "update", "@all", "--plan") == 0
     assert "reboots (initrd)" in container.output
-    assert not [word for word in ("FiberLB", "BMC", "VM", "/admin/") if word in container.output], "it has none of them"
+    assert not re.findall(r"FiberLB|/admin/|(?<!\S)(?:BMC|VM)s?\b", container.output), "it has none of them"
     new = lab.next_system()
     assert container.plasmatui("-i", "fleet.yaml", "update", "@all", "--plan") == 0
     assert "returns to generation 1 if it is unhealthy afterwards. A timer on the node does that" in container.output

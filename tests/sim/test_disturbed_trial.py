@@ -175,7 +175,7 @@ def test_at_no_step_is_a_system_kept_without_its_own_gate(order, event):
     ("order", "step", "event"),
     [
         (live_update, "see-ssh", Node.resets),
-        pytest.param(live_update, "switch", Node.goes_down, marks=pytest.mark.many),
+        (live_update, "switch", Node.goes_down),
         (update_by_reboot, "see-health-again", Node.resets),
         (reboot, "see-health-again", Node.resets),
     ],
@@ -201,7 +201,7 @@ def test_system_of_somebody_else_is_left_alone(action, step):
 @pytest.mark.parametrize(
     ("order", "step"),
     [
-        pytest.param(live_update, "test", marks=pytest.mark.many),
+        (live_update, "test"),
         (live_update, "see-health"),
         pytest.param(update_by_reboot, "see-health-again", marks=pytest.mark.many),
         pytest.param(reboot, "see-health-again", marks=pytest.mark.many),

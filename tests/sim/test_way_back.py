@@ -210,7 +210,7 @@ def test_unit_that_does_not_start_fails_the_update_although_no_unit_has_failed(r
     assert "backup.service" in part.message
 
 
-@pytest.mark.parametrize("fault", ["start-job-fails", pytest.param("switch-fails=4", marks=pytest.mark.many)])
+@pytest.mark.parametrize("fault", ["start-job-fails", "switch-fails=4"])
 def test_unit_that_needs_the_new_kernel_is_judged_after_the_reboot(rack, node, fault, monkeypatch):
     actions, switch = [], nixos._Switch.run
     monkeypatch.setattr(nixos._Switch, "run", lambda own, action: actions.append(action) or switch(own, action))
@@ -272,7 +272,6 @@ def test_unit_of_a_logged_in_user_gives_a_warning(rack, node, monkeypatch):
     assert "user guest, sync.service" in part.message
 
 
-@pytest.mark.slow
 def test_node_that_is_back_with_a_failed_unit_is_known_to_be_back(rack, node):
     new_system(rack, node)
     rack.rack.fault(node, "switch-fails=4")
@@ -283,7 +282,6 @@ def test_node_that_is_back_with_a_failed_unit_is_known_to_be_back(rack, node):
     assert Operator(rack).run(UndrainOrder(), node).state is DONE
 
 
-@pytest.mark.slow
 def test_system_that_is_collected_before_its_copy_is_built_again(rack, node, monkeypatch):
     copy, copies = nix._copy, []
 
