@@ -95,7 +95,9 @@ async def end_order_early(world, mishap, order, node, at):
     assert state_of(world, node).holds_system, mishap.step
     assert kept() == before, mishap.step
     assert "it is in use" in await refusal(world, ProvisionOrder(), node), mishap.step
-    await run(world, BootOrder(disk=True), node)
+    await asyncio.sleep(5)  # or the boot that the order has begun would count as the next one
+    booted = await run(world, BootOrder(disk=True), node)
+    assert booted.state is OperationState.DONE, booted.message
     await engine._looks.check_machines((node,))
     assert state_of(world, node).health is Health.OK, mishap.step
     return row

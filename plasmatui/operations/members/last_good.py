@@ -170,6 +170,7 @@ async def boot_last_good(work: NodeWork) -> None:
     Raises:
         NodeFailedError, NodeLeftError: with the reason, where the node stands, and the way on.
     """
+    work.update(before="does not boot")
     try:
         choice = await _select(work)
         await work.act("boot-good", lambda: _boot_from_disk(work), seen=lambda: _has_left_installer(work))
