@@ -6,7 +6,7 @@ import asyncio
 import contextlib
 import os
 import signal
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Coroutine, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
@@ -16,6 +16,9 @@ MAX_BYTES: Final = 1 << 20
 
 TERMINATE_TIMEOUT: Final = 5.0
 """Seconds between SIGTERM and SIGKILL."""
+
+LAST_OUTPUT_TIMEOUT: Final = 1.0
+"""Seconds for the rest of a program's output after its exit."""
 
 
 @dataclass(frozen=True)
@@ -27,16 +30,56 @@ class Finished:
     err: bytes = b""
 
 
+class _UntilExit(asyncio.SubprocessProtocol):
+    """Tells a program's exit from the end of its output. `asyncio.subprocess.Process.wait` waits for both."""
+
+    def __init__(self) -> None:
+        self.exited = asyncio.Event()
+        self.closed = asyncio.Event()
+        self.tail = b""
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        self._transport = transport
+
+    def pipe_data_received(self, fd: int, data: bytes) -> None:
+        self.tail = (self.tail + data)[-MAX_BYTES:]
+
+    def process_exited(self) -> None:
+        self.exited.set()
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        self._transport.close()
+        self.closed.set()
+
+
 async def failure_of(argv: Sequence[str], *, timeout: float, stdin: bytes = b"") -> str:
-    """Run a program. Return why it failed, with its last line, which is not cleaned. Return "" if it succeeded."""
+    """Run a program. Return why it failed, with its last line, which is not cleaned. Return "" if it succeeded.
+
+    Only its exit is awaited: it may leave a child that delivers a message, and keeps the output open.
+    """
     try:
-        done = await run(argv, timeout=timeout, stdin=stdin, merged=True)
-    except TimeoutError:
-        return f"{argv[0]} did not end within {timeout:g} s"
+        transport, program = await asyncio.get_running_loop().subprocess_exec(
+            _UntilExit, *argv, stderr=asyncio.subprocess.STDOUT, start_new_session=True
+        )
     except OSError as error:
         return f"{argv[0]} cannot be run: {error.strerror}"
-    last = done.out.decode(errors="replace").strip().splitlines()[-1:]
-    return "" if done.code == 0 else ": ".join((f"{argv[0]} ended with status {done.code}", *last))
+    try:
+        pipe = transport.get_pipe_transport(0)
+        assert isinstance(pipe, asyncio.WriteTransport)
+        pipe.write(stdin)
+        pipe.close()
+        await asyncio.wait_for(program.exited.wait(), timeout)
+    except TimeoutError:
+        return f"{argv[0]} did not end within {timeout:g} s"
+    finally:
+        if not program.exited.is_set():
+            await _stop(transport.get_pid(), program.exited.wait)
+        with contextlib.suppress(TimeoutError):
+            await asyncio.wait_for(program.closed.wait(), LAST_OUTPUT_TIMEOUT)
+    if transport.get_returncode() == 0:
+        return ""
+    last = program.tail.decode(errors="replace").strip().splitlines()[-1:]
+    return ": ".join((f"{argv[0]} ended with status {transport.get_returncode()}", *last))
 
 
 async def run(
@@ -81,7 +124,7 @@ async def run(
             out, err = await asyncio.gather(_read(process.stdout, max_bytes), _read(process.stderr, max_bytes, on_err))
             return Finished(await process.wait(), out, err)
     except BaseException:
-        await _stop(process)
+        await _stop(process.pid, process.wait)
         raise
 
 
@@ -97,11 +140,11 @@ async def _read(
     return bytes(kept)
 
 
-async def _stop(process: asyncio.subprocess.Process) -> None:
+async def _stop(pid: int, wait: Callable[[], Coroutine[object, object, object]]) -> None:
     for number in (signal.SIGTERM, signal.SIGKILL):
         with contextlib.suppress(ProcessLookupError, PermissionError):  # it has ended, or became root's by sudo
-            os.killpg(process.pid, number)
-        waiter = asyncio.create_task(process.wait(), name=f"end of process {process.pid}")
+            os.killpg(pid, number)
+        waiter = asyncio.create_task(wait(), name=f"end of process {pid}")
         done, _ = await asyncio.wait({waiter}, timeout=TERMINATE_TIMEOUT)
         if done:
             return

@@ -7,12 +7,14 @@ from collections.abc import Iterable
 
 import msgspec
 
-from plasmatui.model.bmc import SensorReading
+from plasmatui.model.bmc import UNREADABLE, SensorReading
+
+_ABSENT = "absent"
 
 
 def told_apart(readings: Iterable[SensorReading]) -> tuple[SensorReading, ...]:
     """Return the readings, and number those with the same name and kind, so that users can see which one is
-    critical."""
+    critical. Empty bays are counted and left out, so that no supply takes the name of one that was pulled."""
     found = tuple(readings)
     total = Counter((one.name, one.kind) for one in found)
     count: Counter[tuple[str, str]] = Counter()
@@ -21,10 +23,16 @@ def told_apart(readings: Iterable[SensorReading]) -> tuple[SensorReading, ...]:
         count[one.name, one.kind] += 1
         if total[one.name, one.kind] > 1:
             one = msgspec.structs.replace(one, name=f"{one.name} {count[one.name, one.kind]}")
-        numbered.append(one)
+        if one.health != _ABSENT:
+            numbered.append(one)
     return tuple(numbered)
 
 
-def unreadable(name: str, why: str) -> SensorReading:
-    """Return the entry for a sensor, or a group of them, that exists and could not be read."""
-    return SensorReading(name, "unreadable", None, "", "unknown", (why,))
+def empty_bay(name: str, kind: str) -> SensorReading:
+    """Return the entry of an absent part, for `told_apart`."""
+    return SensorReading(name, kind, None, "", _ABSENT, present=False)
+
+
+def unreadable(name: str, why: str, *, single: bool = False) -> SensorReading:
+    """Return the entry for a `single` sensor, or a group of them, that exists and could not be read."""
+    return SensorReading(name, UNREADABLE, None, "", "unknown", (why,), present=True if single else None)

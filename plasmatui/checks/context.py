@@ -39,6 +39,7 @@ class Context:
         state: the engine's directory.
         identities: reads which machine each node is; returns its contradictions, None if nothing confirms it.
         poll: makes the facts of Kubernetes, Slurm and Ceph in `states` fresh. check_machines: the same for findings.
+        watches: for each thing that the engine watches, why it cannot do so on a node; "" if it can.
         tftp_port: 69, except in tests.
     """
 
@@ -54,6 +55,7 @@ class Context:
     identities: Callable[[], Awaitable[Mapping[str, tuple[Contradiction, ...] | None]]] | None = None
     poll: Callable[[], Awaitable[None]] = lambda: asyncio.sleep(0)
     check_machines: Callable[[], Awaitable[None]] = lambda: asyncio.sleep(0)
+    watches: Mapping[str, Callable[[str], str]] = field(default_factory=dict)
     _shared: dict[str, asyncio.Task[Any]] = field(default_factory=dict)
 
     async def once(self, key: str, work: Callable[[], Coroutine[Any, Any, T]]) -> T:

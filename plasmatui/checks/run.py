@@ -33,7 +33,7 @@ log = logging.getLogger(__name__)
 
 LIMIT: Final = 90.0
 """Seconds for one check. The queries in it have their own, shorter limits."""
-LIMITS: Final = {"flake-nodes": host.FLAKE_LIMIT + 5.0, "node-health": 300.0}
+LIMITS: Final = {"flake-nodes": host.FLAKE_LIMIT + 5.0, "node-health": 300.0, "node-watched": 300.0}
 AT_ONCE: Final = 16
 
 WORK: Final[dict[str, Callable[[Context], Awaitable[Found]]]] = {
@@ -68,6 +68,7 @@ WORK: Final[dict[str, Callable[[Context], Awaitable[Found]]]] = {
     "node-space": systems.space,
     "node-load": usage.load,
     "node-health": watching.machines,
+    "node-watched": watching.watched,
     "dns-forward": names.forward,
     "dns-reverse": names.reverse,
     "cluster-ca": certificates.authority,

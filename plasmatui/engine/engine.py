@@ -39,6 +39,7 @@ from plasmatui.engine.operations.step_logs import OperationLogs, tidy
 from plasmatui.engine.operations.withheld import Withheld
 from plasmatui.engine.process.description import Description
 from plasmatui.engine.process.idleness import Idleness
+from plasmatui.engine.process.last_hook import LastHook
 from plasmatui.engine.process.log_server import LogForwarder
 from plasmatui.engine.process.lost_journal import LostJournal, emptied
 from plasmatui.engine.process.memory import return_memory
@@ -245,8 +246,8 @@ class Engine:
         )
         self._metrics = MetricsPort(self._store, self.status, started)
         self._forwarder = LogForwarder(self._store, journal, self._memory, in_use)
-        self._notifier = Notifier(self._store, self._memory, in_use)
         machines = self._health.machines
+        self._notifier = Notifier(self._store, self._memory, in_use, machines, LastHook(paths))
         self._hardware = HardwareWatch(self._store, in_use, machines, self._backend.query)
         self._looks = SystemLooks(self._store, in_use, lambda: self._systems.hosts, machines, self._hardware.check)
         checks = ChecksRequests(
@@ -259,6 +260,7 @@ class Engine:
             self._survey,
             self._workloads.poll,
             self._looks.check_machines,
+            {"system": self._looks.why_unwatched, "hardware": self._hardware.why_unwatched},
         )
         self._pxe = PxeRequests(self._store, self._watch.boots, checks, in_use)
         handler = RequestHandler(
@@ -416,6 +418,7 @@ class Engine:
             raise
         self._tasks.spawn(self._sharing.keep(lambda: self._inventory.current.policy.access), "sockets")
         await self._metrics.retarget(self._inventory.current.policy.metrics)
+        await self._notifier.retarget()
         self._store.note(f"engine {__version__} started, process {os.getpid()}")
         log.info("serving %s on %s", self._inventory.current.path, self._paths.socket)
 
@@ -512,6 +515,7 @@ class Engine:
         except EngineStartError as error:
             self._store.notice("shared", str(error))
         await self._server.regrade()
+        await self._notifier.retarget()
         self._hardware.retarget()
 
     def _is_monitored(self) -> bool:

@@ -65,9 +65,21 @@ class BootDevice(msgspec.Struct, frozen=True):
 SUMMARY = "summary"
 """Kind of the reading by which a BMC says that the machine as a whole is not well."""
 
+STORAGE = "storage"
+"""Kind of the same for one controller and its drives."""
+
+UNREADABLE = "unreadable"
+"""Kind of the entry for sensors that could not be read."""
+
 
 class SensorReading(msgspec.Struct, frozen=True):
-    """One sensor. `value` is None for discrete or unreadable sensors. `states` has the asserted states as text."""
+    """One sensor. `value` is None for discrete or unreadable sensors. `states` has the asserted states as text.
+
+    Attributes:
+        present: whether its part is there. None if the sensor does not tell.
+        redundancy: it says whether a group of parts can still lose one.
+        serial: the serial number of its part, "" if it is not known.
+    """
 
     name: str
     kind: str
@@ -75,6 +87,9 @@ class SensorReading(msgspec.Struct, frozen=True):
     units: str
     health: str  # "ok" | "warning" | "critical" | "failed" | "unknown"
     states: tuple[str, ...] = ()
+    present: bool | None = None
+    redundancy: bool = False
+    serial: str = ""
 
 
 class SelEntry(msgspec.Struct, frozen=True):

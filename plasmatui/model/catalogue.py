@@ -6,6 +6,7 @@ from typing import Literal
 import msgspec
 
 from plasmatui import knowledge
+from plasmatui.model.parts import Verdict
 from plasmatui.model.words import Severity
 
 
@@ -53,6 +54,8 @@ class Entry(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         example: lines of logs, consoles and programs that come with it.
         console: messages that raise it.
         step_error: it ends a step of an operation, but says nothing about the node, so it is never a node's finding.
+        machine: for a finding about a node's power, hardware or system, its short word in the Health view.
+        verdict: what it means for its node, if it is an error.
     """
 
     id: str
@@ -64,6 +67,8 @@ class Entry(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     console: tuple[ConsoleCause, ...] = ()
     step_error: bool = False
     command: str = ""
+    machine: str = ""
+    verdict: Verdict = Verdict.FAILED
 
     @property
     def lines(self) -> tuple[str, ...]:

@@ -52,7 +52,10 @@ OF_FINDINGS = ("finding", "finding-cleared")
 
 
 class FindingCleared(msgspec.Struct, frozen=True, tag="finding-cleared"):
+    """`repaired`: False if its subject was only silenced, removed or switched off."""
+
     id: str
+    repaired: bool = True
 
 
 class OperationTouched(msgspec.Struct, frozen=True, tag="operation"):

@@ -2,18 +2,21 @@
 
 import msgspec
 
+from plasmatui.model.parts import Verdict
 from plasmatui.model.words import Severity
 
 
 class FindingKind(msgspec.Struct, frozen=True):
     """An entry of the catalogue. `remedy` is a sentence that says what to do, with the key or command.
-    `command`: see `catalogue.Entry`."""
+    `command`, `machine`, `verdict`: see `catalogue.Entry`."""
 
     id: str
     severity: Severity
     cause: str
     remedy: str
     command: str = ""
+    machine: str = ""
+    verdict: Verdict = Verdict.FAILED
 
 
 class Sign(msgspec.Struct, frozen=True):

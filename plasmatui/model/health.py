@@ -2,11 +2,12 @@
 characters."""
 
 from collections.abc import Iterable
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 import msgspec
 
 from plasmatui import units
+from plasmatui.model.findingkind import FindingKind
 from plasmatui.model.node import Finding, NodeState
 from plasmatui.model.words import Health, Lifecycle, Power, Severity
 
@@ -193,8 +194,9 @@ class NodeSystem(msgspec.Struct, frozen=True):
         declared: version of the system that the flake declares, "" if not evaluated. undeclared: why the evaluation
             failed. evaluated: Unix seconds of the evaluation; later readings keep it.
         joins: the first-boot units, one for each raft group that the node has a unit for.
-        failed: failed units.
-        mirrors: a line for each disk missing from a mirror, with the command that adds a new one.
+        failed: failed units. excused: those of them that `policy.ignore_units` names.
+        mirrors: a line for each fault of an array or its disks. file_systems: the same for file systems.
+        unreadable: a line for each source that could not be read.
         unreached: ports of voters that it needs and does not reach, each with the fault.
     """
 
@@ -214,6 +216,14 @@ class NodeSystem(msgspec.Struct, frozen=True):
     mirrors: tuple[str, ...] = ()
     usage: NodeUsage | None = None
     unreached: tuple[str, ...] = ()
+    excused: tuple[str, ...] = ()
+    file_systems: tuple[str, ...] = ()
+    unreadable: tuple[str, ...] = ()
+
+    @property
+    def unexcused(self) -> tuple[str, ...]:
+        """The failed units that count."""
+        return tuple(unit for unit in self.failed if unit not in self.excused)
 
     @property
     def differs(self) -> bool:
@@ -318,19 +328,16 @@ POWER_LOST: Final = "power-lost"
 LOGIN_LOST: Final = "login-lost"
 PART_FAILED: Final = "part-failed"
 HARDWARE_WARNING: Final = "hardware-warning"
+NODE_DOWN: Final = "node-down"
+MIRROR_DEGRADED: Final = "mirror-degraded"
+DISK_FULL: Final = "disk-full"
+FILE_SYSTEM_FAILED: Final = "file-system-failed"
+SOURCE_UNREADABLE: Final = "source-unreadable"
+PART_SILENCED: Final = "part-silenced"
 
-MACHINE_FINDINGS: Final = {
-    POWER_LOST: "power",
-    LOGIN_LOST: "login",
-    PART_FAILED: "part",
-    "mirror-degraded": "disk",
-    "disk-full": "disk",
-    HARDWARE_WARNING: "part",
-    "generation-drift": "drift",
-    "resources-low": "load",
-    "peer-unreachable": "net",
-}
-"""Findings about a node's power, hardware and system, with a short word for each."""
+LOGIN_REFUSED: Final = 1
+LOGIN_SILENT: Final = 2
+"""Levels of a lost login: the machine is known to run, or it gives no answer at all."""
 
 ON_PURPOSE: Final = frozenset({"drained", "off", "busy", "booting", "installer"})
 """Words of `state_word` for nodes that are intentionally out of service."""
@@ -339,8 +346,32 @@ _BOOTS: Final = {"running": "booting", "installer-up": "installer", "stopped": "
 """Words for nodes whose system does not run, by the outcome of their boot."""
 
 
+def kind_of(finding: str) -> FindingKind | None:
+    """Return the catalogue's entry for a finding's id."""
+    from plasmatui.model.findings import FINDINGS  # a screen without findings need not read the catalogue
+
+    return FINDINGS.get(finding)
+
+
+def machine_word(finding: str) -> str:
+    """Return the short word of a finding about a node's power, hardware or system, and "" for any other."""
+    kind = kind_of(finding)
+    return "" if kind is None else kind.machine
+
+
 def machine_findings(state: NodeState) -> tuple[Finding, ...]:
-    return tuple(each for each in state.findings if each.id in MACHINE_FINDINGS)
+    return tuple(each for each in state.findings if machine_word(each.id))
+
+
+if not TYPE_CHECKING:
+
+    def __getattr__(name: str) -> dict[str, str]:
+        """Released programs import `MACHINE_FINDINGS`."""
+        if name != "MACHINE_FINDINGS":
+            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+        from plasmatui.model.findings import FINDINGS
+
+        return {id_: kind.machine for id_, kind in FINDINGS.items() if kind.machine}
 
 
 def health_of(findings: Iterable[Finding]) -> Health:

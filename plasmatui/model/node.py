@@ -4,6 +4,7 @@ import msgspec
 
 from plasmatui.model.bmc import BootDevice
 from plasmatui.model.facts import NodeFacts, SystemKind
+from plasmatui.model.parts import Part
 from plasmatui.model.words import INSTALLED, BmcStatus, ConsoleStatus, Health, Lifecycle, Power, Severity, Stage
 
 WITH_SYSTEM = INSTALLED | {Lifecycle.JOINING, Lifecycle.INSTALLED}
@@ -93,8 +94,8 @@ class ConsoleState(msgspec.Struct, frozen=True):
 
 
 class Finding(msgspec.Struct, frozen=True):
-    """A problem of a node, from the catalogue in `model.findings`. `parts`: the sensor of each line of evidence, for
-    findings about hardware."""
+    """A problem of a node, from the catalogue in `model.findings`. `subjects`: what each line of evidence is about,
+    for findings about parts and services. `parts`: the names of the parts."""
 
     id: str
     severity: Severity
@@ -103,6 +104,7 @@ class Finding(msgspec.Struct, frozen=True):
     since: float
     evidence: tuple[str, ...] = ()
     parts: tuple[str, ...] = ()
+    subjects: tuple[Part, ...] = ()
 
 
 class StageState(msgspec.Struct, frozen=True):

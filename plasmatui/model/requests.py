@@ -336,7 +336,9 @@ class EnrolNode(msgspec.Struct, frozen=True, tag="enrol"):
 
 class LookHealth(msgspec.Struct, frozen=True, tag="look-health"):
     """Check every service and raft group now, including those that did not answer before. Reply: `Done` when all
-    have answered or timed out; the results come with `Changes`."""
+    have answered or timed out; the results come with `Changes`. `nodes`: only the services of these."""
+
+    nodes: tuple[str, ...] = ()
 
 
 class Here(msgspec.Struct, frozen=True, tag="here"):
@@ -434,10 +436,12 @@ class LookSystems(msgspec.Struct, frozen=True, tag="look-systems"):
     have answered or timed out; the results come with `Changes`.
 
     `declared`: also evaluate the systems that the flake declares for them, which can take minutes per node.
+    `running`: leave out those of them that are off, or have no system.
     """
 
     nodes: tuple[str, ...] = ()
     declared: bool = False
+    running: bool = False
 
 
 RequestBody = (

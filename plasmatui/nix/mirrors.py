@@ -1,6 +1,6 @@
-"""Find failed disks of mirrors in the status of md, ZFS and btrfs, with the command to replace each.
+"""Find failed disks and arrays in the status of md, ZFS and btrfs.
 
-Formats: md(4), mdadm(8); zpool-status(8) of OpenZFS 2.1 to 2.3; btrfs-device(8), btrfs-replace(8).
+Formats: md(4), mdadm(8); zpool-status(8) of OpenZFS 2.1 to 2.3; btrfs-device(8), btrfs-filesystem(8).
 """
 
 from __future__ import annotations
@@ -9,110 +9,203 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Final
 
-import msgspec
-
+from plasmatui.model.health import MIRROR_DEGRADED
+from plasmatui.model.parts import Part, PartFault, PartKind, Reading
 from plasmatui.text import clean_line
 
-MIRRORS_ARGV: Final = (
-    "sh",
-    "-c",
-    "cat /proc/mdstat; zpool status -xP; btrfs filesystem show --mounted; "
-    "findmnt --types btrfs --noheadings --output TARGET | head -n 8 | xargs -r -n 1 btrfs device stats; "
-    r"find /dev/disk/by-id -type l -printf '%p\t%l\n'; true",
-)
-"""Print the status of all mirrors. Tools that are not installed print nothing."""
+MD: Final = "md"
+ZFS: Final = "zfs"
+BTRFS: Final = "btrfs"
 
-_ARRAY: Final = re.compile(r"^(md\w+) : (active|inactive)(?: \([\w-]+\))? (?:(raid\d+) )?(.*)$")
-_MEMBER: Final = re.compile(r"([\w/-]+)\[\d+\]((?:\([A-Z]\))*)")
-_COUNT: Final = re.compile(r"\[(\d+)/(\d+)\] \[[U_]+\]")
+MD_ARGV: Final = ("sh", "-c", "! test -e /proc/mdstat || cat /proc/mdstat")
+ZFS_ARGV: Final = ("env", "LC_ALL=C", "zpool", "status", "-xP")
+LINKS_ARGV: Final = ("find", "/dev/disk/by-id", "/dev/disk/by-partlabel", "-type", "l", "-printf", r"%p\t%l\n")
+
+_ARRAY: Final = re.compile(r"^(md\w+) : (active|inactive|broken)(?: \([\w-]+\))?(?: (raid\d+|linear))?(.*)$")
+_MEMBER: Final = re.compile(r" ([\w/-]+)\[\d+\]((?:\([A-Z]\))*)")
+_COUNT: Final = re.compile(r"\[(\d{1,4})/(\d{1,4})\] \[[U_]+\]")
+_CONTAINER: Final = re.compile(r"super external:(?:imsm|ddf)")
 _REBUILT: Final = re.compile(r"(?:recovery|resync|reshape) *= *([\d.]+%)")
 _POOL: Final = re.compile(r"^ *pool: (\S+)$")
-_VDEV: Final = re.compile(r"^\t( *)(\S+) +([A-Z]+) +(\d\S*) +(\d\S*) +(\d\S*)(?: +was (\S+))?")
-_GROUP: Final = re.compile(r"(?:mirror|raidz\d|draid\S*|spare|replacing|logs|cache|spares)(?:-\d+)?")
-_MISSING: Final = re.compile(r"^\s*devid +(\d+) .*path +(\S*) *(?:<missing disk> )?MISSING")
-_SOME_MISSING: Final = "*** Some devices missing"
-_ERRORS: Final = re.compile(r"^\[(\S+)\]\.(\w+)_errs +(\d+)$")
-_LINK: Final = re.compile(r"^(/dev/disk/by-id/(?!dm-|md-|lvm-|wwn-|nvme-eui)\S+)\t\S*/(\w+)$")
-_PART: Final = re.compile(r"(nvme\d+n\d+|mmcblk\d+)p\d+|([a-z]+)\d+")
+_POOL_STOPPED: Final = re.compile(r"^ *state: (FAULTED|UNAVAIL|SUSPENDED)$")
+_DATA_ERRORS: Final = re.compile(r"^errors: (?!No known data errors)(\d* ?data errors|Permanent errors)")
+_VDEV: Final = re.compile(r"^\t *(\S+) +([A-Z]+)\b(?: +(\d\S*) +(\d\S*) +(\d\S*))?(?: +was (\S+))?")
+_GROUP: Final = re.compile(r"(?:NAME|mirror|raidz\d|draid\S*|spare|replacing|logs|cache|spares)(?:-\d+)?")
+_VDEV_LEVELS: Final = {"ONLINE": 1, "DEGRADED": 2, "OFFLINE": 3, "FAULTED": 3, "UNAVAIL": 3, "REMOVED": 3}
+_UUID: Final = re.compile(r"uuid: (\S+)")
+_TOTAL: Final = re.compile(r"Total devices (\d{1,5})")
+_DEVICE: Final = re.compile(r"^[ \t]*devid +(\d+) .*?path +(.*)$", re.MULTILINE)
+_ERRORS: Final = re.compile(r"^\[(\S+)\]\.\w+_errs +(\d{1,18})$", re.MULTILINE)
+_LINK: Final = re.compile(r"^(/dev/disk/\S+)\t\S*/([\w-]+)$", re.MULTILINE)
+_WITH_SERIAL: Final = re.compile(r"/dev/disk/by-id/(?!dm-|md-|lvm-|wwn-|nvme-eui|nvme-nvme)\S+")
+_SERIAL: Final = re.compile(r"(?:_|/virtio-)([^_]{4,}?)(?:_\d)?(?:-\d:\d)?(?:-part\d+)?$")
+_PARTITION: Final = re.compile(r"(nvme\d+n\d+|mmcblk\d+)p\d+|([shv]d[a-z]+)\d+")
+
+_STOPPED: Final = 1000
+"""The level of an array that does not work at all. Otherwise it is the number of disks that it lacks."""
 
 
-class FailedDisk(msgspec.Struct, frozen=True):
-    """A missing or failed disk of a mirror. `mend`: the command that adds a replacement."""
+class DiskNames:
+    """The lasting names of a node's disks, from the output of `LINKS_ARGV`."""
 
-    text: str
-    mend: str
+    def __init__(self, output: str) -> None:
+        self._targets = dict(sorted(_LINK.findall(output), reverse=True))
+        self._ids = {device: path for path, device in self._targets.items() if _WITH_SERIAL.fullmatch(path)}
 
-    def __str__(self) -> str:
-        return clean_line(f"{self.text}; replace it, then: {self.mend}", 400)
+    def _disk(self, device: str) -> str:
+        name = self._targets.get(device) or device.rpartition("/")[2]
+        partition = _PARTITION.fullmatch(name)
+        return (partition[1] or partition[2]) if partition else name
+
+    def _id(self, device: str) -> str:
+        return device if _WITH_SERIAL.fullmatch(device) else self._ids.get(self._disk(device), "")
+
+    def describe(self, device: str) -> str:
+        """Return a name such as `sdb2 (/dev/disk/by-id/ata-...)`. The serial number in it helps to find the disk."""
+        link = self._id(device)
+        return f"{device} ({link})" if link not in ("", device) else device
+
+    def part(self, name: str, device: str, *, group: str = "", level: int = 1) -> Part:
+        serial = _SERIAL.search(self._id(device))
+        return Part(
+            clean_line(name, 200),
+            PartKind.DISK,
+            level,
+            label=clean_line(self._disk(device), 80),
+            serial=clean_line(serial[1], 80) if serial else "",
+            group=group,
+        )
+
+    def array(self, device: str) -> str:
+        """Return the name of an md array. Its number may change at each boot."""
+        for path, target in self._targets.items():
+            if target == device and "/md-name-" in path:
+                return clean_line(path.partition("/md-name-")[2], 80)
+        return clean_line(device, 80)
 
 
-def parse_mirrors(output: str) -> tuple[FailedDisk, ...]:
-    """Return the failed or missing disks from the output of `MIRRORS_ARGV`; none if all mirrors are complete."""
+def _fault(part: Part, text: str) -> PartFault:
+    return PartFault(MIRROR_DEGRADED, part, clean_line(text, 400))
+
+
+def parse_md(output: str, names: DiskNames) -> Reading:
+    """Read the output of `MD_ARGV`."""
     lines = output.splitlines()
-    names = {link[2]: link[1] for line in lines if (link := _LINK.match(line))}
-    return tuple(dict.fromkeys((*_md(lines, names), *_zfs(lines), *_btrfs(lines, names))))
-
-
-def _lasting(device: str, names: Mapping[str, str]) -> str:
-    """Return a name such as `sdb2 (/dev/disk/by-id/ata-...)`. The serial number in it helps to find the disk."""
-    base = device.rpartition("/")[2]
-    part = _PART.fullmatch(base)
-    disk = (part[1] or part[2]) if part else base
-    link = names.get(base) or names.get(disk)
-    return f"{base} ({link})" if link else base
-
-
-def _md(lines: list[str], names: Mapping[str, str]) -> Iterator[FailedDisk]:
+    faults: list[PartFault] = []
+    well = set()
     for number, line in enumerate(lines):
         array = _ARRAY.match(line)
         if array is None:
             continue
-        about = " ".join(lines[number + 1 : number + 4]).partition(" : ")[0]
-        count = _COUNT.search(about)
-        if count is None or int(count[2]) >= int(count[1]):
-            continue
-        members = _MEMBER.findall(array[4])
-        failed = [name for name, marks in members if "(F)" in marks]
-        left = ", ".join(_lasting(name, names) for name, marks in members if not marks)
-        state = f"{array[1]} ({array[3] or 'md'}) has {count[2]} of {count[1]} disks"
-        if rebuilt := _REBUILT.search(about):
-            state += f" and is being rebuilt, {rebuilt[1]}"
-        for name in failed:
-            remove = f"mdadm /dev/{array[1]} --remove /dev/{name}"
-            yield FailedDisk(f"{_lasting(name, names)} failed: {state}", f"{remove} --add /dev/NEW")
-        if not failed:
-            yield FailedDisk(f"{state}; what is left is {left or 'not known'}", f"mdadm /dev/{array[1]} --add /dev/NEW")
-
-
-def _zfs(lines: list[str]) -> Iterator[FailedDisk]:
-    pool = ""
-    for line in lines:
-        if found := _POOL.match(line):
-            pool = found[1]
-        vdev = _VDEV.match(line) if pool else None
-        if vdev is None or vdev[2] == pool or _GROUP.fullmatch(vdev[2]):
-            continue
-        name, state, errors = vdev[2], vdev[3], vdev.group(4, 5, 6)  # large counts are short: 1.20K
-        if state not in ("ONLINE", "AVAIL", "INUSE"):
-            text = f"{vdev[7] or name} of the pool {pool} is {state}"
-        elif any(count != "0" for count in errors):
-            text = f"{name} of the pool {pool} had errors ({errors[0]} read, {errors[1]} write, {errors[2]} checksum)"
+        name = names.array(array[1])
+        details = " ".join(lines[number + 1 : number + 4]).partition(" : ")[0]
+        for member, marks in _MEMBER.findall(array[4]):
+            if "(F)" in marks:
+                part = names.part(member, member, group=name)
+                faults.append(_fault(part, f"{names.describe(member)} failed in {array[1]}"))
+            else:
+                well.add(member)
+        fault = _array_fault(array, details, names)
+        if fault is None:
+            well.add(name)
         else:
-            continue
-        yield FailedDisk(text, f"zpool replace {pool} {name} /dev/NEW")
+            faults.append(fault)
+    return Reading(MD, tuple(faults), frozenset(well))
 
 
-def _btrfs(lines: list[str], names: Mapping[str, str]) -> Iterator[FailedDisk]:
-    errors: dict[str, int] = {}
-    for line in lines:
-        if missing := _MISSING.match(line):
-            text = f"disk {missing[1]} of a btrfs file system is missing"
-            yield FailedDisk(text, f"btrfs replace start {missing[1]} /dev/NEW MOUNTPOINT")
-        elif line.strip() == _SOME_MISSING:
-            yield FailedDisk("a btrfs file system misses a disk", "btrfs replace start NUMBER /dev/NEW MOUNTPOINT")
-        elif counted := _ERRORS.match(line):
-            errors[counted[1]] = errors.get(counted[1], 0) + int(counted[3])
-    for device, count in errors.items():
-        if count:
-            text = f"{_lasting(device, names)} of a btrfs file system had {count} errors"
-            yield FailedDisk(text, f"btrfs replace start {device} /dev/NEW MOUNTPOINT")
+def _array_fault(array: re.Match[str], details: str, names: DiskNames) -> PartFault | None:
+    device, state, level, members = array.groups()
+    if _CONTAINER.search(details):  # it only holds the metadata of other arrays, and is always inactive
+        return None
+    left = ", ".join(names.describe(name) for name, marks in _MEMBER.findall(members) if "(F)" not in marks)
+    count = _COUNT.search(details)
+    if state != "active":
+        lacking = _STOPPED
+        text = f"{device} is {state}; what is left is {left or 'not known'}"
+    elif count is not None and int(count[2]) < int(count[1]):
+        lacking = int(count[1]) - int(count[2])
+        rebuilt = _REBUILT.search(details)
+        text = f"{device} ({level or 'md'}) has {count[2]} of {count[1]} disks"
+        text += f" and is being rebuilt, {rebuilt[1]}" if rebuilt else f"; what is left is {left or 'not known'}"
+    else:
+        return None
+    return _fault(Part(names.array(device), PartKind.ARRAY, lacking, label=device[:80]), text)
+
+
+def parse_zfs(output: str, names: DiskNames) -> Reading:
+    """Read the output of `ZFS_ARGV`, which lists only the pools that have a fault."""
+    if not output.strip():
+        return Reading(ZFS, problem="zpool printed nothing")
+    return Reading(ZFS, tuple(_zfs_faults(output, names)), only_faults="no pools available" not in output)
+
+
+def _zfs_faults(output: str, names: DiskNames) -> Iterator[PartFault]:
+    pool = ""
+    for line in output.splitlines():
+        if found := _POOL.match(line):
+            pool = clean_line(found[1], 80)
+        elif found := _POOL_STOPPED.match(line):
+            yield _fault(Part(pool, PartKind.ARRAY, _STOPPED), f"the pool {pool} is {found[1]}")
+        elif found := _DATA_ERRORS.match(line):
+            text = f"the pool {pool} has {found[1].lower()}; `zpool status -v` names the damaged files"
+            yield _fault(Part(f"{pool} data", PartKind.ARRAY, label=pool), text)
+        elif found := _VDEV.match(line):
+            yield from _vdev_faults(found, pool, names)
+
+
+def _vdev_faults(vdev: re.Match[str], pool: str, names: DiskNames) -> Iterator[PartFault]:
+    name, state, read, write, checksum, former_path = vdev.groups()
+    if name == pool or _GROUP.fullmatch(name) or state not in _VDEV_LEVELS:
+        return
+    path = former_path or name
+    part = names.part(path, path, level=_VDEV_LEVELS[state])
+    subject = f"{names.describe(path)} of the pool {pool}"
+    if state != "ONLINE":
+        number = f"; zpool knows it as {name}" if former_path else ""
+        yield _fault(part, f"{subject} is {state}{number}")
+    elif {read, write, checksum} - {"0", None}:  # large counts are short: 1.20K
+        counts = f"{read} read, {write} write, {checksum} checksum"
+        yield _fault(part, f"{subject} had errors ({counts}); after a clean scrub, `zpool clear` resets them")
+
+
+def btrfs_argv(mount: str) -> tuple[str, ...]:
+    return ("sh", "-c", 'btrfs filesystem show "$1" && btrfs device stats "$1"', "sh", mount)
+
+
+def parse_btrfs(
+    outputs: Mapping[str, str], names: DiskNames, old_errors: Mapping[str, int]
+) -> tuple[Reading, dict[str, int]]:
+    """Read the outputs of `btrfs_argv` by mount point. Also return the new `old_errors`.
+
+    btrfs keeps its counters for life. On a single disk, those that stood when it was first seen are no fault.
+    """
+    faults = []
+    well = set()
+    old_errors = dict(old_errors)
+    for mount, output in outputs.items():
+        array = clean_line(f"btrfs {mount}", 200)
+        devices = _DEVICE.findall(output)
+        present = {path: number for number, path in devices if "MISSING" not in path}
+        stated = _TOTAL.search(output)
+        total = int(stated[1]) if stated else len(devices)
+        if len(present) < total:
+            missing = "".join(f"; disk {number} is missing" for number, path in devices if path not in present)
+            part = Part(array, PartKind.ARRAY, total - len(present))
+            faults.append(_fault(part, f"{array} has {len(present)} of {total} disks{missing}"))
+        else:
+            well.add(array)
+        counters = _ERRORS.findall(output)
+        for path, number in present.items():
+            count = sum(int(errors) for device, errors in counters if device == path)
+            if total == 1:
+                uuid = _UUID.search(output)
+                key = uuid[1][:40] if uuid else array
+                old_errors[key] = min(count, old_errors.get(key, count))
+                count -= old_errors[key]
+            part = names.part(f"{array} disk {number}", path, group=array, level=len(str(count)))
+            if count:
+                text = f"{names.describe(path)} of {array} had {count} errors"
+                faults.append(_fault(part, f"{text}; after a clean scrub, `btrfs device stats -z` resets them"))
+            else:
+                well.add(part.name)
+    return Reading(BTRFS, tuple(faults), frozenset(well)), old_errors

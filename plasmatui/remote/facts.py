@@ -57,6 +57,11 @@ Links = dict[str, tuple[float, str]]
 """Time and target of symbolic links, by path."""
 
 
+def sudo_for_reading(host: Host) -> bool | None:
+    """Return the argument `sudo` for a question that is worth asking without root, too. `read_facts` finds it out."""
+    return False if host in _REFUSING else None
+
+
 async def read_facts(host: Host, *, quiet: bool = False) -> tuple[Identity, SystemFacts]:
     """Return the identity and the system of the machine that answers. Only root may read the UUID, so sudo is used
     where the node has it. `quiet`: a login shell that prints text is an error.
@@ -65,7 +70,7 @@ async def read_facts(host: Host, *, quiet: bool = False) -> tuple[Identity, Syst
         CommandError: it cannot be reached, or its answer is not understood.
     """
     try:
-        ran = await ask(host, FACTS_ARGV, limit=TIMEOUT, sudo=False if host in _REFUSING else None, most=MAX_BYTES)
+        ran = await ask(host, FACTS_ARGV, limit=TIMEOUT, sudo=sudo_for_reading(host), most=MAX_BYTES)
     except CommandError as error:
         if error.id != "sudo-refused":
             raise

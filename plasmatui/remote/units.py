@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import fnmatch
 import json
 import re
 import shlex
@@ -59,6 +60,12 @@ class Units:
     def get(self, name: str) -> Unit | None:
         """Return a unit by its name as systemctl takes it. None if the node has no such unit."""
         return self.loaded.get(name if _SUFFIX.search(name) else f"{name}.service")
+
+
+def is_ignored(unit: str, patterns: Iterable[str]) -> bool:
+    """Whether the user accepts a failure of this unit. A pattern for services needs no suffix."""
+    names = (unit, unit.removesuffix(".service"))
+    return any(fnmatch.fnmatchcase(name, pattern) for pattern in patterns for name in names)
 
 
 def parse_failed(output: bytes) -> tuple[str, ...]:

@@ -8,7 +8,8 @@ from typing import Final
 
 import msgspec
 
-from plasmatui.model.node import Finding, NodeState
+from plasmatui.model.judgement import judge
+from plasmatui.model.node import NodeState
 from plasmatui.model.operation import (
     AddOrder,
     BootOrder,
@@ -122,21 +123,12 @@ def works(operations: Mapping[int, OperationRecord]) -> dict[str, Work]:
     }
 
 
-def of_machine(state: NodeState) -> tuple[Finding, ...]:
-    """Return the findings that say something about the machine itself. That its console cannot be opened does not:
-    many virtual machines and some BMCs have none."""
-    if state.console.finding != "console-silent":
-        return state.findings
-    return tuple(each for each in state.findings if each.id != state.console.finding)
-
-
 def condition_of(state: NodeState, work: Work | None) -> Condition:
     """Return the most important condition: a question, an error, something that runs, a warning, the normal state."""
     if work is not None and (work.node.state is OperationState.HELD or work.held):
         return Condition.HELD
-    worst = (
-        max((each.severity for each in of_machine(state)), key=glyphs.rank, default=None) if state.findings else None
-    )
+    fault = judge(state).worst
+    worst = None if fault is None else fault.finding.severity
     workloads = state.facts.workloads
     if worst is Severity.ERROR and not _is_retried(state, work):
         return Condition.FAILED

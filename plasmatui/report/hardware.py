@@ -23,6 +23,7 @@ def answer_lines(glyph: Glyphs, answer: wire.NodeAnswer) -> list[TextLine]:
                 (f" {glyph[role]} {sensor.health:<9} ", f"role-{role}"),
                 (f"{sensor.name:<24} {value:>14}  ", ""),
                 (f"{sensor.kind} {' '.join(sensor.states)}", "role-muted"),
+                (f" serial number {sensor.serial}" if sensor.serial else "", "role-muted"),
             )
         )
     for entry in answer.sel or ():

@@ -9,7 +9,6 @@ from msgspec.structs import replace
 from plasmatui import units
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.health import (
-    MACHINE_FINDINGS,
     GroupState,
     JoinSeen,
     MemberState,
@@ -18,6 +17,7 @@ from plasmatui.model.health import (
     NodeUsage,
     Replication,
     group_facts,
+    machine_word,
 )
 from plasmatui.model.node import NodeState
 from plasmatui.model.words import Health, Power, Severity
@@ -40,10 +40,13 @@ BUSIEST = 10
 
 SIGNS = {"ok": "ok", "warning": "warning", "error": "error", "unknown": "unknown", "muted": "none"}
 
-NODE_FINDINGS = {"certificate-ends-soon": "cert", "clock-skew": "clock", **MACHINE_FINDINGS}
-"""Findings of a node that are not about its services, with a short word for each."""
-
+_OTHER_WORDS = {"certificate-ends-soon": "cert", "clock-skew": "clock"}
 _JOINED = ("joined", "voter")
+
+
+def short_word(finding: str) -> str:
+    """Return a word for a node's finding that is not about its services or its boot, and "" for others."""
+    return _OTHER_WORDS.get(finding) or machine_word(finding)
 
 
 def look(health: Health, word: str) -> tuple[str, str]:
@@ -68,7 +71,7 @@ def not_booted(state: NodeState) -> str:
     causes = [
         f"{finding.id}: {finding.cause}"
         for finding in state.findings
-        if finding.severity is Severity.ERROR and finding.id not in NODE_FINDINGS
+        if finding.severity is Severity.ERROR and not short_word(finding.id)
     ]
     return f"not booted: {', '.join((stage_words(state.stage), *causes))}"
 
@@ -103,14 +106,16 @@ def system(seen: NodeSystem | None) -> tuple[str, str]:
         return "unknown", "unknown"
     if any(each.state == "refused" for each in seen.joins):
         return "no join", "error"
-    if seen.mirrors:
+    if seen.mirrors or seen.file_systems:
         return "degraded", "error"
+    if seen.unreadable:
+        return "unknown", "unknown"
     if seen.active != seen.next:
         return "drift", "warning"
     if seen.differs:
         return "differs", "warning"
-    if seen.failed:
-        return f"{len(seen.failed)} failed", "warning"
+    if seen.unexcused:
+        return f"{len(seen.unexcused)} failed", "warning"
     return ("reboot", "warning") if seen.reboot_needed else ("ok", "muted")
 
 
@@ -232,8 +237,11 @@ def system_parts(glyph: Glyphs, seen: NodeSystem) -> list[Part]:
         parts.append((" first boot joined ", "role-muted"))
     else:
         parts += [_join_part(glyph, each) for each in seen.joins]
-    if seen.failed:
-        parts.append((f" {glyph['error']} failed: {', '.join(seen.failed)} ", "role-error"))
+    if seen.unexcused:
+        parts.append((f" {glyph['error']} failed: {', '.join(seen.unexcused)} ", "role-error"))
+    if seen.excused:
+        parts.append((f" failed, and excused: {', '.join(seen.excused)} ", "role-muted"))
+    parts += [(f" {glyph['unknown']} {glyph.text(line)} ", "role-unknown") for line in seen.unreadable]
     if seen.usage is not None:
         parts.append((f" {glyph.text(str(seen.usage))} ", "role-muted"))
     return parts

@@ -11,10 +11,12 @@ from msgspec.structs import replace
 
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.failed import FailedOperation
-from plasmatui.model.health import GroupState
+from plasmatui.model.health import PART_SILENCED, GroupState
+from plasmatui.model.judgement import judge
 from plasmatui.model.messages import group_messages
 from plasmatui.model.node import Finding, NodeState
 from plasmatui.model.operation import NodeRecord, OperationRecord
+from plasmatui.model.parts import Verdict
 from plasmatui.model.step import Phase
 from plasmatui.model.words import Health, OperationState, Severity
 from plasmatui.report import glyphs
@@ -91,18 +93,29 @@ def problems(
 def _of_nodes(states: Iterable[NodeState]) -> list[Problem]:
     """Equal findings on several nodes are one problem, with the evidence of all of them."""
     kinds: dict[tuple[str, Severity], dict[str, Finding]] = {}
+    verdicts: dict[tuple[str, str], Verdict] = {}
     for state in sorted((each for each in states if each.findings), key=lambda each: each.name):
+        for fault in judge(state).faults:
+            verdicts[state.name, fault.finding.id] = fault.verdict
         for finding in state.findings:
-            kinds.setdefault((finding.id, finding.severity), {})[state.name] = finding
+            if finding.id != PART_SILENCED:
+                kinds.setdefault((finding.id, finding.severity), {})[state.name] = finding
     found = []
     for findings in kinds.values():
         for group in group_messages((name, each.cause) for name, each in findings.items()):
             names = tuple(group.nodes)
             first, where = findings[names[0]], fold(names)
             evidence = tuple(dict.fromkeys(line for name in names for line in findings[name].evidence))
-            finding = replace(first, cause=group.text, evidence=evidence, remedy=first.remedy.replace("NODE", where))
+            finding = replace(
+                first, cause=group.text, evidence=evidence, remedy=first.remedy.replace("NODE", where), subjects=()
+            )
             found.append(Problem(f"{names[0]} {first.id}", Source.NODE, where, words_of(first.id), finding, names))
-    return found
+
+    def urgency(problem: Problem) -> int:
+        of_nodes = (verdicts.get((name, problem.finding.id), Verdict.WELL) for name in problem.nodes)
+        return min(map(tuple(Verdict).index, of_nodes))
+
+    return sorted(found, key=urgency)
 
 
 def _of_groups(groups: Iterable[GroupState]) -> Iterator[Problem]:

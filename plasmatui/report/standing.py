@@ -6,12 +6,13 @@ import msgspec
 
 from plasmatui import units
 from plasmatui.model.health import ON_PURPOSE, state_word
-from plasmatui.model.node import Finding, NodeState, StageState
+from plasmatui.model.judgement import Fault, judge
+from plasmatui.model.node import NodeState, StageState
 from plasmatui.model.progress import Overdue, estimate, spent
 from plasmatui.model.step import Effect, Phase, StepRecord
 from plasmatui.model.words import BmcStatus, Health, Lifecycle, Power, Stage, without_node
 from plasmatui.report import glyphs
-from plasmatui.report.conditions import MOVING, Condition, Work, condition_of, of_machine
+from plasmatui.report.conditions import MOVING, Condition, Work, condition_of
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import Cell
 from plasmatui.report.operation import activity, asks, question, reason, running_step, watches_boot
@@ -110,7 +111,7 @@ class Standing(msgspec.Struct, frozen=True):
 def standing(state: NodeState, glyph: Glyphs, now: float, work: Work | None = None) -> Standing:
     """`now`: Unix seconds, 0 for no times."""
     condition = condition_of(state, work)
-    worst = max(of_machine(state), key=lambda each: glyphs.rank(each.severity), default=None)
+    worst = judge(state).worst
     if condition in MOVING:
         return _running(condition, state, now, work)
     if work is not None and condition is Condition.HELD:
@@ -123,7 +124,7 @@ def standing(state: NodeState, glyph: Glyphs, now: float, work: Work | None = No
         detail = f"It runs the installer. `plasmatui boot {state.name} --disk` starts its system."
         return Standing(condition, "in rescue", "role-mark", Cell(reason(work.node) if work else detail))
     failed = condition is Condition.FAILED
-    if worst is not None and glyphs.rank(worst.severity) == (
+    if worst is not None and glyphs.rank(worst.finding.severity) == (
         3 if failed else 2 if condition is Condition.WARNING else 0
     ):
         return _found(condition, state, worst, now)
@@ -132,9 +133,12 @@ def standing(state: NodeState, glyph: Glyphs, now: float, work: Work | None = No
     return _quiet(condition, state, glyph, now, failed=work is not None)
 
 
-def _found(condition: Condition, state: NodeState, finding: Finding, now: float) -> Standing:
-    time = f"for {units.age(now - finding.since)}" if finding.since and now else ""
+def _found(condition: Condition, state: NodeState, fault: Fault, now: float) -> Standing:
+    finding = fault.finding
+    time = f"for {units.age(now - fault.since)}" if fault.since and now else ""
     style = role(glyphs.SEVERITY[finding.severity][1])
+    if fault.read is not None:
+        return Standing(condition, words_of(finding.id), style, Cell(clean_line(fault.describe(now), 240)), time)
     if finding.id not in _OF_SERVICES or not finding.evidence:
         return Standing(condition, words_of(finding.id), style, Cell(clean_line(finding.cause, 240)), time)
     service, *others = (clean_line(line.partition(":")[0], 40) for line in finding.evidence)

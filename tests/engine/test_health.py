@@ -432,3 +432,23 @@ async def test_member_that_lost_its_power_is_not_ok(start: Start, inventory: Inv
     assert await answer() == ok
     await switch(Power.OFF)
     assert await answer() == lost, "the old order does not explain it"
+
+
+async def test_services_that_never_answered_beside_others_are_a_warning(start, inventory, monkeypatch):
+    monkeypatch.setattr("plasmatui.engine.health.facts.FOUND_ON", 0.0)
+    running = await start(inventory=inventory)
+    cluster_of(running, inventory).silent.add("n3")
+    for power in (Power.ON, Power.OFF):
+        running.engine._store.tell("n3", "test", PowerSeen(power))
+        await running.engine._health.look()
+        assert ("services-not-seen" in findings(running, "n3")) is (power is Power.ON)
+
+
+async def test_a_look_at_one_node_asks_no_service_of_another(start, inventory, monkeypatch):
+    monkeypatch.setattr(health, "pace_of", lambda **_: 9999.0)
+    running = await start(inventory=inventory)
+    cluster = cluster_of(running, inventory)
+    await running.engine._health.look()
+    cluster.asked.clear()
+    await running.engine._health.look(("n2",))
+    assert {node for node, service, _ in cluster.asked if service == "iam"} == {"n2"}

@@ -13,7 +13,7 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from plasmatui.engine.health import declared, system_looks
+from plasmatui.engine.health import declared
 from plasmatui.engine.health.machines import Machines
 from plasmatui.engine.health.system_looks import SystemLooks, version_of
 from plasmatui.engine.ports import ProblemError
@@ -26,8 +26,10 @@ from plasmatui.model.event import PowerSeen, StageSeen
 from plasmatui.model.health import NodeServices, ServiceState
 from plasmatui.model.node import Node, StageState
 from plasmatui.model.words import Health, Power, Stage
-from plasmatui.nix.mirrors import MIRRORS_ARGV
+from plasmatui.nix.mirrors import MD_ARGV
+from plasmatui.remote import apart
 from plasmatui.text import is_clean
+from tests.support.watched import one_by_one
 from tests.unit.remote.test_facts import nixos_output
 from tests.unit.sim.cluster_site import CONTROL_PLANE
 
@@ -60,7 +62,7 @@ class FakeHost:
             raise CommandError("ssh-refused", self.broken)
         if "/run/booted-system/init" in argv[-1]:
             return Completed(0, self.state.encode(), b"", 0)
-        if tuple(argv) == MIRRORS_ARGV:
+        if tuple(argv) == MD_ARGV:
             return Completed(0, self.mirrors.encode(), b"", 0)
         return Completed(0, (self.journal if argv[0] == "journalctl" else self.failed).encode(), b"", 0)
 
@@ -75,10 +77,7 @@ class FakeHosts:
 
 @pytest.fixture
 def hosts(monkeypatch: pytest.MonkeyPatch) -> FakeHosts:
-    async def one_by_one(host, programs, **_):
-        return [await host.run(argv) for argv in programs]
-
-    monkeypatch.setattr(system_looks, "run_batch", one_by_one)
+    monkeypatch.setattr(apart, "run_batch", one_by_one)
     return FakeHosts()
 
 
@@ -143,7 +142,7 @@ async def test_a_failed_disk_of_a_mirror_is_a_finding_until_it_is_replaced(
     (finding,) = store.states["n1"].findings
     assert finding.id == "mirror-degraded"
     assert "sdb1 failed" in finding.evidence[0]
-    assert "mdadm /dev/md0 --remove /dev/sdb1 --add" in finding.evidence[0]
+    assert finding.parts == ("sdb1", "md0")
     host.mirrors = ""
     await looks.check_machines(("n1",))
     assert findings(store, "n1") == []

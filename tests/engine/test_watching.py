@@ -1,6 +1,7 @@
 """Sensors become findings, and findings become messages."""
 
 import asyncio
+import os
 import time
 from collections import Counter
 from unittest.mock import Mock
@@ -14,20 +15,16 @@ from plasmatui.bmc.fleet_controller import FleetController
 from plasmatui.bmc.member import Clock
 from plasmatui.engine.engine import Engine
 from plasmatui.engine.health.hardware import HardwareWatch
-from plasmatui.engine.health.machines import Machines
 from plasmatui.engine.health.rounds import Rounds
 from plasmatui.engine.health.system_looks import _evidence
 from plasmatui.engine.operations.failed import FailedOperations
-from plasmatui.engine.process.notifier import Notifier
-from plasmatui.engine.state.store import Store
 from plasmatui.inventory.loader import load
-from plasmatui.journal.memory import Memory
 from plasmatui.model import wire
 from plasmatui.model.bmc import SUMMARY, SensorReading
 from plasmatui.model.health import DiskUsage, NodeSystem, NodeUsage
 from plasmatui.model.operation import NodeRecord, OperationRecord, Pace, PowerOrder
 from plasmatui.model.words import OperationState, Power, PowerAction
-from tests.sim.test_unattended import headlines
+from tests.support.watched import Watched, headlines
 
 pytestmark = pytest.mark.simulated_time
 
@@ -42,31 +39,7 @@ nodes:
 """
 
 
-class Watch:
-    def __init__(self, inventory):
-        self.inventory, self.memory = lambda: inventory, Memory(Mock())
-        self.messages, self.failure, self.tasks = [], "", []
-        self.duration = 0
-        self.restart()
-
-    def restart(self):
-        self.stop()
-        self.store = Store(self.inventory().nodes.values(), on_line=lambda *_: None, on_audit=lambda _: None)
-        self.machines = Machines(self.store, self.inventory, self.memory)
-        self.machines.recall()
-        notifier = Notifier(self.store, self.memory, self.inventory)
-        self.tasks = [asyncio.create_task(each) for each in (notifier.collect(), notifier.deliver())]
-
-    def stop(self):
-        for task in self.tasks:
-            assert task.cancel(), task.exception()
-
-    async def hook(self, argv, *, stdin, **_):
-        if not self.failure:
-            self.messages.append(stdin.decode())
-        await asyncio.sleep(self.duration)
-        return self.failure
-
+class Watch(Watched):
     async def read(self, then=Power.ON, **healths):
         kinds = {"System": SUMMARY, "Lid": "Physical Security", "Rest": "unreadable"}
         sensors = tuple(SensorReading(name, kinds.get(name, "fan"), None, "", each) for name, each in healths.items())
@@ -81,9 +54,9 @@ class Watch:
 
 @pytest_asyncio.fixture
 async def watch(tmp_path, monkeypatch):
-    (tmp_path / "inventory.yaml").write_text(INVENTORY)
-    made = Watch(load(tmp_path / "inventory.yaml"))
-    monkeypatch.setattr(process, "failure_of", made.hook)
+    made = Watch(tmp_path, monkeypatch, 100)
+    made.edit(ignored="Spare")
+    await made.restart(rounds=False)
     yield made
     made.stop()
 
@@ -99,7 +72,8 @@ def test_each_listener_makes_the_engine_watch(tmp_path, listener):
 
 async def test_what_is_no_failed_part(watch):
     assert await watch.read(A="unknown", B="warning", Lid="critical") == {}
-    assert await watch.read(Spare="critical", System="critical") == {}
+    assert await watch.read(Spare="critical", System="critical") == {"part-silenced": ("Spare",)}
+    assert await watch.read(Spare="ok") == {}
     assert await watch.read(A="critical", then=Power.OFF) == {}
     assert await watch.read(A="ok", System="critical") == {"hardware-warning": ("System",)}
     await asyncio.sleep(60)
@@ -125,14 +99,11 @@ async def test_a_second_part_is_news_and_a_flapping_one_is_not(watch):
     assert headlines(watch.messages)[4:] == [resolved]
 
 
-@pytest.mark.parametrize("stages", [("power-lost",), ("bmc-unreachable", "login-lost")])
-async def test_a_power_cut_is_one_message(watch, stages):
-    for finding in stages:
-        for node in watch.store.nodes:
-            watch.machines.report(node, finding, (f"{node} is dark",))
-            await asyncio.sleep(0.6)
-        await asyncio.sleep(300)
-    assert headlines(watch.messages) == [[f"PROBLEM n[001-100]: {stages[0]}"]]
+async def test_a_power_cut_is_one_message(watch):
+    for node in watch.store.nodes:
+        watch.machines.report(node, "power-lost", (f"{node} is dark",))
+        await asyncio.sleep(0.6)
+    assert await watch.told(300) == [["PROBLEM n[001-100]: power-lost"]]
     assert len(watch.messages[0]) < 800
 
 
@@ -140,14 +111,14 @@ async def test_a_failing_hook_is_a_problem_and_loses_nothing(watch):
     masking.add("tr0ub4dor&3")
     watch.failure = "mail ended with status 1: tr0ub4dor&3"
     for evidence in (("tr0ub4dor&3\n~!command",), ()):
-        watch.machines.report("n002", "disk-full", evidence)
+        watch.machines.report("n002", "identity-mismatch", evidence)
         await asyncio.sleep(150)
     (notice,) = watch.store.notices.values()
-    watch.restart()
+    await watch.restart(rounds=False)
     await asyncio.sleep(10)
     watch.failure = ""
     await asyncio.sleep(400)
-    assert headlines(watch.messages) == [["PROBLEM n002: disk-full", "RESOLVED n002: disk-full"]]
+    assert headlines(watch.messages) == [["PROBLEM n002: identity-mismatch", "RESOLVED n002: identity-mismatch"]]
     assert "tr0ub4dor" not in notice + watch.messages[0]
     assert "\n~" not in watch.messages[0]
     assert not watch.store.notices
@@ -156,11 +127,11 @@ async def test_a_failing_hook_is_a_problem_and_loses_nothing(watch):
 @pytest.mark.parametrize(("duration", "sent"), [(2, 1), (50, 2)])
 async def test_a_stop_waits_briefly_for_the_hook_and_else_sends_again(watch, duration, sent):
     watch.duration = duration
-    watch.machines.report("n002", "disk-full", ("/",))
+    watch.machines.report("n002", "power-lost", ("it is off",))
     for _ in range(120):
         await asyncio.sleep(0 if watch.messages else 0.5)
     stopped = watch.tasks
-    watch.restart()
+    await watch.restart(rounds=False)
     await asyncio.sleep(4)
     assert all(task.done() for task in stopped)
     await asyncio.sleep(400)
@@ -214,7 +185,31 @@ async def test_background_sensors_give_way_and_count_only_refused_logins():
     assert await bmc.background_sensors() == ()
 
 
-@pytest.mark.parametrize(("free", "found"), [(50, []), (5, ["resources-low"]), (1, ["disk-full"])])
-def test_a_full_disk_is_an_error(free, found):
+@pytest.mark.parametrize(("free", "found"), [(50, []), (5, ["resources-low"]), (1, [])])
+def test_a_disk_is_low_until_it_is_full(free, found):
     usage = NodeUsage(0.0, 1, 100, 100, (DiskUsage("/", 100, free),), None)
     assert [id_ for id_, lines in _evidence(NodeSystem("n", 0.0, usage=usage)).items() if lines] == found
+
+
+async def test_an_operation_that_failed_before_there_was_a_hook_is_no_news(watch):
+    FailedOperations(watch.store, watch.memory)
+    row = NodeRecord("n002", OperationState.FAILED, error="timeout", message="it did not go on")
+    for end, expected in ((time.time() - 60, []), (time.time() + 1, [["PROBLEM n002: operation 8 failed"]])):
+        order = PowerOrder(PowerAction.ON)
+        number = 7 + len(expected)
+        watch.store.operation(
+            OperationRecord(number, order, "a", "", 1.0, OperationState.FAILED, (row,), Pace(), end=end)
+        )
+        assert await watch.told(150) == expected
+
+
+@pytest.mark.real_time
+async def test_a_hook_has_ended_although_its_child_keeps_the_output_open(tmp_path):
+    os.mkfifo(tmp_path / "go")
+    try:
+        assert await process.failure_of(["sh", "-c", 'cat "$0" &', str(tmp_path / "go")], timeout=20) == ""
+    finally:
+        (tmp_path / "go").write_text("")
+    assert (
+        await process.failure_of(["sh", "-c", "cat; exit 3"], timeout=20, stdin=b"why") == "sh ended with status 3: why"
+    )

@@ -1,6 +1,7 @@
 """Parts fail in the real `ipmi_sim` while no client is connected, and the manual's line with curl tells a receiver."""
 
 import asyncio
+import os
 import re
 from pathlib import Path
 
@@ -10,7 +11,7 @@ from plasmatui.base import process
 from plasmatui.engine.devices import make_devices
 from plasmatui.engine.engine import Engine
 from plasmatui.engine.health import hardware, rounds
-from plasmatui.engine.process import notifier
+from plasmatui.engine.process import news, notifier
 from plasmatui.engine.process.process import make_directories
 from plasmatui.inventory.loader import load
 from plasmatui.paths import engine_paths
@@ -18,7 +19,7 @@ from plasmatui.sim.bmc import sdr
 from tests.bench.commands import PROGRAM
 from tests.bench.used import own_directories
 from tests.lab.ipmi_sim_rig import ipmi_sim_rig
-from tests.sim.test_unattended import headlines
+from tests.support.watched import headlines
 
 pytestmark = [pytest.mark.lab, pytest.mark.real_time, pytest.mark.needs("ipmi_sim", "curl")]
 
@@ -39,8 +40,9 @@ sensor_set_event_support 0x20 0 10 enable scanning per-state {0} {0} {0} {0}
 async def test_a_failed_part_and_its_repair_are_one_message_each(tmp_path, monkeypatch):
     for module, names in (
         (rounds, "FIRST TICK SETTLE"),
-        (hardware, "INTERVAL SPIN_UP"),
-        (notifier, "TICK QUIET PATIENCE"),
+        (hardware, "INTERVAL SPIN_UP SECOND_SAMPLE"),
+        (notifier, "TICK"),
+        (news, "QUIET PATIENCE"),
     ):
         for name in names.split():
             monkeypatch.setattr(module, name, 0.1)
@@ -85,3 +87,40 @@ async def test_a_failed_part_and_its_repair_are_one_message_each(tmp_path, monke
                 assert messages.empty()
             finally:
                 await engine.close()
+
+
+async def test_the_heartbeat_ends_with_the_engine_and_a_failed_start_is_told(tmp_path, monkeypatch):
+    beats = []
+
+    async def receive(reader, writer):
+        beats.append(await reader.readuntil(b"\r\n\r\n"))
+        writer.write(b"HTTP/1.1 204 No Content\r\n\r\n")
+        writer.close()
+
+    async def shell(script):
+        return await process.failure_of(["sh", "-ec", script], timeout=120)
+
+    *steps, crontab = re.findall(r"(?m)^ {7}(\S.*)", PAGE.partition("## Notice that the watch has stopped")[2])
+    from_cron = "PATH=/usr/bin:/bin; " + crontab.split(maxsplit=5)[5]
+    monkeypatch.setenv("HOME", str(tmp_path))
+    monkeypatch.setenv("PATH", f"{Path(PROGRAM).parent}:{os.environ['PATH']}")
+    monkeypatch.setenv("no_proxy", "127.0.0.1")
+    monkeypatch.chdir(tmp_path)
+    inventory = tmp_path / "inventory.yaml"
+    hook = f"hooks: {{notify: [tee, -a, '{tmp_path}/inbox']}}"
+    inventory.write_text(f"version: 1\ncluster: {{name: lab}}\n{hook}\nnodes: {{n1: {{mac: '52:54:00:00:00:01'}}}}\n")
+    async with await asyncio.start_server(receive, "127.0.0.1", 0) as server:
+        url = f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}"
+        with own_directories():
+            try:
+                assert await shell("plasmatui engine start") == ""
+                assert await shell(re.sub(r"https://[^/]+", url, "\n".join(steps))) == ""
+                inventory.write_text(inventory.read_text() + "typo: [\n")
+                assert await shell(from_cron) == ""
+            finally:
+                await shell("plasmatui engine stop")
+            for _ in range(2):
+                assert "status 2" in await shell("plasmatui engine run")
+            assert "status 5" in await shell(from_cron)
+    assert len(beats) == 2
+    assert headlines([(tmp_path / "inbox").read_text()]) == [["PROBLEM engine: cannot start"]]

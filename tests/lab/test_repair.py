@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from plasmatui.nix.mirrors import MIRRORS_ARGV, parse_mirrors
+from plasmatui.nix.mirrors import MD_ARGV, DiskNames, parse_md
 from plasmatui.setup.files import Files
 from plasmatui.setup.flake import generate
 from tests.lab.disko import guest as disko
@@ -47,7 +47,7 @@ async def type_lines(guest, lines):
 
 
 async def failed_disks(guest):
-    return parse_mirrors(await guest.shell(shlex.join(MIRRORS_ARGV)))
+    return parse_md(await guest.shell(shlex.join(MD_ARGV)), DiskNames("")).faults
 
 
 async def read_on_console(directory, password):
@@ -91,7 +91,7 @@ async def test_machine_keeps_a_file_through_a_dead_disk_a_new_board_and_a_lost_l
 
     # Disk A has died, and C is blank.
     async with boot(tmp_path, "BC", from_disk=True) as guest:
-        assert "1 of 2 disks" in str(*await failed_disks(guest))
+        assert "1 of 2 disks" in (await failed_disks(guest))[-1].text
         await guest.shell("systemctl start /boot-1; systemctl cancel")  # it would wait 90 s for the dead disk
         before = await guest.shell("sfdisk -d /dev/vda; blkid -p /dev/vda2"), guest.checksum("C")
         for mistake in (disk_recipe("C", 1), disk_recipe("B", 0)):

@@ -11,6 +11,7 @@ from plasmatui.model.operation import UpdateOrder
 from plasmatui.model.words import Lifecycle, PowerAction
 from tests.support.operator import Operator
 from tests.support.quicksite import quick_site
+from tests.support.watched import headlines
 
 
 def receive(site, monkeypatch):
@@ -28,10 +29,6 @@ def receive(site, monkeypatch):
 
 def wait(site, seconds):
     site.do(asyncio.sleep(seconds))
-
-
-def headlines(messages):
-    return [re.findall(r"(?m)^(?:PROBLEM|RESOLVED) .*", text) for text in messages]
 
 
 def store(site):
@@ -101,9 +98,13 @@ def test_a_dead_disk_is_told_once_across_a_restart_and_shown_everywhere(site, me
     assert "mirror-degraded" in " ".join(plan.notes)
     nodes = site.cli("health", "--systems", "--json").json()["nodes"]
     assert [(each["ok"], each["health"]) for each in nodes.values()] == [(True, "ok"), (False, "failed")]
+    assert [each["verdict"] for each in nodes.values()] == ["well", "needs-part"]
+    disk = site.cli("nodes", "--json").json()["nodes"]["node02"]["faults"][0]["part"]
+    assert disk["kind"] == "disk"
+    assert store(site).nodes["node02"].disks[0].endswith(f"_{disk['serial']}")
     site.rack.clear("node02")
     wait(site, 110)
-    assert headlines(messages)[1:] == [["RESOLVED node02: mirror-degraded"]]
+    assert headlines(messages)[1:] == [[f"RESOLVED node02: mirror-degraded {part}" for part in ("md126", "nvme0n1p2")]]
 
 
 def test_nodes_that_were_taken_over_are_watched_before_any_order(site, monkeypatch):
@@ -115,6 +116,18 @@ def test_nodes_that_were_taken_over_are_watched_before_any_order(site, monkeypat
     assert headlines(messages) == [["PROBLEM node02: mirror-degraded"]]
     assert site.cli("health", "node01", "--systems").code == 3
     assert "mirror-degraded" in site.cli("update", "node02", "-y", "--detach").err
+
+
+def test_the_checklist_names_a_node_that_cannot_be_watched(site):
+    site.rack.fault("node01", "ssh-denied")
+    output = site.cli("check", "--online", "--only", "node-watched").out
+    assert "node01: its system is not watched" in output
+    assert "node02" not in output
+
+
+def test_health_of_one_node_logs_in_to_no_other(site, messages):
+    assert site.cli("health", "node01").code == 0
+    assert store(site).systems.keys() == {"node01"}
 
 
 def test_a_rescue_is_no_lost_login(site, messages):

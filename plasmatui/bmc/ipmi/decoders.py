@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import re
 import threading
 import time
 from collections import Counter
@@ -14,6 +15,7 @@ from concurrent.futures import TimeoutError as FutureTimeoutError
 from typing import Any, Final, Protocol, TypeVar
 
 import pyghmi.exceptions as pyghmi_errors
+from msgspec.structs import replace
 from pyghmi.constants import Health
 from pyghmi.ipmi import command as pyghmi_command
 from pyghmi.ipmi import events as pyghmi_events
@@ -22,7 +24,7 @@ from pyghmi.ipmi import fru as pyghmi_fru
 from plasmatui.bmc.controller import BmcError
 from plasmatui.bmc.ipmi import pyghmi_fixes
 from plasmatui.bmc.ipmi.rmcp import INVALID_COMMAND, NO_PRIVILEGE, Reply, code_text
-from plasmatui.bmc.readings import told_apart, unreadable
+from plasmatui.bmc.readings import empty_bay, told_apart, unreadable
 from plasmatui.model.bmc import FruField, SelEntry, SensorReading
 from plasmatui.model.quirks import TEMPORARY_CODES, TIMED_OUT_CODE
 from plasmatui.text import clean_line
@@ -52,6 +54,17 @@ _FRU_SIZE, _READ_FRU = (0x0A, 0x10), (0x0A, 0x11)
 _CANNOT_RETURN_LENGTH, _LENGTH_EXCEEDED, _NO_RECORD = 0xC8, 0xC9, 0xCB
 _CLOCK_NOT_SET: Final = 0x20000000
 """SEL timestamps up to this one count from the BMC's start (IPMI 2.0, section 37.1)."""
+
+# Types of readings and of sensors: IPMI 2.0, tables 42-1 to 42-3.
+_THRESHOLDS: Final = 0x01
+_DIGITAL: Final = 0x03
+_REDUNDANCY: Final = 0x0B
+_SPECIFIC: Final = 0x6F
+_FAN: Final = 0x04
+_SUPPLY: Final = 0x08
+_COOLING: Final = 0x0A
+_DRIVE_BAY: Final = 0x0D
+_FAULT_NAME: Final = re.compile(r"(?<![a-z])(?:fault|fail|failed|failure)(?![a-z])", re.IGNORECASE)
 
 _HEALTH: Final = {Health.Failed: "failed", Health.Critical: "critical", Health.Warning: "warning"}
 """Worst first. pyghmi sets a bit for each threshold that is crossed, so a fan that stands still has all three."""
@@ -296,14 +309,36 @@ def _read_sensor(command: Any, record: Any) -> SensorReading | None:
     43.1): the BMC would answer with its own sensor of that number."""
     name = _clean(record.name)
     if record.sensor_owner != _BMC:
-        return unreadable(name, f"belongs to controller 0x{record.sensor_owner:02x}")
+        return unreadable(name, f"belongs to controller 0x{record.sensor_owner:02x}", single=True)
     answer = command.raw_command(*_READ_SENSOR, data=(record.sensor_number,), rslun=record.sensor_lun)
     if "error" not in answer:
-        return _sensor(record.decode_sensor_reading(command, answer["data"]))
+        return _with_meaning(_sensor(record.decode_sensor_reading(command, answer["data"])), record)
     if answer["code"] != _NO_RECORD:
         raise pyghmi_errors.IpmiException(answer["error"])
     code = command.ipmi_session.code
-    return unreadable(name, code_text(*_READ_SENSOR, code)) if code in (*TEMPORARY_CODES, TIMED_OUT_CODE) else None
+    if code in (*TEMPORARY_CODES, TIMED_OUT_CODE):
+        return unreadable(name, code_text(*_READ_SENSOR, code), single=True)
+    return empty_bay(name, _clean(record.sensor_type)) if record.sensor_type_number == _SUPPLY else None
+
+
+def _with_meaning(reading: SensorReading, record: Any) -> SensorReading:
+    """Add what follows from the sensor's type and its type of reading."""
+    kind = record.sensor_type_number
+    if reading.health == "unknown":
+        return reading
+    if record.reading_type == _REDUNDANCY:
+        return replace(reading, redundancy=True)
+    if record.reading_type == _SPECIFIC and kind in (_SUPPLY, _DRIVE_BAY):
+        if "Present" in reading.states:
+            return replace(reading, present=True)
+        return reading if reading.states else replace(reading, present=False)
+    if record.reading_type == _THRESHOLDS and kind == _FAN and reading.value:
+        return replace(reading, present=True)
+    # The standard gives "asserted" no meaning. "Power Good" is asserted too, so only the name tells.
+    is_fault_signal = record.reading_type == _DIGITAL and _FAULT_NAME.search(reading.name)
+    if is_fault_signal and "Asserted" in reading.states and kind in (_FAN, _SUPPLY, _COOLING, _DRIVE_BAY):
+        return replace(reading, health="critical")
+    return reading
 
 
 def _sensor(reading: Any) -> SensorReading:

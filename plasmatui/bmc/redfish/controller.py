@@ -301,7 +301,8 @@ class RedfishController:
         await self._run("restart", work)
 
     async def sensors(self) -> tuple[SensorReading, ...]:
-        return await self._run("sensors", lambda: self._read(read.sensors), slow=True)
+        sensors = partial(read.sensors, drives_within=attempt_timeout(self.target))  # half of a slow call's time
+        return await self._run("sensors", lambda: self._read(sensors), slow=True)
 
     async def sel(self) -> tuple[SelEntry, ...]:
         return await self._run("event log", lambda: self._read(logs.sel), slow=True)

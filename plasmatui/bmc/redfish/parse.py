@@ -17,6 +17,7 @@ from urllib.parse import quote, urlsplit
 
 import msgspec
 
+from plasmatui.bmc.readings import empty_bay
 from plasmatui.bmc.redfish import ipmi_events
 from plasmatui.model.bmc import FruField, SelEntry, SensorReading
 from plasmatui.model.words import Power, PowerAction
@@ -189,6 +190,9 @@ class System:
     serial: str = ""
     progress: str = ""
     health: str = ""
+    storage: str = ""
+    simple_storage: str = ""
+    smart_storage: str = ""
 
 
 def system(path: str, match: str, body: Json) -> System:
@@ -220,12 +224,18 @@ def system(path: str, match: str, body: Json) -> System:
         serial=(text(body, "SKU") if text(body, "Manufacturer").startswith("Dell") else "")
         or text(body, "SerialNumber"),
         progress=_progress(body),
-        health=_HEALTH.get(max(text(body, "Status", "Health"), text(body, "Status", "HealthRollup"), key=_is_bad), ""),
+        health=worst_health(body),
+        storage=link(body, "Storage"),
+        simple_storage=link(body, "SimpleStorage"),
+        smart_storage=link(body, "Oem", "Hpe", "Links", "SmartStorage")
+        or link(body, "Oem", "Hp", "Links", "SmartStorage"),
     )
 
 
-def _is_bad(health: str) -> bool:
-    return health in ("Warning", "Critical")
+def worst_health(body: Json) -> str:
+    """Return the health of a resource together with all that belongs to it, "" if it reports none."""
+    reported = (text(body, "Status", "Health"), text(body, "Status", "HealthRollup"))
+    return next((health for word, health in reversed(_HEALTH.items()) if word in reported), "")
 
 
 def _progress(body: Json) -> str:
@@ -277,47 +287,61 @@ def allowed_resets(action_info: Json) -> tuple[str, ...]:
 # --- sensors -----------------------------------------------------------------------------------------------------
 
 
-def _absent(item: Json) -> bool:
+def is_absent(item: Json) -> bool:
     return text(item, "Status", "State") == "Absent"
 
 
-def _reading(item: Json, name: str, kind: str, value: float | None, units: str) -> SensorReading:
+def reading(item: Json, name: str, kind: str, value: float | None = None, units: str = "") -> SensorReading:
     state = text(item, "Status", "State")
     health = _HEALTH.get(text(item, "Status", "Health"), "unknown")
     states = (state,) if state and state != "Enabled" else ()
-    if state == "Disabled" and kind != "power supply":  # what the BMC still reports is not measured
+    if state == "Disabled" and kind not in (
+        "power supply",
+        "drive",
+        "volume",
+    ):  # what the BMC still reports is not measured
         value, health = None, "unknown"
-    return SensorReading(name or kind, kind, value, units, health, states)
+    present = True if kind in ("power supply", "fan") and health != "unknown" else None
+    return SensorReading(name or kind, kind, value, units, health, states, present, serial=text(item, "SerialNumber"))
+
+
+def redundancies(body: Json, field: str, kind: str) -> Iterable[SensorReading]:
+    """Return the state of each group of supplies or fans in this field."""
+    for item in parts(body, field):
+        if not is_absent(item) and text(item, "Status", "Health"):
+            yield msgspec.structs.replace(reading(item, text(item, "Name"), kind), redundancy=True)
 
 
 def thermal(body: Json) -> Iterable[SensorReading]:
     """Return the readings in a chassis' Thermal resource."""
     for item in parts(body, "Temperatures"):
-        if not _absent(item):
-            yield _reading(item, text(item, "Name"), "temperature", number(item, "ReadingCelsius"), "C")
+        if not is_absent(item):
+            yield reading(item, text(item, "Name"), "temperature", number(item, "ReadingCelsius"), "C")
     for item in parts(body, "Fans"):
-        if not _absent(item):
+        if not is_absent(item):
             value = number(item, "Reading")
             value = number(item, "ReadingRPM") if value is None else value
             units = {"Percent": "%"}.get(text(item, "ReadingUnits"), "RPM")
-            yield _reading(item, text(item, "Name") or text(item, "FanName"), "fan", value, units)
+            yield reading(item, text(item, "Name") or text(item, "FanName"), "fan", value, units)
 
 
 def power_supplies(body: Json) -> Iterable[SensorReading]:
     """Return the readings in a chassis' Power resource."""
     for item in parts(body, "PowerControl"):
-        yield _reading(item, text(item, "Name") or "Power", "power", number(item, "PowerConsumedWatts"), "W")
+        yield reading(item, text(item, "Name") or "Power", "power", number(item, "PowerConsumedWatts"), "W")
     for item in parts(body, "Voltages"):
-        if not _absent(item):
-            yield _reading(item, text(item, "Name"), "voltage", number(item, "ReadingVolts"), "V")
+        if not is_absent(item):
+            yield reading(item, text(item, "Name"), "voltage", number(item, "ReadingVolts"), "V")
     supplies = parts(body, "PowerSupplies")
     names = [text(item, "Name") for item in supplies]
     for item, name in zip(supplies, names, strict=True):
-        if not _absent(item):
+        if not is_absent(item):
             value = number(item, "PowerInputWatts")
             value = number(item, "LastPowerOutputWatts") if value is None else value
             # On some BMCs, the type is the name of all of them.
-            yield _reading(item, name + _bay(item) if names.count(name) > 1 else name, "power supply", value, "W")
+            yield reading(item, name + _bay(item) if names.count(name) > 1 else name, "power supply", value, "W")
+        elif names.count(name) > 1:
+            yield empty_bay(name + _bay(item), "power supply")
 
 
 def _bay(item: Json) -> str:
@@ -332,32 +356,32 @@ _UNITS: Final = {"Cel": "C", "{rev}/min": "RPM"}
 
 def sensor(item: Json) -> SensorReading | None:
     """Return the reading of a Sensor resource, or None if the measured part is absent."""
-    if _absent(item):
+    if is_absent(item):
         return None
     kind = text(item, "ReadingType")
     units = text(item, "ReadingUnits", limit=12)
     kind = _KINDS.get(kind, kind.lower() or "sensor")
-    return _reading(
+    return reading(
         item, text(item, "Name") or text(item, "Id"), kind, number(item, "Reading"), _UNITS.get(units, units)
     )
 
 
 def fan(item: Json) -> SensorReading | None:
     """Return the reading of a Fan resource in a ThermalSubsystem."""
-    if _absent(item):
+    if is_absent(item):
         return None
     rpm = number(item, "SpeedPercent", "SpeedRPM")
     value = number(item, "SpeedPercent", "Reading") if rpm is None else rpm
-    return _reading(item, text(item, "Name") or text(item, "Id"), "fan", value, "%" if rpm is None else "RPM")
+    return reading(item, text(item, "Name") or text(item, "Id"), "fan", value, "%" if rpm is None else "RPM")
 
 
 def power_supply(item: Json, metrics: Json) -> SensorReading | None:
     """Return the reading of a PowerSupply resource in a PowerSubsystem, with its PowerSupplyMetrics."""
-    if _absent(item):
+    if is_absent(item):
         return None
     value = number(metrics, "InputPowerWatts", "Reading")
     value = number(metrics, "OutputPowerWatts", "Reading") if value is None else value
-    return _reading(item, text(item, "Name") or text(item, "Id"), "power supply", value, "" if value is None else "W")
+    return reading(item, text(item, "Name") or text(item, "Id"), "power supply", value, "" if value is None else "W")
 
 
 # --- event log ---------------------------------------------------------------------------------------------------
@@ -451,7 +475,7 @@ FIELDS: Final = {
 
 def fru(kind: str, area: str, body: Json) -> Iterable[FruField]:
     """Return the fields of a resource that have a value; none if the part is absent."""
-    if _absent(body):
+    if is_absent(body):
         return
     for name, place in FIELDS[kind]:
         value = text(body, *place, limit=TEXT_LIMIT)

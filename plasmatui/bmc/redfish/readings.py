@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable
 from typing import Final
 
@@ -10,6 +11,7 @@ from plasmatui.bmc.readings import told_apart, unreadable
 from plasmatui.bmc.redfish import parse
 from plasmatui.bmc.redfish.http import SYSTEMS, RedfishHttp, RefusedError
 from plasmatui.bmc.redfish.parse import Json
+from plasmatui.bmc.redfish.storage import storage
 from plasmatui.bmc.redfish.walk import CHASSIS_LIMIT, members, resource, whole_members
 from plasmatui.model.bmc import SUMMARY, FruField, SensorReading
 from plasmatui.text import clean_line
@@ -132,26 +134,32 @@ async def ipmi_port(http: RedfishHttp, system: parse.System) -> int | None:
 # --- sensors -----------------------------------------------------------------------------------------------------
 
 
-async def sensors(http: RedfishHttp, system: parse.System) -> tuple[SensorReading, ...]:
-    """Return the readings of the system's chassis, from Thermal and Power, or from the newer subsystems and Sensors."""
+async def sensors(http: RedfishHttp, system: parse.System, drives_within: float) -> tuple[SensorReading, ...]:
+    """Return the readings of the system's chassis, from Thermal and Power, or from the newer subsystems and Sensors.
+    Then read drives, until `drives_within` seconds have passed since the call."""
+    deadline = asyncio.get_running_loop().time() + drives_within
     found: list[SensorReading] = []
     paths = list(await _chassis(http, system))
     further = await _further_chassis(http, system)
     paths += [path for path in further if path not in paths]
     for path in paths:
         chassis = further.get(path) or await resource(http, path)
-        thermal, power = parse.link(chassis, "Thermal"), parse.link(chassis, "Power")
+        thermal = await resource(http, parse.link(chassis, "Thermal"))
+        power = await resource(http, parse.link(chassis, "Power"))
         before = len(found)
-        found += parse.thermal(await resource(http, thermal))
-        found += parse.power_supplies(await resource(http, power))
+        found += parse.thermal(thermal)
+        found += parse.power_supplies(power)
         if len(found) == before:
             found += await _subsystems(http, chassis)
         elif not any(reading.kind == "power supply" for reading in found[before:]):
             found += await _power_supplies(http, chassis)
+        found += parse.redundancies(thermal, "Redundancy", "fan redundancy")
+        found += parse.redundancies(power, "Redundancy", "power redundancy")
         enclosure = parse.link(chassis, "Links", "ContainedBy")
         if path == paths[-1] and not found and enclosure and len(paths) < 2 * CHASSIS_LIMIT and enclosure not in paths:
             paths.append(enclosure)  # a blade without sensors of its own
-    if system.health in ("warning", "critical"):  # it also covers drives and memory, which have no sensor here
+    found += await storage(http, system, deadline)
+    if system.health in ("warning", "critical"):  # it also covers memory, which has no sensor here
         found.append(SensorReading("System health", SUMMARY, None, "", system.health))
     return told_apart([*found, *(unreadable(path, why) for path, why in http.unread.items())])
 
@@ -161,6 +169,7 @@ async def _subsystems(http: RedfishHttp, chassis: Json) -> list[SensorReading]:
     thermal = await resource(http, parse.link(chassis, "ThermalSubsystem"))
     if not any(reading.kind == "fan" for reading in found):
         found += await _each(http, parse.link(thermal, "Fans"), parse.fan)
+    found += parse.redundancies(thermal, "FanRedundancy", "fan redundancy")
     return found + await _power_supplies(http, chassis)
 
 
@@ -171,7 +180,7 @@ async def _power_supplies(http: RedfishHttp, chassis: Json) -> list[SensorReadin
         reading = parse.power_supply(body, await resource(http, parse.link(body, "Metrics"))) if body else None
         if reading is not None:
             found.append(reading)
-    return found
+    return [*found, *parse.redundancies(power, "PowerSupplyRedundancy", "power redundancy")]
 
 
 async def _each(http: RedfishHttp, path: str, read: Callable[[Json], SensorReading | None]) -> list[SensorReading]:

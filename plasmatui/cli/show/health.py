@@ -17,7 +17,7 @@ from plasmatui.cli.failure import DONE, FAILED, SOME_FAILED
 from plasmatui.cli.output import LiveLine, coloured, json_error, note, print_json, result, table
 from plasmatui.cli.sets import ALL, fold, pick, plain_names
 from plasmatui.cli.settings import Settings
-from plasmatui.cli.show.systems import node_json, node_troubles, replication_json
+from plasmatui.cli.show.systems import judgement_json, node_json, node_troubles, replication_json
 from plasmatui.cli.show.workloads import cluster_lines, cordon_lines, workloads_json
 from plasmatui.model import wire
 from plasmatui.model.health import (
@@ -30,12 +30,14 @@ from plasmatui.model.health import (
     ServiceState,
     health_of,
     is_excused,
-    machine_findings,
+    machine_word,
     service_of,
     state_word,
 )
+from plasmatui.model.judgement import describe, judge
 from plasmatui.model.messages import group_messages
 from plasmatui.model.node import Finding, NodeState
+from plasmatui.model.parts import Verdict
 from plasmatui.model.words import Health, Power
 from plasmatui.report import health as report
 from plasmatui.report.glyphs import PLAIN
@@ -54,6 +56,7 @@ DECLARED_LIMIT = 600.0
 
 NO_SYSTEM = "No system could be checked, because no node of the set is both on and installed."
 LOST = "it is off, and no order switched it off"
+_VERDICT_WORDS = {Verdict.DOWN: "down", Verdict.NEEDS_PART: "needs-part"}
 _OUT = 4
 """States of machines that are out of service on purpose. They are no problem of the cluster."""
 
@@ -123,26 +126,26 @@ class _Seen(Watcher):
         state = self.states[name]
         if not self.whole:
             return ()
+        findings = judge(state).findings
         if state.operation:
-            return machine_findings(state)
-        return tuple(
-            each for each in state.findings if each.id != state.console.finding or each.id == state.bmc.finding
-        )
+            return tuple(each for each in findings if machine_word(each.id))
+        return tuple(each for each in findings if each.id != state.console.finding or each.id == state.bmc.finding)
 
     def verdict(self, name: str) -> tuple[Health, str, str]:
         """Return the health of a machine, with the id and the text of its worst problem."""
         state, system = self.states[name], self.systems.get(name)
-        for health in (Health.FAILED, Health.DEGRADED):
-            for each in self.findings(name):
-                if health_of((each,)) is health:
-                    return health, each.id, "; ".join(each.evidence) or each.cause
+        findings = self.findings(name)
+        if findings:
+            return health_of(findings), findings[0].id, describe(findings[0], time.time())
         if self.whole and not self.excuses(state):
             if state.power.value is Power.OFF:
                 return Health.UNKNOWN, "unknown", "it is off"
             if system and system.problem and not state.runs_installer:
                 return Health.UNKNOWN, "unknown", system.problem
-            if system and system.failed and not state.runs_installer:
-                return Health.DEGRADED, "service-unhealthy", f"failed units: {', '.join(system.failed)}"
+            if system and system.unreadable and not state.runs_installer:
+                return Health.UNKNOWN, "unknown", "; ".join(system.unreadable)
+            if system and system.unexcused and not state.runs_installer:
+                return Health.DEGRADED, "service-unhealthy", f"failed units: {', '.join(system.unexcused)}"
         return Health.OK, "", ""
 
     def excuses(self, state: NodeState) -> bool:
@@ -150,19 +153,19 @@ class _Seen(Watcher):
         return is_excused(state) and not (state.name in self.named and state.power.value is Power.OFF)
 
     async def look(self, names: tuple[str, ...], wanted: _Wanted) -> None:
-        """Make the engine check everything, then return the state."""
+        """Make the engine check these nodes, then return the state."""
         import asyncio
 
-        snapshot = await self.begin()
+        await self.begin()
         live = LiveLine()
-        live.show(f"asking the services of {len(snapshot.nodes)} nodes")
+        live.show(f"asking the services of {len(names)} nodes")
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(LOOK_LIMIT):
-                expect(await self.client.ask(wire.LookHealth()), wire.Done)
+                expect(await self.client.ask(wire.LookHealth(names)), wire.Done)
         snapshot = expect(await self.client.ask(wire.Watch(summaries=True)), wire.Snapshot)
         self.whole = wanted.systems or not any(each.services for each in snapshot.services)
         if self.whole:
-            await self._look_at_systems(live, names if wanted.declared else ())
+            await self._look_at_systems(live, names, declared=wanted.declared)
         if wanted.replication:
             live.show("writing into the raft groups")
             self.replications = expect(await self.client.ask(wire.CheckReplication()), wire.Replications).groups
@@ -174,14 +177,16 @@ class _Seen(Watcher):
         self.groups = snapshot.groups
         self.systems = {each.node: each for each in snapshot.systems}
 
-    async def _look_at_systems(self, live: LiveLine, evaluated: tuple[str, ...]) -> None:
-        """Check the systems of all nodes. With `evaluated`, also evaluate what the flake declares for these nodes."""
+    async def _look_at_systems(self, live: LiveLine, names: tuple[str, ...], *, declared: bool) -> None:
+        """Check the systems of these nodes. `declared`: also evaluate what the flake declares for them."""
         import asyncio
 
-        live.show("asking the nodes' systems over SSH" + (", and the flake" if evaluated else ""))
+        live.show("asking the nodes' systems over SSH" + (", and the flake" if declared else ""))
         try:
-            async with asyncio.timeout(SYSTEMS_LIMIT + DECLARED_LIMIT * len(evaluated)):
-                expect(await self.client.ask(wire.LookSystems(evaluated, declared=bool(evaluated))), wire.Done)
+            async with asyncio.timeout(SYSTEMS_LIMIT + (DECLARED_LIMIT * len(names) if declared else 0)):
+                expect(
+                    await self.client.ask(wire.LookSystems(names, declared=declared, running=not declared)), wire.Done
+                )
         except TimeoutError:
             self.timed_out = True
             note("Some nodes were not checked in time.")
@@ -268,6 +273,8 @@ def _matrix(seen: _Seen, nodes: Sequence[NodeServices]) -> str:
         word, health = state_word(state), state.health
         if word in (Health.OK, Health.UNKNOWN) and (verdict := seen.verdict(node.node)[0]) is not Health.OK:
             word = health = verdict
+        if word not in ON_PURPOSE:
+            word = _VERDICT_WORDS.get(judge(state).verdict, word)
         cells = (word, *(_word(node.service(name), state) for name in services))
         alike.setdefault(cells, []).append(node.node)
         urgency[cells] = _OUT if cells[0] in ON_PURPOSE else report.URGENCY[health]
@@ -339,6 +346,7 @@ def _node_json(seen: _Seen, name: str) -> dict[str, Any]:
         "health": state.health,
         "power": state.power.value,
         "lifecycle": state.lifecycle,
+        **judgement_json(state),
         **node_json(services, system),
         "workloads": workloads_json(state),
         "services": {

@@ -18,6 +18,7 @@ from plasmatui.cli.failure import DONE
 from plasmatui.cli.output import LiveLine, clean, note, print_json, result, table
 from plasmatui.cli.sets import ALL, pick
 from plasmatui.cli.settings import Settings
+from plasmatui.cli.show.systems import judgement_json
 from plasmatui.cli.show.workloads import workload_words, workloads_json
 from plasmatui.cli.times import at_option, note_of, past_of
 from plasmatui.model import wire
@@ -205,5 +206,6 @@ def node_json(state: NodeState) -> dict[str, Any]:
             }
             for finding in state.findings
         ],
+        **judgement_json(state),
         "error": error,
     }

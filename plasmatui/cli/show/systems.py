@@ -10,17 +10,38 @@ import msgspec
 
 from plasmatui.cli.output import clean
 from plasmatui.model.health import NodeServices, NodeSystem, Replication
+from plasmatui.model.judgement import Fault, describe, judge
 from plasmatui.model.node import Finding, NodeState
 from plasmatui.report.finding import of_node
-from plasmatui.report.health import NODE_FINDINGS
+from plasmatui.report.health import short_word
 
 
 def node_troubles(state: NodeState, counted: Sequence[Finding]) -> list[tuple[str, str]]:
     """Return problems of a node besides its services, as (node, line). `counted`: further ones to list."""
-    found = (of_node(each, state.name) for each in state.findings if each.id in NODE_FINDINGS or each in counted)
-    return [
-        (state.name, f"{each.id}: {clean('; '.join(each.evidence) or each.cause)} -> {each.remedy}") for each in found
-    ]
+    found = (of_node(each, state.name) for each in state.findings if short_word(each.id) or each in counted)
+    return [(state.name, f"{each.id}: {clean(describe(each, time.time()))} -> {each.remedy}") for each in found]
+
+
+def judgement_json(state: NodeState) -> dict[str, Any]:
+    """Return a node's verdict with its faults, the worst first."""
+    judgement = judge(state)
+    return {
+        "verdict": judgement.verdict,
+        "faults": [_fault_json(fault) for fault in judgement.faults],
+        "silenced": [_fault_json(fault) for fault in judgement.silenced],
+    }
+
+
+def _fault_json(fault: Fault) -> dict[str, Any]:
+    part = fault.part
+    return {
+        "finding": fault.finding.id,
+        "verdict": fault.verdict,
+        "part": None if part is None else {"name": part.name, "kind": part.kind, "serial": part.serial or None},
+        "evidence": fault.evidence,
+        "since": fault.since or None,
+        "read": fault.read,
+    }
 
 
 def node_json(services: NodeServices | None, system: NodeSystem | None) -> dict[str, Any]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import importlib
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping
 from typing import TYPE_CHECKING, Any
 
 from plasmatui.engine.health.systems import Systems
@@ -55,7 +55,9 @@ class ChecksRequests:
         survey: Survey,
         poll: Callable[[], Awaitable[None]],
         check_machines: Callable[[], Awaitable[None]],
+        watches: Mapping[str, Callable[[str], str]],
     ) -> None:
+        self._watches = watches
         self._check_machines = check_machines
         self._poll = poll
         self._store = store
@@ -129,4 +131,5 @@ class ChecksRequests:
             identities=self._survey.verdicts,
             poll=self._poll,
             check_machines=self._check_machines,
+            watches=self._watches,
         )

@@ -13,6 +13,7 @@ from plasmatui.cluster.result import ServiceHealth
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.health import GroupState, MemberState, NodeServices, ServiceState
 from plasmatui.model.node import Finding, NodeState
+from plasmatui.model.parts import Part, PartKind
 from plasmatui.model.rows import Rows
 from plasmatui.model.words import Health, Lifecycle, Power, Severity
 from plasmatui.text import clean_line
@@ -20,6 +21,7 @@ from plasmatui.text import clean_line
 SERVICE_FINDINGS: Final = (
     "service-silent",
     "service-unhealthy",
+    "services-not-seen",
     "certificate-expired",
     "certificate-untrusted",
     "certificate-ends-soon",
@@ -47,6 +49,9 @@ NOTABLE_SKEW: Final = 1.0
 
 FIRST_START: Final = 300.0
 """Seconds that the services of a newly installed node get to answer. An update gives them as long (`--settle`)."""
+
+FOUND_ON: Final = 25.0
+"""The same for a node that was found running: it is asked three times."""
 
 _IN_SERVICE: Final = frozenset((Lifecycle.ACTIVE, Lifecycle.INSTALLED, Lifecycle.MAINTENANCE))
 _AWAY: Final = frozenset(Lifecycle) - _IN_SERVICE - {Lifecycle.ENROLLED, Lifecycle.VERIFIED, Lifecycle.DISCOVERED}
@@ -160,10 +165,30 @@ def service_findings(
         for id_, services in lines.items()
         if id_ in FINDINGS
     }
+    for id_ in findings.keys() & {"service-silent", "service-unhealthy"}:
+        findings[id_] = replace(findings[id_], subjects=tuple(map(_subject, lines[id_])))
     unwell = findings.get("service-unhealthy")
     if unwell is not None and all(each.status is Health.DEGRADED for each in lines["service-unhealthy"]):
         findings["service-unhealthy"] = replace(unwell, severity=Severity.WARNING)
     return _ending(found, now) | findings | _skewed(found, now)
+
+
+def _subject(service: ServiceHealth) -> Part:
+    return Part(service.service, PartKind.SERVICE, level=1 if service.status is Health.DEGRADED else 2)
+
+
+def unseen_findings(state: NodeState, found: Collection[ServiceHealth], now: float) -> dict[str, Finding]:
+    """Return a warning for a node whose services have never answered, if it is on and nothing explains that."""
+    is_idle = state.lifecycle is Lifecycle.ENROLLED and not state.operation and not state.runs_installer
+    is_on = state.power.value is Power.ON
+    if state.stage is None:
+        has_started = now - state.power.since >= (FIRST_START if state.power.by else FOUND_ON)
+    else:
+        has_started = state.stage.outcome == "healthy" and now - state.stage.since >= FOUND_ON
+    silent = [f"{each.service}: {each.message}" for each in found if each.askable and each.finding == "service-silent"]
+    if is_idle and is_on and has_started and silent:
+        return {"services-not-seen": _finding("services-not-seen", now, silent)}
+    return {}
 
 
 def drain_findings(state: NodeState, running: Collection[str], now: float) -> dict[str, Finding]:

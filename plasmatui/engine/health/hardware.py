@@ -2,27 +2,38 @@
 
 from __future__ import annotations
 
+import asyncio
 import time
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable
 from typing import Final
 
+from msgspec.structs import replace
+
 from plasmatui.engine.health.machines import Machines
+from plasmatui.engine.health.part_faults import SENSORS
 from plasmatui.engine.health.rounds import Rounds
+from plasmatui.engine.health.sensors import Sensors
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model import wire
-from plasmatui.model.bmc import SUMMARY, SensorReading
-from plasmatui.model.health import HARDWARE_WARNING, PART_FAILED
+from plasmatui.model.parts import Reading
 from plasmatui.model.words import Power
 
 INTERVAL: Final = 120.0
 SPIN_UP: Final = 60.0
 """Seconds after the start of a boot in which fans and voltages may still be below their thresholds."""
 
-_NO_PARTS: Final = frozenset(
-    ("Physical Security", "Platform Security", "Boot Error", "OS Boot", "OS Stop", "Watchdog", "Session")
-)
-"""Kinds of sensors that record an event, and often stay set after it (IPMI 2.0, table 42-3, in pyghmi's words)."""
+SECOND_SAMPLE: Final = 15.0
+"""Seconds until a doubtful fault is read again."""
+
+UNREADABLE_FOR: Final = 600.0
+"""Seconds for which sensors may be unreadable, as while a BMC restarts."""
+
+FIRST: Final = 4.0
+FIRST_PER_NODE: Final = 0.056
+"""Seconds from the engine's start to the first reading. An engine with 1000 nodes is busy for its first minute."""
+
+_NO_SENSORS: Final = ("unsupported", "no-bmc")
 
 
 class HardwareWatch:
@@ -39,12 +50,23 @@ class HardwareWatch:
         self._inventory = inventory
         self._machines = machines
         self._query = query
-        self.rounds = Rounds(store, INTERVAL, self._is_steady, lambda node: self._read(node, "background-sensors"))
+        self._problems: dict[str, str] = {}
+        first = FIRST + FIRST_PER_NODE * len(store.nodes)
+        self.rounds = Rounds(store, INTERVAL, self._is_steady, self._read_in_turn, first=first)
 
     def retarget(self) -> None:
-        """End the findings that the inventory now silences."""
+        """Forget the sensors of nodes that no longer have a BMC."""
         for node in self._store.nodes:
-            self._judge(node, ())
+            if node not in self._inventory().bmcs:
+                self._problems.pop(node, None)
+                self._take(node, Reading(SENSORS), {})
+            self._machines.judge(node)
+
+    def why_unwatched(self, node: str) -> str:
+        """Return why the last reading of a node's sensors has failed, or ""."""
+        if SENSORS in self._inventory().ignore_sensors.get(node, ()):
+            return ""
+        return self._store.states[node].bmc.finding or self._problems.get(node, "")
 
     async def check(self, node: str) -> None:
         """Read a node's power and sensors now."""
@@ -53,36 +75,47 @@ class HardwareWatch:
 
     def _is_steady(self, node: str) -> bool:
         state = self._store.states[node]
-        starts = state.stage is not None and 0 <= time.time() - state.stage.begin < SPIN_UP
+        stage = state.stage
+        starts = stage is not None and stage.outcome == "running" and 0 <= time.time() - stage.begin < SPIN_UP
         return state.power.value is Power.ON and not state.operation and not starts
 
     async def _is_on(self, node: str) -> bool:
         return (await self._query(node, "power")).power is Power.ON
 
+    async def _read_in_turn(self, node: str) -> None:
+        try:
+            await self._read(node, "background-sensors")
+        except asyncio.CancelledError:  # any other call to the BMC goes first
+            self.rounds.within(node, SECOND_SAMPLE)
+            raise
+
     async def _read(self, node: str, what: str) -> None:
-        readings = (await self._query(node, what)).sensors or ()
+        sensors, reading = await self._sample(node, what)
+        doubtful = sensors.doubtful(reading)
+        if doubtful:
+            await asyncio.sleep(SECOND_SAMPLE)
+            sensors, reading = await self._sample(node, what)
+            reading = _without(reading, sensors.doubtful(reading) - doubtful)
         # The machine may have gone off since the last poll of its power.
-        valid = not any(map(_has_failed, readings)) or await self._is_on(node)
-        if valid and node in self._store.nodes and not self._store.states[node].operation:
-            self._judge(node, readings)
+        is_valid = not (reading.faults or reading.problem) or await self._is_on(node)
+        if is_valid and node in self._store.nodes and not self._store.states[node].operation:
+            self._problems[node] = reading.problem
+            self._take(node, reading, sensors.expected)
+            self._machines.judge(node)
 
-    def _judge(self, node: str, readings: Sequence[SensorReading]) -> None:
-        inventory = self._inventory()
-        failed = [each for each in readings if _has_failed(each)]
-        summary = [each for each in readings if each.kind == SUMMARY and not failed]
-        known = {each.name: each.health != "unknown" for each in readings}
-        complete = bool(readings) and not any(each.kind == "unreadable" for each in readings)
-        for id_, found in ((PART_FAILED, failed), (HARDWARE_WARNING, summary)):
-            lines = {each.name: f"{each.name}: {', '.join((each.health, *each.states))}" for each in found}
-            if (before := self._store.states[node].finding(id_)) and node in inventory.bmcs:
-                # A part that cannot be read stays failed. One that was taken out does not.
-                gone = complete or (bool(readings) and id_ == HARDWARE_WARNING)
-                earlier = zip(before.parts, before.evidence, strict=True)
-                lines |= {part: line for part, line in earlier if not known.get(part, gone)}
-            parts = tuple(sorted(lines.keys() - inventory.ignore_sensors.get(node, ())))
-            self._machines.report(node, id_, tuple(lines[part] for part in parts), parts)
-        self._machines.judge(node)
+    async def _sample(self, node: str, what: str) -> tuple[Sensors, Reading]:
+        answer = await self._query(node, what)
+        ignored = self._inventory().ignore_sensors.get(node, ())
+        sensors = Sensors(answer.sensors or (), self._machines.parts(node), ignored)
+        if answer.problem is not None and answer.problem.id not in _NO_SENSORS:
+            return sensors, Reading(SENSORS, problem=answer.problem.message)
+        return sensors, sensors.reading()
+
+    def _take(self, node: str, reading: Reading, expected: dict[str, tuple[str, ...]]) -> None:
+        known = replace(self._machines.parts(node), expected=expected)
+        self._machines.take(node, known, (reading,), UNREADABLE_FOR)
 
 
-def _has_failed(reading: SensorReading) -> bool:
-    return reading.health in ("critical", "failed") and reading.kind != SUMMARY and reading.kind not in _NO_PARTS
+def _without(reading: Reading, unproven: set[str]) -> Reading:
+    faults = tuple(fault for fault in reading.faults if fault.part.name not in unproven)
+    return replace(reading, faults=faults, unknown=reading.unknown | unproven)

@@ -10,7 +10,7 @@ import asyncio
 import contextlib
 import importlib
 import time
-from collections.abc import Awaitable, Callable, Coroutine
+from collections.abc import Awaitable, Callable, Collection, Coroutine
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
@@ -131,6 +131,7 @@ class HealthWatch:
         self._wake = asyncio.Event()
         workloads.on_health = self._wake.set
         self._waiting: list[asyncio.Future[None]] = []
+        self._requested: set[str] = set()
         self.handlers: dict[type, Callable[[Session, int, Any], Awaitable[wire.ReplyBody]]] = {
             wire.LookHealth: self._look_for,
             wire.AskTrend: self._trend_of,
@@ -141,12 +142,18 @@ class HealthWatch:
 
     async def run(self) -> None:
         """Check until cancelled. An unexpected error ends one check, not the loop."""
+        begin = float("-inf")
         while True:
-            begin = time.monotonic()
             waiting, self._waiting = self._waiting, []
+            requested = self._requested
+            self._requested = set()
+            # A client learns from the first check of all whether the site has services.
+            is_partial = bool(requested and self._store.services and self._store.nodes.keys() - requested)
+            if not is_partial:
+                begin = time.monotonic()
             self._wake.clear()
             try:
-                await self._guarded(self._look(forced=bool(waiting)))
+                await self._guarded(self._look(forced=bool(waiting), only=requested if is_partial else None))
             finally:
                 for each in waiting:
                     if not each.done():
@@ -168,16 +175,17 @@ class HealthWatch:
         self._raised.forget()
         self._wake.set()
 
-    async def look(self) -> None:
-        """Check everything now, including silent nodes, and return when done."""
+    async def look(self, nodes: Collection[str] = ()) -> None:
+        """Check the raft groups and these nodes now, or all, including silent ones. Return when done."""
+        self._requested.update(nodes or self._store.nodes)
         future: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._waiting.append(future)
         self._wake.set()
         await future
 
-    async def _look_for(self, _: Session, __: int, ___: wire.LookHealth) -> wire.ReplyBody:
+    async def _look_for(self, _: Session, __: int, body: wire.LookHealth) -> wire.ReplyBody:
         await self._workloads.poll()
-        await self.look()
+        await self.look(body.nodes)
         return wire.Done()
 
     async def _trend_of(self, _: Session, __: int, body: wire.AskTrend) -> wire.ReplyBody:
@@ -255,7 +263,7 @@ class HealthWatch:
 
     # --- one look -------------------------------------------------------------------------------------------------
 
-    async def _look(self, *, forced: bool) -> None:
+    async def _look(self, *, forced: bool, only: set[str] | None = None) -> None:
         if not (forced or self.active):
             self.machines.judge_all()
             self._store.health_look(HealthLook())
@@ -277,6 +285,10 @@ class HealthWatch:
         for node in [node for node, each in self._store.services.items() if each.services and node not in runs]:
             self._tell_node(node, ())
         due = [node for node in runs if self._due(node, forced)]
+        if only is not None:
+            asked = self._look_at_all(self._checks, [node for node in due if node in only], trend=False)
+            await asyncio.gather(asked, self._look_at_groups(clients, due))
+            return
         await asyncio.gather(self._look_at_all(self._checks, due), self._look_at_groups(clients, due))
         self.machines.judge_all()
         self._store.health_look(HealthLook(self.active, time.time(), self._pace(), self._trends.end_look()))
@@ -334,6 +346,7 @@ class HealthWatch:
             service_findings,
             services_of,
             silence_is_wrong,
+            unseen_findings,
         )
 
         state, now = self._store.states[node], time.time()
@@ -358,6 +371,8 @@ class HealthWatch:
         )
         running = [step.service for step in stop_steps(answering, self._inventory())] if out else []
         findings = service_findings(found, now, silence_wrong=wrong, out=out) | drain_findings(state, running, now)
+        if self._answered and self._last_answer(node) is None:
+            findings |= unseen_findings(state, found, now)
         self._raised.settle(node, SERVICE_FINDINGS, findings)
         if health is not state.health:
             self._store.tell(node, SOURCE, HealthSeen(health, reason(found) if health is not Health.UNKNOWN else ""))

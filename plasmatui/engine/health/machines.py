@@ -6,35 +6,63 @@ Their errors are stored, because only a new reading ends one. A restart of the e
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
 from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
 from plasmatui.engine.health.facts import is_member, is_out
+from plasmatui.engine.health.part_faults import NodeParts, findings_of, from_earlier_version, with_reading
 from plasmatui.engine.health.power_loss import PowerLoss
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.journal.memory import Memory
 from plasmatui.model.event import FindingCleared, FindingRaised, HealthSeen
 from plasmatui.model.findings import FINDINGS
-from plasmatui.model.health import ANSWERED, LOGIN_LOST, MACHINE_FINDINGS, POWER_LOST, health_of, machine_findings
+from plasmatui.model.health import (
+    ANSWERED,
+    LOGIN_LOST,
+    NODE_DOWN,
+    POWER_LOST,
+    SOURCE_UNREADABLE,
+    health_of,
+    machine_findings,
+)
 from plasmatui.model.node import Finding, NodeState
+from plasmatui.model.parts import Part, PartFault, PartKind, Reading
 from plasmatui.model.words import Health, Power, Severity
+from plasmatui.text import clean_line
 
 FOUND: Final = "findings:"
 LOGGED_IN: Final = "logged-in:"
 """Journal key prefixes, before a node's name: its errors, and that its installed system has accepted a login."""
+
+PARTS: Final = "parts:"
+"""The same for its `NodeParts`."""
+
+FAILED_READINGS: Final = 3
+"""Readings in a row after which a source may count as unreadable."""
 
 OUTDATED: Final = 3600.0
 """Seconds after which the reading of a system no longer shows that it is well."""
 
 SOURCE: Final = "health"
 _DECODER: Final = msgspec.msgpack.Decoder(tuple[Finding, ...])
+_PARTS_DECODER: Final = msgspec.msgpack.Decoder(NodeParts)
 
 
 def _errors(state: NodeState) -> tuple[Finding, ...]:
     return tuple(each for each in machine_findings(state) if each.severity is Severity.ERROR)
+
+
+@dataclass
+class _Failures:
+    """Readings of one source that have failed in a row. `since`: monotonic seconds."""
+
+    since: float
+    count: int = 0
 
 
 class Machines:
@@ -45,29 +73,101 @@ class Machines:
         self._inventory = inventory
         self._memory = memory
         self._power_loss = PowerLoss(store, memory)
+        self._failures: dict[tuple[str, str], _Failures] = {}
 
     def recall(self) -> None:
         """Show the stored findings without announcing them again: at the start, and after a rename."""
         stored = self._memory.read(FOUND, _DECODER, ())
         for node, state in self._store.states.items():
-            if (findings := stored.get(node, ())) != _errors(state):
-                for id_ in MACHINE_FINDINGS:
-                    self._store.tell(node, SOURCE, FindingCleared(id_))
-                self._store.recall_boot(node, state.stage, findings)
+            errors = stored.get(node, ())
+            earlier = tuple(from_earlier_version(errors))
+            if earlier:
+                self._keep(node, replace(self.parts(node), faults=earlier))
+            if errors != _errors(state):
+                for finding in machine_findings(state):
+                    self._store.tell(node, SOURCE, FindingCleared(finding.id))
+                self._store.recall_boot(node, state.stage, (*errors, *self._findings_of_parts(node).values()))
+            self._show_parts(node)
 
-    def report(self, node: str, id_: str, evidence: tuple[str, ...], parts: tuple[str, ...] = ()) -> None:
-        """Raise or update a finding. Without evidence, end it."""
+    def parts(self, node: str) -> NodeParts:
+        return self._memory.read_one(PARTS + node, _PARTS_DECODER.decode, NodeParts()) or NodeParts()
+
+    def _keep(self, node: str, parts: NodeParts) -> None:
+        if parts != self.parts(node):
+            self._memory.put(PARTS + node, msgspec.msgpack.encode(parts))
+
+    def take(self, node: str, known: NodeParts, readings: Iterable[Reading], patience: float) -> None:
+        """Add readings to what is `known` of a node. `patience`: seconds for which a source may be unreadable."""
+        now = time.time()
+        for reading in readings:
+            known = with_reading(known, self._with_source(node, reading, patience), now)
+        self._keep(node, known)
+        self._show_parts(node)
+
+    def _with_source(self, node: str, reading: Reading, patience: float) -> Reading:
+        """A source is a part too, which fails by staying unreadable."""
+        if not reading.problem:
+            self._failures.pop((node, reading.source), None)
+            return replace(reading, well=reading.well | {reading.source})
+        failures = self._failures.setdefault((node, reading.source), _Failures(time.monotonic()))
+        failures.count += 1
+        if failures.count < FAILED_READINGS or time.monotonic() - failures.since < patience:
+            return reading
+        text = clean_line(f"{reading.source}: {reading.problem}", 400)
+        fault = PartFault(SOURCE_UNREADABLE, Part(reading.source, PartKind.SOURCE), text)
+        return replace(reading, faults=(*reading.faults, fault))
+
+    def _findings_of_parts(self, node: str) -> dict[str, Finding]:
+        return findings_of(self.parts(node).faults, self._inventory().ignore_sensors.get(node, ()))
+
+    def _show_parts(self, node: str) -> None:
+        findings = self._findings_of_parts(node)
+        for before in self._store.states[node].findings:
+            if before.parts and before.id not in findings:
+                known = self.parts(node)
+                unrepaired = {*known.removed, *(fault.part.name for fault in known.faults)}
+                self._tell(node, FindingCleared(before.id, repaired=unrepaired.isdisjoint(before.parts)))
+        for finding in findings.values():
+            self._tell(node, FindingRaised(finding))
+
+    def report(self, node: str, id_: str, evidence: tuple[str, ...], subject: Part | None = None) -> None:
+        """Raise or update a finding about a node as a whole. Without evidence, end it."""
         state = self._store.states.get(node)
-        if state is None or not (evidence or state.finding(id_)):
+        if state is None:
             return
-        kind = FINDINGS[id_]
-        finding = Finding(id_, kind.severity, kind.cause, kind.remedy, time.time(), evidence, parts)
-        self._store.tell(node, SOURCE, FindingRaised(finding) if evidence else FindingCleared(id_))
+        before = state.finding(id_)
+        subjects = () if subject is None else (subject,)
+        if not evidence:
+            if before is not None:
+                self._tell(node, FindingCleared(id_, repaired=not self.is_away(state)))
+        elif before is None or (before.evidence, before.subjects) != (evidence, subjects):
+            kind = FINDINGS[id_]
+            finding = Finding(id_, kind.severity, kind.cause, kind.remedy, time.time(), evidence, subjects=subjects)
+            self._tell(node, FindingRaised(finding))
+
+    def _tell(self, node: str, payload: FindingRaised | FindingCleared) -> None:
+        self._store.tell(node, SOURCE, payload)
         self._memory.put(FOUND + node, msgspec.msgpack.encode(_errors(self._store.states[node])))
 
     def logged_in(self, node: str) -> None:
         self._memory.put(LOGGED_IN + node, b"1")
-        self.report(node, POWER_LOST, ())  # its BMC may be gone for good
+        for id_ in (LOGIN_LOST, NODE_DOWN, POWER_LOST):  # its BMC may be gone for good
+            self.report(node, id_, ())
+
+    def has_services(self, node: str) -> bool:
+        profile = self._inventory().profiles.get(self._store.nodes[node].profile)
+        return profile is not None and bool(profile.services)
+
+    def services_answer(self, state: NodeState) -> bool:
+        """Whether a service shows that the machine runs. A cluster that misses its node does not."""
+        known = self._store.services.get(state.name)
+        missed = {each.service for each in state.facts.workloads if not each.ready}
+        services = known.services if known is not None else ()
+        return any(each.status is not Health.UNKNOWN and each.service not in missed for each in services)
+
+    def is_away(self, state: NodeState) -> bool:
+        """Whether no answer is expected of a node: it is off, out of service, or has never been seen to run."""
+        return state.power.value is Power.OFF or not self.should_run(state, (LOGGED_IN, ANSWERED))
 
     def should_run(self, state: NodeState, signs: tuple[str, ...] = (LOGGED_IN,)) -> bool:
         """Whether a node's installed system should be up. `signs`: the facts that show that it has one, if plasmatui
@@ -83,8 +183,8 @@ class Machines:
     def judge(self, node: str) -> None:
         """Draw the conclusions from what is known of a node. Nothing is asked."""
         state = self._store.states[node]
-        power, profile = state.power.value, self._inventory().profiles.get(self._store.nodes[node].profile)
-        has_services = profile is not None and bool(profile.services)
+        power = state.power.value
+        has_services = self.has_services(node)
         answers = has_services and state.health is not Health.UNKNOWN
         self._power_loss.observe(state)
         if power is Power.ON or answers or not self.should_run(state, (LOGGED_IN, ANSWERED)):
@@ -93,6 +193,8 @@ class Machines:
             self.report(node, POWER_LOST, ("it is off, and no order of this engine switched it off",))
         if state.finding(LOGIN_LOST) and (power is Power.OFF or not self.should_run(state)):
             self.report(node, LOGIN_LOST, ())
+        if state.finding(NODE_DOWN) and (self.is_away(state) or self.services_answer(state)):
+            self.report(node, NODE_DOWN, ())
         if not has_services and (health := self._health(self._store.states[node])) is not state.health:
             self._store.tell(node, SOURCE, HealthSeen(health))
 
@@ -102,4 +204,5 @@ class Machines:
         system = self._store.systems.get(state.name)
         oldest = max(time.time() - OUTDATED, state.stage.begin if state.stage else 0.0)
         is_read = system is not None and not system.problem and system.at >= oldest
-        return health_of(machine_findings(state)) if is_read or state.finding(LOGIN_LOST) else Health.UNKNOWN
+        is_lost = state.finding(LOGIN_LOST) or state.finding(NODE_DOWN)
+        return health_of(machine_findings(state)) if is_read or is_lost else Health.UNKNOWN

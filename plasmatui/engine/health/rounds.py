@@ -10,7 +10,7 @@ from typing import Final
 from plasmatui.engine.state.store import Store
 
 FIRST: Final = 60.0
-"""Seconds from the engine's start to the first check."""
+"""Most seconds from the engine's start to the first check."""
 
 TICK: Final = 2.0
 TOGETHER: Final = 4
@@ -27,13 +27,19 @@ class Rounds:
     """Calls `check` for each node that is `wanted`. A slow check delays no other."""
 
     def __init__(
-        self, store: Store, interval: float, wanted: Callable[[str], bool], check: Callable[[str], Awaitable[None]]
+        self,
+        store: Store,
+        interval: float,
+        wanted: Callable[[str], bool],
+        check: Callable[[str], Awaitable[None]],
+        *,
+        first: float = FIRST,
     ) -> None:
         self._store = store
         self._interval = interval
         self._wanted = wanted
         self._check = check
-        self._due = dict.fromkeys(store.nodes, time.monotonic() + FIRST)
+        self._due = dict.fromkeys(store.nodes, time.monotonic() + min(first, FIRST))
         self._running: set[str] = set()
 
     def within(self, node: str, seconds: float) -> None:

@@ -11,41 +11,51 @@ import asyncio
 import importlib
 import time
 from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
 import msgspec
 
-from plasmatui.checks.reach import needed_ports, parse_probe, probe_argv, unreached, voters_of
-from plasmatui.checks.usage import FULL_DISK, USAGE_ARGV, disks_below, parse_usage, shortages
+from plasmatui.checks.filesystems import FULL_DISK
+from plasmatui.checks.reach import Port, needed_ports, parse_probe, probe_argv, unreached, voters_of
+from plasmatui.checks.usage import USAGE_ARGV, parse_usage, shortages
 from plasmatui.engine.health.machines import Machines
+from plasmatui.engine.health.part_faults import SENSORS, without_unnamed
 from plasmatui.engine.health.rounds import Rounds
+from plasmatui.engine.health.silences import Silences, other_silence
 from plasmatui.engine.ports import ProblemError
 from plasmatui.engine.server.session import Session
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model import wire
-from plasmatui.model.command import CommandError
+from plasmatui.model.command import CommandError, Completed
 from plasmatui.model.event import FactsSeen
 from plasmatui.model.facts import SystemFacts, SystemKind
-from plasmatui.model.findings import FINDINGS
-from plasmatui.model.health import LOGIN_LOST, JoinSeen, NodeSystem
-from plasmatui.model.words import Health, Lifecycle, Power, Severity
-from plasmatui.remote.batch import run_batch
+from plasmatui.model.health import MIRROR_DEGRADED, SOURCE_UNREADABLE, JoinSeen, NodeSystem
+from plasmatui.model.words import Health, Lifecycle, Power
+from plasmatui.remote.apart import ask_apart, output_of
 from plasmatui.remote.facts import read_facts
-from plasmatui.remote.units import FAILED_ARGV, parse_failed
+from plasmatui.remote.units import FAILED_ARGV, is_ignored, parse_failed
 from plasmatui.text import clean_line
 
 if TYPE_CHECKING:  # asyncssh takes a fifth of a second
+    from plasmatui.engine.health.storage import Storage
     from plasmatui.remote.host import Host
     from plasmatui.remote.hosts import Hosts
 
 PACE: Final = 600.0
 AGAIN: Final = 60.0
-"""Seconds between two automatic checks of a node: normally, and while it is silent or has an error."""
+"""Seconds between two automatic checks of a node: normally, and while it has an error, or its BMC is silent."""
 
-REBOOT: Final = 300.0
-SEEN_BOOT: Final = 900.0
-"""Seconds without a login that may be a reboot: normally, and while a boot is seen to run."""
+SILENT_AGAIN: Final = 30.0
+"""The same while it gives no answer at all."""
+
+UNREADABLE_FOR: Final = 110.0
+"""Seconds for which a source may be unreadable: three readings, a minute apart."""
+
+CONNECTED_NODES: Final = 200
+"""On a site of up to this size, connections stay open between two checks. Their keepalives show within a minute that
+a node hangs. A larger site saves their memory."""
 
 BMCS_AT_ONCE: Final = 32
 AT_ONCE: Final = 8
@@ -56,7 +66,7 @@ LIMIT: Final = 20.0
 """Time limit of one command in seconds."""
 
 NODE_LIMIT: Final = 60.0
-"""Time limit for one node in seconds, including the login."""
+"""Time limit for the login and the first command, in seconds."""
 
 JOIN_LINES: Final = 200
 JOURNAL_LINES: Final = 500
@@ -64,9 +74,18 @@ JOURNAL_BYTES: Final = 512 * 1024
 FAILED_SHOWN: Final = 8
 _ROOMS: Final = (
     "plasmatui.remote.hosts",
-    "plasmatui.nix.mirrors",
+    "plasmatui.engine.health.storage",
     "plasmatui.cluster.join",
 )
+
+
+@dataclass(frozen=True)
+class _Look:
+    """The result of a check. Without a login there is no `storage`. `refused`: as opposed to being silent."""
+
+    system: NodeSystem
+    storage: Storage | None = None
+    refused: bool = False
 
 
 class SystemLooks:
@@ -89,10 +108,12 @@ class SystemLooks:
         self._hosts = hosts
         self._machines = machines
         self._hardware = hardware
-        self._rounds = Rounds(store, PACE, self._is_wanted, self._look_in_turn)
+        self._rounds = Rounds(store, PACE, self._follow, self._look_in_turn)
         self._started = time.time()
         self._hurried = float("-inf")
-        self._silent_since: dict[str, float] = {}
+        self._silences = Silences(machines)
+        self._connected: dict[str, Host] = {}
+        self._first_logins: dict[str, str] = {}  # why they failed, on machines that may have no system
         self._bmcs = asyncio.Semaphore(BMCS_AT_ONCE)
         self._gate = asyncio.Semaphore(AT_ONCE)
         self._evaluating = asyncio.Semaphore(EVALUATED_AT_ONCE)
@@ -106,12 +127,52 @@ class SystemLooks:
         await self._rounds.run(heard)
 
     def _is_wanted(self, node: str) -> bool:
-        if not (self._runs(node) and self._is_installed(node)):
-            self._silent_since.pop(node, None)
+        return self._runs(node) and (self._is_installed(node) or self._may_be_installed(node))
+
+    def _follow(self, node: str) -> bool:
+        """At each tick of the rounds: check a node out of turn if it may have changed. Return whether it is wanted."""
+        if not self._is_wanted(node):
+            self._silences.forget(node)
+            self._release(node)
             return False
-        if self._has_booted(node, self._started):
+        state = self._store.states[node]
+        has_booted = self._has_booted(node, self._started) and self._is_installed(node)
+        if self._silences.becomes_suspect(state) or has_booted:
             self._rounds.within(node, 0.0)
+        if node in self._connected and not self._connected[node].connected:
+            del self._connected[node]
+            last = self._store.systems.get(node)
+            self._rounds.within(node, last.at + SILENT_AGAIN - time.time() if last else 0.0)
+        if node in self._silences and self._machines.is_away(state):
+            self._silences.forget(node)
+        self._silences.judge(state)
         return True
+
+    def _release(self, node: str) -> None:
+        """Close the connection that was left open after the last check, unless an operation may need it to go back."""
+        host = self._connected.pop(node, None)
+        state = self._store.states.get(node)
+        if host is not None and not (state and state.operation):
+            host.disconnect()
+
+    def _may_be_installed(self, name: str) -> bool:
+        """Whether a machine is on, and nothing is known of it. Only a login can show whether it has a system."""
+        state = self._store.states[name]
+        node = self._store.nodes[name]
+        is_unknown = state.lifecycle is Lifecycle.ENROLLED and not self._machines.has_services(name)
+        is_idle = state.stage is None or state.stage.outcome == "healthy"
+        has_address = bool(node.production_ip or node.provisioning_ip)
+        return is_unknown and is_idle and has_address and state.power.value is Power.ON and not state.runs_installer
+
+    def why_unwatched(self, node: str) -> str:
+        """Return why a fault of a running node's system would not be noticed, or ""."""
+        state = self._store.states[node]
+        if not self._runs(node) or state.runs_installer:
+            return ""
+        system = self._store.systems.get(node)
+        if system is not None and self._is_installed(node):
+            return system.problem or "; ".join(system.unreadable)
+        return self._first_logins.get(node) or "it is not known to have a system; if it has one, give `ssh.address`"
 
     def _has_booted(self, name: str, since: float) -> bool:
         """Return whether a node may run another system than the one that was read last, as after an installation."""
@@ -131,7 +192,7 @@ class SystemLooks:
             return answers
         seen = state.facts.system is not None and state.facts.system.kind is not SystemKind.INSTALLER
         seen = seen or (state.lifecycle is Lifecycle.ENROLLED and self._is_taken_over(name))
-        return seen or state.lifecycle is Lifecycle.DRAINED or self._machines.should_run(state)
+        return seen or state.holds_system or not self._machines.is_away(state)
 
     def _is_taken_over(self, name: str) -> bool:
         """Whether the inventory describes a running system as `import` does: by its address, or by its name alone. One
@@ -146,18 +207,23 @@ class SystemLooks:
         unknown = [name for name in body.nodes if name not in self._store.nodes]
         if unknown:
             raise ProblemError("unknown-node", f"the inventory has no node {', '.join(unknown[:5])}")
-        await self.check_machines(body.nodes, declared=body.declared)
+        await self.check_machines(body.nodes, declared=body.declared, running=body.running)
         return wire.Done()
 
-    async def check_machines(self, nodes: tuple[str, ...] = (), *, declared: bool = False) -> None:
-        """Read the hardware and the system of these nodes now, or of all."""
+    async def check_machines(
+        self, nodes: tuple[str, ...] = (), *, declared: bool = False, running: bool = False
+    ) -> None:
+        """Read the hardware and the system of these nodes now, or of all. See `wire.LookSystems`."""
 
         async def check(node: str) -> None:
             if node in self._store.states and not self._store.states[node].operation:
                 async with self._bmcs:
                     await self._hardware(node)
-            if nodes or self._is_wanted(node):
+            if nodes and not running:
                 await self.look(node, declared=declared)
+            elif self._is_wanted(node):
+                async with self._gate:
+                    await self._look_in_turn(node, stay=node in self._connected)
 
         await asyncio.gather(*map(check, nodes or self._store.nodes))
         self._machines.judge_all()
@@ -195,29 +261,35 @@ class SystemLooks:
     async def look(self, node: str, *, declared: bool = False) -> None:
         """Check a node's system now. `declared`: also evaluate what the flake declares for it."""
         async with self._gate:
-            system, refused = await self._read(node)
-        await self._publish(system, refused=refused, declared=declared)
+            look = await self._read(node, stay=node in self._connected)
+        await self._publish(look, declared=declared)
 
-    async def _look_in_turn(self, node: str) -> None:
-        system, refused = await self._read(node)
-        if self._runs(node):  # else it was switched off meanwhile, or an operation has begun
-            await self._publish(system, refused=refused, declared=False)
+    async def _look_in_turn(self, node: str, *, stay: bool = True) -> None:
+        look = await self._read(node, stay=stay and len(self._store.nodes) <= CONNECTED_NODES)
+        if not self._runs(node):  # it was switched off meanwhile, or an operation has begun
+            return
+        if look.system.problem and not self._is_installed(node):
+            self._first_logins[node] = look.system.problem
+        else:
+            await self._publish(look, declared=False)
 
-    async def _read(self, node: str) -> tuple[NodeSystem, bool]:
-        """Return what a node says, and whether it has refused us, as opposed to being silent."""
+    async def _read(self, node: str, *, stay: bool) -> _Look:
+        """`stay`: leave the connection open."""
         await self._import_rooms()
         from plasmatui.remote.failures import ConnectError, Why
 
         try:
-            async with asyncio.timeout(NODE_LIMIT):
-                return await self._ask(node), False
+            return await self._ask(node, stay=stay)
         except CommandError as error:
             refused = error.lasting or (isinstance(error, ConnectError) and error.why is Why.DENIED)
-            return NodeSystem(node, time.time(), problem=clean_line(error.message, 300)), refused
+            hangs = error.id == "ssh-timeout" and not isinstance(error, ConnectError)
+            problem = "it accepts a login, but its programs hang" if hangs else clean_line(error.message, 300)
+            return _Look(NodeSystem(node, time.time(), problem=problem), refused=refused)
         except TimeoutError:
-            return NodeSystem(node, time.time(), problem=f"it did not answer within {NODE_LIMIT:.0f} s"), False
+            return _Look(NodeSystem(node, time.time(), problem=f"it did not answer within {NODE_LIMIT:.0f} s"))
 
-    async def _publish(self, system: NodeSystem, *, refused: bool, declared: bool) -> None:
+    async def _publish(self, look: _Look, *, declared: bool) -> None:
+        system = look.system
         node = system.node
         if declared and not system.problem:
             system = await self._with_declared(system)
@@ -228,55 +300,85 @@ class SystemLooks:
         if node not in self._store.nodes:  # the inventory was read again
             return
         self._store.node_system(system)
-        if system.problem:
-            self._login_failed(system, refused=refused)
+        if look.storage is None:
+            self._login_failed(system, refused=look.refused)
         elif not self._store.states[node].runs_installer:
-            self._silent_since.pop(node, None)
-            self._machines.logged_in(node)
-            for id_, lines in _evidence(system).items():
-                self._machines.report(node, id_, lines)
-                if lines and FINDINGS[id_].severity is Severity.ERROR:
-                    self._rounds.within(node, AGAIN)
+            self._logged_in(node)
+            self._report(system, look.storage)
         self._machines.judge(node)
 
-    def _login_failed(self, system: NodeSystem, *, refused: bool) -> None:
-        state, now = self._store.states[system.node], time.monotonic()
-        if not self._machines.should_run(state) or not self._runs(state.name):
-            return
-        boots = state.stage is not None and state.stage.outcome == "running"
-        if state.name not in self._silent_since and not boots and now - self._hurried > PACE:
-            self._hurried = now  # a dead switch takes many nodes along, and they belong into one message
-            for node in self._store.nodes.keys() - {state.name}:
-                self._rounds.within(node, 0.0)
-        silent_for = now - self._silent_since.setdefault(state.name, now)
-        if silent_for >= (SEEN_BOOT if boots else 0.0 if refused else REBOOT):
-            self._machines.report(state.name, LOGIN_LOST, (system.problem,))
-        if not refused:  # by default, fail2ban bans a host after five refusals in ten minutes
-            self._rounds.within(state.name, AGAIN)
+    def _logged_in(self, node: str) -> None:
+        was_silent = node in self._silences
+        self._silences.logged_in(node)
+        if was_silent:  # the end of an outage is one message, too
+            for other in self._silences.unanswered():
+                self._rounds.within(other, 0.0)
+        self._machines.logged_in(node)
 
-    async def _ask(self, node: str) -> NodeSystem:
+    def _report(self, system: NodeSystem, storage: Storage) -> None:
+        node = system.node
+        known = without_unnamed(self._machines.parts(node), storage.readings)
+        known = msgspec.structs.replace(known, old_errors=storage.old_errors)
+        self._machines.take(node, known, storage.readings, UNREADABLE_FOR)
+        for id_, lines in _evidence(system).items():
+            self._machines.report(node, id_, lines)
+        # Each question to a dead disk may leave a process behind that nothing can end.
+        stays_unreadable = any(
+            each.finding == SOURCE_UNREADABLE and each.part.source != SENSORS
+            for each in self._machines.parts(node).faults
+        )
+        has_fault = system.mirrors or system.file_systems or system.unreached or system.unreadable
+        if (has_fault and not stays_unreadable) or other_silence(self._store.states[node]):
+            self._rounds.within(node, AGAIN)
+
+    def _login_failed(self, system: NodeSystem, *, refused: bool) -> None:
+        state = self._store.states[system.node]
+        if self._machines.is_away(state) or not self._runs(state.name):
+            return
+        if not refused and state.name not in self._silences and time.monotonic() - self._hurried > PACE:
+            self._hurried = time.monotonic()  # a dead switch takes many nodes along, and they belong into one message
+            for node in self._store.nodes:
+                if node != state.name and node not in self._silences:
+                    self._rounds.within(node, 0.0)
+        self._silences.login_failed(state.name, system.problem, refused=refused)
+        self._silences.judge(state)
+        if not refused:  # by default, fail2ban bans a host after five refusals in ten minutes
+            self._rounds.within(state.name, SILENT_AGAIN)
+
+    async def _ask(self, node: str, *, stay: bool) -> _Look:
+        self._release(node)  # only a new login shows that logins work
         host = self._hosts().system(node)
-        kept = host.connected
+        of_others = host.connected
         try:
-            return await self._ask_host(node, host)
+            look = await self._ask_host(node, host)
+            if stay:
+                self._connected[node] = host
+            return look
         finally:
-            if not kept:  # until the next check, an open connection would cost more than a login
+            if not of_others and node not in self._connected:
                 host.disconnect()
 
-    async def _ask_host(self, node: str, host: Host) -> NodeSystem:
-        from plasmatui.nix.mirrors import MIRRORS_ARGV, parse_mirrors
+    async def _ask_host(self, node: str, host: Host) -> _Look:
+        from plasmatui.engine.health.storage import FIRST_QUESTIONS, read_storage
 
-        identity, state = await read_facts(host)
+        async with asyncio.timeout(NODE_LIMIT):
+            identity, state = await read_facts(host)
         self._store.tell(node, "ssh", FactsSeen(identity, state))
         inventory = self._inventory()
         voters = (self._store.states.get(name) for name, each in inventory.nodes.items() if each.voter)
         serving = {each.name for each in voters if each is not None and each.health is Health.OK and not each.operation}
         ports = needed_ports(inventory, node, voters_of(inventory, serving)) if node in inventory.nodes else []
-        programs = (FAILED_ARGV, MIRRORS_ARGV, USAGE_ARGV, probe_argv(ports))
-        joins, (failed, mirrors, usage, reached) = await asyncio.gather(
-            self._joins(node, host), run_batch(host, programs, limit=2 * LIMIT)
-        )
-        return NodeSystem(
+        groups = self._groups_of(node)
+        programs = (FAILED_ARGV, USAGE_ARGV, probe_argv(ports), _joins_argv(groups), *FIRST_QUESTIONS)
+        units, usage, reached, joins, *of_storage = await ask_apart(host, programs)
+        storage = await read_storage(host, of_storage, self._machines.parts(node).old_errors)
+        failed = parse_failed(units.out) if units is not None and units.status == 0 else ()
+        excused = tuple(unit for unit in failed if is_ignored(unit, inventory.policy.ignore_units))
+        shown = tuple(sorted(failed, key=excused.__contains__))[:FAILED_SHOWN]
+        ignored = inventory.ignore_sensors.get(node, ())
+        faults = [fault for each in storage.readings for fault in each.faults if fault.part.name not in ignored]
+        unreadable = [each for each in storage.readings if each.problem and each.source not in ignored]
+        system = NodeSystem(
             node,
             time.time(),
             booted=version_of(state.booted, node),
@@ -284,12 +386,22 @@ class SystemLooks:
             next=version_of(state.next, node),
             drift=drift_of(state),
             reboot_needed=state.reboot_needed,
-            joins=joins,
-            failed=parse_failed(failed.out)[:FAILED_SHOWN] if failed.status == 0 else (),
-            mirrors=tuple(str(disk) for disk in parse_mirrors(mirrors.out.decode(errors="replace"))),
-            usage=parse_usage(usage.out.decode(errors="replace")),
-            unreached=unreached(parse_probe(reached.out.decode(errors="replace"), ports))[:FAILED_SHOWN],
+            joins=_parse_joins(groups, output_of(joins)),
+            failed=shown,
+            excused=tuple(unit for unit in shown if unit in excused),
+            mirrors=tuple(fault.text for fault in faults if fault.finding == MIRROR_DEGRADED),
+            file_systems=tuple(fault.text for fault in faults if fault.finding != MIRROR_DEGRADED),
+            unreadable=tuple(clean_line(f"{each.source}: {each.problem}", 400) for each in unreadable),
+            usage=parse_usage(output_of(usage), storage.disks),
+            unreached=self._unreached(node, reached, ports),
         )
+        return _Look(system, storage)
+
+    def _unreached(self, node: str, probe: Completed | None, ports: list[Port]) -> tuple[str, ...]:
+        if probe is not None:
+            return unreached(parse_probe(output_of(probe), ports))[:FAILED_SHOWN]
+        before = self._store.systems.get(node)
+        return () if before is None else before.unreached
 
     async def _with_declared(self, system: NodeSystem) -> NodeSystem:
         from plasmatui.engine.health.declared import declared_system
@@ -301,22 +413,28 @@ class SystemLooks:
                 return msgspec.structs.replace(system, undeclared=clean_line(error.message, 300), evaluated=time.time())
         return msgspec.structs.replace(system, declared=version_of(path, system.node), evaluated=time.time())
 
-    async def _joins(self, node: str, host: Host) -> tuple[JoinSeen, ...]:
-        """Return the first-boot units of the raft groups that the node's profile runs."""
-        from plasmatui.cluster.join import UNITS, JoinState, progress
+    def _groups_of(self, node: str) -> list[str]:
+        """Return the raft groups that the node joins by a unit at its first boot."""
+        from plasmatui.cluster.join import UNITS
 
-        groups = [group for group in UNITS if group in self._services_of(node)]
-        if not groups:
-            return ()
-        units = [f"--unit={UNITS[group]}" for group in groups]
-        argv = ("journalctl", "--output=json", f"--lines={JOIN_LINES}", "--no-pager", *units)
-        ran = await host.run(argv, limit=LIMIT)
-        lines = ran.out.decode(errors="replace").splitlines()
-        found = [progress(group, lines) for group in groups]
-        return tuple(
-            JoinSeen(each.group, str(JoinState.JOINED if each.bootstrap else each.state), clean_line(each.message, 200))
-            for each in found
-        )
+        return [group for group in UNITS if group in self._services_of(node)]
+
+
+def _joins_argv(groups: list[str]) -> tuple[str, ...]:
+    from plasmatui.cluster.join import UNITS
+
+    units = [f"--unit={UNITS[group]}" for group in groups]
+    return ("journalctl", "--output=json", f"--lines={JOIN_LINES}", "--no-pager", *units) if units else ("true",)
+
+
+def _parse_joins(groups: list[str], output: str) -> tuple[JoinSeen, ...]:
+    from plasmatui.cluster.join import JoinState, progress
+
+    found = [progress(group, output.splitlines()) for group in groups]
+    return tuple(
+        JoinSeen(each.group, str(JoinState.JOINED if each.bootstrap else each.state), clean_line(each.message, 200))
+        for each in found
+    )
 
 
 def version_of(path: str, node: str) -> str:
@@ -345,12 +463,10 @@ def _evidence(system: NodeSystem) -> dict[str, tuple[str, ...]]:
     """Return the evidence for each finding that this reading decides. It is empty where all is well."""
     versions = f"runs {system.active}, boots next {system.next}, was booted {system.booted}"
     evidence = {
-        LOGIN_LOST: (),
         "generation-drift": (system.drift, versions) if system.drift and system.active != system.next else (),
-        "mirror-degraded": system.mirrors,
         "peer-unreachable": system.unreached,
     }
     if system.usage is not None:
-        evidence["disk-full"] = full = disks_below(system.usage, FULL_DISK)
-        evidence["resources-low"] = tuple(line for line in shortages(system.usage) if line not in full)
+        not_full = tuple(disk for disk in system.usage.disks if disk.free >= FULL_DISK * disk.size)
+        evidence["resources-low"] = shortages(msgspec.structs.replace(system.usage, disks=not_full))
     return evidence

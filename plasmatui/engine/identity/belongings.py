@@ -14,12 +14,12 @@ from typing import Final
 
 import msgspec
 
-from plasmatui.engine.health.machines import FOUND, LOGGED_IN
+from plasmatui.engine.health.machines import FOUND, LOGGED_IN, PARTS
 from plasmatui.engine.health.power_loss import OFF
 from plasmatui.engine.identity.folders import machines_that_left_the_flake
 from plasmatui.engine.identity.known import ACCEPTED
 from plasmatui.engine.operations.lifecycles import ADOPTED
-from plasmatui.engine.process.notifier import NOTIFIED
+from plasmatui.engine.process.news import NOTIFIED
 from plasmatui.engine.process.previous_engine import LIFECYCLE
 from plasmatui.engine.state.installed import SYSTEM
 from plasmatui.engine.state.marks import LOCK, NOTES
@@ -48,6 +48,7 @@ _FOLLOWING: Final = (
     ANSWERED,
     OFF,
     FOUND,
+    PARTS,
     LOGGED_IN,
     NOTIFIED,
     SYSTEM,

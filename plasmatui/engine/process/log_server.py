@@ -130,7 +130,8 @@ def _audit(line: AuditLine, cluster: str) -> bytes:
 def _finding(event: Event, cluster: str) -> bytes:
     about = {"cluster": cluster, "node": event.node}
     if isinstance(event.payload, FindingCleared):
-        return _message(_DAEMON, _INFO, event.wall, {"type": "resolved", **about, "id": event.payload.id})
+        how = {} if event.payload.repaired else {"repaired": False}
+        return _message(_DAEMON, _INFO, event.wall, {"type": "resolved", **about, "id": event.payload.id, **how})
     assert isinstance(event.payload, FindingRaised)
     finding = event.payload.finding
     fields = {"id": finding.id, "severity": finding.severity, "cause": finding.cause, "remedy": finding.remedy}

@@ -15,6 +15,7 @@ from plasmatui.engine.devices import make_devices
 from plasmatui.engine.engine import Engine
 from plasmatui.engine.process.claim import Claim
 from plasmatui.engine.process.faults import handle_faults, log_stacks, write_crash_file
+from plasmatui.engine.process.last_hook import LastHook
 from plasmatui.engine.process.memory import settle_memory
 from plasmatui.engine.process.process import (
     EngineRunsError,
@@ -57,7 +58,9 @@ async def run_engine(paths: EnginePaths, *, idle: float | None = None) -> int:
     except EngineRunsError as error:  # the log is the other engine's
         return _say(str(error), EXIT_RUNS)
     except (EngineStartError, OSError) as error:
-        return _say(str(error), EXIT_FAILED)
+        _say(str(error), EXIT_FAILED)
+        await LastHook(paths).notify_failed_start(str(error))
+        return EXIT_FAILED
     keeping = asyncio.create_task(claim.keep(), name="lock")
     loading = asyncio.create_task(load_rest(), name="load the rest")
     try:
@@ -73,9 +76,12 @@ async def run_engine(paths: EnginePaths, *, idle: float | None = None) -> int:
                 check_shared(paths.shared.parent)  # before any BMC has a session of an engine that may not be
             engine = await Engine.start(paths, inventory, make_devices, idle=idle, before_serving=_handle_signals)
         except (InventoryError, OSError) as error:
-            return _refuse(str(error), EXIT_USAGE)
+            return await _refuse(paths, str(error), EXIT_USAGE)
         except (EngineStartError, UnsafeDirectoryError) as error:
-            return _refuse(str(error), EXIT_FAILED)
+            return await _refuse(paths, str(error), EXIT_FAILED)
+        except Exception as error:
+            await LastHook(paths).notify_failed_start(f"It has met an unforeseen {type(error).__name__}.")
+            raise
         notify(f"READY=1\nMAINPID={os.getpid()}")
         await engine.stopped.wait()
         notify("STOPPING=1")
@@ -97,9 +103,11 @@ async def load_rest(after: float = SETTLED) -> None:
         await asyncio.to_thread(kind_for, order)
 
 
-def _refuse(message: str, code: int) -> int:
+async def _refuse(paths: EnginePaths, message: str, code: int) -> int:
     log.error("%s", message)
-    return _say(message, code)
+    _say(message, code)
+    await LastHook(paths).notify_failed_start(message)
+    return code
 
 
 def _say(message: str, code: int) -> int:

@@ -20,8 +20,10 @@ from plasmatui.engine.state.store import Store
 from plasmatui.model import wire
 from plasmatui.model.boot import BootTimeline
 from plasmatui.model.findings import FAILURES, FINDINGS
+from plasmatui.model.judgement import judge
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import OperationRecord, Order
+from plasmatui.model.parts import Verdict
 from plasmatui.model.words import BmcStatus, ConsoleStatus, Health, OperationState, Power, Severity, Stage
 
 OUTCOMES: Final = ("installer-up", "healthy", "stopped")
@@ -252,6 +254,12 @@ class _Standing(Collector):
             _known(each.id) for state in states for each in state.findings if each.severity is Severity.ERROR
         )
         yield _family("plasmatui_errors", "Findings of the severity error that stand now.", "finding", errors)
+        judgements = [judge(state) for state in states]
+        verdicts = Count(str(each.verdict) for each in judgements)
+        yield _family("plasmatui_nodes_verdict", "Nodes by their worst fault.", "verdict", verdicts, Verdict)
+        faults = (fault for each in judgements for fault in each.faults if fault.verdict is Verdict.NEEDS_PART)
+        parts = Count(str(fault.part.kind) for fault in faults if fault.part is not None)
+        yield _family("plasmatui_parts_failed", "Parts that must be replaced or repaired.", "kind", parts)
 
     def _cluster(self) -> Iterator[Metric]:
         services = Count(

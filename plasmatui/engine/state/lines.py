@@ -28,7 +28,7 @@ from plasmatui.model.event import (
     SystemHeld,
 )
 from plasmatui.model.facts import WorkloadFacts
-from plasmatui.model.node import BmcState, ConsoleState, NodeState, StageState
+from plasmatui.model.node import BmcState, ConsoleState, Finding, NodeState, StageState
 from plasmatui.model.operation import NodeRecord
 from plasmatui.model.words import BmcStatus, ConsoleStatus, Lifecycle, OperationState, Power
 from plasmatui.text import clean_line
@@ -54,12 +54,16 @@ def describe(before: NodeState, event: Event) -> str:
             text = f"identify light {'on' if payload.on else 'off'}" if payload.on != before.identify else ""
         case FindingRaised():
             finding = payload.finding
-            known = any((each.id, each.parts) == (finding.id, finding.parts) for each in before.findings)
+            known = any(_extent(each) == _extent(finding) for each in before.findings)
             text = "" if known else " ".join((f"{finding.id}: {finding.cause}", *finding.evidence[:1]))
         case FindingCleared():
             taken_over = payload.id == "quorum-at-risk"  # also cleared when an operation takes the missing voter
             known = any(each.id == payload.id for each in before.findings)
-            text = f"{payload.id} {'is no longer reported' if taken_over else 'resolved'}" if known else ""
+            text = (
+                f"{payload.id} {'is no longer reported' if taken_over or not payload.repaired else 'resolved'}"
+                if known
+                else ""
+            )
         case OperationTouched():
             text = _operation(payload.number, payload.record)
         case LifecycleChanged():
@@ -180,3 +184,9 @@ def _cordon(state: NodeState, after: WorkloadFacts) -> str:
     if before is None or before.problem or after.problem or before.cordoned_by == after.cordoned_by:
         return ""
     return f"{after.service}: {after.state if after.cordoned else 'no longer cordoned'}"
+
+
+def _extent(finding: Finding) -> tuple[object, ...]:
+    """Return what makes a finding worth another line: other parts, or a part in another state."""
+    levels = [part.level for part in finding.subjects] if finding.parts else []
+    return finding.id, finding.parts, levels

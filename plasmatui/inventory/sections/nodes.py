@@ -172,8 +172,6 @@ class NodeReader:
             self.booting |= dict.fromkeys(names, own)
         if ignored := entry.each("ignore_sensors", fields.text):
             self.ignore_sensors |= dict.fromkeys(names, tuple(sensor for sensor, _ in ignored))
-            if not any(bmcs):
-                self.problems.warning(ignored[0][1], f"{entry.path('ignore_sensors')} has no effect without a BMC")
         voter = profile in self.profiles and self.profiles[profile].voter
         for index, name in enumerate(names):
             about = {"node": name, "rack": rack, "unit": str(units[index] or ""), "uuid": uuids[index]}

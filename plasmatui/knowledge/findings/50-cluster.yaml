@@ -13,8 +13,31 @@ findings:
     example:
       - 'chainfire: no answer within 3 s'
 
+  - id: services-not-seen
+    severity: warning
+    cause: The node is on, but none of its services has ever answered.
+    remedy: Look at it with `plasmatui console NODE`. If its system runs, check its address and its firewall.
+    seen: The services of other nodes answer, and this node is in no boot, installer or operation.
+    example:
+      - 'chainfire: no answer within 3 s'
+
+  - id: node-down
+    severity: error
+    machine: down
+    verdict: down
+    cause: The machine is down, or cut off from the network.
+    remedy: >-
+      Check its power cords, its PDU and its switch. If its BMC answers, look at it with `plasmatui console NODE`.
+    seen: >-
+      SSH has been silent for 2 minutes, and so is its BMC or each of its services. While a boot is seen to run, it gets
+      5 minutes. A node that fell silent together with such a machine is down, too.
+    example:
+      - neither its BMC nor its system answers
+
   - id: power-lost
     severity: error
+    machine: power
+    verdict: down
     command: power on NODE
     cause: An installed node is off, and no order switched it off.
     remedy: >-
@@ -28,6 +51,8 @@ findings:
 
   - id: login-lost
     severity: error
+    machine: login
+    verdict: down
     cause: The installed system accepts no login over SSH.
     remedy: Look at it with `plasmatui console NODE`. If it is meant to be away, say so with `plasmatui drain NODE`.
     seen: It refuses our key, or has been silent for 5 minutes. While a boot is seen to run, it gets 15 minutes.
@@ -36,16 +61,42 @@ findings:
 
   - id: part-failed
     severity: error
-    cause: The BMC reports a part as critical.
+    machine: part
+    verdict: needs-part
+    cause: The BMC reports that a part has failed, is about to fail, or is gone.
     remedy: >-
       Run `plasmatui sensors NODE`, and check or replace the part. To silence a known fault, add the sensor's name to
       the node's `ignore_sensors`.
-    seen: A sensor of a running machine is critical. Absent parts and unknown readings do not count.
+    seen: >-
+      A sensor of a running machine is critical, a supply or drive has a warning, redundancy is lost, or a supply or fan
+      that was there is gone. A bay that was always empty does not count.
     example:
       - 'PSU2 Status: critical, Present, Power input lost'
 
+  - id: part-silenced
+    severity: info
+    machine: muted
+    cause: A known fault is silenced.
+    remedy: After the repair, delete its name from the node's `ignore_sensors`.
+    seen: A part has a fault, and `ignore_sensors` names it.
+    example:
+      - 'PSU2 Status: it was there, and is gone'
+
+  - id: source-unreadable
+    severity: error
+    machine: blind
+    verdict: unwatched
+    cause: Some parts of the node cannot be read, so their faults would go unnoticed.
+    remedy: >-
+      A program that hangs often waits for a dead disk: run `plasmatui ssh NODE dmesg`. For sensors, run
+      `plasmatui sensors NODE`, and restart the BMC. To do without the source, add its name to the node's `ignore_sensors`.
+    seen: Three readings in a row have failed, over at least 2 minutes, or 10 minutes for sensors.
+    example:
+      - 'zfs: zpool did not answer within 15 s'
+
   - id: hardware-warning
     severity: warning
+    machine: part
     cause: The BMC says that the machine is not well, but no sensor is critical.
     remedy: >-
       Look for a drive or a memory module in `plasmatui sel NODE`. To silence it, add `System health` to the node's
@@ -56,11 +107,27 @@ findings:
 
   - id: disk-full
     severity: error
+    machine: disk
+    verdict: needs-part
     cause: A file system of the node is full.
-    remedy: Run `plasmatui ssh NODE -- df -h`. On the node, `nix-collect-garbage` frees the store.
-    seen: Less than 2 % of `/`, `/nix/store` or `/var/lib` is free.
+    remedy: >-
+      Run `plasmatui ssh NODE -- df -h`, or `df -i` for inodes. On the node, `nix-collect-garbage` frees the store. If it
+      is meant to be full, add its mount point to the node's `ignore_sensors`.
+    seen: Less than 2 % of the bytes or inodes of a local, writable file system is free.
     example:
       - 0 B of 100 GB free on /
+
+  - id: file-system-failed
+    severity: error
+    machine: disk
+    verdict: needs-part
+    cause: A file system has met an error, and may take no more writes. Its disk may be dying.
+    remedy: >-
+      Run `plasmatui ssh NODE dmesg`, and save its data before any reboot. Then check it from the installer, as in
+      "Rescue a system" (docs/repair.md).
+    seen: Linux has made it read-only or shut it down, or ext4 has recorded an error since the boot.
+    example:
+      - an error has made / (/dev/sda2) read-only
 
   - id: service-unhealthy
     severity: error
@@ -150,6 +217,7 @@ findings:
 
   - id: generation-drift
     severity: warning
+    machine: drift
     command: rollback NODE
     cause: The node runs or would boot another system than intended.
     remedy: 'See what it has and runs: `plasmatui generations NODE`; choose one: `plasmatui rollback NODE --to N`.'
@@ -160,16 +228,20 @@ findings:
 
   - id: mirror-degraded
     severity: error
-    cause: 'A disk of a mirror failed or is missing: if another one fails, the data is lost.'
+    machine: disk
+    verdict: needs-part
+    cause: A disk or an array has a fault. If another disk fails, data may be lost.
     remedy: >-
-      Follow "Replace a mirror's disk" in the manual's page "When something breaks" (docs/repair.md). The command in the
-      evidence only copies the data, and leaves the new disk unable to boot.
-    seen: md, ZFS or btrfs reports a missing disk, or errors of a disk.
+      Follow "Replace a mirror's disk" in the manual's page "When something breaks" (docs/repair.md). An array that is
+      being rebuilt only needs time.
+    seen: md, ZFS or btrfs reports a failed or missing disk, errors of a disk or of data, or an array that has stopped.
     example:
-      - 'sdb2 (/dev/disk/by-id/ata-...) failed: md126 (raid1) has 1 of 2 disks; replace it, then: mdadm /dev/md126 --remove /dev/sdb2 --add /dev/NEW'
+      - 'sdb2 (/dev/disk/by-id/ata-...) failed in md126'
+      - 'md126 (raid1) has 1 of 2 disks; what is left is sda2 (/dev/disk/by-id/ata-...)'
 
   - id: resources-low
     severity: warning
+    machine: load
     cause: The node is short of CPU, memory or disk.
     remedy: Look at `top` and `df -h` on the node. `nix-collect-garbage` frees the store.
     seen: >-
@@ -180,6 +252,7 @@ findings:
 
   - id: peer-unreachable
     severity: error
+    machine: net
     cause: The node does not reach a port of a healthy voter.
     remedy: Look at the firewalls and routes of both nodes, and at the address that the service listens on.
     seen: A connection from the node to a service or raft port fails, although this host reaches the service.

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import fnmatch
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, NamedTuple
@@ -10,7 +9,7 @@ from typing import TYPE_CHECKING, NamedTuple
 import msgspec
 
 from plasmatui.model.words import Health
-from plasmatui.remote.units import Units
+from plasmatui.remote.units import Units, is_ignored
 
 if TYPE_CHECKING:
     from plasmatui.cluster.raft import RaftGroup
@@ -65,9 +64,8 @@ class NodeHealth(msgspec.Struct, frozen=True):
     restarted: tuple[str, ...] = ()
 
     def excuses(self, unit: str) -> bool:
-        """Whether a failure of this unit does not count. A pattern for services needs no suffix."""
-        names = (unit, unit.removesuffix(".service"))
-        return unit in self.failed or any(fnmatch.fnmatchcase(name, each) for each in self.ignored for name in names)
+        """Whether a failure of this unit does not count."""
+        return unit in self.failed or is_ignored(unit, self.ignored)
 
     def __str__(self) -> str:
         parts = (("healthy", self.services), ("not healthy", (*self.unwell, *self.unseen)), ("failed", self.failed))

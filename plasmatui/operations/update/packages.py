@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import time
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
@@ -10,7 +11,8 @@ from msgspec.structs import replace
 
 from plasmatui.inventory.nodesets import fold
 from plasmatui.model.command import CommandError
-from plasmatui.model.health import machine_findings
+from plasmatui.model.health import machine_word
+from plasmatui.model.judgement import describe, judge
 from plasmatui.model.operation import NodePlan, Step, UpdateOrder
 from plasmatui.model.system import Mark, flake_of
 from plasmatui.model.words import without_node
@@ -125,8 +127,9 @@ class _Preview:
 
     async def of(self, plan: NodePlan) -> NodePlan:
         node, site = plan.node, self._site
-        for finding in machine_findings(site.state(node)):
-            self._note(node, f"{finding.id}: {'; '.join(finding.evidence)}")
+        for finding in judge(site.state(node)).findings:
+            if machine_word(finding.id):
+                self._note(node, f"{finding.id}: {describe(finding, time.time())}")
         if site.progress is None:
             return plan
         try:

@@ -22,11 +22,11 @@ from plasmatui.sim.host.builds import (
 from plasmatui.sim.host.disk import Disk
 from plasmatui.sim.host.file_tree import DIRECTORY, File, FileTree
 from plasmatui.sim.host.host import Host
+from plasmatui.sim.host.mounts import mountinfo
 from plasmatui.sim.host.system import InstalledSystem
 
 PROFILE = "/nix/var/nix/profiles/system"
 _NG_SINCE = "25.11"
-_HALF = "      52396032 blocks super 1.2 [2/1] [_U]\n\nunused devices: <none>\n"
 
 
 def is_ng(version: str) -> bool:
@@ -105,10 +105,9 @@ def _everything(host: Host) -> Iterator[tuple[str, File]]:
     yield "/dev/null", File(stat.S_IFCHR | 0o666)
     for number, disk in enumerate(host.visible_disks):
         yield from _devices(disk, number)
-    if "mirror-degraded" in host.faults:
-        name = host.disks[0].kernel
-        members = f"{name}{'p' if name[-1].isdigit() else ''}2[0](F) sdz2[1]"
-        yield "/proc/mdstat", _text(f"Personalities : [raid1]\nmd126 : active raid1 {members}\n{_HALF}")
+    yield "/proc/self/mountinfo", _text(mountinfo(host))
+    if host.disks and not host.installer:
+        yield "/proc/mdstat", _text(_mdstat(host))
     if host.system is not None and "other-linux" in host.faults:
         return
     if host.system is not None:
@@ -122,6 +121,18 @@ def _everything(host: Host) -> Iterator[tuple[str, File]]:
         for build in host.target.values():
             for path, file in _build(build).items():
                 yield f"/mnt{path}", file
+
+
+def _mdstat(host: Host) -> str:
+    name = host.disks[0].kernel
+    member = f"{name}p2" if name[-1].isdigit() else f"{name}2"
+    is_degraded = "mirror-degraded" in host.faults
+    return (
+        "Personalities : [raid1]\n"
+        f"md126 : active raid1 {member}[0]{'(F)' if is_degraded else ''} sdz2[1]\n"
+        f"      52396032 blocks super 1.2 {'[2/1] [_U]' if is_degraded else '[2/2] [UU]'}\n\n"
+        "unused devices: <none>\n"
+    )
 
 
 def _devices(disk: Disk, number: int) -> Iterator[tuple[str, File]]:

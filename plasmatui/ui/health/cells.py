@@ -10,7 +10,7 @@ from plasmatui.model.node import NodeState
 from plasmatui.model.words import Health
 from plasmatui.report import glyphs
 from plasmatui.report.glyphs import Glyphs
-from plasmatui.report.health import NODE_FINDINGS, SIGNS, certificate, clock, look, system
+from plasmatui.report.health import SIGNS, certificate, clock, look, short_word, system
 from plasmatui.report.standing import role
 from plasmatui.text import clean_line
 from plasmatui.ui.context import Context
@@ -73,7 +73,7 @@ def urgency(state: NodeState) -> int:
     if state.health is Health.DEGRADED:
         return 2
     if state.health is Health.OK:
-        return 4 if found & NODE_FINDINGS.keys() else 5
+        return 4 if any(map(short_word, found)) else 5
     if found & _WRONG:
         return 1
     return 6 if state_word(state) in ON_PURPOSE else 3
@@ -128,7 +128,7 @@ def row_cells(context: Context, node: str, names: Sequence[str], *, words: bool,
 
 def _health(state: NodeState, text: str, colour: str, glyph: Glyphs) -> Cell:
     """Return the health. After an "ok", add any other problem of the node."""
-    beside = [word for id_, word in NODE_FINDINGS.items() if any(finding.id == id_ for finding in state.findings)]
+    beside = list(dict.fromkeys(filter(None, (short_word(finding.id) for finding in state.findings))))
     if state.health is not Health.OK or not beside:
         return Cell(text, role(colour))
     return Cell(f"{text} {glyph['warning']} {beside[0]}", role("warning"))

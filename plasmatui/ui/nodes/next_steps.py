@@ -6,8 +6,10 @@ from collections.abc import Sequence
 from typing import Final
 
 from plasmatui.model.facts import SystemKind
+from plasmatui.model.judgement import judge
 from plasmatui.model.operation import InstallOrder, ProvisionOrder, ReplaceOrder, ReprovisionOrder
 from plasmatui.model.order import BaseOrder
+from plasmatui.model.parts import Verdict
 from plasmatui.model.words import Health, Lifecycle, Power
 from plasmatui.report.conditions import Condition, Work, condition_of
 from plasmatui.report.operation import asks
@@ -52,6 +54,8 @@ def _steps(context: Context, name: str, work: Work | None) -> list[Step]:
         steps = [_CANCEL]
     elif state.in_rescue and not state.operation:
         steps = [("shell", "shell"), _BOOT, _POWER]
+    elif condition is Condition.FAILED and judge(state).verdict is Verdict.NEEDS_PART and state.holds_system:
+        steps = [*_STEPS[Condition.DRAINED if state.is_drained else Condition.HEALTHY]]
     elif condition is Condition.FAILED and _is_member(context, name):
         steps = [("reprovision", "replace"), *([] if state.power.value is Power.OFF else [_ROLLBACK]), _POWER]
     elif condition is Condition.HELD and work is not None and not asks(work.node):

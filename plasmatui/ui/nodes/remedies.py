@@ -5,10 +5,10 @@ from __future__ import annotations
 import shlex
 from collections.abc import Sequence
 
-from plasmatui.model.health import LOGIN_LOST, machine_findings
+from plasmatui.model.health import LOGIN_LOST, NODE_DOWN, machine_findings
+from plasmatui.model.judgement import judge
 from plasmatui.model.node import Finding
 from plasmatui.model.words import Health, Lifecycle, OperationState
-from plasmatui.report import glyphs
 from plasmatui.report.problems import Source
 from plasmatui.ui.context import Context
 from plasmatui.ui.operations.progress import last_work
@@ -26,7 +26,8 @@ def command_of(finding: Finding, node: str) -> str:
 
 def worst_of(context: Context, node: str) -> Finding | None:
     """Return the most severe finding of a node."""
-    return max(context.store.state(node).findings, key=lambda each: glyphs.rank(each.severity), default=None)
+    state = context.store.state(node)
+    return next(iter(judge(state).findings or state.findings), None)
 
 
 def failed_work(context: Context, node: str) -> int:
@@ -40,7 +41,7 @@ def needs_recovery(context: Context, node: str) -> bool:
     state = context.store.state(node)
     missing = any(each.node == node and not each.healthy for group in context.store.groups for each in group.members)
     # No restart mends a disk or a fan.
-    curable = not machine_findings(state) or any(map(state.finding, ("service-unhealthy", LOGIN_LOST)))
+    curable = not machine_findings(state) or any(map(state.finding, ("service-unhealthy", LOGIN_LOST, NODE_DOWN)))
     unwell = missing or (curable and state.health in (Health.FAILED, Health.DEGRADED))
     return unwell and not state.operation and state.lifecycle is not Lifecycle.DRAINED
 

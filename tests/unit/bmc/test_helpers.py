@@ -14,6 +14,8 @@ from plasmatui.bmc.controller import BmcError
 from plasmatui.bmc.ipmi import decoders
 from plasmatui.bmc.ipmi.decoders import Helpers
 from plasmatui.bmc.ipmi.rmcp import Reply
+from plasmatui.engine.health.part_faults import NodeParts
+from plasmatui.engine.health.sensors import Sensors
 from plasmatui.model.bmc import FruField
 
 NAME = b"\x1b]0;evil\x07Fan [red]"
@@ -209,3 +211,25 @@ async def test_the_wait_for_slow_bmcs_does_not_count(monkeypatch: pytest.MonkeyP
         await asyncio.sleep(0.6)
         others_end.set()
         assert await reading
+
+
+@pytest.mark.parametrize(
+    ("name", "kind", "reading_type", "bits", "is_fault"),
+    [
+        ("Fan 1 Fault", 0x04, 0x03, 0b10, True),
+        ("Fan 1 Fault", 0x04, 0x03, 0b01, False),
+        ("PS1 Power Good", 0x08, 0x03, 0b10, False),
+        ("PS Redundancy", 0x08, 0x0B, 0b1000, True),
+        ("PS Redundancy", 0x08, 0x0B, 0b1, False),
+        ("Drive 0", 0x0D, 0x6F, 0b101, True),
+        ("Drive 0", 0x0D, 0x6F, 0, False),
+    ],
+)
+async def test_discrete_sensors_that_show_a_fault(name, kind, reading_type, bits, is_fault):
+    body = bytes([0x20, 0, 1, 7, 1, 0x7F, 0x40, kind, reading_type, *bytes(6), 0xC0, 0, 0, 1, *bytes(7)])
+    body += bytes([0xC0 | len(name)]) + name.encode()
+    bmc = BadBmc()
+    bmc.records = [struct.pack("<HBBB", 1, 0x51, 2, len(body)) + body]  # a compact record, table 43-2
+    bmc.table[4, 0x2D] = lambda _: Reply(0, bytes([0, 0xC0, bits, 0]))
+    faults = Sensors(await Helpers(bmc).sensors(), NodeParts()).reading().faults
+    assert [fault.part.name for fault in faults] == ([name] if is_fault else [])

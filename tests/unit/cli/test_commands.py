@@ -43,7 +43,8 @@ def test_nodes_json(cli: Cli, engine: Served) -> None:
     assert good == {
         "ok": True, "power": "on", "stage": None, "boot": None, "lifecycle": "enrolled", "health": "unknown",
         "flags": [], "lock": None, "notes": [], "operation": None, "findings": [], "error": None,
-        "workloads": {}, "holds_system": False, "removed_from_raft": False,
+        "workloads": {}, "holds_system": False, "removed_from_raft": False, "verdict": "well", "faults": [],
+        "silenced": [],
     }  # fmt: skip
     dead = outcome.json["nodes"]["node04"]
     assert (dead["ok"], dead["power"], dead["error"]) == (False, "unknown", DEAD)

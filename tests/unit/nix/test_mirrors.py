@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from plasmatui.nix.mirrors import parse_mirrors
+from plasmatui.nix.mirrors import DiskNames, parse_btrfs, parse_md, parse_zfs
 
 WHOLE = """\
 Personalities : [raid1]
@@ -23,7 +23,7 @@ Label: none  uuid: 02497858-859e-48f8-908e-80f3db733cfc
 
 [/dev/sdc].write_io_errs    0
 [/dev/sdd].corruption_errs  0
-/dev/disk/by-id/ata-SAMSUNG_MZ_S2\t../../sdb
+/dev/disk/by-id/ata-SAMSUNG_MZ_S2X4\t../../sdb
 /dev/disk/by-id/wwn-0x5002538\t../../sdb
 /dev/disk/by-id/nvme-INTEL_P2\t../../nvme1n1
 """
@@ -44,56 +44,81 @@ errors: No known data errors
 """
 
 
-def test_whole_mirrors_say_nothing() -> None:
-    assert parse_mirrors(WHOLE) == ()
-    assert parse_mirrors("") == ()
+NAMES = DiskNames(WHOLE)
+
+
+def texts(reading):
+    return [fault.text for fault in reading.faults]
+
+
+def test_whole_mirrors_say_nothing():
+    assert parse_md(WHOLE, NAMES).faults == ()
+    assert parse_zfs("all pools are healthy\n", NAMES).faults == ()
+    assert parse_btrfs({"/": WHOLE}, NAMES, {})[0].faults == ()
 
 
 @pytest.mark.parametrize(
-    ("was", "now", "says", "mend"),
+    ("head", "details", "expected"),
     [
         (
-            "sdb2[1] sda2[0]\n      52396032 blocks super 1.2 [2/2] [UU]",
-            "sdb2[1](F) sda2[0]\n      52396032 blocks super 1.2 [2/1] [U_]",
-            "sdb2 (/dev/disk/by-id/ata-SAMSUNG_MZ_S2) failed: md126 (raid1) has 1 of 2 disks",
-            "mdadm /dev/md126 --remove /dev/sdb2 --add /dev/NEW",
+            "active raid1 sdc1[1](F) sda1[0]",
+            "[2/1] [U_]",
+            ["sdc1 failed in md1", "md1 (raid1) has 1 of 2 disks; what is left is sda1"],
         ),
+        ("active raid1 sdd1[2] sdc1[1](F) sda1[0]", "[2/2] [UU]", ["sdc1 failed in md1"]),
         (
-            "nvme1n1p2[1] nvme0n1p2[0]\n      1048512 blocks super 1.0 [2/2] [UU]",
-            "nvme1n1p2[1]\n      1048512 blocks super 1.0 [2/1] [_U]",
-            "md127 (raid1) has 1 of 2 disks; what is left is nvme1n1p2 (/dev/disk/by-id/nvme-INTEL_P2)",
-            "mdadm /dev/md127 --add /dev/NEW",
+            "active raid1 sdd1[2] sda1[0]",
+            "[2/1] [U_]\n  [=>.]  recovery = 12.6% (37/292)",
+            ["md1 (raid1) has 1 of 2 disks and is being rebuilt, 12.6%"],
         ),
-        (
-            "devid    2 size 200.00MiB used 104.00MiB path /dev/sdd",
-            "devid    2 size 0 used 0 path  MISSING",
-            "disk 2 of a btrfs file system is missing",
-            "btrfs replace start 2 /dev/NEW MOUNTPOINT",
-        ),
-        (
-            "[/dev/sdd].corruption_errs  0",
-            "[/dev/sdd].corruption_errs  7",
-            "sdd of a btrfs file system had 7 errors",
-            "btrfs replace start /dev/sdd /dev/NEW MOUNTPOINT",
-        ),
+        ("inactive sdc1[1](S)", "super 1.2", ["md1 is inactive; what is left is sdc1"]),
+        ("broken raid0 sdc1[1]", "super 1.2", ["md1 is broken; what is left is sdc1"]),
+        ("inactive sda[1](S) sdc[0](S)", "super external:imsm", []),
+        ("active raid1 sdd1[2] sda1[0]", "[2/2] [UU]\n  [=>.]  check = 6.4% (1/20)", []),
     ],
 )
-def test_a_disk_that_failed_has_its_name_and_a_command(was: str, now: str, says: str, mend: str) -> None:
-    assert was in WHOLE
-    (found,) = parse_mirrors(WHOLE.replace(was, now))
-    assert (found.text, found.mend) == (says, mend)
+def test_md(head, details, expected):
+    assert texts(parse_md(f"md1 : {head}\n      9 blocks {details}\n", NAMES)) == expected
 
 
-def test_a_mirror_that_is_being_rebuilt_says_how_far() -> None:
-    lines = "[2/1] [U_]\n      [==>....]  recovery = 12.6% (37/292) finish=127.5min speed=33440K/sec"
-    (found,) = parse_mirrors(WHOLE.replace("1.2 [2/2] [UU]", f"1.2 {lines}", 1))
-    assert "is being rebuilt, 12.6%" in found.text
+def test_a_failed_disk_has_its_serial_number_and_an_array_its_lasting_name():
+    names = DiskNames(f"{WHOLE}/dev/disk/by-id/md-name-any:root\t../../md126\n")
+    (fault,) = parse_md(WHOLE.replace("sdb2[1]", "sdb2[1](F)"), names).faults
+    assert (fault.part.short_name, fault.part.serial, fault.part.group) == ("sdb", "S2X4", "any:root")
+    assert fault.text == "sdb2 (/dev/disk/by-id/ata-SAMSUNG_MZ_S2X4) failed in md126"
 
 
-def test_disks_of_a_pool() -> None:
-    found = parse_mirrors(POOL.format(first="ONLINE       0     0     0"))
-    assert [each.mend for each in found] == ["zpool replace rpool 12873918273918273 /dev/NEW"]
-    assert "disk-disk1-zfs of the pool rpool is UNAVAIL" in found[0].text
-    found = parse_mirrors(POOL.format(first="ONLINE       3     0   1.2K"))
-    assert len(found) == 2
-    assert "had errors (3 read, 0 write" in found[0].text
+def test_disks_of_a_pool():
+    (text,) = texts(parse_zfs(POOL.format(first="ONLINE       0     0     0"), NAMES))
+    assert text.endswith("disk-disk1-zfs of the pool rpool is UNAVAIL; zpool knows it as 12873918273918273")
+    with_errors = parse_zfs(POOL.format(first="ONLINE       3     0   1.2K"), NAMES).faults[0]
+    faulted = parse_zfs(POOL.format(first="FAULTED      3     0   1.2K"), NAMES).faults[0]
+    assert "had errors (3 read, 0 write" in with_errors.text
+    assert faulted.part.name == with_errors.part.name
+    assert faulted.part.level > with_errors.part.level
+
+
+def test_data_errors_of_a_pool_that_is_online():
+    (text,) = texts(parse_zfs("  pool: tank\n state: ONLINE\nerrors: 2 data errors, use '-v' for a list\n", NAMES))
+    assert text.startswith("the pool tank has 2 data errors")
+
+
+@pytest.mark.parametrize(
+    ("was", "now", "expected"),
+    [
+        ("200.00MiB used 104.00MiB path /dev/sdd", "0 used 0 path  MISSING", "has 1 of 2 disks; disk 2 is missing"),
+        ("devid    2 size 200.00MiB used 104.00MiB path /dev/sdd", "*** Some devices missing", "has 1 of 2 disks"),
+        ("corruption_errs  0", "corruption_errs  7", "sdd of btrfs / had 7 errors"),
+    ],
+)
+def test_btrfs(was, now, expected):
+    (text,) = texts(parse_btrfs({"/": WHOLE.replace(was, now)}, NAMES, {})[0])
+    assert expected in text
+
+
+def test_only_new_errors_of_a_single_btrfs_disk_count():
+    single = "uuid: 1\n\tTotal devices 1\n\tdevid 1 size 1 used 1 path /dev/sdc\n[/dev/sdc].read_io_errs {}\n"
+    old_errors = {}
+    for count, is_fault in ((7, False), (7, False), (8, True), (0, False), (1, True)):
+        reading, old_errors = parse_btrfs({"/": single.format(count)}, NAMES, old_errors)
+        assert bool(reading.faults) is is_fault

@@ -5,52 +5,16 @@ from __future__ import annotations
 import json
 import uuid
 from collections.abc import Iterator
-from dataclasses import dataclass
 
 from plasmatui.sim.host.commands.arguments import Options
 from plasmatui.sim.host.commands.boot_partition import write_back
-from plasmatui.sim.host.disk import GIB, Disk, Partition
+from plasmatui.sim.host.disk import Disk, Partition
 from plasmatui.sim.host.host import Host
+from plasmatui.sim.host.mounts import Mount, mounts, partitions
 from plasmatui.sim.host.shell import Call, Command
 
-_BUSY = "/srv/old"
+_BYTES_PER_INODE = 16384  # the default of mke2fs.conf(5)
 _COLUMNS = "NAME,MAJ:MIN,RM,SIZE,RO,TYPE,MOUNTPOINTS"
-
-
-@dataclass(frozen=True)
-class Mount:
-    """A mounted file system; `size` and `used` in bytes."""
-
-    target: str
-    source: str
-    filesystem: str
-    size: int
-    used: int
-
-
-def mounts(host: Host) -> list[Mount]:
-    """Return the mounted file systems, the root first."""
-    found: list[Mount] = []
-    memory = host.identity.hardware.memory_gib << 30
-    if host.installer:
-        found.append(Mount("/", "tmpfs", "tmpfs", memory // 2, 900 << 20))
-    for disk in host.visible_disks:
-        for partition in partitions(host, disk):
-            if partition.mountpoint:
-                used = min(int(partition.size * 0.07) + (60 << 20), 9 * GIB, partition.size // 2)
-                if partition.mountpoint == "/boot" and "boot-full" in host.faults:
-                    used = partition.size
-                path = disk.partition_path(partition)
-                found.append(Mount(partition.mountpoint, path, partition.filesystem, partition.size, used))
-    found.append(Mount("/run", "tmpfs", "tmpfs", memory // 4, 12 << 20))
-    return sorted(found, key=lambda mount: mount.target)
-
-
-def partitions(host: Host, disk: Disk) -> list[Partition]:
-    """Return a disk's partitions. With the fault `disko-device-busy`, the first disk of an installer has one in use."""
-    if host.installer and disk is host.disks[0] and "disko-device-busy" in host.faults:
-        return [*disk.partitions, Partition(9, "old", "ext4", 40 * GIB, _BUSY)]
-    return disk.partitions
 
 
 def _row(host: Host, disk: Disk, partition: Partition | None) -> dict[str, object]:
@@ -206,6 +170,7 @@ def _df_cells(mount: Mount, unit: int, columns: list[str]) -> Iterator[str]:
         "source": mount.source, "size": str(mount.size // unit), "used": str(mount.used // unit),
         "avail": str((mount.size - mount.used) // unit), "pcent": f"{mount.used * 100 // mount.size}%",
         "target": mount.target, "fstype": mount.filesystem,
+        "itotal": str(mount.size // _BYTES_PER_INODE), "iavail": str(mount.size // _BYTES_PER_INODE * 9 // 10),
     }  # fmt: skip
     for column in columns:
         yield values.get(column, "-")

@@ -7,9 +7,9 @@ import json
 import msgspec
 
 from plasmatui.sim.host.builds import Build, DiskoScript, Toplevel, decode_builds
-from plasmatui.sim.host.commands.disks import partitions
 from plasmatui.sim.host.disk import BOOT_SIZE, Disk, Partition
 from plasmatui.sim.host.host import Host
+from plasmatui.sim.host.mounts import partitions
 from plasmatui.sim.host.shell import Call, Command
 from plasmatui.sim.host.system import SECRETS, InstalledSystem
 

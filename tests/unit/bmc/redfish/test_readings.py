@@ -61,12 +61,40 @@ async def test_sensors_of_thermal_and_power(stub: Stub, make: Make) -> None:
     assert await make().sensors() == (
         SensorReading("CPU 1", "temperature", 41, "C", "warning"),
         SensorReading("Inlet", "temperature", None, "C", "unknown", ("UnavailableOffline",)),
-        SensorReading("Fan 1", "fan", 30, "%", "ok"),
-        SensorReading("Fan 2", "fan", 5000, "RPM", "ok"),
+        SensorReading("Fan 1", "fan", 30, "%", "ok", present=True),
+        SensorReading("Fan 2", "fan", 5000, "RPM", "ok", present=True),
         SensorReading("Power", "power", 210.5, "W", "unknown"),
         SensorReading("P3V3", "voltage", 3.3, "V", "ok"),
-        SensorReading("PSU 1", "power supply", None, "W", "critical"),
+        SensorReading("PSU 1", "power supply", None, "W", "critical", present=True),
     )
+
+
+@pytest.mark.parametrize(
+    ("controller", "drive", "health"),
+    [
+        ({"HealthRollup": "Critical"}, {"Status": {"Health": "Critical", "State": "Disabled"}}, "critical"),
+        ({"Health": "OK"}, {"Status": {"Health": "OK"}, "FailurePredicted": True}, "warning"),
+        ({"HealthRollup": "Warning"}, {"Status": {"State": "Absent"}}, None),
+        ({"HealthRollup": "OK"}, {"Status": {"Health": "OK"}}, None),
+    ],
+)
+async def test_drives_are_read_unless_their_controller_vouches_for_them(stub, make, controller, drive, health):
+    storage = f"{SYSTEM}/Storage"
+    stub.resources[SYSTEM]["Storage"] = ref(storage)
+    stub.resources[storage] = {"Members": [ref(f"{storage}/A")]}
+    stub.resources[f"{storage}/A"] = {"Id": "A", "Status": controller, "Drives": [ref(f"{storage}/A/3")]}
+    stub.resources[f"{storage}/A/3"] = {"Id": "3", "SerialNumber": "S64", **drive}
+    drives = [(each.name, each.serial, each.health) for each in await make().sensors() if each.kind == "drive"]
+    assert drives == ([("Drive 3 of A", "S64", health)] if health else [])
+
+
+async def test_a_supply_keeps_its_name_when_its_twin_is_pulled(stub, make):
+    stub.resources[CHASSIS] = {"Power": ref(f"{CHASSIS}/Power")}
+    stub.resources[f"{CHASSIS}/Power"] = {
+        "PowerSupplies": [{"Name": "PSU", "Status": {"State": "Absent"}}, {"Name": "PSU", "Status": {"Health": "OK"}}],
+        "Redundancy": [{"Name": "Group", "Status": {"Health": "Critical"}}],
+    }
+    assert [(each.name, each.redundancy) for each in await make().sensors()] == [("PSU 2", False), ("Group", True)]
 
 
 @pytest.mark.parametrize("expand", [False, True])
@@ -90,7 +118,7 @@ async def test_sensors_of_the_newer_subsystems(stub: Stub, make: Make, expand: b
     assert await make().sensors() == (
         SensorReading("CPU", "temperature", 40, "C", "unknown"),
         SensorReading("Fan", "fan", 3000, "RPM", "unknown"),
-        SensorReading("PSU", "power supply", None, "", "ok"),
+        SensorReading("PSU", "power supply", None, "", "ok", present=True),
     )
 
 

@@ -1,0 +1,111 @@
+"""Combine the known faults of a node's parts with a new reading. Only a good reading ends a fault. Pure functions."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator
+
+import msgspec
+from msgspec.structs import replace
+
+from plasmatui.model.findings import FINDINGS
+from plasmatui.model.health import DISK_FULL, MIRROR_DEGRADED, PART_FAILED, PART_SILENCED
+from plasmatui.model.node import Finding
+from plasmatui.model.parts import Part, PartFault, PartKind, Reading
+
+SENSORS = "sensors"
+"""The source that is a node's BMC. All others are read over SSH."""
+
+_EARLIER_KINDS = {PART_FAILED: PartKind.SENSOR, MIRROR_DEGRADED: PartKind.ARRAY, DISK_FULL: PartKind.FILE_SYSTEM}
+
+
+class NodeParts(msgspec.Struct, frozen=True, omit_defaults=True):
+    """What is stored of a node's parts.
+
+    Attributes:
+        faults: also those that are silenced.
+        removed: the names of failed parts that have gone without a good reading, the latest last.
+        expected: the supplies, fans and redundancies that the BMC has shown, by their kind.
+        old_errors: the error counters of single btrfs disks, as they were first seen.
+    """
+
+    faults: tuple[PartFault, ...] = ()
+    removed: tuple[str, ...] = ()
+    expected: dict[str, tuple[str, ...]] = {}
+    old_errors: dict[str, int] = {}
+
+
+MAX_REMOVED = 64
+
+
+def with_reading(known: NodeParts, reading: Reading, now: float) -> NodeParts:
+    """Return what is known after a reading."""
+    faults = [fault for fault in known.faults if fault.part.source != reading.source]
+    earlier = {(each.finding, each.part.name): each for each in known.faults if each.part.source == reading.source}
+    current = {(each.finding, each.part.name): each for each in reading.faults}
+    faults += [_dated(fault, earlier.get(key), reading.source, now) for key, fault in current.items()]
+    failing = {name for fault in reading.faults for name in (fault.part.name, fault.part.alias)}
+    removed = [name for name in known.removed if name not in failing and name not in reading.well]
+    for key, fault in earlier.items():
+        part = fault.part
+        if key in current:
+            continue
+        if part.name in reading.unknown:
+            faults.append(fault)
+        elif part.name in failing or part.name in reading.well or part.group in reading.well:
+            continue
+        elif reading.problem:
+            faults.append(fault)
+        elif not reading.only_faults:
+            removed.append(part.name)
+    return replace(known, faults=tuple(faults), removed=tuple(removed[-MAX_REMOVED:]))
+
+
+def _dated(fault: PartFault, earlier: PartFault | None, source: str, now: float) -> PartFault:
+    part = replace(fault.part, source=source, since=now, read=now)
+    if earlier is not None:
+        # A dead disk soon stops telling its serial number.
+        part = replace(part, since=earlier.part.since, serial=part.serial or earlier.part.serial)
+    return replace(fault, part=part)
+
+
+def findings_of(faults: Iterable[PartFault], ignored: Collection[str]) -> dict[str, Finding]:
+    """Return the findings by id. `ignored`: the node's `ignore_sensors`."""
+    by_id: dict[str, list[PartFault]] = {}
+    for fault in sorted(faults, key=lambda each: (tuple(PartKind).index(each.part.kind), each.part.name)):
+        is_silenced = fault.part.name in ignored or fault.part.alias in ignored
+        by_id.setdefault(PART_SILENCED if is_silenced else fault.finding, []).append(fault)
+    return {id_: _finding(id_, each) for id_, each in by_id.items()}
+
+
+def _finding(id_: str, faults: list[PartFault]) -> Finding:
+    kind = FINDINGS[id_]
+    return Finding(
+        id_,
+        kind.severity,
+        kind.cause,
+        kind.remedy,
+        since=min(fault.part.since for fault in faults),
+        evidence=tuple(fault.text for fault in faults),
+        parts=tuple(fault.part.name for fault in faults),
+        subjects=tuple(fault.part for fault in faults),
+    )
+
+
+def from_earlier_version(findings: Iterable[Finding]) -> Iterator[PartFault]:
+    """Convert what version 0.7.0 has stored. It named only sensors, so other parts have neither name nor source."""
+    for finding in findings:
+        if finding.subjects or finding.id not in _EARLIER_KINDS:
+            continue
+        part = Part("", _EARLIER_KINDS[finding.id], level=None, since=finding.since, read=finding.since)
+        if not finding.parts:
+            yield from (PartFault(finding.id, part, line) for line in finding.evidence)
+        for name, line in zip(finding.parts, finding.evidence, strict=False):
+            yield PartFault(finding.id, replace(part, name=name, source=SENSORS), line)
+
+
+def without_unnamed(known: NodeParts, readings: Collection[Reading]) -> NodeParts:
+    """Drop the unnamed faults of version 0.7.0 that these readings of all of a system's sources replace."""
+    is_complete = not any(reading.problem for reading in readings)
+    found = {fault.finding for reading in readings for fault in reading.faults}
+    kept = (each for each in known.faults if each.part.source or not (is_complete or each.finding in found))
+    return replace(known, faults=tuple(kept))

@@ -1,0 +1,206 @@
+"""Decide from a BMC's sensors which parts are well, have failed, or are unreadable. Pure functions."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Mapping, Sequence
+from typing import Final
+
+from plasmatui.engine.health.part_faults import SENSORS, NodeParts
+from plasmatui.model.bmc import STORAGE, SUMMARY, UNREADABLE, SensorReading
+from plasmatui.model.health import HARDWARE_WARNING, PART_FAILED
+from plasmatui.model.parts import Part, PartFault, PartKind, Reading
+
+_NO_PARTS: Final = frozenset(
+    ("Physical Security", "Platform Security", "Boot Error", "OS Boot", "OS Stop", "Watchdog", "Session")
+)
+"""Kinds of sensors that record an event, and often stay set after it (IPMI 2.0, table 42-3, in pyghmi's words)."""
+
+_KINDS: Final = {
+    "power supply": PartKind.SUPPLY,
+    "power unit": PartKind.SUPPLY,
+    "psu redundancy": PartKind.SUPPLY,
+    "power redundancy": PartKind.SUPPLY,
+    "fan": PartKind.FAN,
+    "fan redundancy": PartKind.FAN,
+    "cooling device": PartKind.FAN,
+    "drive": PartKind.DISK,
+    "drive bay": PartKind.DISK,
+    "volume": PartKind.ARRAY,
+}
+_WARNINGS_COUNT: Final = ("power supply", "drive", "drive bay")
+"""A warning of these parts predicts their failure. That of a temperature or a fan's speed comes and goes."""
+
+_LEVELS: Final = {"warning": 1, "critical": 2, "failed": 3}
+GONE: Final = 4
+_REDUNDANCY: Final = "redundancy"
+
+
+class Sensors:
+    """One answer of a BMC, beside what is `known` of the node's parts. `ignored`: its `ignore_sensors`."""
+
+    def __init__(self, readings: Sequence[SensorReading], known: NodeParts, ignored: Collection[str] = ()) -> None:
+        self._ignored = ignored
+        self._known = known
+        self._standing = {each.part.name: each.part for each in known.faults if each.finding == PART_FAILED}
+        self._unreadable = [each for each in readings if each.kind == UNREADABLE]
+        self._sensors = self._by_name([each for each in readings if each.kind != UNREADABLE])
+        # A sensor that is unreadable by itself has its own name. Anything else may hide any part.
+        self._is_partial = not readings or any(each.present is None for each in self._unreadable)
+        self.expected = self._expect()
+
+    def _by_name(self, readings: Sequence[SensorReading]) -> dict[str, SensorReading]:
+        """Dell calls the sensors of both supplies and processors "Status". Such names get their kind, and keep it."""
+        count = Counter(each.name for each in readings)
+        in_use = {*self._standing, *(name for names in self._known.expected.values() for name in names)}
+        named = {}
+        for each in readings:
+            with_kind = f"{each.name} ({each.kind})"
+            named[with_kind if count[each.name] > 1 or with_kind in in_use else each.name] = each
+        return named
+
+    def _present(self, kind: PartKind) -> set[str]:
+        return {name for name, each in self._sensors.items() if each.present and _kind_of(each) is kind}
+
+    def _expect(self) -> dict[str, tuple[str, ...]]:
+        """Return the parts that the machine should have: all that it has shown."""
+        expected: dict[str, set[str]] = {}
+        for kind in (PartKind.SUPPLY, PartKind.FAN):
+            before = set(self._known.expected.get(kind, ()))
+            present = self._present(kind)
+            # Another firmware, board or driver has other names, and a part may move to another bay.
+            is_renamed = bool(present) and (len(present) >= len(before) or before.isdisjoint(self._sensors))
+            expected[kind.value] = present if is_renamed else before | present
+        redundant = {name for name, each in self._sensors.items() if each.redundancy and each.health == "ok"}
+        expected[_REDUNDANCY] = redundant.union(self._known.expected.get(_REDUNDANCY, ()))
+        return {kind: tuple(sorted(names)) for kind, names in expected.items() if names}
+
+    def reading(self) -> Reading:
+        faults = {name: _fault(name, each) for name, each in self._sensors.items() if _has_failed(each)}
+        faults |= self._gone()
+        faults |= self._lost_redundancies(faults)
+        summary = {name: each for name, each in self._sensors.items() if each.kind == SUMMARY}
+        if not faults:
+            faults = {name: _fault(name, each, HARDWARE_WARNING) for name, each in summary.items()}
+        well = self._well() - faults.keys()
+        named = self._sensors.keys() | {each.name for each in self._unreadable}
+        empty_bays = {name for name, each in self._sensors.items() if each.present is False}
+        unknown = named - well - faults.keys() - empty_bays
+        needed = {name for kind in (PartKind.SUPPLY, PartKind.FAN) for name in self.expected.get(kind, ())}
+        needed |= {name for name in self._standing if self._is_partial or not self._is_measured(name, unknown)}
+        hidden = needed - well - faults.keys()
+        return Reading(
+            SENSORS,
+            tuple(faults.values()),
+            well=frozenset(well),
+            unknown=frozenset(unknown | hidden),
+            problem=self._problem(hidden.difference(self._ignored)),
+        )
+
+    def _is_measured(self, name: str, unknown: set[str]) -> bool:
+        sensor = self._sensors.get(name)
+        return name not in unknown or (sensor is not None and sensor.health != "unknown")
+
+    def _gone(self) -> dict[str, PartFault]:
+        gone = {}
+        unreadable = {each.name for each in self._unreadable}
+        for kind in (PartKind.SUPPLY, PartKind.FAN):
+            if not self._present(kind):  # no machine runs without any, so the BMC has lost sight of them
+                continue
+            for name in self.expected.get(kind, ()):
+                sensor = self._sensors.get(name)
+                is_unlisted = sensor is None and not self._is_partial and name not in unreadable
+                if is_unlisted or (sensor is not None and sensor.present is False):
+                    part = Part(name, kind, GONE, label=_label(name))
+                    gone[name] = PartFault(PART_FAILED, part, f"{name}: it was there, and is gone")
+        return gone
+
+    def _lost_redundancies(self, faults: Mapping[str, PartFault]) -> dict[str, PartFault]:
+        """Return those that no failed part explains. A server that was bought with one supply has lost nothing."""
+        explained = {fault.part.kind for fault in faults.values()}
+        if PartKind.DISK in explained:
+            explained.add(PartKind.ARRAY)
+        if PartKind.SUPPLY in explained or PartKind.FAN in explained:
+            explained.add(PartKind.SENSOR)  # a redundancy that does not say of what
+        has_one_supply = len(self.expected.get(PartKind.SUPPLY, ())) == 1
+        lost = {}
+        for name, each in self._sensors.items():
+            if not each.redundancy or each.health not in _LEVELS:
+                continue
+            kind = _kind_of(each)
+            was_redundant = name in self.expected.get(_REDUNDANCY, ())
+            is_by_design = kind is PartKind.SUPPLY and has_one_supply and not was_redundant
+            if name in self._standing or not (kind in explained or is_by_design):
+                lost[name] = _fault(name, each)
+        return lost
+
+    def _well(self) -> set[str]:
+        well = {name for name, each in self._sensors.items() if each.health != "unknown" and each.present is not False}
+        # Some BMCs never say that a part is present, and only ever set its bits of failure.
+        well |= {
+            name for name, each in self._sensors.items() if each.present is False and not self._tells_presence(each)
+        }
+        if self._sensors:
+            well |= {each.part.name for each in self._known.faults if each.finding == HARDWARE_WARNING}
+        # Drives and volumes are not read while their controllers and the system vouch for them.
+        summaries = {each.health for each in self._sensors.values() if each.kind in (STORAGE, SUMMARY)}
+        is_vouched_for = summaries == {"ok"} or not (summaries or self._is_partial)
+        if is_vouched_for:
+            stored = (name for name, part in self._standing.items() if part.kind in (PartKind.DISK, PartKind.ARRAY))
+            well.update(name for name in stored if name not in self._sensors)
+        return well
+
+    def _tells_presence(self, sensor: SensorReading) -> bool:
+        kind = _kind_of(sensor)
+        return kind in self.expected or bool(self._present(kind))
+
+    def _problem(self, hidden: set[str]) -> str:
+        """Many BMCs have a resource that never works. That counts only if it hides a known part, or all."""
+        if hidden:
+            return f"the BMC has no reading of {', '.join(sorted(hidden))}"
+        if self._unreadable and not self._sensors:
+            return "; ".join(self._unreadable[0].states)
+        return ""
+
+    def doubtful(self, reading: Reading) -> set[str]:
+        """Return the new faults that one sample does not prove: a fan may be slow for a moment, and a BMC that has
+        just started may not have found all parts yet."""
+        doubtful = set()
+        for fault in reading.faults:
+            part = fault.part
+            before = self._standing.get(part.name)
+            if before is not None and before.level == part.level:
+                continue
+            if part.level == GONE or (part.kind is not PartKind.SUPPLY and self._sensors[part.name].value is not None):
+                doubtful.add(part.name)
+        return doubtful
+
+
+def _kind_of(sensor: SensorReading) -> PartKind:
+    return _KINDS.get(sensor.kind.lower(), PartKind.SENSOR)
+
+
+def _has_failed(sensor: SensorReading) -> bool:
+    if sensor.redundancy or sensor.kind == SUMMARY or sensor.kind in _NO_PARTS:
+        return False
+    if sensor.health == "warning":
+        is_threshold = sensor.value is not None and not sensor.present
+        return sensor.kind.lower() in _WARNINGS_COUNT and not is_threshold
+    return sensor.health in _LEVELS and sensor.kind != STORAGE
+
+
+def _label(name: str) -> str:
+    return name.removesuffix(" Status")
+
+
+def _fault(name: str, sensor: SensorReading, finding: str = PART_FAILED) -> PartFault:
+    part = Part(
+        name,
+        _kind_of(sensor),
+        level=_LEVELS.get(sensor.health, 1),
+        label=_label(name),
+        serial=sensor.serial,
+        alias=sensor.name,
+    )
+    serial = f" (serial number {sensor.serial})" if sensor.serial else ""
+    return PartFault(finding, part, f"{name}{serial}: {', '.join((sensor.health, *sensor.states))}")

@@ -1,0 +1,110 @@
+"""What is wrong with a node: the one judgement that screen, commands, plans, metrics and messages use."""
+
+from collections.abc import Iterator
+from typing import Final
+
+import msgspec
+
+from plasmatui import units
+from plasmatui.model.health import LOGIN_LOST, LOGIN_REFUSED, NODE_DOWN, PART_SILENCED, kind_of
+from plasmatui.model.node import Finding, NodeState
+from plasmatui.model.parts import Part, PartKind, Verdict
+from plasmatui.model.words import Severity
+
+FRESH: Final = 120.0
+"""Seconds for which a reading is shown without its age. A watched fault is read again within that time."""
+
+_VERDICTS: Final = tuple(Verdict)
+_KINDS: Final = tuple(PartKind)
+
+
+class Fault(msgspec.Struct, frozen=True):
+    """One thing that is wrong. `part` is None if it concerns the node as a whole."""
+
+    verdict: Verdict
+    finding: Finding
+    evidence: tuple[str, ...]
+    part: Part | None = None
+
+    @property
+    def since(self) -> float:
+        """Unix seconds at which it was first seen."""
+        return self.part.since if self.part is not None and self.part.since else self.finding.since
+
+    @property
+    def read(self) -> float | None:
+        """Unix seconds of the last reading that showed it. None for a fault that is observed all the time."""
+        return self.part.read if self.part is not None and self.part.read else None
+
+    def describe(self, now: float) -> str:
+        """Return the evidence in one line. An old reading begins with its age, because it may no longer be true."""
+        text = "; ".join(self.evidence) or self.finding.cause
+        if self.read is not None and now - self.read > FRESH:
+            return f"read {units.age(now - self.read)} ago: {text}"
+        return text
+
+
+class Judgement(msgspec.Struct, frozen=True):
+    """A node's faults, the worst first. `silenced`: those that `ignore_sensors` names, which do not count."""
+
+    faults: tuple[Fault, ...] = ()
+    silenced: tuple[Fault, ...] = ()
+
+    @property
+    def worst(self) -> Fault | None:
+        return self.faults[0] if self.faults else None
+
+    @property
+    def verdict(self) -> Verdict:
+        return self.faults[0].verdict if self.faults else Verdict.WELL
+
+    @property
+    def findings(self) -> tuple[Finding, ...]:
+        """The findings that count, the worst first."""
+        return tuple({fault.finding.id: fault.finding for fault in self.faults}.values())
+
+
+_WELL: Final = Judgement()
+
+
+def judge(state: NodeState) -> Judgement:
+    """Judge a node by its findings. One that is off or drained on purpose has none, and is well."""
+    if not state.findings:
+        return _WELL
+    faults = [fault for finding in state.findings for fault in _faults_of(finding, _verdict_of(finding, state))]
+    faults.sort(key=_urgency)
+    counted = tuple(fault for fault in faults if fault.verdict is not Verdict.WELL)
+    silenced = tuple(fault for fault in faults if fault.finding.id == PART_SILENCED)
+    return Judgement(counted, silenced)
+
+
+def describe(finding: Finding, now: float) -> str:
+    """Return a finding's evidence in one line, with the age of old readings."""
+    return "; ".join(fault.describe(now) for fault in _faults_of(finding, Verdict.WELL))
+
+
+def _verdict_of(finding: Finding, state: NodeState) -> Verdict:
+    # Many virtual machines and some BMCs have no console.
+    has_no_console = finding.id == state.console.finding == "console-silent"
+    if finding.severity is Severity.INFO or has_no_console:
+        return Verdict.WELL
+    if finding.severity is Severity.WARNING:
+        return Verdict.WARNING
+    if finding.id in (state.bmc.finding, state.console.finding):
+        return Verdict.UNWATCHED
+    if finding.id == LOGIN_LOST and any(part.level == LOGIN_REFUSED for part in finding.subjects):
+        return Verdict.UNWATCHED
+    kind = kind_of(finding.id)
+    return Verdict.FAILED if kind is None else kind.verdict
+
+
+def _faults_of(finding: Finding, verdict: Verdict) -> Iterator[Fault]:
+    if not finding.subjects:
+        yield Fault(verdict, finding, finding.evidence)
+    for index, part in enumerate(finding.subjects):
+        yield Fault(verdict, finding, finding.evidence[index : index + 1], part)
+
+
+def _urgency(fault: Fault) -> tuple[int, int]:
+    place = -1 if fault.part is None or fault.finding.id == NODE_DOWN else _KINDS.index(fault.part.kind)
+    return _VERDICTS.index(fault.verdict), place

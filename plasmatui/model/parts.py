@@ -1,0 +1,92 @@
+"""The subjects of a node's faults, and the readings that say whether each is well, has failed, or is unreadable."""
+
+from enum import StrEnum
+
+import msgspec
+
+
+class Verdict(StrEnum):
+    """What a fault means for its node, the worst first."""
+
+    DOWN = "down"
+    """The machine is off or gives no sign of life, although it should run."""
+
+    FAILED = "failed"
+    """A boot or a service has failed."""
+
+    NEEDS_PART = "needs-part"
+    """A part or a file system must be replaced or repaired. No restart or installation helps."""
+
+    UNWATCHED = "unwatched"
+    """Its BMC, its login or another source cannot be used, so a fault may go unnoticed."""
+
+    WARNING = "warning"
+    WELL = "well"
+
+
+class PartKind(StrEnum):
+    """In the order in which parts are shown: what a person can pull out comes before what it belongs to."""
+
+    DISK = "disk"
+    SUPPLY = "supply"
+    FAN = "fan"
+    ARRAY = "array"
+    FILE_SYSTEM = "file-system"
+    SENSOR = "sensor"
+    LOGIN = "login"
+    SERVICE = "service"
+    SOURCE = "source"
+
+
+class Part(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The subject of one line of evidence.
+
+    Attributes:
+        name: tells it from the node's other parts. `ignore_sensors` takes this name.
+        level: grows when its fault gets worse. None: not known, because an earlier version stored the fault.
+        label: a shorter name, "" if there is none. alias: another name that `ignore_sensors` takes.
+        group: the array that it is a member of.
+        source: the `Reading.source` that knows it.
+        since, read: Unix seconds of the first and the last reading that showed its fault.
+    """
+
+    name: str
+    kind: PartKind
+    level: int | None = 1
+    label: str = ""
+    serial: str = ""
+    alias: str = ""
+    group: str = ""
+    source: str = ""
+    since: float = 0.0
+    read: float = 0.0
+
+    @property
+    def short_name(self) -> str:
+        """A name for little room: `PSU2`, `nvme0n1`, `/srv`."""
+        return self.label or self.name
+
+
+class PartFault(msgspec.Struct, frozen=True):
+    """What is wrong with a part: the id of the finding, and the line of evidence."""
+
+    finding: str
+    part: Part
+    text: str
+
+
+class Reading(msgspec.Struct, frozen=True):
+    """What one source says of its parts. A part that it does not name at all has been removed.
+
+    Attributes:
+        well, unknown: names of the parts that are well, and of those that it says nothing certain about.
+        only_faults: it does not name the parts that are well.
+        problem: why some or all of it is unreadable. Parts that it does not name are then unknown.
+    """
+
+    source: str
+    faults: tuple[PartFault, ...] = ()
+    well: frozenset[str] = frozenset()
+    unknown: frozenset[str] = frozenset()
+    only_faults: bool = False
+    problem: str = ""

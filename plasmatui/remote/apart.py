@@ -1,0 +1,65 @@
+"""Ask a node several questions, of which any may hang without costing the answers of the others."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Final
+
+from plasmatui.model.command import CommandError, Completed
+from plasmatui.remote.batch import run_batch
+from plasmatui.remote.facts import sudo_for_reading
+from plasmatui.text import clean_line, last_lines
+
+if TYPE_CHECKING:
+    from plasmatui.remote.host import Host
+
+TIMEOUT: Final = 15.0
+"""Seconds for one question."""
+
+AT_ONCE: Final = 4
+"""Half of a connection's channels: to end a program that hangs takes another one."""
+
+
+async def ask_apart(host: Host, programs: Sequence[Sequence[str]]) -> list[Completed | None]:
+    """Return the result of each program, None for one that hangs. They may run twice, and without sudo if the node
+    refuses it.
+
+    `timeout` on the node would not do: it waits for its child, and no signal ends a program that waits for a dead disk.
+
+    Raises:
+        CommandError: the connection fails.
+    """
+    sudo = sudo_for_reading(host)
+    try:
+        return [*await run_batch(host, programs, limit=TIMEOUT, sudo=sudo)]
+    except CommandError as error:
+        if error.id != "ssh-timeout":
+            raise
+    results: list[Completed | None] = [None] * len(programs)
+    turns = asyncio.Semaphore(AT_ONCE)
+
+    async def ask(index: int) -> None:
+        async with turns:
+            with contextlib.suppress(CommandError):
+                results[index] = await host.run(programs[index], limit=TIMEOUT, sudo=sudo)
+
+    with contextlib.suppress(TimeoutError):
+        async with asyncio.timeout(4 * TIMEOUT):
+            await asyncio.gather(*map(ask, range(len(programs))))
+    return results
+
+
+def output_of(done: Completed | None) -> str:
+    return "" if done is None else done.out.decode(errors="replace")
+
+
+def why_failed(program: str, done: Completed | None) -> str:
+    """Say why a result of `ask_apart` is of no use."""
+    if done is None:
+        return f"{program} did not answer within {TIMEOUT:g} s"
+    if done.status == 0:
+        return f"the output of {program} is not understood"
+    last_line = last_lines(done.err or done.out)[-1:]
+    return clean_line(": ".join((f"{program} ended with status {done.status}", *last_line)), 200)

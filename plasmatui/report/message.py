@@ -1,0 +1,93 @@
+"""The text that the hook `notify` gets.
+
+No line begins with text from outside, because some versions of `mail` run a line that begins with a tilde.
+"""
+
+from __future__ import annotations
+
+import textwrap
+from collections.abc import Iterable, Iterator, Mapping
+from enum import Enum
+from typing import Final, NamedTuple
+
+from plasmatui import units
+from plasmatui.inventory.ranges import fold
+from plasmatui.model.judgement import Fault
+from plasmatui.model.messages import group_messages
+from plasmatui.model.parts import Verdict
+from plasmatui.text import clean_line
+
+MAX_EVIDENCE: Final = 10
+MAX_LINE: Final = 900
+"""Bytes. A line of a mail has at most 998 (RFC 5322, section 2.1.1)."""
+
+
+class Subject(NamedTuple):
+    """What a message is about. `id`: of a finding, or the state of an `operation`."""
+
+    node: str
+    id: str
+    part: str = ""
+    operation: int = 0
+
+
+class Ending(Enum):
+    """Why a fault is no longer reported: the first word of its paragraph, and an explanation."""
+
+    RESOLVED = ("RESOLVED", "")
+    SILENCED = ("SILENCED", "It is not repaired. The node's `ignore_sensors` names it.")
+    PART_REMOVED = ("REMOVED", "It was not seen to be well again. It is no longer there, or no longer watched.")
+    NODE_REMOVED = ("REMOVED", "The node is no longer in the inventory.")
+    OUT_OF_SERVICE = ("CLOSED", "It was not seen to be well again. The node is now off, or out of service.")
+
+
+def message(cluster: str, now: float, lines: Iterable[str]) -> bytes:
+    """Return a whole message, without secrets and control characters."""
+    every = (f"plasmatui, cluster {cluster}, {units.dated(now)}", *lines, "")
+    return "".join(f"{_wrapped(clean_line(line, 4000, own=True))}\n" for line in every).encode()
+
+
+def _wrapped(line: str) -> str:
+    if len(line.encode()) <= MAX_LINE:
+        return line
+    width = MAX_LINE if line.isascii() else MAX_LINE // 4
+    return textwrap.fill(line, width, subsequent_indent="    ", break_on_hyphens=False)
+
+
+def problem_lines(faults: Mapping[Subject, Fault], now: float) -> Iterator[str]:
+    """Yield a paragraph for each kind of fault, the worst first."""
+    alike: dict[tuple[int, str, int, str], list[Subject]] = {}
+    for subject, fault in faults.items():
+        urgency = tuple(Verdict).index(fault.verdict)
+        alike.setdefault((urgency, subject.id, subject.operation, fault.finding.remedy), []).append(subject)
+    for (_, id_, operation, remedy), subjects in sorted(alike.items()):
+        nodes = fold({subject.node for subject in subjects if subject.node})
+        title = f"operation {operation} {id_}" if operation else id_
+        yield ""
+        yield f"PROBLEM {nodes or 'cluster'}: {title}"
+        yield f"  {faults[subjects[0]].finding.cause}"
+        lines = dict.fromkeys((each.node, line) for each in subjects for line in _evidence(faults[each], now))
+        groups = group_messages(lines, addresses=True)
+        for group in groups[:MAX_EVIDENCE]:
+            yield f"  {fold(group.nodes)}: {group.text}"
+        if len(groups) > MAX_EVIDENCE:
+            yield f"  And {len(groups) - MAX_EVIDENCE} more."
+        yield f"  {remedy.replace('NODE', nodes)}"
+        yield f"  More: `plasmatui ops show {operation}`" if operation else f"  More: `plasmatui explain {id_}`"
+
+
+def _evidence(fault: Fault, now: float) -> tuple[str, ...]:
+    return fault.evidence if fault.part is None else (fault.describe(now),)
+
+
+def ending_lines(endings: Mapping[Subject, Ending]) -> Iterator[str]:
+    """Yield a paragraph for each fault that has ended. Whoever has dealt with an operation needs none."""
+    alike: dict[tuple[str, str, tuple[str, str]], set[str]] = {}
+    for subject, ending in endings.items():
+        if not subject.operation:
+            alike.setdefault((subject.id, subject.part, ending.value), set()).add(subject.node)
+    for (id_, part, (word, explanation)), nodes in sorted(alike.items()):
+        yield ""
+        yield f"{word} {fold(nodes)}: {id_} {part}".rstrip()
+        if explanation:
+            yield f"  {explanation}"

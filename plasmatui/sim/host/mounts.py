@@ -1,0 +1,57 @@
+"""The mounted file systems of a simulated host."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from plasmatui.sim.host.disk import GIB, Disk, Partition
+from plasmatui.sim.host.host import Host
+
+BUSY = "/srv/old"
+
+
+@dataclass(frozen=True)
+class Mount:
+    """A mounted file system; `size` and `used` in bytes."""
+
+    target: str
+    source: str
+    filesystem: str
+    size: int
+    used: int
+
+
+def mounts(host: Host) -> list[Mount]:
+    """Return the mounted file systems, the root first."""
+    found: list[Mount] = []
+    memory = host.identity.hardware.memory_gib << 30
+    if host.installer:
+        found.append(Mount("/", "tmpfs", "tmpfs", memory // 2, 900 << 20))
+    for disk in host.visible_disks:
+        for partition in partitions(host, disk):
+            if partition.mountpoint:
+                used = min(int(partition.size * 0.07) + (60 << 20), 9 * GIB, partition.size // 2)
+                if partition.mountpoint == "/boot" and "boot-full" in host.faults:
+                    used = partition.size
+                path = disk.partition_path(partition)
+                found.append(Mount(partition.mountpoint, path, partition.filesystem, partition.size, used))
+    found.append(Mount("/run", "tmpfs", "tmpfs", memory // 4, 12 << 20))
+    return sorted(found, key=lambda mount: mount.target)
+
+
+def partitions(host: Host, disk: Disk) -> list[Partition]:
+    """Return a disk's partitions. With the fault `disko-device-busy`, the first disk of an installer has one in use."""
+    if host.installer and disk is host.disks[0] and "disko-device-busy" in host.faults:
+        return [*disk.partitions, Partition(9, "old", "ext4", 40 * GIB, BUSY)]
+    return disk.partitions
+
+
+def mountinfo(host: Host) -> str:
+    """Return the table of proc_pid_mountinfo(5). NixOS mounts its store again, read-only."""
+    lines = []
+    for number, mount in enumerate(mounts(host), 1):
+        file_system = f"- {mount.filesystem} {mount.source} rw"
+        lines.append(f"{20 + number} 1 259:{number} / {mount.target} rw,relatime shared:{number} {file_system}\n")
+        if mount.target == "/":
+            lines.append(f"20 {20 + number} 259:{number} /nix/store /nix/store ro,relatime {file_system}\n")
+    return "".join(lines)

@@ -1,0 +1,331 @@
+"""What a person on call is told, from the machines' answers to the hook."""
+
+import asyncio
+import random
+import re
+import time
+
+import msgspec
+import pytest
+import pytest_asyncio
+
+from plasmatui.engine.health import rounds
+from plasmatui.engine.health.system_looks import SystemLooks
+from plasmatui.engine.process import news, notifier
+from plasmatui.inventory.ranges import expand, fold
+from plasmatui.model.bmc import SensorReading
+from plasmatui.model.event import FindingRaised, HealthSeen, LifecycleChanged, OperationTouched, StageSeen
+from plasmatui.model.judgement import judge
+from plasmatui.model.node import Finding, StageState
+from plasmatui.model.operation import NodeRecord
+from plasmatui.model.words import Health, Lifecycle, OperationState, Severity, Stage
+from plasmatui.report.glyphs import PLAIN
+from plasmatui.report.message import message
+from plasmatui.report.standing import standing
+from tests.support.watched import HEALTHY_POOLS, MEMBERS, Watched, headlines, supply
+
+pytestmark = pytest.mark.simulated_time
+
+ROUND = 700
+"""Seconds in which every source is read, and a message is sent."""
+
+FAULTED_POOL = "  pool: tank\n\t  sdx FAULTED 0 0 0\n"
+
+
+@pytest_asyncio.fixture
+async def site(tmp_path, monkeypatch, request):
+    await SystemLooks._import_rooms()
+    monkeypatch.setattr(SystemLooks, "_import_rooms", staticmethod(lambda: asyncio.sleep(0)))
+    made = Watched(tmp_path, monkeypatch, getattr(request, "param", 2))
+    await made.restart()
+    assert await made.told(150) == []
+    yield made
+    made.stop()
+
+
+@pytest.fixture
+def machine(site):
+    return site.rack["n001"]
+
+
+def verdict(site, node="n001"):
+    return judge(site.store.states[node]).verdict
+
+
+@pytest.mark.parametrize("site", [4, pytest.param(100, marks=pytest.mark.many)], indirect=True)
+async def test_an_outage_is_one_message_within_four_minutes_and_its_end_is_another(site):
+    nodes = fold(site.rack)
+    for node in site.rack:
+        site.set_alive(node, alive=False)
+        await asyncio.sleep(0.2)
+    assert await site.told(190) == [[f"PROBLEM {nodes}: node-down"]]
+    assert await site.told(400) == []
+    for each in site.rack.values():
+        each.answers = True
+    for node in site.rack:
+        site.set_bmc(node, answers=True)
+        await asyncio.sleep(0.75)
+    await asyncio.sleep(300)
+    assert headlines(site.messages)[1:] == [[f"RESOLVED {nodes}: node-down"]]
+
+
+async def test_a_silent_bmc_does_not_hide_the_death_of_its_machine(site, machine):
+    site.set_bmc("n001", answers=False)
+    assert await site.told(360) == [["PROBLEM n001: bmc-unreachable"]]
+    assert verdict(site) == "unwatched"
+    machine.answers = False
+    assert await site.told(240) == [["PROBLEM n001: node-down"]]
+    assert verdict(site) == "down"
+    site.set_bmc("n001", answers=True)
+    assert await site.told(ROUND) == [["RESOLVED n001: bmc-unreachable"]]
+    site.store.tell("n001", "test", LifecycleChanged(Lifecycle.DRAINED))
+    site.machines.judge_all()
+    assert await site.told(60) == [["CLOSED n001: node-down"]]
+
+
+async def test_a_bmc_reset_is_not_sent_along_with_another_message(site):
+    site.set_bmc("n001", answers=False)
+    site.rack["n002"].full.add("/srv")
+    await site.looks.check_machines(("n002",))
+    assert await site.told(90) == [["PROBLEM n002: disk-full"]]
+    site.set_bmc("n001", answers=True)
+    assert await site.told(300) == []
+
+
+@pytest.mark.parametrize(("outcome", "seconds"), [("healthy", 300), ("running", 900)])
+async def test_only_a_running_boot_excuses_a_long_silence(site, machine, outcome, seconds):
+    site.store.tell("n001", "test", StageSeen(StageState(Stage.HEALTHY, time.time() - 999, outcome=outcome)))
+    machine.answers = False
+    assert await site.told(seconds) == []
+    assert await site.told(90) == [["PROBLEM n001: login-lost"]]
+
+
+async def test_an_operation_keeps_the_connection_of_the_watch(site, machine):
+    site.store.tell("n001", "test", OperationTouched(7, NodeRecord("n001", OperationState.RUNNING)))
+    await asyncio.sleep(60)
+    assert machine.connected
+
+
+async def test_silent_services_and_a_silent_login_are_one_outage(site, machine):
+    machine.answers = False
+    site.store.tell("n001", "test", FindingRaised(Finding("service-silent", Severity.ERROR, "", "", time.time())))
+    site.store.tell("n001", "test", HealthSeen(Health.UNKNOWN))
+    assert await site.told(ROUND) == [["PROBLEM n001: node-down"]]
+
+
+async def test_a_second_dead_disk_is_told(site, machine):
+    for disk in ("sdd1", "sde1"):
+        machine.failed_disks.add(disk)
+        assert await site.told(ROUND) == [["PROBLEM n001: mirror-degraded"]]
+        assert f"{disk} failed" in site.messages[-1]
+        assert "mdadm" not in site.messages[-1]
+    assert verdict(site) == "needs-part"
+
+
+async def test_a_supply_is_told_as_it_gets_worse_is_pulled_and_is_silenced(site, machine):
+    for health in ("warning", "critical"):
+        machine.sensors["PS2"] = supply("PS2", health)
+        assert await site.told(200) == [["PROBLEM n001: part-failed"]]
+    del machine.sensors["PS2"]
+    await site.restart()
+    assert await site.told(200) == [["PROBLEM n001: part-failed"]]
+    assert "is gone" in site.messages[-1]
+    site.edit(ignored="PS2")
+    site.machines.recall()
+    assert await site.told(200) == [["SILENCED n001: part-failed PS2"]]
+    assert verdict(site) == "well"
+    assert [fault.part.name for fault in judge(site.store.states["n001"]).silenced] == ["PS2"]
+
+
+async def test_what_is_taken_away_is_not_resolved(site, machine):
+    machine.pools = FAULTED_POOL
+    site.rack["n002"].full.add("/")
+    await asyncio.sleep(ROUND)
+    machine.pools = "no pools available\n"
+    del site.rack["n002"]
+    site.edit()
+    await site.restart()
+    assert await site.told(200) == [["REMOVED n002: disk-full /", "REMOVED n001: mirror-degraded sdx"]]
+
+
+async def test_a_source_that_hangs_is_a_fault_ends_none_and_hides_no_other(site, machine):
+    machine.pools = FAULTED_POOL
+    await asyncio.sleep(ROUND)
+    machine.hanging = {"zpool", "/srv"}
+    machine.full.add("/")
+    assert await site.told(ROUND) == [["PROBLEM n001: disk-full"], ["PROBLEM n001: source-unreadable"]]
+    assert "zpool did not answer" in site.looks.why_unwatched("n001")
+
+
+async def test_sensors_that_stay_unreadable_are_a_fault(site, machine):
+    machine.sensors = None
+    assert await site.told(500) == []
+    assert await site.told(500) == [["PROBLEM n001: source-unreadable"]]
+
+
+async def test_one_sample_of_a_slow_fan_is_no_fault(site, machine):
+    machine.sensors["Fan"] = SensorReading("Fan", "Fan", 300.0, "RPM", "critical")
+    check = asyncio.create_task(site.hardware.check("n001"))
+    await asyncio.sleep(5)
+    machine.sensors["Fan"] = SensorReading("Fan", "Fan", 3000.0, "RPM", "ok")
+    await check
+    assert verdict(site) == "well"
+
+
+async def test_new_names_of_all_supplies_are_no_loss(site, machine):
+    machine.sensors = {name: supply(name) for name in ("Supply A", "Supply B")}
+    assert await site.told(2 * ROUND) == []
+
+
+async def test_sensors_of_one_name_and_two_kinds_are_two_parts(site, machine):
+    machine.sensors["PS2"] = supply("PS2", "critical")
+    machine.sensors["other"] = SensorReading("PS2", "Processor", None, "", "critical")
+    await site.hardware.check("n001")
+    assert site.store.states["n001"].finding("part-failed").parts == ("PS2 (Power Supply)", "PS2 (Processor)")
+
+
+@pytest.mark.parametrize(("supplies", "expected"), [("A", "well"), ("AB", "needs-part")])
+async def test_only_a_machine_with_two_supplies_can_lose_redundancy(site, machine, supplies, expected):
+    machine.sensors = {name: supply(name) for name in supplies}
+    machine.sensors["R"] = SensorReading("R", "Power Unit", None, "", "warning", redundancy=True)
+    await site.hardware.check("n001")
+    assert verdict(site) == expected
+
+
+async def test_a_failed_supply_shows_soon_after_the_start_and_a_stored_one_with_its_age(site, machine):
+    machine.sensors["PS2"] = supply("PS2", "critical")
+    await site.restart()
+    await asyncio.sleep(10)
+    site.stop()
+    await asyncio.sleep(7300)
+    await site.restart()
+    assert standing(site.store.states["n001"], PLAIN, time.time()).detail.text == "read 2h ago: PS2: critical"
+
+
+async def test_units_that_the_gate_excuses_do_not_count(site, machine):
+    site.edit(settings="policy: {ignore_units: ['acme-*']}")
+    units = [*(f"acme-{number}.service" for number in range(9)), "web.service"]
+    machine.failed_units = msgspec.json.encode([{"unit": unit} for unit in units]).decode()
+    await site.looks.check_machines()
+    assert site.store.systems["n001"].unexcused == ("web.service",)
+
+
+async def test_faults_that_version_0_7_has_told_are_not_told_again(site, machine):
+    site.stop()
+    common = {"severity": "error", "cause": "", "remedy": "", "since": 1.0, "evidence": ["old words"]}
+    findings = [{"id": "mirror-degraded", "parts": [], **common}, {"id": "part-failed", "parts": ["PS2"], **common}]
+    record = {"at": 1.0, "ended": False, "relapses": 0}
+    notified = {("mirror-degraded", "", 0): record, ("part-failed", "PS2", 0): record}
+    site.memory.put("findings:n001", msgspec.msgpack.encode(findings))
+    site.memory.put("notified:n001", msgspec.msgpack.encode(notified))
+    machine.failed_disks.add("sdc1")
+    machine.sensors["PS2"] = supply("PS2", "critical")
+    await site.restart()
+    assert await site.told(ROUND) == []
+    machine.failed_disks.add("sdd1")
+    assert await site.told(ROUND) == [["PROBLEM n001: mirror-degraded"]]
+
+
+async def test_a_failed_start_is_told_once_and_so_is_its_end(site):
+    site.stop()
+    for failure in ("no network yet", "", ""):
+        site.failure = failure
+        await site.last_hook.notify_failed_start("inventory.yaml:3: a typo")
+    for _ in range(2):
+        await site.restart()
+        await asyncio.sleep(20)
+    assert headlines(site.messages) == [["PROBLEM engine: cannot start"], ["RESOLVED engine: cannot start"]]
+
+
+async def test_a_stored_hook_does_not_run_if_others_can_write_it_or_it_was_deleted(site):
+    (site.folder / "notify.json").chmod(0o666)
+    await site.last_hook.notify_failed_start("a typo")
+    (site.folder / "notify.json").chmod(0o600)
+    site.edit(settings="")
+    await site.restart()
+    await site.last_hook.notify_failed_start("a typo")
+    assert site.messages == []
+
+
+@pytest.mark.parametrize("letter", ["~", "é"])
+def test_a_message_has_a_date_and_lines_that_fit_a_mail(letter):
+    text = message("lab", time.time(), [f"  {letter * 3000}"])
+    assert re.match(rb"plasmatui, cluster lab, \d{4}-\d\d-\d\d ", text)
+    assert text.decode().count(letter) == 3000
+    assert all(len(line) < 998 and not line.startswith(b"~") for line in text.splitlines())
+
+
+def toggle(site, machine, what):
+    """Break something, or repair it."""
+    if what == "machine":
+        site.set_alive(machine.node, alive=not machine.answers)
+    elif what == "sdx":
+        machine.pools = FAULTED_POOL if machine.pools == HEALTHY_POOLS else HEALTHY_POOLS
+    elif what == "zpool":
+        machine.hanging ^= {what}
+    elif what == "PS1":
+        machine.sensors[what] = supply(what, "critical" if machine.sensors[what].health == "ok" else "ok")
+    elif what == "PS2":
+        if machine.sensors.pop(what, None) is None:
+            machine.sensors[what] = supply(what)
+    elif what in MEMBERS:
+        machine.failed_disks ^= {what}
+    else:
+        machine.full ^= {what}
+
+
+def visible_faults(machine, before):
+    """What is really broken. What cannot be read stays as it was known `before`."""
+    if not machine.answers:
+        return before | {"node-down"}
+    broken = machine.failed_disks | machine.full
+    broken |= {name for name in ("PS1", "PS2") if machine.sensors.get(name) != supply(name)}
+    if machine.failed_disks:
+        broken.add("md1")
+    if machine.hanging:
+        return broken | {"zfs"} | (before & {"sdx"})
+    return broken if machine.pools == HEALTHY_POOLS else broken | {"sdx"}
+
+
+def add_up(messages, nodes):
+    """Return what a reader of these messages believes to be broken."""
+    believed = {node: set() for node in nodes}
+    for paragraph in "".join(messages).split("\n\n"):
+        head = re.match(r"([A-Z]+) (\S+): (\S+) ?(.*)", paragraph)
+        if head is None:
+            continue
+        word, names, finding, part = head.groups()
+        if word != "PROBLEM":
+            assert word == "RESOLVED"
+            for node in expand(names):
+                believed[node].remove(part or finding)
+            continue
+        for names, line in re.findall(r"(?m)^  (n\S+): (?:read \w+ ago: )?(.*)", paragraph):
+            part = {"node-down": finding, "disk-full": line.split()[-1]}.get(finding, line.split()[0].rstrip(":"))
+            for node in expand(names):
+                assert part == "md1" or part not in believed[node], f"told twice: {paragraph}"
+                believed[node].add(part)
+    return believed
+
+
+@pytest.mark.parametrize(("seed", "days"), [(1, 0.5), pytest.param(2, 30, marks=pytest.mark.slow)])
+async def test_the_messages_add_up_to_what_is_broken(site, monkeypatch, seed, days):
+    """Coarser ticks make a month affordable, and shorter waits after a relapse give it more quiet moments."""
+    monkeypatch.setattr(rounds, "TICK", 20.0)
+    monkeypatch.setattr(notifier, "TICK", 30.0)
+    monkeypatch.setattr(news, "STEADY", (0.0, 300.0, 600.0))
+    chance = random.Random(seed)
+    expected = {node: set() for node in site.rack}
+    end = time.monotonic() + days * 86400
+    while time.monotonic() < end:
+        for _ in range(chance.randint(1, 4)):
+            what = chance.choice(("machine", "sdx", "zpool", "PS1", "PS2", "sdc1", "sdd1", "/", "/srv"))
+            toggle(site, chance.choice(list(site.rack.values())), what)
+        if chance.random() < 0.4:
+            await asyncio.sleep(chance.uniform(0, 400))
+            site.stop()
+            await asyncio.sleep(chance.uniform(0, 600 * days))
+            await site.restart()
+        await asyncio.sleep(1800)
+        expected = {node: visible_faults(machine, expected[node]) for node, machine in site.rack.items()}
+        assert add_up(site.messages, site.rack) == expected

@@ -1,0 +1,181 @@
+"""The engine's watch and its hook, over machines in memory whose answers a test sets."""
+
+import asyncio
+import re
+from types import SimpleNamespace
+from unittest.mock import Mock
+
+from plasmatui.base import process
+from plasmatui.checks import filesystems
+from plasmatui.engine.health.hardware import HardwareWatch
+from plasmatui.engine.health.machines import Machines
+from plasmatui.engine.health.system_looks import SystemLooks
+from plasmatui.engine.process.last_hook import LastHook
+from plasmatui.engine.process.notifier import Notifier
+from plasmatui.engine.state.store import Store
+from plasmatui.inventory.loader import load
+from plasmatui.journal.memory import Memory
+from plasmatui.model import wire
+from plasmatui.model.bmc import SensorReading
+from plasmatui.model.command import CommandError, Completed
+from plasmatui.model.event import BmcChanged, LifecycleChanged, PowerSeen
+from plasmatui.model.node import BmcState
+from plasmatui.model.words import BmcStatus, Lifecycle, Power
+from plasmatui.nix import mirrors
+from plasmatui.remote import apart
+from plasmatui.remote.facts import FACTS_ARGV
+from plasmatui.remote.opener import CONNECT_LIMIT
+from plasmatui.remote.units import FAILED_ARGV
+from tests.unit.remote.test_facts import nixos_output
+
+SYSTEM = "/nix/store/aaaaaaaa-nixos-system-n1-25.11.1"
+FACTS = nixos_output(booted=SYSTEM, running=SYSTEM, profile=SYSTEM)
+MOUNTS = "21 1 8:2 / / rw - ext4 /dev/sda2 rw\n22 21 9:1 / /srv rw - xfs /dev/md1 rw\n"
+MEMBERS = ("sdc1", "sdd1", "sde1", "sdf1")
+HEALTHY_POOLS = "all pools are healthy\n"
+
+
+def headlines(messages):
+    return [re.findall(r"(?m)^[A-Z]{6,} .*", text) for text in messages]
+
+
+def supply(name, health="ok"):
+    return SensorReading(name, "Power Supply", None, "", health, present=True)
+
+
+class Machine:
+    """A system and its BMC. `hanging`: words of programs that never end. `sensors`: None if they are unreadable."""
+
+    def __init__(self, name):
+        self.node = name
+        self.power = Power.ON
+        self.bmc_answers = True
+        self.answers = True
+        self.sensors = {each: supply(each) for each in ("PS1", "PS2")}
+        self.failed_disks = set()
+        self.full = set()
+        self.hanging = set()
+        self.pools = HEALTHY_POOLS
+        self.failed_units = "[]"
+        self._is_open = False
+
+    @property
+    def connected(self):
+        return self._is_open and self.answers
+
+    def disconnect(self):
+        self._is_open = False
+
+    async def run(self, argv, *, limit, **_):
+        if not self.answers:
+            await asyncio.sleep(CONNECT_LIMIT)
+            raise CommandError("ssh-refused", f"ssh to {self.node}: no answer")
+        self._is_open = True
+        if self.hanging.intersection(argv):
+            await asyncio.sleep(limit)
+            raise CommandError("ssh-timeout", "it did not end")
+        return Completed(0, self._output(tuple(argv)).encode())
+
+    def _output(self, argv):
+        if "df" in argv:
+            return f"1000 {0 if argv[-1] in self.full else 500} 100 50\n"
+        if argv == mirrors.MD_ARGV:
+            members = " ".join(f"{each}[0]{'(F)' if each in self.failed_disks else ''}" for each in MEMBERS)
+            return f"md1 : active raid6 {members}\n      9 blocks [4/{4 - len(self.failed_disks)}] [UUUU]\n"
+        known = {
+            FACTS_ARGV: FACTS,
+            filesystems.MOUNTS_ARGV: MOUNTS,
+            mirrors.ZFS_ARGV: self.pools,
+            FAILED_ARGV: self.failed_units,
+        }
+        return known.get(argv, "")
+
+
+async def one_by_one(host, programs, *, limit, **_):
+    return [await host.run(argv, limit=limit) for argv in programs]
+
+
+class Watched:
+    """A site of `count` nodes, n001 and so on. `failure`, `duration`: how its hook behaves."""
+
+    def __init__(self, folder, monkeypatch, count):
+        self.folder = folder
+        self.rack = {f"n{number:03}": Machine(f"n{number:03}") for number in range(1, count + 1)}
+        self.memory = Memory(Mock())
+        self.last_hook = LastHook(SimpleNamespace(state=folder))
+        self.messages = []
+        self.failure = ""
+        self.duration = 0
+        self.tasks = []
+        self.edit()
+        monkeypatch.setattr(process, "failure_of", self._hook)
+        monkeypatch.setattr(apart, "run_batch", one_by_one)
+
+    def edit(self, ignored="", settings="hooks: {notify: [mail]}"):
+        nodes = "".join(
+            f"  {name}: {{bmc: 127.0.0.{int(name[1:])}, ignore_sensors: [{ignored}]}}\n" for name in self.rack
+        )
+        (self.folder / "inventory.yaml").write_text(
+            f"version: 1\ncluster: {{name: lab}}\n{settings}\n"
+            f"bmc_defaults: {{username: u, password: {{env: BMC_PASSWORD}}}}\nnodes:\n{nodes}"
+        )
+        self._inventory = load(self.folder / "inventory.yaml")
+
+    def inventory(self):
+        return self._inventory
+
+    async def restart(self, *, rounds=True):
+        self.stop()
+        self.store = Store(self.inventory().nodes.values(), on_line=lambda *_: None, on_audit=lambda _: None)
+        self.machines = Machines(self.store, self.inventory, self.memory)
+        self.machines.recall()
+        self.hardware = HardwareWatch(self.store, self.inventory, self.machines, self.query)
+        hosts = SimpleNamespace(system=self.rack.get)
+        self.looks = SystemLooks(self.store, self.inventory, lambda: hosts, self.machines, self.hardware.check)
+        notifier = Notifier(self.store, self.memory, self.inventory, self.machines, self.last_hook)
+        await notifier.retarget()
+        work = [notifier.collect(), notifier.deliver()]
+        if rounds:
+            work += [self.looks.run(lambda: True), self.hardware.rounds.run(lambda: True)]
+            for name, machine in self.rack.items():
+                machine.disconnect()
+                self.store.tell(name, "test", LifecycleChanged(Lifecycle.ACTIVE))
+                self.set_bmc(name, answers=machine.bmc_answers)
+        self.tasks = [asyncio.create_task(each) for each in work]
+
+    def stop(self):
+        for task in self.tasks:
+            assert task.cancel(), task.exception()
+        self.tasks = []
+
+    def set_bmc(self, name, *, answers):
+        self.rack[name].bmc_answers = answers
+        state = BmcState(BmcStatus.UP) if answers else BmcState(BmcStatus.WAITING, finding="bmc-unreachable")
+        self.store.tell(name, "test", BmcChanged(state))
+        if answers:
+            self.store.tell(name, "test", PowerSeen(self.rack[name].power))
+        self.machines.judge(name)
+
+    def set_alive(self, name, *, alive):
+        self.rack[name].answers = alive
+        self.set_bmc(name, answers=alive)
+
+    async def told(self, seconds):
+        """Wait, and return the headlines of each message that has come meanwhile."""
+        count = len(self.messages)
+        await asyncio.sleep(seconds)
+        return headlines(self.messages[count:])
+
+    async def query(self, name, what):
+        machine = self.rack[name]
+        if not machine.bmc_answers or (what != "power" and machine.sensors is None):
+            return wire.NodeAnswer(name, wire.Problem("timeout", "no answer"))
+        if what == "power":
+            return wire.NodeAnswer(name, power=machine.power)
+        return wire.NodeAnswer(name, sensors=tuple(machine.sensors.values()))
+
+    async def _hook(self, argv, *, stdin, **_):
+        if not self.failure:
+            self.messages.append(stdin.decode())
+        await asyncio.sleep(self.duration)
+        return self.failure
