@@ -3,6 +3,7 @@
 import asyncio
 import re
 
+import asyncssh
 import pytest
 
 from plasmatui.engine.state.installed import SYSTEM
@@ -135,6 +136,23 @@ async def test_order_that_ends_at_any_step_before_its_wipe_gives_nothing_up(worl
         if mishap.step == "disko":
             break
     assert mishap.step == "disko"
+
+
+@pytest.mark.many
+async def test_kexec_that_has_stopped_before_its_wipe_can_be_ordered_again(world, monkeypatch):
+    Mishap(world, monkeypatch, "fail").at = 1000
+    await run(world, InstallOrder(kexec=True), FOUND)
+    assert state_of(world, FOUND).in_rescue
+    row = await run(world, InstallOrder(kexec=True), FOUND)
+    assert row.state is OperationState.DONE, row.message
+
+
+@pytest.mark.many
+async def test_host_key_alone_gives_the_fact_at_the_start(world):
+    key = asyncssh.generate_private_key("ssh-ed25519").export_public_key().decode()
+    await world.engines.engine._systems.keys.replace(BARE, [key])
+    await restart_engine(world)
+    assert state_of(world, BARE).holds_system
 
 
 async def test_node_that_was_found_running_is_in_rescue_for_the_next_engine_until_it_is_wiped(world):

@@ -12,6 +12,7 @@ import uuid
 import pytest
 
 from plasmatui.engine.health import effects
+from plasmatui.inventory.loader import load
 from plasmatui.model import wire
 from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.operation import (
@@ -286,12 +287,17 @@ def test_voter_that_was_never_seen_may_be_installed_and_the_plan_says_that_it_is
     assert "it seems to be installed" in plan.summary.lost[0]
 
 
-def test_all_voters_of_a_lost_cluster_may_be_installed_again(rack):
+def test_all_voters_of_a_lost_cluster_are_installed_again_only_with_the_override(rack):
     operator = started(rack)
     operator.ask(wire.LookHealth())
     for node in VOTERS:
         rack.do(switch_off(rack.rack.rack.machines[node]))
     assert [node.skipped for node in operator.plan(ProvisionOrder(), *VOTERS).nodes] == [""] * 3
+    assert "After a power cut" in operator.plan(ProvisionOrder(), *VOTERS).refused
+    assert [row.error for row in operator.run(ProvisionOrder(), *VOTERS).nodes] == ["refused"] * 3
+    assert not any(rack.rack.rack.machines[node].disks[0].wipes for node in VOTERS)
+    operator.run(ProvisionOrder(), *VOTERS, override=load(rack.inventory).cluster)
+    assert all(rack.rack.rack.machines[node].disks[0].wipes for node in VOTERS)
 
 
 def test_provision_of_a_plain_nixos_host_is_refused_whether_on_or_off(rack):

@@ -26,7 +26,16 @@ from plasmatui.operations.kinds import kind_of
 from plasmatui.operations.runner.locking import building_from
 from plasmatui.operations.runner.ports import Depth, Machines
 from plasmatui.operations.runner.site import Site
-from plasmatui.operations.runner.usage import Use, drains, in_use, known_use, observe_use, service_history, summarize
+from plasmatui.operations.runner.usage import (
+    FOUND,
+    Use,
+    drains,
+    in_use,
+    known_use,
+    observe_use,
+    service_history,
+    summarize,
+)
 
 WIPED: Final = "wiped:"
 """Journal key prefix, before a node's name: the mark of the last operation that destroyed data on it."""
@@ -157,6 +166,9 @@ class Contract:
         )
         if self._site.state(node).runs_installer:
             ways = f"`plasmatui boot {node} --disk` starts its system, and `plasmatui replace {node}` wipes it."
+        was_found_running = self._site.state(node).lifecycle in FOUND and not getattr(self.order, "kexec", False)
+        if was_found_running and node not in self._site.inventory().bmcs:
+            ways = f"To wipe it on purpose, run `plasmatui install --kexec {node}` while it answers on SSH."
         return Problem("refused", f"it is in use ({reason}), so nothing is installed over it. {ways}")
 
     def described(self, plan: NodePlan) -> NodePlan:

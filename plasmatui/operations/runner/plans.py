@@ -25,6 +25,7 @@ from plasmatui.operations.runner.outlook import Outlook, with_larger_batch
 from plasmatui.operations.runner.ports import Absence, Judgement
 from plasmatui.operations.runner.records import unwritable
 from plasmatui.operations.runner.site import Site
+from plasmatui.operations.runner.usage import lost_cluster_refusal
 from plasmatui.paths import agents
 from plasmatui.workloads.workload import snapshot
 
@@ -142,6 +143,9 @@ async def _ask_guards(order: Order, plans: tuple[NodePlan, ...], disturbed: tupl
         return await kind.judge(disturbed, site)
     if not disturbed:
         return Judgement()
+    free = [node for node in disturbed if not site.state(node).operation]  # the others are checked at their turn
+    if refusal := lost_cluster_refusal(order, free, site):
+        return Judgement(refusal)
     quorum = await site.guard.look(disturbed, kind.absence, stay_out=kind.leaves(order) is not Leaves.IN_SERVICE)
     steps = [step for plan in plans for step in plan.steps if step.disruptive]
     workloads = await site.guard.ask_workloads(frozenset(disturbed), steps, together=kind.waves is None)

@@ -11,6 +11,7 @@ from plasmatui.operations.runner.context import OperationContext
 from plasmatui.operations.runner.contract import FRESH
 from plasmatui.operations.runner.endings import LEAVE, STOP, NodeFailedError
 from plasmatui.operations.runner.site import Site
+from plasmatui.operations.runner.usage import lost_cluster_refusal
 
 CONTINUE: Final = "continue"
 """Answer that accepts a node which is no longer as the plan described it."""
@@ -34,6 +35,7 @@ class TurnCheck:
         self._site = site
         self._contract = context.contract
         self._unattended = context.unattended
+        self._override = context.override
         self._ask = ask
         self._origin, self._break_lock = context.origin, context.break_lock
         self._begun = time.monotonic()
@@ -61,6 +63,8 @@ class TurnCheck:
             await self._contract.observe((node,))
             if (problem := self._contract.objection(node, self.system)) is not None:
                 raise NodeFailedError(problem.id, problem.message)
+            if not self._override and (refusal := lost_cluster_refusal(self._contract.order, (node,), self._site)):
+                raise NodeFailedError("refused", f"{node}: {refusal}")
             if basis.lock and not self._break_lock and (locked := self._site.locked((node,), self._origin)):
                 raise NodeFailedError("locked", f"{locked}; it was not disturbed")
             differences = self._contract.differences(node, basis, self.system)

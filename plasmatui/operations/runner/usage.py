@@ -8,14 +8,16 @@ from collections.abc import Collection, Iterable
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Final
 
+from plasmatui.inventory.nodesets import fold
 from plasmatui.model.command import CommandError
 from plasmatui.model.consequences import Loss, LossKind, Work
 from plasmatui.model.event import SystemHeld
 from plasmatui.model.facts import SystemKind
 from plasmatui.model.node import NodeState
-from plasmatui.model.operation import NodePlan, ServiceHistory, Step, Summary
+from plasmatui.model.operation import NodePlan, Order, ServiceHistory, Step, Summary
 from plasmatui.model.step import Effect
 from plasmatui.model.words import INSTALLED, Health, Lifecycle, Power
+from plasmatui.operations.kinds import kind_of
 from plasmatui.operations.runner.ports import Absence, Memory
 from plasmatui.operations.runner.roles import left_by
 from plasmatui.operations.runner.site import Site
@@ -159,7 +161,7 @@ def in_use(node: str, use: Use, site: Site, *, takes_over: bool = False) -> str:
 
 
 def _protection(state: NodeState, use: Use, site: Site) -> str:
-    """Return why a machine that holds a system is not installed over, or "" if its whole cluster is lost."""
+    """Return why a machine that holds a system is not installed over, or "" if its whole cluster is silent."""
     if use.listed:
         return f"member of {', '.join(use.listed)}"
     if state.runs_installer:
@@ -167,8 +169,27 @@ def _protection(state: NodeState, use: Use, site: Site) -> str:
     if _system_runs(state):
         return "its system runs" + (f", and it is {state.lifecycle}" if state.lifecycle in INSTALLED else "")
     if left_by(state.name, site) and not use.groups_answer:
-        return ""  # `replace` needs a group that it can leave, so a lost cluster is rebuilt with `provision`
+        return ""  # see `lost_cluster_refusal`
     return f"it is {'off' if state.power.value is Power.OFF else 'silent'}, and has an installed system"
+
+
+def lost_cluster_refusal(order: Order, nodes: Iterable[str], site: Site) -> str:
+    """Return why an order for vacant machines needs the override of the guards for these nodes, or "".
+    Ask only about nodes that `in_use` has let pass.
+
+    `replace` needs a raft group that it can leave, so a cluster that is lost for good is rebuilt with `provision`. But
+    a rack after a power cut looks the same, and only a person can tell the two apart.
+    """
+    if not kind_of(order).vacant or getattr(order, "kexec", False):
+        return ""
+    states = (site.state(node) for node in nodes if left_by(node, site))
+    members = [state.name for state in states if state.holds_system and state.lifecycle in INSTALLED | FOUND]
+    if not members:
+        return ""
+    return (
+        f"No raft group answers, but there is an installed system on {fold(members)}. After a power cut, run "
+        "`plasmatui power on`. Only if the cluster is lost for good, wipe it with --override-quorum"
+    )
 
 
 def _system_runs(state: NodeState) -> bool:
