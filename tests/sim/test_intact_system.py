@@ -143,6 +143,7 @@ async def test_kexec_that_has_stopped_before_its_wipe_can_be_ordered_again(world
     Mishap(world, monkeypatch, "fail").at = 1000
     await run(world, InstallOrder(kexec=True), FOUND)
     assert state_of(world, FOUND).in_rescue
+    assert not await refusal(world, InstallOrder(kexec=True), FOUND)
     row = await run(world, InstallOrder(kexec=True), FOUND)
     assert row.state is OperationState.DONE, row.message
 

@@ -186,10 +186,13 @@ def test_next_engine_finishes_it(site, step):
 
 
 @pytest.mark.many
-def test_cancel_says_that_the_default_is_still_broken(site):
+def test_cancel_says_that_the_default_is_still_broken_and_blames_no_generation(site):
     node = Node(site)
     node.stop_booting()
     number = node.operator.start(RecoverOrder(), node.name)
     node.operator.wait(number, "the gate", lambda record: has_begun("judge-good", record), LONG)
     node.operator.ask(wire.CancelOperation(number))
     assert "generation 2 for this once" in node.operator.ended(number).nodes[0].message
+    node.reset()
+    assert node.recover().state is DONE
+    node.assert_keeps(2)

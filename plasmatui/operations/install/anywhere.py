@@ -45,6 +45,7 @@ from plasmatui.operations.runner.endings import NodeFailedError, failed
 from plasmatui.operations.runner.local_jobs import JobRun
 from plasmatui.operations.runner.ssh import installer
 from plasmatui.operations.runner.work import NodeWork
+from plasmatui.operations.update.known_marks import forget_generations
 from plasmatui.remote.asking import ask
 from plasmatui.text import LINE_LIMIT
 
@@ -138,6 +139,7 @@ class Calls:
 
         async def call() -> None:
             self.work.tell(LifecycleChanged(Lifecycle.DEPLOYING))
+            forget_generations(self.work.node, self.work.site.memory)
             self.work.progress("removing old signatures")
             await clear_disks(installer(self.work), layout, confirmed)
             await self._call(run, Phase.DISKO)

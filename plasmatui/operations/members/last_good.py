@@ -26,7 +26,7 @@ from plasmatui.operations.members.subject import Subject, require_subject
 from plasmatui.operations.members.verdict import NodeHealth
 from plasmatui.operations.power.boot import installer_device, power_steps, to_installer, watch_steps
 from plasmatui.operations.power.boot_goals import TO_NETWORK, System
-from plasmatui.operations.power.boot_wait import wait_for_boot
+from plasmatui.operations.power.boot_wait import POWER_LOST, wait_for_boot
 from plasmatui.operations.power.bootdev import READ_OVERRIDE, in_mode
 from plasmatui.operations.power.netboot import leave_to_disk
 from plasmatui.operations.power.power import restart, restart_from
@@ -174,19 +174,26 @@ async def boot_last_good(work: NodeWork) -> None:
     try:
         choice = await _select(work)
         await work.act("boot-good", lambda: _boot_from_disk(work), seen=lambda: _has_left_installer(work))
-        if not work.history.was_begun("keep-good"):
-            note_attempt(work.node, work.site.memory, choice.system)
         await work.look("wait-good", lambda: wait_for_boot(work, System(toplevel=choice.toplevel), "boot-good"))
         booted = await work.remember("check-good", lambda: _check(work, choice), Booted)
         await work.look("judge-good", lambda: _judge(work, booted.subject))
         await work.act("keep-good", lambda: _keep(work, choice, booted))
     except NodeFailedError as error:
-        may_boot = error.id in (DISK_LOCKED, TO_NETWORK) or work.history.last("wait-good") is None
+        may_boot = error.id in (DISK_LOCKED, TO_NETWORK, POWER_LOST) or work.history.last("wait-good") is None
+        if not may_boot:
+            _note_failure(work)
         text = f"{error.message.removesuffix('.')}. {_way_on(work, may_boot=may_boot)}"
         id_ = error.id if error.id in ("refused", "identity-mismatch", DISK_LOCKED) else NO_HELP
         raise NodeFailedError(id_, text, error.evidence, error.remedy) from None
     except NodeLeftError as error:
         raise NodeLeftError(f"{error}. {_way_on(work, may_boot=True)}") from None
+
+
+def _note_failure(work: NodeWork) -> None:
+    choice = work.recall("choose-good", Choice)
+    boot = work.site.boots.current(work.node)
+    if choice is not None:
+        note_attempt(work.node, work.site.memory, choice.system, is_unbootable=boot is not None and boot.dead_end)
 
 
 def outcome(work: NodeWork) -> str:
@@ -308,5 +315,5 @@ async def _keep(work: NodeWork, choice: Choice, booted: Booted) -> None:
     await require_subject(work, booted.subject)
     await make_default(work, Target(booted.system, choice.number), booted.subject.system)
     known = known_marks(work.node, work.site.memory)
-    failed = {path: Mark.REJECTED for path in (choice.broken, *known.tried) if path in known.marks}
+    failed = {path: Mark.REJECTED for path in (choice.broken, *known.unbootable) if path in known.marks}
     await mark(work, {**failed, booted.system: Mark.GOOD})

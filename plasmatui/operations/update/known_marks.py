@@ -17,10 +17,17 @@ GENERATIONS: Final = "generations:"
 
 
 class KnownMarks(msgspec.Struct, frozen=True):
-    """`marks`: by system. `tried`: what `recover` has booted since the node last passed a health gate."""
+    """The generations of one node.
+
+    Attributes:
+        marks: by system.
+        tried: systems that `recover` has tried in vain since the node last passed a health gate.
+        unbootable: those of them whose boot was seen to fail.
+    """
 
     marks: dict[str, Mark] = {}
-    tried: tuple[str, ...] = ()
+    tried: frozenset[str] = frozenset()
+    unbootable: frozenset[str] = frozenset()
 
 
 def known_marks(node: str, memory: Memory) -> KnownMarks:
@@ -33,20 +40,25 @@ def known_marks(node: str, memory: Memory) -> KnownMarks:
 def note_history(node: str, memory: Memory, history: Iterable[Entry]) -> None:
     """Remember all generations, as they were just read from the node."""
     marks = {entry.system: entry.mark for entry in history}
-    _store(node, memory, KnownMarks(marks, known_marks(node, memory).tried))
+    _store(node, memory, msgspec.structs.replace(known_marks(node, memory), marks=marks))
 
 
 def note_marks(node: str, memory: Memory, marks: Mapping[str, Mark]) -> None:
     """Remember marks that are being set on the node."""
     known = known_marks(node, memory)
-    is_healthy = Mark.GOOD in marks.values()
-    _store(node, memory, KnownMarks({**known.marks, **marks}, () if is_healthy else known.tried))
+    if Mark.GOOD in marks.values():
+        known = KnownMarks(known.marks)
+    _store(node, memory, msgspec.structs.replace(known, marks={**known.marks, **marks}))
 
 
-def note_attempt(node: str, memory: Memory, system: str) -> None:
+def note_attempt(node: str, memory: Memory, system: str, *, is_unbootable: bool) -> None:
     known = known_marks(node, memory)
-    if system not in known.tried:
-        _store(node, memory, KnownMarks(known.marks, (*known.tried, system)))
+    unbootable = known.unbootable | {system} if is_unbootable else known.unbootable
+    _store(node, memory, KnownMarks(known.marks, known.tried | {system}, unbootable))
+
+
+def forget_generations(node: str, memory: Memory) -> None:
+    _store(node, memory, KnownMarks())
 
 
 def _store(node: str, memory: Memory, known: KnownMarks) -> None:

@@ -10,6 +10,7 @@ from plasmatui.sim.host.disk import Disk, make_disks, mount, name_disks
 from plasmatui.sim.host.file_tree import FileTree
 from plasmatui.sim.host.flawed_unit import start_flawed_unit
 from plasmatui.sim.host.host import HOST_KEY, Host
+from plasmatui.sim.host.host_keys import public_key
 from plasmatui.sim.host.system import BASE_UNITS, InstalledSystem, past_builds
 from plasmatui.sim.machine import boot_text
 from plasmatui.sim.machine.boot import Boot
@@ -97,6 +98,8 @@ class Hosting(ABC):
                          number=number)  # fmt: skip
         if key is not None:
             self.host.files.put(HOST_KEY, key, 0o600)
+            # nixos-images' kexec-run.sh takes all of /etc/ssh/ssh_host_* along.
+            self.host.files.put(f"{HOST_KEY}.pub", public_key(key, f"root@{self.name}").encode() + b"\n")
         mount(self.disks, system)
         if system is not None:
             number = system.chosen if "grub-on-raid" in self.faults else system.next_boot()
