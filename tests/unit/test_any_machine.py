@@ -10,6 +10,7 @@ import asyncssh
 import pytest
 
 from plasmatui import __main__
+from plasmatui.sim.tools.sshclient import Login
 from tests.support import scripts
 from tests.support.processes import Program
 
@@ -55,3 +56,8 @@ def test_user_without_a_name_can_use_ssh(monkeypatch):
         getpass.getuser()
     __main__.main()
     assert asyncssh.SSHClientConnectionOptions(username="root").username == "root"
+
+
+def test_simulated_ssh_finds_host_keys_in_a_home_with_a_space():
+    login = Login.parse("root@node", ["-o", 'UserKnownHostsFile="/my home/known_hosts" /other'])
+    assert login.known_hosts == "/my home/known_hosts"

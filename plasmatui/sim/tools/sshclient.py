@@ -59,7 +59,7 @@ class Login:
             elif letter == "-l":
                 options.setdefault("user", value)
             elif letter == "-o" and (found := _OPTION.fullmatch(value)):
-                options.setdefault(found[1].lower(), found[2].strip().strip('"'))
+                options.setdefault(found[1].lower(), _first_word(found[2]))
         port = options.get("port", "22")
         if not port.isdigit():
             raise ToolError(f"Bad port '{port}'", LOST)
@@ -78,8 +78,14 @@ class Login:
     @property
     def known_hosts(self) -> str:
         """The file with host keys; "" for none."""
-        path = self.options.get("userknownhostsfile", "/dev/null").split()[0]
+        path = self.options.get("userknownhostsfile", "/dev/null")
         return "" if path in ("/dev/null", "none") else path
+
+
+def _first_word(value: str) -> str:
+    """Return an option's first argument. One with a space stands in double quotes (ssh_config(5))."""
+    value = value.strip()
+    return value.split('"')[1] if value.startswith('"') else value.partition(" ")[0]
 
 
 def front_arguments(path: str | None = None) -> list[str]:
