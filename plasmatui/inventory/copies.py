@@ -36,4 +36,4 @@ def _folders(inventory: Inventory) -> set[Path]:
 
 
 def _marks(inventory: Inventory) -> set[str]:
-    return {mark for machine in machines_of(inventory).values() for mark in machine.marks}
+    return set(inventory.nodes).union(*(machine.marks for machine in machines_of(inventory).values()))

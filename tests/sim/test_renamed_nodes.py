@@ -3,16 +3,21 @@
 import random
 import re
 import shlex
+import shutil
 import subprocess
 
 import pytest
 
 from plasmatui.cli.main import run
+from plasmatui.client import EngineError
 from plasmatui.flake.generated import generate_again
 from plasmatui.inventory.loader import load
+from plasmatui.model import wire
+from plasmatui.model.operation import UpdateOrder
 from plasmatui.paths import engine_paths
 from plasmatui.remote.installed_keys import HostKeyFile
 from tests.support import manual
+from tests.support.operator import Operator
 from tests.support.quicksite import QuickSite
 from tests.support.site import DIRECTORIES
 from tests.unit.remote.rig import another_key
@@ -186,10 +191,32 @@ def test_a_move_that_fails_halfway_is_taken_back(capfd):
         site.write(EDITS["exchanged"][1])
         files = site.files()
         assert "not moved yet" in site.type("update a --plan")
+        with pytest.raises(EngineError, match="not moved yet"):
+            Operator(site).ask(wire.StartOrder(UpdateOrder(), ("a",)))
         assert site.files() == files
         obstacle.unlink()
         site.type("engine reload")
         assert site.owners("a") == all_of(2)
+
+
+@pytest.mark.parametrize("with_host_keys", [True, False])
+def test_a_new_engine_learns_of_an_exchange_from_the_site_s_files(capfd, with_host_keys):
+    with Folder(capfd) as site:
+        site.stop_engine()
+        shutil.rmtree(engine_paths(site.inventory).state)
+        if not with_host_keys:
+            (site.top / "inventory.known_hosts").unlink()
+        site.write(EDITS["exchanged"][1])
+        site.restart()
+        site.type("engine reload")
+        assert site.owners("a") == [2] * (3 if with_host_keys else 2)
+
+
+def test_a_password_that_is_made_while_the_engine_runs_stays_out_of_the_audit(capfd):
+    with Folder(capfd) as site:
+        (site.top / "secrets/a/disk.key").write_text("Made-l4ter\n")
+        site.type("note a 'typed Made-l4ter'")
+        assert "typed ********" in site.type("audit")
 
 
 def return_b_as(site, text):

@@ -16,7 +16,7 @@ import msgspec
 
 from plasmatui.engine.health.machines import FOUND, LOGGED_IN, PARTS
 from plasmatui.engine.health.power_loss import OFF
-from plasmatui.engine.identity.folders import machines_that_left_the_flake
+from plasmatui.engine.identity.folders import machines_of_other_entries, machines_that_left_the_flake
 from plasmatui.engine.identity.known import ACCEPTED
 from plasmatui.engine.operations.lifecycles import ADOPTED
 from plasmatui.engine.process.news import NOTIFIED
@@ -117,11 +117,13 @@ class Belongings:
         in_files = list((await asyncio.to_thread(machines_that_left_the_flake, inventory)).items())
         with contextlib.suppress(CommandError):  # each login to a node reports it
             in_files += [(name, Machine(marks)) for name, marks in self._keys.machines().items()]
+        unknown = inventory.nodes.keys() - known.keys()
+        in_files += (await asyncio.to_thread(machines_of_other_entries, inventory, unknown)).items()
         known_marks = {mark for machine in known.values() for mark in machine.marks}
         due = due_moves(self._memory.get(DUE_MOVES))
         for name, machine in in_files:
             is_new_name = name not in known and name not in due
-            if is_new_name and machine.marks and known_marks.isdisjoint(machine.marks):
+            if is_new_name and machine.marks and known_marks.isdisjoint(machine.of("mac", "bmc")):
                 known[name] = machine
                 known_marks |= machine.marks
         return known

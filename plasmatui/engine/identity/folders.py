@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import contextlib
 import os
+import re
 import tempfile
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -37,6 +38,24 @@ def machines_that_left_the_flake(inventory: Inventory) -> dict[str, Machine]:
         folders = sorted(inventory.path.resolve().parent.glob("flake/nodes/*"))
         return {each.name: _generated_for(each) for each in folders if each.name not in inventory.nodes}
     return {}
+
+
+def machines_of_other_entries(inventory: Inventory, nodes: Collection[str]) -> dict[str, Machine]:
+    """Return the machines for which these nodes' folders were generated, where their entries describe others now."""
+    top = inventory.path.resolve().parent / "flake/nodes"
+    found = {}
+    for name in nodes:
+        entry = machine_of(name, inventory)
+        macs = _generated_for(top / name).marks
+        if not macs or macs & entry.marks:
+            continue
+        layout = text_of(top / name / "disko.nix")
+        disks = {f"disk={disk}" for disk in re.findall(r'"(/dev/disk/by-id/[^"]+)"', layout)}
+        has_other_disks = bool(disks) and disks.isdisjoint(entry.marks)
+        # A flake names no BMC, so only the disks can tell another machine from a corrected line `mac`.
+        if has_other_disks or not entry.of("bmc"):
+            found[name] = Machine(macs | disks)
+    return found
 
 
 def waiting_folders(inventory: Inventory, moves: Mapping[str, str], host_keys: HostKeys) -> list[Path]:
