@@ -11,6 +11,7 @@ from plasmatui.checks.context import Context
 from plasmatui.checks.found import FAILED, OK, Found, skipped, together
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.model.command import CommandError
+from plasmatui.units import first_few
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
@@ -124,9 +125,8 @@ async def reach(context: Context) -> Found:
         except CommandError:
             return skipped("no node answers over SSH")  # ssh-login says why
         if faults := unreached(found):
-            more = f" and {len(faults) - 4} more" if len(faults) > 4 else ""
             fix = "start the service if the connection is refused; else look at the firewalls and routes of both nodes"
-            return Found(FAILED, f"no connection to {', '.join(faults[:4])}{more}", fix)
+            return Found(FAILED, f"no connection to {first_few(faults, 4)}", fix)
         return Found(OK) if found else skipped("the nodes have no bash that opens connections")
 
     return together(await context.each(context.running, one), "{} nodes", "no node needs a port of another")

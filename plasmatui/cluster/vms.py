@@ -18,6 +18,7 @@ from plasmatui.cluster.errors import REJECTED, ServiceError
 from plasmatui.cluster.raft import node_of
 from plasmatui.cluster.shapes import Json, flat, mapping, number, records, text, usable_id
 from plasmatui.inventory.inventory import Inventory
+from plasmatui.units import first_few
 
 SERVICE: Final = "plasmavmc"
 MIGRATE_LIMIT: Final = 30.0
@@ -290,8 +291,8 @@ def _why(rooms: Sequence[_Capacity], vm: Vm) -> str:
         return "no other node can take VMs"
     wants = [f"{vm.memory:g} MiB"] if vm.memory is not None else []
     wants += [f"{vm.cores:g} cores"] if vm.cores is not None else []
-    named = "; ".join(room.lacks(vm) for room in rooms[:3])
-    return f"it needs {' and '.join(wants)}, but {named}{f' and {len(rooms) - 3} more' if len(rooms) > 3 else ''}"
+    named = first_few([room.lacks(vm) for room in rooms], separator="; ")
+    return f"it needs {' and '.join(wants)}, but {named}"
 
 
 async def migrate(clients: ClusterClients, vm: str, target: str, via: Iterable[str]) -> Answer:

@@ -15,6 +15,7 @@ from plasmatui.importing.documents import Fields, Item, Word
 from plasmatui.importing.files import Source
 from plasmatui.importing.machine import Machine, Notes, Seen
 from plasmatui.importing.words import concepts
+from plasmatui.units import first_few
 
 SHOWN: Final = 12
 """Most values in one note."""
@@ -135,5 +136,5 @@ def _of_something_else(seen: Seen) -> bool:
 
 
 def _listed(name: str, seen: Sequence[Seen]) -> str:
-    shown = ", ".join(f"{each.value} ({each.place.removeprefix(name + ':')})" for each in seen[:SHOWN])
-    return shown + (f" and {len(seen) - SHOWN} more" if len(seen) > SHOWN else "")
+    shown = [f"{each.value} ({each.place.removeprefix(name + ':')})" for each in seen]
+    return first_few(shown, SHOWN)

@@ -13,6 +13,7 @@ from plasmatui.importing.machine import Bmc, Machine, Notes
 from plasmatui.importing.unwritten import name_unwritten
 from plasmatui.inventory.ranges import fold
 from plasmatui.inventory.values import NAME
+from plasmatui.units import first_few
 
 _SURE: Final = "bmc|ipmi|idrac[0-9]?|drac[0-9]?|ilo[0-9]?|ilom|irmc|xcc|imm2?|cimc|oob|rmm|ibmc"
 _MAYBE: Final = "mgmt|mgt|mng|management|con|console|sp|rac"
@@ -300,8 +301,7 @@ def _without_shared(machines: list[Machine], notes: Notes) -> list[Machine]:
             owners[value][machine.name] = machine.place
     shared = {value: of for value, of in owners.items() if len(of) > 1}
     for value, of in shared.items():
-        places = " and ".join(f"{name} ({place})" for name, place in list(of.items())[:3])
-        places += f" and {len(of) - 3} more" if len(of) > 3 else ""
+        places = first_few([f"{name} ({place})" for name, place in of.items()], separator=" and ")
         notes.ask(next(iter(of.values())), f"{value.partition(' ')[2]} is given to {places}: it is left out")
     return [_without(machine, shared) if shared else machine for machine in machines]
 

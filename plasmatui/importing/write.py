@@ -13,6 +13,7 @@ from plasmatui.importing import values
 from plasmatui.importing.machine import Bmc, Machine, Nixos
 from plasmatui.inventory.text.splice import Value, flow, scalar
 from plasmatui.paths import make_private, portable
+from plasmatui.units import first_few
 
 PASSWORD = "PLASMATUI_BMC_PASSWORD"  # noqa: S105 - the name of a variable
 FIRMWARE = "uefi"
@@ -107,7 +108,7 @@ class References:
         names = [str(each["env"]) for each in self.own.values() if isinstance(each, dict) and "env" in each]
         if self.files or not names:
             return ""
-        listed = ", ".join(names[:3]) + (f" and {len(names) - 3} more" if len(names) > 3 else "")
+        listed = first_few(names)
         return f"the BMCs have {len(names) + 1} passwords, in {PASSWORD}, {listed}; --secrets DIR writes them to files"
 
 

@@ -4,6 +4,8 @@ from enum import StrEnum
 
 import msgspec
 
+from plasmatui.units import first_few
+
 
 class Disk(msgspec.Struct, frozen=True):
     """A disk, with what a user needs to recognise it.
@@ -111,10 +113,9 @@ class LockedFlake(msgspec.Struct, frozen=True):
 
     @property
     def warnings(self) -> tuple[str, ...]:
-        more = f" and {len(self.copies) - 3} more" if self.copies[3:] else ""
         text = (
             "Files of an earlier version were generated again, without any edits that they had. Look for yours in "
-            f"{', '.join(self.copies[:3])}{more}, and then delete these copies."
+            f"{first_few(self.copies)}, and then delete these copies."
         )
         return (text,) if self.copies else ()
 

@@ -20,6 +20,7 @@ from plasmatui.model.catalogue import Entry
 from plasmatui.nix.failures import LAST_LINES, is_known, lines_of
 from plasmatui.nix.fleet import FLEETS, kind_of, nodes_in
 from plasmatui.replay import join_installations
+from plasmatui.units import first_few
 from plasmatui.watch.bundle.brought import gather
 from plasmatui.watch.bundle.bundle import INSTALLATIONS, Bundle, BundleError, BundleFile, read_bundle
 from plasmatui.watch.bundle.cache import NO_CACHE, Cache, MissingError, edges, name_of
@@ -213,7 +214,7 @@ def _described(
         timing = timings.get(_bare(path)) if taken.format == CONSOLE else None
         files.append(BundleFile(name, path, taken.format, node, timing, taken is _UNKNOWN))
     if unknown:
-        say(f"not understood: {', '.join(unknown[:5])}{f' and {len(unknown) - 5} more' if len(unknown) > 5 else ''}")
+        say(f"not understood: {first_few(unknown, 5)}")
     if not files:
         raise BundleError(
             "no line is recognised, and none reports a failure. Give logs of DHCP, TFTP or web servers, a serial "

@@ -15,6 +15,7 @@ from plasmatui.model.facts import WorkloadFacts
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Effect, Phase
 from plasmatui.text import clean_line
+from plasmatui.units import first_few
 
 T = TypeVar("T")
 
@@ -259,9 +260,7 @@ def shown_work(items: Sequence[str]) -> tuple[str, ...]:
     return tuple(clean_line(item, 200) for item in items[:SHOWN])
 
 
-def some(names: Collection[str], most: int = 3) -> str:
-    """Return the first names, and how many more there are."""
-    return ", ".join(itertools.islice(names, most)) + (f" and {len(names) - most} more" if len(names) > most else "")
+some = first_few  # released under this name
 
 
 def cluster_steps(service: Service, out: tuple[str, str, str], back: str) -> tuple[Step, Step]:

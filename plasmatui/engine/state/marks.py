@@ -24,6 +24,7 @@ from plasmatui.model.node import NodeLock, NodeNote
 from plasmatui.model.operation import Origin, Plan
 from plasmatui.model.words import Role
 from plasmatui.text import clean_line
+from plasmatui.units import first_few
 
 LOCK = "lock:"
 NOTES = "notes:"
@@ -117,8 +118,7 @@ class MarkRequests:
 
     def _listed(self, nodes: Iterable[str], wanted: Callable[[NodeLock], bool]) -> str:
         found = [locked_words(node, lock) for node in nodes if (lock := self.lock_of(node)) and wanted(lock)]
-        more = f" and {len(found) - 3} more" if len(found) > 3 else ""
-        return "; ".join(found[:3]) + more
+        return first_few(found, separator="; ")
 
     def _audit_refusal(self, session: Session, nodes: tuple[str, ...], text: str, locked: str) -> None:
         for node in nodes:

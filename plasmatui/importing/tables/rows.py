@@ -16,6 +16,7 @@ from plasmatui.importing.tables.columns import Column, Roles, name_columns, role
 from plasmatui.importing.tables.layout import Block, blocks, heading
 from plasmatui.importing.tables.tables import Row, Sheet
 from plasmatui.importing.words import GONE, OTHER_KINDS, concepts, is_title
+from plasmatui.units import first_few
 
 _MOST_COLUMNS: Final = 500
 _FREE: Final = re.compile(r"(free|frei|leer|empty|reserved?|reserviert|spare|libre|vide|vrij|libero|wolne|空)\b", re.I)
@@ -246,7 +247,7 @@ def _machines(table: _Table, notes: Notes) -> Iterator[Machine]:
         cells = {role: table.cell(row, role) for role in ("bmc", "ip", "provisioning_ip", "production_ip", "unit")}
         yield from spread(machine, _login(table, row), cells, notes)
     if hidden:
-        names = ", ".join(name for _, name in hidden[:20]) + (f" and {len(hidden) - 20} more" * (len(hidden) > 20))
+        names = first_few([name for _, name in hidden], 20)
         notes.ask(hidden[0][0], f"found hidden rows, which are taken like the others: {names}")
     if alone:
         more = f" ({len(alone)} such cells)" if len(alone) > 1 else ""

@@ -23,6 +23,7 @@ from plasmatui.operations.update.method import Method
 from plasmatui.remote.asking import ask
 from plasmatui.remote.batch import ask_batch
 from plasmatui.text import clean_line
+from plasmatui.units import first_few
 
 MAX_NAMED: Final = 8
 
@@ -142,5 +143,4 @@ def _named(options: Mapping[str, Any], name: str) -> dict[str, Any]:
 
 
 def _some(names: Sequence[str]) -> str:
-    more = f" and {len(names) - MAX_NAMED} more" if len(names) > MAX_NAMED else ""
-    return ", ".join(names[:MAX_NAMED]) + more
+    return first_few(names, MAX_NAMED)

@@ -12,6 +12,7 @@ from plasmatui.operations.runner.site import Site
 from plasmatui.operations.update.generations import LIMIT
 from plasmatui.remote.batch import ask_batch
 from plasmatui.text import clean_line
+from plasmatui.units import first_few
 
 _KEY: Final = re.compile(r"^([^:\n]+):(?!\s*#)(?:.*?\s)??((?:ssh|ecdsa|sk)-\S+ AAAA\S+) ?(.*)")
 _DECLARED: Final = ("sh", "-c", 'grep -sH . "$1"/etc/ssh/authorized_keys.d/*', "sh")
@@ -27,9 +28,8 @@ async def key_notes(node: str, site: Site, running: str, earlier: str) -> list[s
     results = await ask_batch(host, ((*_DECLARED, running), (*_DECLARED, earlier), _IN_HOME), limit=LIMIT, sudo=False)
     now, then, in_home = (_keys(each.out) for each in results)
     if retired := [f"...{key[-8:]} {then[user, key]} for {user}" for user, key in then if (user, key) not in now]:
-        more = f" and {len(retired) - MAX_NAMED} more" if retired[MAX_NAMED:] else ""
-        named = clean_line(", ".join(retired[:MAX_NAMED]), 400)
-        notes.append(f"{node}: that system lets in SSH keys that were retired since: {named}{more}")
+        named = clean_line(first_few(retired, MAX_NAMED), 400)
+        notes.append(f"{node}: that system lets in SSH keys that were retired since: {named}")
     ours = await asyncio.to_thread(public_half, host.target.key) if host.target.key else ""
     if (host.target.user, ours) in now.keys() - then.keys():
         if ("authorized_keys", ours) not in in_home:

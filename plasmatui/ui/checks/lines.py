@@ -8,6 +8,7 @@ from plasmatui.report.checks import WORST_FIRST, answer_lines, count_parts
 from plasmatui.report.lines import Part, TextLine, text_line
 from plasmatui.ui.context import Context
 from plasmatui.ui.state.checklist import Checklist, rank
+from plasmatui.units import first_few
 
 WAITED = 4
 """Running checks listed by name. The others are counted."""
@@ -38,8 +39,7 @@ def progress_parts(context: Context) -> list[Part]:
         parts += count_parts(
             context.glyphs, _answers(checklist), WORST_FIRST[:2]
         )  # names have no room beside all of them
-        more = f" and {len(waiting) - WAITED} more" if len(waiting) > WAITED else ""
-        parts.append((f"waiting for {', '.join(waiting[:WAITED])}{more}" if waiting else "ending", "role-muted"))
+        parts.append((f"waiting for {first_few(waiting, WAITED)}" if waiting else "ending", "role-muted"))
         return parts
     parts += count_parts(context.glyphs, _answers(checklist))
     if checklist.problem:

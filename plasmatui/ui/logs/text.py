@@ -13,6 +13,7 @@ from plasmatui.report.lines import Part
 from plasmatui.report.log_fields import field_parts
 from plasmatui.ui.logs.events import EventLine
 from plasmatui.ui.widgets.drawing import fit
+from plasmatui.units import first_few
 
 NAME = 14
 """Most cells for the name of a node."""
@@ -116,7 +117,7 @@ def filter_parts(wanted: LogFilter) -> list[Part]:
     if wanted.sources:
         parts.append((f"  only {', '.join(wanted.sources)}", "role-busy"))
     if wanted.nodes:
-        nodes = ", ".join(wanted.nodes[:4]) + (f" and {len(wanted.nodes) - 4} more" if wanted.nodes[4:] else "")
+        nodes = first_few(wanted.nodes, 4)
         parts.append((f"  node={nodes}", "role-mark"))
     if wanted.include:
         parts.append((f"  with {wanted.include}", "role-busy"))
