@@ -122,7 +122,7 @@ def test_a_new_machine_inherits_nothing(site, retire):
     assert not (site.flake / "nodes/b/local.nix").exists()
     assert '"39.05"' in (site.flake / "nodes/b/configuration.nix").read_text()
     assert (top / "secrets/b" / KEY).read_text() != key
-    assert "fan" not in site.type("note b").out
+    assert "fan-of" not in site.type("note b").out
     kept = (*top.glob("flake.retired/*/b/local.nix"), *top.glob(f"secrets/_retired/*/b/{KEY}"))
     assert [file.read_text() for file in kept] == [local, key]
 

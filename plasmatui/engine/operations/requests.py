@@ -176,9 +176,9 @@ class OperationRequests:
 
     async def _put_files_in_place(self, order: Order, nodes: tuple[str, ...]) -> None:
         await self._files.move()
-        await self._files.save_host_keys()
         if builds(order):
             await self._files.require_moved(nodes)
+        await self._files.save_host_keys()
 
     async def _changed(
         self,
