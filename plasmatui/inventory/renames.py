@@ -121,12 +121,13 @@ class _Edit:
         return proven
 
     def has_other_hardware(self, name: str) -> bool:
-        """Whether a name has kept no part, has got another, and has lost at least two. One lost part is a repair."""
+        """Whether a name has kept no part, and has got at least two others. One other part is a repair."""
         if name not in self._before or self._keeps_hardware(name):
             return False
-        parts = [self._before[name].of(kind) for kind in HARDWARE]
-        lost = [marks for marks in parts if marks and marks.isdisjoint(self._now[name].marks)]
-        return len(lost) >= 2 and self._has_new_part(name, name)
+        others = [kind for kind in HARDWARE if self._differs(name, name, kind)]
+        if others == ["bmc"]:  # `setup` adds a new machine by its BMC, and learns its MAC address later
+            return bool(self._before[name].of("mac")) and not self._now[name].of("mac")
+        return len(others) >= 2
 
     def entries_in_doubt(self, old: str) -> set[str]:
         """Return the entries that may or may not be a machine which is neither renamed nor displaced."""
