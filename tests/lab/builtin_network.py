@@ -184,6 +184,33 @@ def two_cables() -> None:
             assert ask(boots, {})["address"] == "10.0.100.52"
 
 
+def second_card() -> None:
+    """Machines whose packets for the boot card's address arrive at other cards: one in the boot network, one not."""
+    write(", proxy: false")
+    with running("unshare", "--net", "sleep", "240") as machine:
+        own = os.readlink("/proc/self/ns/net")
+        wait_for("the machine's namespace", lambda: os.readlink(f"/proc/{machine.pid}/ns/net") != own)
+        there = ("nsenter", "--net", f"--target={machine.pid}")
+        for card, network in (("eth1", "10.0.100"), ("eth2", "10.0.7")):
+            ip("link", "add", card, "up", "type", "veth", "peer", "name", card, "netns", str(machine.pid))
+            ip("address", "add", f"{network}.11/24", "dev", card)
+            subprocess.run([*there, "ip", "link", "set", card, "up"], check=True)
+            subprocess.run([*there, "ip", "address", "add", f"{network}.77/24", "dev", card], check=True)
+        for card in ("all", "eth1", "eth2"):
+            Path(f"/proc/sys/net/ipv4/conf/{card}/rp_filter").write_text("0")
+            Path(f"/proc/sys/net/ipv4/conf/{card}/arp_ignore").write_text("0")
+
+        def gets_script(card: str) -> bool:
+            subprocess.run([*there, "ip", "route", "replace", SERVER, "dev", card], check=True)
+            curl = f"curl --silent --noproxy * --max-time 10 http://{SERVER}:8080/boot.ipxe"
+            return subprocess.run([*there, *curl.split()], capture_output=True).stdout.startswith(b"#!ipxe")
+
+        with serve():
+            until("the start", lambda status: status.ready)
+            assert gets_script("eth1")
+            assert not gets_script("eth2")
+
+
 def beside_a_router() -> None:
     write()
     with router(), serve():
@@ -237,4 +264,4 @@ def by_dhcp() -> None:
 if __name__ == "__main__":
     os.chdir(sys.argv[2])
     dhcp_lab.build(plugged=True)
-    {each.__name__: each for each in (alone, two_cables, beside_a_router, faults, by_dhcp)}[sys.argv[1]]()
+    {each.__name__: each for each in (alone, two_cables, second_card, beside_a_router, faults, by_dhcp)}[sys.argv[1]]()

@@ -11,11 +11,11 @@ import pytest
 
 pytestmark = [
     pytest.mark.lab,
-    pytest.mark.needs("dnsmasq", "unshare", "ip", "setpriv"),
+    pytest.mark.needs("dnsmasq", "unshare", "ip", "setpriv", "nsenter", "curl"),
 ]
 
 
-@pytest.mark.parametrize("scenario", ["alone", "two_cables", "beside_a_router", "faults", "by_dhcp"])
+@pytest.mark.parametrize("scenario", ["alone", "two_cables", "second_card", "beside_a_router", "faults", "by_dhcp"])
 def test_in_a_network_of_their_own(tmp_path: Path, scenario: str) -> None:
     # The scenario runs as an ordinary user who keeps all capabilities, and gives `serve` those of its unit.
     user = ("--user", "--map-user=1000", "--map-group=1000", "--keep-caps")

@@ -22,13 +22,14 @@ from starlette.types import ASGIApp
 from plasmatui.pxe.service.accesslog import AccessLog
 from plasmatui.pxe.service.answers import Problem, Source
 from plasmatui.pxe.service.app import BootApp
-from plasmatui.pxe.service.bmc_cards import listen_for_bmcs, only_isos
+from plasmatui.pxe.service.bmc_cards import Accept, listen_for_bmcs, only_isos
 from plasmatui.pxe.service.complaints import Complaints
 from plasmatui.pxe.service.connection import Connection
 from plasmatui.pxe.service.files import Images
 from plasmatui.pxe.service.handshake import Handshake, TlsListener
 from plasmatui.pxe.service.machines import InventorySource
 from plasmatui.pxe.service.once import BootStates
+from plasmatui.pxe.service.second_cards import listen_at_second_cards
 from plasmatui.pxe.service.transfers import Transfers
 
 TRANSFER_LIMIT: Final = 30.0
@@ -59,11 +60,14 @@ class _Server(uvicorn.Server):
 
     async def startup(self, sockets: list[socket.socket] | None = None) -> None:
         await super().startup(sockets)
-        if (tls := self._tls) is not None:
-            http = partial(Connection, self.config, self.server_state, self.lifespan.state)
-            protocol = partial(Handshake, tls, http, self._complaints.tell)
-            loop = asyncio.get_running_loop()
-            self.servers.append(await loop.create_server(protocol, sock=tls.socket, backlog=self.config.backlog))
+        if self._tls is not None:
+            self.servers.append(await self.accept_tls(self._tls, self._tls.socket))
+
+    async def accept_tls(self, tls: TlsListener, listener: socket.socket) -> asyncio.Server:
+        """Take HTTPS connections at a socket."""
+        http = partial(Connection, self.config, self.server_state, {})
+        protocol = partial(Handshake, tls, http, self._complaints.tell)
+        return await asyncio.get_running_loop().create_server(protocol, sock=listener, backlog=self.config.backlog)
 
     async def shutdown(self, sockets: list[socket.socket] | None = None) -> None:
         for handshake in self._tls.handshakes if self._tls is not None else ():
@@ -124,6 +128,10 @@ class BootService:
                     accept = partial(_accept, server, self._config(only_isos(transfers)))
                     bmcs = listen_for_bmcs(self.source, listen, accept, self.note)
                     helpers.append(group.create_task(bmcs, name="cards of the BMCs"))
+                    interface = self.source.inventory.pxe.interface
+                    for port, serve in self._ports(server).items():
+                        second = listen_at_second_cards(interface, port, listen, serve, self.note)
+                        helpers.append(group.create_task(second, name=f"port {port} at second cards"))
                 if ready is not None:
                     helpers.append(group.create_task(_announce(server, ready), name="ready"))
                 with _signals(server, self.note):
@@ -137,6 +145,15 @@ class BootService:
             await asyncio.sleep(0)  # so that aborted transfers are logged
             log.close()
             self.source.close()
+
+    def _ports(self, server: _Server) -> dict[int, Accept]:
+        """Return the ports that are served, each with the way to serve it at one more socket."""
+        ports: dict[int, Accept] = {}
+        if self.listener is not None:
+            ports[self.listener.getsockname()[1]] = partial(_accept, server, server.config)
+        if self.tls is not None:
+            ports[self.tls.socket.getsockname()[1]] = partial(server.accept_tls, self.tls)
+        return ports
 
     def _config(self, app: ASGIApp) -> uvicorn.Config:
         _quiet_uvicorn(self.note)
