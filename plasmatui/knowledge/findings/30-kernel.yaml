@@ -60,7 +60,7 @@ findings:
   - id: out-of-memory
     severity: error
     cause: The machine ran out of memory while it booted.
-    remedy: 'Use a smaller image or a machine with more memory: a netboot installer needs about 4 GB.'
+    remedy: 'Use a smaller image or a machine with more memory: the fetched installer needs about 2.5 GB.'
     seen: >-
       The console shows `System is deadlocked on memory`, `Out of memory: Killed process`, or `not enough memory` for
       the initial RAM disk.

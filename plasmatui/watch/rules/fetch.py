@@ -155,6 +155,8 @@ def _initrd_missing(case: Case) -> Hit | None:
         cause = f"The kernel's arguments name the initrd {named[0].first.file}, and no file was loaded under that name."
         remedy = "Use the same NAME in `initrd --name NAME URL` and `initrd=NAME` in the boot script."
         return Hit(cause, [*fetched, named[0].first], remedy=remedy)
+    if _no_memory(case) is not None:
+        return None  # iPXE hangs up as soon as it reads the size, so the server has sent nothing
     for mark in case.reading.facts.find(K.HTTP_REQUEST, K.TFTP_DONE):
         empty = mark.last.bytes == 0 and mark.bytes == 0 and mark.first.status in (200, None)
         if (

@@ -124,7 +124,7 @@ NO_INITRD: Final = (
 )
 LOADER_MEMORY: Final = (
     "A loader can use only a part of the memory, so this also happens on large machines. Try a smaller initrd or a "
-    "newer loader. Add memory only if the machine has less than 4 GB."
+    "newer loader. Add memory only if the machine has less than the fetched installer's 2.5 GB."
 )
 TFTP_BROKEN: Final = (
     "Read the TFTP server's log. If only large files fail, the server does not roll the block number over after 65,535 "
