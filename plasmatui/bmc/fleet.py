@@ -214,6 +214,8 @@ class Fleet:
         except TimeoutError:
             if (error := member.obstacle()) is not None:
                 raise error from None
+            if not member.up:  # another attempt to reach it is under way
+                raise BmcError("bmc-unreachable", f"{node}: its BMC did not answer within {limit:g} s") from None
         return False
 
     async def changed(self, node: str) -> None:

@@ -128,8 +128,12 @@ class Step(msgspec.Struct, frozen=True):
     case: Case | None = None
     waits: float = 0.0
     """Seconds that it takes on purpose, as when a canary is watched."""
+    retries: int = 0
+    """How often it is tried again after a fault that may pass. Only a harmless step may declare that."""
 
     def __post_init__(self) -> None:
+        if self.retries and self.effect not in (Effect.LOOKS, Effect.HARMLESS):
+            raise ValueError(f"the step {self.id} is not harmless, so it cannot be tried again")
         if self.effect is not Effect.LOOKS:
             force_setattr(self, "disruptive", self.guarded and self.effect.disturbs)
             force_setattr(self, "destroys", self.effect is Effect.DESTROYS)

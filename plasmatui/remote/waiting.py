@@ -65,8 +65,8 @@ async def wait_up(host: Asked, limit: float, other_than: str, on_try: OnTry | No
         CommandError: the limit was reached; id and reason are those of the last attempt.
     """
     tries = _Tries(limit, on_try)
+    same_boot = False
     while True:
-        same_boot = False
         try:
             async with asyncio.timeout(tries.left):
                 found = await host.boot_id(limit=min(_ASK_LIMIT, tries.left))
@@ -76,6 +76,7 @@ async def wait_up(host: Asked, limit: float, other_than: str, on_try: OnTry | No
             failure = CommandError("ssh-timeout", f"{host.node} has not rebooted yet")
         except CommandError as error:
             failure = error
+            same_boot = same_boot and tries.left <= 0  # the last attempt has no time to get an answer
         except TimeoutError:
             failure = tries.last or CommandError("ssh-refused", f"ssh to {host.node}: no answer")
         if isinstance(failure, NoAddressError) or (isinstance(failure, ConnectError) and failure.why is Why.OWN_KEY):

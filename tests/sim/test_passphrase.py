@@ -269,7 +269,7 @@ def test_encrypted_node_without_a_console_loses_its_power_only_when_a_person_say
     assert "may be waiting for the passphrase" in node.held(number).question
     assert node.has_kept_its_power()
     node.answer(number, "failed")
-    node.operator.wait(number, "the way back", lambda record: step_of(record.nodes[0], "power-cycle"), LONG)
+    node.operator.wait(number, "its restart", lambda record: step_of(record.nodes[0], "force-boot"), LONG)
 
 
 @pytest.mark.slow

@@ -33,6 +33,7 @@ from plasmatui.nix.job import Ending
 from plasmatui.nix.lines import LineSplitter, shown
 from plasmatui.nix.progress import AnywhereProgress
 from plasmatui.operations.install import boot_order
+from plasmatui.operations.install.broken_copy import with_retry
 from plasmatui.operations.install.closures import pinned_ssh
 from plasmatui.operations.install.disks import clear_disks
 from plasmatui.operations.install.first_boot import fitted
@@ -105,6 +106,7 @@ def call_steps(node: str) -> tuple[Step, ...]:
             proof="nixos-anywhere reports that this phase has finished",
             effect=Effect.HARMLESS,
             phase=StepPhase.INSTALL,
+            retries=1,
         ),
         boot_order.STEP,
         Step(
@@ -133,6 +135,7 @@ class Calls:
     def __post_init__(self) -> None:
         log = self.work.site.jobs / str(self.work.number) / self.work.node / "copy.json"
         self._copy = SystemCopy(self.tools, self.built.toplevel, log, self.work.progress)
+        self._failed_in: Stage | None = None
 
     async def wipe(self, layout: Layout, confirmed: tuple[Disk, ...]) -> None:
         run = self._run(Phase.DISKO)
@@ -160,9 +163,15 @@ class Calls:
 
     async def install(self) -> None:
         run = self._run(Phase.INSTALL)
+        attempt = partial(self._call, run, Phase.INSTALL)
+
+        async def has_only_copied() -> bool:
+            """Whether it broke off before it activated anything, and the new root is as it was left."""
+            return self._failed_in is Stage.CLOSURE_COPY and bool(await self._mounted())
+
         await self.work.act(
             "install",
-            lambda: self._call(run, Phase.INSTALL),
+            lambda: with_retry(self.work, "install", installer(self.work), attempt, has_only_copied),
             seen=lambda: self._seen(run, Phase.INSTALL),
             stop=run.stop,
         )
@@ -283,6 +292,7 @@ class Calls:
         found = await asyncio.to_thread(_why, ending.code, run.tail(), phase)
         if found is not None:
             stage, failure = found
+            self._failed_in = stage
             self.work.site.boots.stage(self.work.node, stage, "failed", failure.message)
             raise failed(self.work.node, failure)
 

@@ -14,6 +14,7 @@ from plasmatui.nix.copying import Pace, of_log
 from plasmatui.nix.derivations import SYSTEM, were_collected
 from plasmatui.nix.jsonlog import BuildLog
 from plasmatui.nix.tools import find_tool, tool_path
+from plasmatui.operations.install.broken_copy import with_retry
 from plasmatui.operations.install.flake import BUILD_LIMIT, environment, where
 from plasmatui.operations.install.nix_calls import Nix
 from plasmatui.operations.runner.endings import NodeFailedError, explained
@@ -53,6 +54,7 @@ def closure_steps(node: str, site: Site, *, substitute: bool = False) -> tuple[S
             proof="nix copy ends with 0",
             effect=Effect.HARMLESS,
             phase=Phase.COPY,
+            retries=1,
         ),
     )
 
@@ -103,8 +105,14 @@ async def copy_closure(work: NodeWork, toplevel: str, *, substitute: bool = Fals
             work.site.copies.spend(seen.bytes_expected, work.pace.bandwidth)
 
     run = JobRun(work, "copy", listen, stall=STALL, leaves=LEAVES)
+
+    async def attempt() -> None:
+        nonlocal log
+        log = BuildLog(work.log)  # an earlier attempt's errors must not explain this one
+        await _copy(work, run, log, toplevel, substitute)
+
     await work.act(
-        "copy", lambda: _copy(work, run, log, toplevel, substitute), seen=lambda: _copied(run), stop=run.stop
+        "copy", lambda: with_retry(work, "copy", system(work), attempt), seen=lambda: _copied(run), stop=run.stop
     )
 
 

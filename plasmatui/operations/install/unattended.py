@@ -32,7 +32,7 @@ from plasmatui.operations.install import boot_order
 from plasmatui.operations.install.following import Follower, switched_off_error
 from plasmatui.operations.install.needs import with_ignored_keys
 from plasmatui.operations.install.system import BACK_LIMIT
-from plasmatui.operations.power.boot import BOOT_LIMIT, power_steps, power_up
+from plasmatui.operations.power.boot import BOOT_LIMIT, power_steps, power_up, wait_for_network_boot
 from plasmatui.operations.power.boot_after import boot_after
 from plasmatui.operations.power.boot_goals import WRONG_BOOT, FromNetwork, System, poll_until
 from plasmatui.operations.power.boot_wait import POWER_LOST, wait_for_boot
@@ -89,7 +89,9 @@ def machine_steps(installer: Installer, uefi: bool | None, node: str, site: Site
     """Return the steps from the boot to SSH of the new system."""
     return (
         *power_steps(BootDevice(Device.PXE, uefi=uefi), node, site),
-        Step("wait-request", "Watch the boot until the node asks the boot service", "boot watch", BOOT_LIMIT),
+        Step(
+            "wait-request", "Watch the boot until the node asks the boot service", "boot watch", BOOT_LIMIT, retries=1
+        ),
         Step(
             "run-installer",
             "Serve the installer and its answer file, and wait for its report",
@@ -157,7 +159,8 @@ async def install(work: NodeWork, filled: Filled, uefi: bool | None) -> None:
         await work.check_plan()
         await _announce(work)
         await power_up(work, device)
-        await work.look("wait-request", lambda: wait_for_boot(work, _Request(), "power-up"))
+        while not await wait_for_network_boot(work, "wait-request", _Request()):
+            await power_up(work, device)
 
     def stop() -> None:
         work.answer(STOP)

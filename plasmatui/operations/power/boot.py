@@ -16,18 +16,18 @@ from plasmatui.model.boot import BootTimeline
 from plasmatui.model.command import CommandError
 from plasmatui.model.operation import BootOrder, NodePlan, Order, Step
 from plasmatui.model.step import Effect, Phase
-from plasmatui.model.words import Power, PowerAction, Stage, StepResult, without_node
+from plasmatui.model.words import ConsoleStatus, Power, PowerAction, Stage, StepResult, without_node
 from plasmatui.operations.kind import does
 from plasmatui.operations.power import chosen_image, netboot, virtual_cd
 from plasmatui.operations.power.boot_after import boot_after, remember_boot
-from plasmatui.operations.power.boot_goals import Installer, LoginPrompt
+from plasmatui.operations.power.boot_goals import WRONG_BOOT, FromNetwork, Installer, LoginPrompt
 from plasmatui.operations.power.boot_goals import iso_still_tries as iso_still_tries  # released under this module
 from plasmatui.operations.power.boot_wait import PRESS, failure_of, is_by_hand, wait_for_boot
 from plasmatui.operations.power.boot_wait import why_stopped as why_stopped  # released under this module
 from plasmatui.operations.power.bootdev import IN_POST, KEPT, in_mode, override, override_steps
 from plasmatui.operations.power.iso_check import ready_iso
 from plasmatui.operations.power.learning import Learner
-from plasmatui.operations.power.power import ON_LIMIT, restart, restart_from
+from plasmatui.operations.power.power import restart, restart_from, wait_on, wait_on_step
 from plasmatui.operations.power.serial_port import learn_serial_port
 from plasmatui.operations.power.standstill import Standstill as Standstill  # released under this module
 from plasmatui.operations.runner.endings import LEAVE, STOP, NodeFailedError, NodeLeftError
@@ -51,6 +51,9 @@ SSH_LIMIT = 240.0
 
 KEY_WAIT = 25.0
 """Seconds that the console gets to show the host key before a person is asked."""
+
+CONSOLE_TIMEOUT = 180.0
+"""Seconds for a lost console to come back: two minutes of a silent BMC, and the pause before our next attempt."""
 
 TRUST = "trust"
 """Answer that accepts a host key which the console did not show."""
@@ -115,21 +118,23 @@ def power_steps(boot: BootDevice, node: str, site: Site) -> tuple[Step, ...]:
             proof="a new boot has begun",
             effect=Effect.STOPS_MACHINE,
         ),
-        Step("wait-on", "Wait until the BMC says on", describe(node, "power"), ON_LIMIT),
+        wait_on_step(describe(node, "power")),
     )
 
 
 def watch_steps(node: str) -> tuple[Step, ...]:
     """Return the steps that watch the boot until the installer answers."""
     return (
-        _watch_step("wait-installer", "installer"),
-        Step("wait-ssh", "Wait until the installer answers on SSH", f"ssh {node} (installer) true", SSH_LIMIT),
+        _watch_step("wait-installer", "installer", retries=1),
+        Step(
+            "wait-ssh", "Wait until the installer answers on SSH", f"ssh {node} (installer) true", SSH_LIMIT, retries=1
+        ),
     )
 
 
-def _watch_step(id_: str, goal: str) -> Step:
+def _watch_step(id_: str, goal: str, retries: int = 0) -> Step:
     text = f"Watch logs and console until the {goal} is up"
-    return Step(id_, text, "boot watch", BOOT_LIMIT)
+    return Step(id_, text, "boot watch", BOOT_LIMIT, retries=retries)
 
 
 async def look(order: BootOrder, plans: tuple[NodePlan, ...], site: Site) -> tuple[Order, tuple[NodePlan, ...]]:
@@ -202,7 +207,7 @@ async def power_up(work: NodeWork, boot_device: BootDevice) -> None:
 
     await work.act("power-up", order, seen=lambda: _booted(work))
     limit = work.limit("wait-on")
-    if not await work.look("wait-on", lambda: work.site.machines.wait_power(work.node, Power.ON, limit * 0.95)):
+    if not await wait_on(work, has_booted=lambda: _current(work) is not None):
         raise NodeFailedError(
             "timeout",
             f"{work.node}: the BMC accepted the order, but did not report on within {limit:g} s. Check its event log "
@@ -221,16 +226,33 @@ async def to_installer(work: NodeWork, boot_device: BootDevice) -> None:
     while True:
         await power_up(work, boot_device)
         learner = Learner(work, work.history.begun("power-up"))
-        await work.look("wait-installer", partial(wait_for_boot, work, Installer(learner), "power-up"))
+        if not await wait_for_network_boot(work, "wait-installer", Installer(learner)):
+            continue
         await virtual_cd.eject(work)  # a silent console has not shown the kernel
         if await work.look("wait-ssh", partial(_ssh, work, learner)):
             break
-        text = "its host key was printed while no engine ran and cannot be trusted, so the node is booted again"
-        work.amend(StepResult.SKIPPED, text)
-        work.log(text)
+        work.amend(StepResult.SKIPPED, "its host key was not seen on the console, so the node is booted again")
     await netboot.end_offer(work)
     await learn_serial_port(work)
     work.site.boots.stage(work.node, Stage.SSH_READY, "done", "the installer answers on SSH")
+
+
+async def wait_for_network_boot(work: NodeWork, step: str, goal: FromNetwork) -> bool:
+    """Run a step that waits for the boot of `power_up`. Return False if the machine is to be booted again, because
+    iPXE got no address. iPXE gives up after about 15 s, and a switch port may block for longer."""
+    try:
+        await work.look(step, lambda: wait_for_boot(work, goal, "power-up"))
+    except NodeFailedError as error:
+        boot = _current(work)
+        stages = () if boot is None else boot.stages
+        lacks_address = any(span.stage is Stage.DHCP_IPXE and span.state != "done" for span in stages)
+        may_pass = lacks_address and error.id in ("no-dhcp-answer", WRONG_BOOT)
+        fault = "iPXE got no address, as when a switch port blocks after its link has come up"
+        if not may_pass or is_by_hand(work.node, work.site) or not work.retry(step, fault):
+            raise
+        work.amend(StepResult.SKIPPED, "iPXE got no address, so the node is booted again")
+        return False
+    return True
 
 
 def _current(work: NodeWork) -> BootTimeline | None:
@@ -266,8 +288,12 @@ async def _ssh(work: NodeWork, learner: Learner) -> bool:
             late = time.monotonic() >= end
             if keyless and time.monotonic() >= begin + KEY_WAIT:
                 if work.former_boot is None and not work.history.was_begun("check-installer"):
-                    return False  # an earlier engine began this boot, and nothing was done in the installer yet
+                    # An earlier engine began this boot, and nothing was done in the installer yet.
+                    work.log("its host key was printed while no engine ran, so the node is booted again")
+                    return False
                 try:
+                    if await _may_show_key_in_next_boot(work):
+                        return False
                     await _vouch(work)
                 except CommandError as unanswered:  # sshd has not started, so there is no key to ask about yet
                     if late:
@@ -277,6 +303,29 @@ async def _ssh(work: NodeWork, learner: Learner) -> bool:
             elif late or (error.lasting and not keyless):
                 raise _elsewhere(work) or (None if error.lasting else _without_network(work)) or error from None
         await work.site.boots.news(work.node, 1.0)
+
+
+async def _may_show_key_in_next_boot(work: NodeWork) -> bool:
+    """Whether the node is booted again because its console has missed the host key, which is printed only once. A BMC
+    that shares the host's port loses its console while Linux loads the card's driver.
+
+    Raises:
+        CommandError: sshd has not started, so the key is still to come.
+    """
+    from plasmatui.remote.target import Role
+
+    await work.site.hosts().offered(work.node, Role.INSTALLER)
+    if is_by_hand(work.node, work.site) or work.history.was_begun("check-installer"):
+        return False
+    with work.unlimited():
+        async for _ in Polls(1.0, CONSOLE_TIMEOUT):
+            status = work.site.state(work.node).console.status
+            if status not in (ConsoleStatus.WAITING, ConsoleStatus.CONNECTING):
+                break
+            work.progress("waiting for its console, which has to show the installer's host key")
+    if status is not ConsoleStatus.OPEN or not _key_may_come(work):
+        return False
+    return work.retry("wait-ssh", "The console showed no host key in this boot")
 
 
 async def _wait_up(work: NodeWork, learner: Learner, timeout: float) -> None:

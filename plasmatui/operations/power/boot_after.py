@@ -45,8 +45,8 @@ def boot_after(work: NodeWork, *ordered: str) -> BootTimeline | None:
 
 def _begin(boot: BootTimeline) -> tuple[float | None, bool]:
     """Return when the machine itself started to boot, in Unix seconds, and whether our clock says so. None if only the
-    override is known."""
-    own = [span for span in boot.stages if span.stage is not Stage.OVERRIDE_SET]
+    override is known, or the reboot that we ordered of a machine that was found running."""
+    own = [span for span in boot.stages if span.stage not in (Stage.OVERRIDE_SET, Stage.REBOOT)]
     if boot.stages and not own:
         return None, False
     ours = [span.begin if span.heard is None else span.heard for span in own if span.stage in _OURS]

@@ -114,9 +114,13 @@ def is_by_hand(node: str, site: Site) -> bool:
 
 def failure_of(node: str, finding: Finding) -> NodeFailedError:
     """Return a finding of a boot as the result of an order."""
-    return NodeFailedError(
-        finding.id, f"{node}: {finding.cause}", finding.evidence, finding.remedy.replace("NODE", node)
-    )
+    return _with_remedy(node, finding.id, f"{node}: {finding.cause}", finding.evidence, finding.remedy)
+
+
+def _with_remedy(node: str, id_: str, cause: str, evidence: tuple[str, ...], remedy: str) -> NodeFailedError:
+    """The message has the remedy too, since a command's last lines show nothing else."""
+    remedy = remedy.replace("NODE", node)
+    return NodeFailedError(id_, f"{cause} {remedy}", evidence, remedy)
 
 
 def why_stopped(work: NodeWork, boot: BootTimeline) -> NodeFailedError:
@@ -147,6 +151,8 @@ class _Wait:
         self._has_logged_shutdown = False
 
     def _boot(self) -> BootTimeline | None:
+        if self._goal.old_boot_answers:
+            return None  # whatever the console shows is still of that one
         return boot_after(self._work, *self._ordered)
 
     async def read_console(self) -> None:
@@ -233,18 +239,15 @@ class _Wait:
         if boot is None and (self._stop_job() or self._goal.old_boot_answers):
             sign = self._stop_job() or "the old system still answers on SSH"
             return NodeFailedError(SHUTDOWN_HANGS, f"{node} did not shut down within {limit}: {sign}", self._evidence())
-        remedy = _SEE_CONSOLE.replace("NODE", node)
-        id_ = "timeout" if ssh_error is None else ssh_error.id
-        late = f"{node} did not come up within {limit}."
+        text = f"{node} did not come up within {limit}. "
         if boot is None:
-            text = f"{late} Neither a console nor a log has shown anything of its boot"
-            return NodeFailedError(id_, text, self._evidence(), remedy)
-        text = f'{late} Its boot was last seen at "{_stage(boot)}"'
-        finding = boot.error or _stall_of(boot)
-        if finding is None:
-            return NodeFailedError(id_, text, self._evidence(), remedy)
-        found = failure_of(node, finding)
-        return NodeFailedError(found.id, f"{text}. {finding.cause}", found.evidence, found.remedy)
+            text += "Neither a console nor a log has shown anything of its boot."
+        else:
+            text += f'Its boot was last seen at "{_stage(boot)}".'
+            if finding := boot.error or _stall_of(boot):
+                return _with_remedy(node, finding.id, f"{text} {finding.cause}", finding.evidence, finding.remedy)
+        id_ = "timeout" if ssh_error is None else ssh_error.id
+        return _with_remedy(node, id_, text, self._evidence(), _SEE_CONSOLE)
 
 
 def _stage(boot: BootTimeline) -> str:

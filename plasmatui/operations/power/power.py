@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
+from collections.abc import Callable
 from functools import partial
 
 from plasmatui.bmc.controller import BmcError, InPostError
@@ -67,17 +68,46 @@ def steps(order: PowerOrder, node: str, site: Site) -> tuple[Step, ...]:
     command = describe(node, action)
     act = Step(f"power-{action}", _TEXT[action], command, limit, delayed=True, effect=effect, phase=Phase.POWER)
     waits = {
-        PowerAction.ON: (Step("wait-on", "Wait until the BMC says on", ask, ON_LIMIT),),
+        PowerAction.ON: (wait_on_step(ask),),
         PowerAction.OFF: (Step("wait-off", "Wait until the BMC says off", ask, OFF_LIMIT),),
         PowerAction.SOFT: (Step("wait-off", "Wait until the BMC says off", ask, SOFT_LIMIT),),
         PowerAction.CYCLE: (
             Step("wait-off", "Wait until the BMC says off", ask, CYCLE_OFF_LIMIT),
-            Step("wait-on", "Wait until the BMC says on", ask, ON_LIMIT),
+            wait_on_step(ask),
         ),
         # The power stays on during a reset: all that can be checked is that the BMC accepted it and reports on.
-        PowerAction.RESET: (Step("wait-on", "Check that the power is on", ask, ON_LIMIT),),
+        PowerAction.RESET: (wait_on_step(ask, "Check that the power is on"),),
     }
     return (Step("read-power", "Read the power", ask, ASK_LIMIT), act, *waits[action])
+
+
+def wait_on_step(command: str, text: str = "Wait until the BMC says on") -> Step:
+    """Return the step of `wait_on`. A BMC that shares the host's port is silent while that port starts and its switch
+    blocks it, so the attempts together last for more than two minutes."""
+    return Step("wait-on", text, command, ON_LIMIT, retries=2)
+
+
+async def wait_on(work: NodeWork, has_booted: Callable[[], bool] = bool) -> bool:
+    """Whether the machine is seen to be on in time. If its BMC is silent, `has_booted` may show that instead."""
+    limit = work.limit("wait-on") * _SHARE
+
+    async def ask() -> bool | None:
+        try:
+            return await work.site.machines.wait_power(work.node, Power.ON, limit)
+        except BmcError as error:
+            if not (error.lost or error.temporary):
+                raise
+            if has_booted():
+                work.log(f"{error.message}. Its boot shows that it is on.", own=False)
+                return True
+            if not work.retry("wait-on", error.message):
+                raise
+            return None
+
+    while (is_on := await work.look("wait-on", ask)) is None:
+        work.amend(StepResult.SKIPPED, "the BMC did not answer, so it is asked again")
+        work.site.machines.retry(work.node)  # its back-off may be longer than the step
+    return is_on
 
 
 def level(order: PowerOrder) -> int:
@@ -193,7 +223,11 @@ async def _see_off(work: NodeWork) -> str:
 async def _wait(work: NodeWork, wanted: Power, action: PowerAction) -> None:
     id_ = f"wait-{wanted}"
     limit = work.limit(id_)
-    if await work.look(id_, lambda: _reached(work, wanted, limit * _SHARE, brief=False)):
+    if wanted is Power.ON:
+        is_reached = await wait_on(work)
+    else:
+        is_reached = await work.look(id_, lambda: _reached(work, wanted, limit * _SHARE, brief=False))
+    if is_reached:
         return
     if action is PowerAction.SOFT:
         text = f"{work.node} did not shut down within {limit:g} s"

@@ -41,7 +41,9 @@ class Standstill:
         if signs != self._signs:
             self._signs = signs
             self._moved = now
-        return min(self._moved + self._grace(boot), self._began + LOOP_LIMIT) - now
+        is_known_loop = boot.error is not None and boot.error.id == "ipxe-loop"  # its moves are no progress
+        longest = GRACE if is_known_loop else LOOP_LIMIT
+        return min(self._moved + self._grace(boot), self._began + longest) - now
 
     def _grace(self, boot: BootTimeline) -> float:
         if boot.halted:

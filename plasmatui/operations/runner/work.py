@@ -9,7 +9,7 @@ import asyncio
 import contextlib
 import functools
 import time
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
 from typing import Final, TypeVar, cast
 
@@ -132,6 +132,7 @@ class NodeWork:
         self.former_boot: int | None = None
         self.destroyed = False
         self._met: set[str] = set()
+        self._retries: Counter[str] = Counter()
         self._sent = _Sent()
         self._check = TurnCheck(self.node, site, context, self._ask_about_difference)
         self._untouched = not any(self.history.was_begun(step.id) for step in steps if step.disruptive or step.destroys)
@@ -778,6 +779,16 @@ class NodeWork:
     def limit(self, id_: str) -> float:
         """Return the seconds that a planned step may take."""
         return self._steps[id_].limit
+
+    def retry(self, id_: str, fault: str) -> bool:
+        """Whether a step is tried again after a fault that may pass. If so, that is counted and logged."""
+        allowed = self._steps[id_].retries
+        if self.left or self._retries[id_] >= allowed:
+            return False
+        self._retries[id_] += 1
+        attempt = self._retries[id_] + 1
+        self.log(f"{fault.removesuffix('.')}. Trying again (attempt {attempt} of {allowed + 1}).", own=False)
+        return True
 
     def amend(self, result: StepResult, message: str) -> None:
         """Correct the result of the last step: it ran, but found something that changes the result."""

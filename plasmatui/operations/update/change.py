@@ -124,7 +124,7 @@ def change_steps(method: Method, node: str, site: Site) -> tuple[Step, ...]:
             repeatable=True,
         ),
         *((*trial_steps(method, node), gate_step("see-health", site, method.settle, method.soak)) if live else ()),
-        *reboot_steps(method, node),
+        *reboot_steps(method, node, site),
         *(
             ()
             if method.reboot is RebootRule.NEVER

@@ -87,7 +87,7 @@ async def mark(work: NodeWork, marks: Mapping[str, Mark], before: Sequence[Seque
     programs = (*before, *(history.mark_argv(path, word) for path, word in marks.items()))
     results = await ask_batch(system(work), programs, limit=LIMIT) if programs else []
     for (path, word), ran in zip(marks.items(), results[len(before) :], strict=True):
-        if ran.status != 0:
+        if ran.status != 0 and word is not Mark.UNTRIED:  # that one gives way to any mark that exists
             work.log(f"{path} could not be marked as {word} in {history.MARKS}")
 
 

@@ -5,12 +5,13 @@ from __future__ import annotations
 import msgspec
 
 from plasmatui.bmc.controller import BmcError
+from plasmatui.model.boot import OTHER_SYSTEM
 from plasmatui.model.command import CommandError
 from plasmatui.model.facts import SystemFacts
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Case, Effect
 from plasmatui.model.system import Mark
-from plasmatui.model.words import PowerAction, StepResult
+from plasmatui.model.words import Power, PowerAction, StepResult
 from plasmatui.nix import trials
 from plasmatui.nix.generations import PROFILE, delete_argv
 from plasmatui.operations.members.gate import gate_step, wait_healthy
@@ -22,11 +23,11 @@ from plasmatui.operations.members.silence import (
     restart_by_bmc,
     wait_for_life,
 )
-from plasmatui.operations.members.subject import Subject, lines_before_boot, reset_error
+from plasmatui.operations.members.subject import RESET, Subject, lines_before_boot, reset_error
 from plasmatui.operations.members.verdict import regressions
 from plasmatui.operations.power.boot_after import boot_after
-from plasmatui.operations.power.boot_goals import System
-from plasmatui.operations.power.boot_wait import wait_for_boot
+from plasmatui.operations.power.boot_goals import TO_NETWORK, System
+from plasmatui.operations.power.boot_wait import POWER_LOST, SHUTDOWN_HANGS, wait_for_boot
 from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.rolling import LeftOutError
 from plasmatui.operations.runner.site import Site
@@ -38,8 +39,10 @@ from plasmatui.operations.update.boot_state import NO_WAY_BACK, read_changes
 from plasmatui.operations.update.generations import LIMIT, mark, observe_nixos, read_history
 from plasmatui.operations.update.method import NO_HELP, Change, Method, Purpose, Target
 from plasmatui.operations.update.on_trial import observe_own, on_trial, overtaken_error
+from plasmatui.operations.update.power_cut import fellow_victims
 from plasmatui.operations.update.reboots import BACK_LIMIT, read_boot_id, reboot, rebooted
 from plasmatui.operations.update.trial import disarm, silence
+from plasmatui.operations.update.trial_boot import trial_boot
 from plasmatui.remote.batch import Required, ask_batch
 
 PATIENCE = 60.0
@@ -60,14 +63,22 @@ _NOT_THE_SYSTEMS_FAULT = (
     "internal",
     NOT_BEGUN,
     NO_WAY_BACK,
+    SHUTDOWN_HANGS,
+    OTHER_SYSTEM,
+    TO_NETWORK,
 )
+
+SAME_CUT = 300.0
+"""Seconds by which another node may seem to have gone down earlier in the same power cut: BMCs are polled in turn, and
+self-tests differ in length."""
 
 
 class Reason(msgspec.Struct, frozen=True):
-    """Why a node goes back: the id and the message of an error."""
+    """Why a node goes back: the id and the message of an error. `untried`: it is none of the new system's doing."""
 
     id: str
     message: str
+    untried: bool = False
 
     def __str__(self) -> str:
         return self.message
@@ -157,15 +168,16 @@ async def go_back(work: NodeWork, change: Change, why: NodeFailedError | None) -
     Args:
         why: the reason; None after a restart of the engine, which reads it from the journal.
     """
-    reason = await work.remember("check-why", lambda: _why(why), Reason)
+    reason = await work.remember("check-why", lambda: _why(work, why), Reason)
     if why is not None:
         work.update(evidence=why.evidence, remedy=why.remedy)
     work.update(message="")
     try:
         if not work.history.was_begun("reboot-back"):
-            await _reach(work, change)
+            was_off = await _reach(work, change)
             reason = await _with_hindsight(work, change, reason)
-        await work.act("go-back", lambda: _restore(work, change, reason.id), restores=True)
+            reason = await _unless_power_was_cut(work, reason, was_off=was_off)
+        await work.act("go-back", lambda: _restore(work, change, reason), restores=True)
         if boot := await work.remember("check-back", lambda: _boot_to_end(work, change), str):
             await work.act("reboot-back", lambda: reboot(work, boot), seen=lambda: rebooted(work, boot), restores=True)
             await work.look(
@@ -191,6 +203,8 @@ async def _facts_if_reached(work: NodeWork) -> SystemFacts | None:
 
 async def _with_hindsight(work: NodeWork, change: Change, reason: Reason) -> Reason:
     """Return the reason now that the node answers. A machine that has crashed is only silent at first."""
+    if reason.untried:
+        return reason
     if work.history.begun("power-cycle"):
         work.update(evidence=tuple(dict.fromkeys((*work.record.evidence, *await lines_before_boot(work)))))
     elif (facts := await _facts_if_reached(work)) is not None and on_trial(work, change).was_reset(facts):
@@ -218,23 +232,48 @@ async def _left_out(work: NodeWork, change: Change, reason: Reason, error: NodeF
     return LeftOutError(reason.id, text, work.record.evidence, work.record.remedy)
 
 
-async def _why(why: NodeFailedError | None) -> Reason:
+async def _why(work: NodeWork, why: NodeFailedError | None) -> Reason:
     if why is None:
         return Reason("uncertain", "the engine was restarted during the rollback")
-    return Reason(why.id, why.message)
+    boot = trial_boot(work) if _has_failed(work, "wait-system") else None
+    stopped_in_firmware = boot is not None and boot.dead_end and not boot.is_past_firmware and not boot.halted
+    return Reason(why.id, why.message, untried=stopped_in_firmware)
 
 
-async def _reach(work: NodeWork, change: Change) -> None:
+def _has_failed(work: NodeWork, step: str) -> bool:
+    last = work.history.last(step)
+    return last is not None and last.result is StepResult.FAILED
+
+
+async def _unless_power_was_cut(work: NodeWork, reason: Reason, *, was_off: bool) -> Reason:
+    """Return a power cut as the reason if the node went down without an order, and other nodes did so with it."""
+    went_down = was_off or reason.id in (RESET, POWER_LOST) or _has_failed(work, "check-system")
+    if reason.untried or not went_down:
+        return reason
+    trial_began = work.history.begun("arm") or work.history.begun("boot-once")
+    failed_step = max((step.begin for step in work.whole.steps if step.result is StepResult.FAILED), default=0.0)
+    victims = await fellow_victims(work, since=max(trial_began, failed_step - SAME_CUT))
+    if not victims:
+        return reason
+    named = ", ".join(victims[:3]) + (f" and {len(victims) - 3} more" if len(victims) > 3 else "")
+    text = f"{work.node} went down together with {named}, as in a power cut. The new system is untried, not rejected"
+    cut = Reason(POWER_LOST, text, untried=True)
+    work.keep("check-why", cut, message=cut.message)
+    work.update(evidence=(reason.message,), remedy="")
+    return cut
+
+
+async def _reach(work: NodeWork, change: Change) -> bool:
     """Wait until the node answers, and boot it by its BMC if it does not. While its rollback timer is armed, it gets
-    time to come back without help; a boot that was waited for in vain has had its time."""
-    waited = work.history.last("wait-system")
-    if work.history.was_begun("power-cycle") or (waited is not None and waited.result is StepResult.FAILED):
+    time to come back without help; a boot that was waited for in vain has had its time. Return whether it was off."""
+    if work.history.was_begun("power-cycle") or _has_failed(work, "wait-system"):
         patience = silent = 0.0
     else:
         patience, silent = PATIENCE if work.history.begun("disarm") else silence(change.method), SILENCE
     signs = await work.look("read-answers", lambda: wait_for_life(work, patience, silent))
     if signs.life is Life.ANSWERS:
-        return
+        return False
+    was_off = work.site.state(work.node).power.value is Power.OFF
     require_restartable(work, signs)
     if not work.is_planned("power-cycle"):
         raise NodeFailedError("no-bmc", "it does not answer, and had no BMC when the order was given")
@@ -243,6 +282,7 @@ async def _reach(work: NodeWork, change: Change) -> None:
     await work.look(
         "wait-back", lambda: wait_for_boot(work, System(other_than=before, toplevel=change.old.default), "power-cycle")
     )
+    return was_off
 
 
 async def _cycled(work: NodeWork) -> bool:
@@ -250,14 +290,17 @@ async def _cycled(work: NodeWork) -> bool:
     return boot_after(work, "power-cycle") is not None
 
 
-async def _restore(work: NodeWork, change: Change, cause: str) -> None:
+async def _restore(work: NodeWork, change: Change, reason: Reason) -> None:
     """Undo what was changed. The old system is activated first, since that needs no free space. That is done even if
     the node already runs it, because a failed activation may have left services stopped."""
     old = change.old
+    cause = reason.id
     await disarm(work)
     try:
         await observe_own(work, change)
-        if _rejects(change, cause):
+        if reason.untried:
+            await mark(work, {change.new.system: Mark.UNTRIED})
+        elif _rejects(change, cause):
             await mark(work, {change.new.system: Mark.REJECTED})
         await activate(work, old.running, "test")
     except NodeFailedError:

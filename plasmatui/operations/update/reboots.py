@@ -17,9 +17,8 @@ from plasmatui.model.words import RebootRule, Stage
 from plasmatui.nix import trials
 from plasmatui.operations.members.subject import Subject, lines_before_boot, reset_error
 from plasmatui.operations.power.boot_after import remember_boot
-from plasmatui.operations.power.boot_goals import System
-from plasmatui.operations.power.boot_wait import wait_for_boot
 from plasmatui.operations.runner.endings import NodeFailedError
+from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
 from plasmatui.operations.update.activation import activate, require_activated
@@ -29,6 +28,7 @@ from plasmatui.operations.update.generations import LIMIT
 from plasmatui.operations.update.method import Change, Method
 from plasmatui.operations.update.on_trial import observe_own, require_on_trial
 from plasmatui.operations.update.trial import not_live
+from plasmatui.operations.update.trial_boot import force_steps, wait_for_trial
 from plasmatui.remote.answers import is_unanswered, until_answered
 from plasmatui.remote.batch import Guard, run_batch
 
@@ -60,7 +60,7 @@ def only_if(method: Method) -> Case | None:
     return Case.REBOOT if method.reboot is RebootRule.AUTO else None
 
 
-def reboot_steps(method: Method, node: str) -> tuple[Step, ...]:
+def reboot_steps(method: Method, node: str, site: Site) -> tuple[Step, ...]:
     """Return the steps: check whether a reboot is needed, select the system for one boot, reboot, watch."""
     if method.reboot is RebootRule.NEVER:
         return ()
@@ -112,6 +112,7 @@ def reboot_steps(method: Method, node: str) -> tuple[Step, ...]:
             precondition=only,
             case=case,
         ),
+        *force_steps(node, site),
         Step(
             "check-system",
             "Check that it booted the new system",
@@ -161,9 +162,7 @@ async def boot_new(work: NodeWork, change: Change) -> bool:
     await work.act("boot-once", choose)
     before = await work.remember("read-boot", read_boot, str)
     await work.act("reboot", order_reboot, seen=lambda: rebooted(work, before))
-    await work.look(
-        "wait-system", lambda: wait_for_boot(work, System(other_than=before, toplevel=change.new.system), "reboot")
-    )
+    await wait_for_trial(work, change, before)
     await work.remember("check-system", lambda: _check(work, change), Subject)
     work.site.boots.stage(work.node, Stage.DISK_BOOT, "done", "the new system answers on SSH")
     return True

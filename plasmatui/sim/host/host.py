@@ -68,6 +68,7 @@ class Host:
         self.boot_id = str(uuid.uuid4())  # different for each boot, even in racks with the same seed
         self.began = clock.now()
         self.up = False
+        self.stopping = False
         self.used = False
         self.keyed: set[str] = set()
         self.switching = False

@@ -295,3 +295,13 @@ def stop_job() -> Iterator[Step]:
     for seconds in itertools.count(1):
         yield Step(1.0, f"\r\x1b[K[\x1b[0;31m*\x1b[0m     ] A stop job is running for chainfire service "
                         f"({seconds // 60}min {seconds % 60}s / no limit)".encode())  # fmt: skip
+
+
+def other_system() -> Iterator[Step]:
+    """Write the boot of an Ubuntu on another disk, whose network is not ours."""
+    yield line(1.0, "GNU GRUB  version 2.06")
+    yield line(3.0, "[    0.000000] Linux version 5.15.0-91-generic (gcc 11.4.0) #101-Ubuntu SMP")
+    yield line(3.0, "Welcome to Ubuntu 22.04.3 LTS!")
+    yield line(4.0, unit_line("Started", "OpenBSD Secure Shell server"))
+    yield line(0.5, unit_line("Reached target", "Multi-User System"))
+    yield Step(0.5, b"\r\nUbuntu 22.04.3 LTS oldweb7 ttyS0\r\n\r\noldweb7 login: ")

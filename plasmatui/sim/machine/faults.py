@@ -47,6 +47,7 @@ CATALOGUE: dict[str, FaultKind] = {
         FaultKind("migration-fails", "virtual machines cannot migrate from or to the node"),
         FaultKind("clock-skew", "the node's clock is ahead; seconds", 300.0),
         FaultKind("no-dhcp-answer", "DHCP requests of the machine never reach the server"),
+        FaultKind("port-blocks", "the switch port blocks when iPXE starts; in how many boots", 1.0),
         FaultKind("no-boot-filename", "DHCP offers an address and no boot file"),
         FaultKind("wrong-arch-loader", "DHCP names the loader of the other firmware type"),
         FaultKind("pool-exhausted", "the DHCP server has no free address"),
@@ -72,6 +73,7 @@ CATALOGUE: dict[str, FaultKind] = {
         FaultKind("installer-no-network", "the installer gets no address"),
         FaultKind("rebooted-to-network", "the installer reboots once, from the network again; seconds", 20.0),
         FaultKind("install-loop", "the installer reboots to the network forever; seconds", 20.0),
+        FaultKind("other-system", "the firmware prefers another disk, which has an old system"),
         FaultKind("ssh-refused", "sshd does not listen"),
         FaultKind("ssh-denied", "sshd does not accept the rack's key"),
         FaultKind("ssh-hostkey-changed", "sshd shows another host key than the one it should have"),
@@ -181,6 +183,15 @@ class NodeFaults:
         name, value = parse_fault(fault)
         self._active[name] = value
         return name
+
+    def use_up(self, name: str) -> bool:
+        """Whether a fault strikes now whose number says how often it does."""
+        left = self.number(name)
+        if left > 1:
+            self._active[name] = left - 1
+        else:
+            self.clear(name)
+        return left > 0
 
     def clear(self, name: str | None = None) -> None:
         """Remove one fault, or all of them."""

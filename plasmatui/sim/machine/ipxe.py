@@ -59,6 +59,9 @@ class Ipxe:
         for input."""
         while True:
             await self._player.play(self._banner())
+            if self._facts.faults.use_up("port-blocks"):
+                await self._player.play(self._get_no_address())
+                return Ending.EXIT
             await self._player.play(self._configure())
             if "ipxe-loop" not in self._facts.faults:
                 break
@@ -196,6 +199,14 @@ class Ipxe:
         yield line(0.01, f"net0: {facts.address}/255.255.0.0 gw {GATEWAY}")
         yield line(0.01, f"Next server: {BOOT_SERVER}")
         yield line(0.01, f"Filename: {query.filename}")
+
+    def _get_no_address(self) -> Iterator[Step]:
+        """As Debian's iPXE in QEMU, behind a port that passes nothing."""
+        yield Step(0.05, f"Configuring (net0 {self._facts.mac})".encode())
+        for _ in range(18):
+            yield Step(1.0, b".")
+        yield line(0.02, " No configuration methods succeeded (https://ipxe.org/040ee186)")
+        yield from self._leave()
 
     def _load_again(self) -> Iterator[Step]:
         """Let iPXE download and start itself again."""

@@ -289,6 +289,9 @@ class Machine(Hosting):
             return False
         disk = self.system_disk
         if boot.device is Device.DISK:
+            if "other-system" in self.faults:
+                await player.play(boot_text.other_system())
+                return False
             if disk is None:
                 await player.play(pxe_rom.nothing_boots(boot))
                 return False
@@ -315,6 +318,8 @@ class Machine(Hosting):
         """Stop the operating system if one runs. Firmware needs no time to stop."""
         running = self.phase is Phase.UP and self._boot is not None
         self._enter(Phase.STOPPING)
+        if self.host is not None:
+            self.host.stopping = True
         if running and self._boot is not None:
             if verb == "Reboot" and "reboot-hangs" in self.faults:  # it never ends, and sshd keeps running
                 await Player(self.line, self.clock).play(boot_text.stop_job())

@@ -47,6 +47,7 @@ def doubt_of(case: Case) -> Doubt | None:
         if mark.last.code == Stage.DISK_BOOT and mark.last_order > case.after(K.STAGE_DONE):
             return Doubt(mark.last.evidence.text, [mark.last], grace=0.0)
     prompts = [mark.first for mark in facts.find(K.LOGIN) if mark.first.host]
+    prompts = prompts or [mark.first for mark in facts.find(K.SSH_UP)]  # sshd starts before the prompt names a host
     if not case.reading.disk or not prompts:
         return None
     if any(is_login_to_own_system(mark.first) for mark in facts.find(K.BOOT_ID, K.STAGE_DONE)):
@@ -62,7 +63,8 @@ def _doubt_at_prompt(case: Case, prompt: Signal) -> Doubt | None:
     last_name = case.hostname if expected is None else expected.host
     greetings = [mark.last for mark in case.reading.facts.find(K.SYSTEMD) if mark.last.code == "greeting"]
     distribution = greetings[0].text if greetings else ""
-    cause = f"Another system has booted: {distribution or 'one'} with the name {prompt.host}."
+    name = f" with the name {prompt.host}" if prompt.host else ""
+    cause = f"Another system has booted: {distribution or 'one'}{name}."
     evidence = [*greetings, prompt]
 
     if toplevel and _NOT_NIXOS.search(distribution):
@@ -88,4 +90,4 @@ def _other_system(case: Case) -> Hit | None:
     return Hit(doubt.cause, doubt.evidence)
 
 
-OTHER_SYSTEM_RULE: Final = Rule(OTHER_SYSTEM, Stage.FIRST_BOOT, _other_system, (K.LOGIN, K.STAGE_FAILED))
+OTHER_SYSTEM_RULE: Final = Rule(OTHER_SYSTEM, Stage.FIRST_BOOT, _other_system, (K.LOGIN, K.SSH_UP, K.STAGE_FAILED))

@@ -43,6 +43,8 @@ async def _systemctl(call: Call) -> int:
 
 def system_state(call: Call) -> str:
     """Return the output of `is-system-running`."""
+    if call.host.stopping:
+        return "stopping"
     units = call.host.units.all()
     jobs = [unit for unit in units if unit.state is UnitState.ACTIVATING and not unit.transient and not unit.waiting]
     if jobs and call.host.uptime() < _START_TIMEOUT:

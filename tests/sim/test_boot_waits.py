@@ -1,0 +1,214 @@
+"""Each boot fault of the simulator meets each order that waits for a boot. The order must end as the timeline does."""
+
+import pytest
+
+from plasmatui.model.operation import (
+    BootOrder,
+    InstallOrder,
+    PowerOrder,
+    ProvisionOrder,
+    RebootOrder,
+    ReprovisionOrder,
+    RollbackOrder,
+    UndrainOrder,
+    UpdateOrder,
+)
+from plasmatui.model.words import OperationState, PowerAction, RebootRule, StepResult
+from plasmatui.operations.power import boot_wait
+from plasmatui.sim.machine import boot_text, firmware
+from plasmatui.sim.machine.steps import Step, line
+from tests.support.boot_rig import NODE, QUICK, boot_rig
+from tests.support.operator import step_of
+from tests.support.updates import release
+
+pytestmark = pytest.mark.usefixtures("services_without_tls")
+
+DONE, FAILED = OperationState.DONE, OperationState.FAILED
+
+OF_NETWORK_BOOTS = """
+    no-dhcp-answer no-boot-filename wrong-arch-loader pool-exhausted unknown-mac rogue-dhcp port-blocks=2
+    tftp-unreachable tftp-file-missing http-unreachable boot-script-missing boot-script-error ipxe-loop ipxe-unsupported
+    kernel-missing kernel-not-executable initrd-missing initrd-truncated kernel-panic kernel-panic-rootfs out-of-memory
+    emergency-shell secure-boot-refused
+"""
+OF_DISK_BOOTS = ("kernel-panic", "out-of-memory", "emergency-shell", "other-system")
+
+
+def install(rig):
+    assert rig.run(BootOrder()).state is DONE
+    return InstallOrder()
+
+
+def update(rig):
+    release(rig.site, 1)
+    return UpdateOrder(**QUICK, reboot=RebootRule.INSTEAD)
+
+
+def undrain(rig):
+    assert rig.run(PowerOrder(PowerAction.OFF)).state is DONE
+    return UndrainOrder()
+
+
+TO_DISK = {
+    "install": (install, "wait-system"),
+    "provision": (lambda _: ProvisionOrder(), "wait-system"),
+    "reprovision": (lambda _: ReprovisionOrder(), "wait-system"),
+    "boot --disk": (lambda _: BootOrder(disk=True), "wait-login"),
+    "reboot": (lambda _: RebootOrder(**QUICK), "wait-system"),
+    "update": (update, "wait-system"),
+    "rollback": (lambda _: RollbackOrder(**QUICK, reboot=True, confirm=3600), "wait-system"),
+    "undrain": (undrain, "wait-ssh"),
+}
+TO_INSTALLER = {"boot": BootOrder(), "provision": ProvisionOrder()}
+
+
+def matrix(orders, faults, *usual):
+    pairs = [(order, fault) for order in orders for fault in faults]
+    return [pytest.param(*pair, marks=() if pair in usual else pytest.mark.many) for pair in pairs]
+
+
+def assert_ends_as_its_timeline(rig, row, step, seconds):
+    wait = step_of(row, step)
+    finding = rig.boot_at_end_of[step].error
+    assert (row.state, wait.result) == (FAILED, StepResult.FAILED), row
+    assert row.error == finding.id
+    assert finding.cause.rstrip(".") in row.message
+    assert row.remedy == finding.remedy.replace("NODE", NODE)
+    assert set(row.evidence) & set(finding.evidence)
+    assert wait.end - wait.begin < seconds
+
+
+@pytest.mark.parametrize(
+    ("order", "fault"), matrix(TO_DISK, OF_DISK_BOOTS, ("install", "emergency-shell"), ("update", "other-system"))
+)
+def test_boot_from_disk_that_stops_ends_its_order_within_a_minute(order, fault):
+    prepare, step = TO_DISK[order]
+    with boot_rig(blank=order in ("install", "provision")) as rig:
+        rig.during(step, fault)
+        row = rig.run(prepare(rig))
+        assert_ends_as_its_timeline(rig, row, step, 60)
+        assert row.error == fault
+        if order == "update":
+            assert rig.system.current is rig.old
+            assert rig.new_marks == ["untried" if fault == "other-system" else "rejected"]
+
+
+@pytest.mark.parametrize(("order", "fault"), matrix(TO_INSTALLER, OF_NETWORK_BOOTS.split(), ("boot", "port-blocks=2")))
+def test_network_boot_that_stops_ends_its_order_within_a_minute(order, fault):
+    with boot_rig(blank=True) as rig:
+        rig.site.rack.fault(NODE, fault)
+        row = rig.run(TO_INSTALLER[order])
+        assert_ends_as_its_timeline(rig, row, "wait-installer", 60)
+
+
+def insert(patch, module, scene, *steps):
+    """Let a scene of each boot begin with these steps. The rack's clock runs 20 times as fast as the engine's."""
+    original = getattr(module, scene)
+
+    def longer(*arguments):
+        yield from steps
+        return (yield from original(*arguments))
+
+    patch.setattr(module, scene, longer)
+
+
+THREE_MINUTES = Step(180 * 20.0, b"")
+FOR_EVER = Step(1e6, b"")
+WAITS_FOR_DISK = [line(80.0, f"A start job is running for /dev/sdb1 (1min {n}s / no limit)") for n in range(40)]
+
+
+@pytest.mark.parametrize(
+    ("module", "scene", "steps"),
+    [
+        pytest.param(boot_text, "_stage2", WAITS_FOR_DISK, id="a disk that comes late"),
+        pytest.param(firmware, "self_test", [THREE_MINUTES], id="a slow self-test", marks=pytest.mark.many),
+        pytest.param(
+            boot_text,
+            "_stage2",
+            [line(0, "Gave up waiting for suspend/resume device"), line(0, "/dev/sda2: check forced."), THREE_MINUTES],
+            id="a file system check",
+            marks=pytest.mark.many,
+        ),
+        pytest.param(
+            firmware,
+            "disk_loader",
+            [line(0, "Press F1 to continue"), THREE_MINUTES],
+            id="a question with a countdown",
+            marks=pytest.mark.many,
+        ),
+    ],
+)
+def test_slow_boot_is_waited_for(monkeypatch, module, scene, steps):
+    with boot_rig() as rig:
+        insert(monkeypatch, module, scene, *steps)
+        row = rig.run(RebootOrder(**QUICK))
+        wait = step_of(row, "wait-system")
+        assert row.state is DONE, row.message
+        assert wait.end - wait.begin > 150
+
+
+@pytest.mark.many
+@pytest.mark.parametrize("last_words", ["grub rescue> ", "No bootable device.\r\n"])
+def test_stop_before_the_kernel_ends_the_order(monkeypatch, last_words):
+    with boot_rig() as rig:
+        insert(monkeypatch, firmware, "disk_loader", Step(0.1, b"\r\n" + last_words.encode()), FOR_EVER)
+        row = rig.run(RebootOrder(**QUICK))
+        wait = step_of(row, "wait-system")
+        assert last_words.strip(" .\r\n") in row.message
+        assert wait.end - wait.begin < 60
+
+
+@pytest.mark.many
+def test_kernel_that_panics_and_resets_ends_the_order_at_its_second_panic(monkeypatch):
+    with boot_rig() as rig:
+        panic = line(0, "[    4.100000] Kernel panic - not syncing: Fatal exception")
+        reset = Step(100.0, b"", lambda: rig.machine.order(PowerAction.RESET))
+        insert(monkeypatch, boot_text, "_stage1", panic, reset, FOR_EVER)
+        assert_ends_as_its_timeline(rig, rig.run(RebootOrder(**QUICK)), "wait-system", 60)
+
+
+@pytest.mark.many
+@pytest.mark.parametrize(
+    ("order", "faults", "words"),
+    [
+        (RebootOrder(**QUICK), ["console-silent", "kernel-panic"], "has shown anything of its boot"),
+        (RebootOrder(**QUICK), ["reboot-hangs"], "did not shut down within 2m00s: A stop job is running for chainfire"),
+        (BootOrder(), ["console-silent", "stalled"], "Its boot was last seen at"),
+    ],
+)
+def test_time_limit_says_how_far_the_boot_came(monkeypatch, order, faults, words):
+    monkeypatch.setattr(boot_wait, "TIMEOUT", 120.0)
+    with boot_rig() as rig:
+        for fault in faults:
+            rig.site.rack.fault(NODE, fault)
+        row = rig.run(order)
+        assert words in row.message
+        assert "sshd" not in row.message + row.remedy
+
+
+@pytest.mark.many
+def test_earlier_installation_with_the_same_name_is_known_by_its_host_key():
+    with boot_rig(blank=True) as rig:
+        rig.during("wait-system", "ssh-hostkey-changed")
+        row = rig.run(install(rig))
+        assert_ends_as_its_timeline(rig, row, "wait-system", 60)
+        assert "boot order" in row.remedy
+
+
+@pytest.mark.many
+@pytest.mark.parametrize("fault", ["tftp-slow", "slow-post", "installer-no-network", "hostile-console", "sol-on-com2"])
+def test_fault_that_a_network_boot_overcomes_ends_no_order(fault):
+    """The simulated installer's sshd answers even if the wait for the network has failed, as with a second card."""
+    with boot_rig(blank=True) as rig:
+        rig.site.rack.fault(NODE, fault)
+        row = rig.run(BootOrder())
+        assert (row.state, rig.repeats) == (DONE, []), row.message
+        assert rig.operator.boots(NODE)[0].error is None
+
+
+@pytest.mark.many
+@pytest.mark.parametrize("fault", ["generation-unbootable", "disk-behind-vmd"])
+def test_system_without_its_disk_ends_a_reboot(fault):
+    with boot_rig() as rig:
+        rig.site.rack.fault(NODE, fault)
+        assert_ends_as_its_timeline(rig, rig.run(RebootOrder(**QUICK)), "wait-system", 60)

@@ -1,0 +1,76 @@
+"""Which consoles end the wait for a system: a dead end, or another system."""
+
+import pytest
+
+from plasmatui.model.boot import Evidence, Signal, SignalKind
+from plasmatui.watch.console.reader import ConsoleReader
+from plasmatui.watch.identity import NodeIdentity
+from plasmatui.watch.timeline import Correlator
+
+START = "GNU GRUB  version 2.06\n[    0.000000] Linux version 6.12.1\n"
+BUILT = "/nix/store/0a1b-nixos-system-web-1-25.11.1"
+
+
+def told(kind, **fields):
+    return Signal(kind=kind, evidence=Evidence("test", 0), node="n1", **fields)
+
+
+def boot_of(console, *, before=(), after=(), hostname="", seconds=600):
+    correlator = Correlator([NodeIdentity("n1")])
+    correlator.hostname = lambda _: hostname
+    shown = ConsoleReader("n1", "console").feed(console.replace("\n", "\r\n").encode(), 1000.0)
+    for signal in (*before, *shown, *after):
+        correlator.feed(signal, 1000.0, "n1")
+    return correlator.timeline("n1", 1000.0 + seconds)
+
+
+@pytest.mark.parametrize(
+    ("console", "dead_end"),
+    [
+        (START + "You are in emergency mode.\n", True),
+        (START + "You are in emergency mode.\n[  OK  ] Reached target Network is Online.\n", True),
+        (START + "You are in emergency mode.\n[  OK  ] Reached target Basic System.\n", False),
+        (START + "An error occurred in stage 1 of the boot process\n<<< NixOS Stage 2 >>>\n", False),
+        (START + "Gave up waiting for suspend/resume device\n", False),
+        (START + "You are in emergency mode.\nPlease unlock disk root: ", False),
+        (START + "A start job is running for /dev/sdb1 (1min 2s / no limit)\n" * 12, False),
+        (START, False),
+        ("GRUB loading.\ngrub rescue> ", True),
+        ("GRUB loading.\ngrub> \n[    0.000000] Linux version 6.12.1\n", False),
+        (">>Start PXE over IPv4.\nPXE-E18: Server response timeout.\n", False),
+        ("No bootable device.\n", True),
+        ("Press F1 to continue\n", False),
+    ],
+)
+def test_only_a_certain_stop_is_a_dead_end(console, dead_end):
+    assert boot_of(console).dead_end is dead_end
+
+
+@pytest.mark.parametrize(
+    ("greeting", "prompt", "toplevel", "hostname", "outcomes"),
+    [
+        ("Ubuntu 22.04", "oldweb7", BUILT, "oldweb7", ("running", "stopped", "stopped")),
+        ("Ubuntu 22.04", "n1", BUILT, "", ("running", "stopped", "stopped")),
+        ("NixOS 23.05", "oldweb7", BUILT, "", ("running", "stopped", "stopped")),
+        ("OurOS 25.11", "web-1", BUILT, "", ("healthy",) * 3),
+        ("NixOS 25.11", "localhost", BUILT, "", ("healthy",) * 3),
+        ("Debian 13", "srv42", None, "srv42.example.org", ("healthy",) * 3),
+        ("Debian 13", "srv42", None, "", ("healthy",) * 3),
+        ("Debian 13", "oldweb7", None, "srv42", ("running", "running", "stopped")),
+    ],
+)
+def test_another_system_is_never_healthy_unless_it_has_our_host_key(greeting, prompt, toplevel, hostname, outcomes):
+    console = f"{START}Welcome to {greeting}!\n{prompt} login: "
+    known = {"before": [told(SignalKind.EXPECTED, file=toplevel)] if toplevel else [], "hostname": hostname}
+    assert tuple(boot_of(console, **known, seconds=seconds).outcome for seconds in (0, 40, 200)) == outcomes
+    assert boot_of(console, **known, after=[told(SignalKind.BOOT_ID)]).outcome == "healthy"
+
+
+@pytest.mark.parametrize("sent", [0, 65536])
+def test_initrd_that_is_larger_than_the_memory_is_not_called_empty(sent):
+    console = (
+        "iPXE initialising devices...ok\nhttp://10.0.0.1/bzImage... ok\n"
+        "http://10.0.0.1/initrd... No space left on device (http://ipxe.org/34182006)\n"
+    )
+    request = told(SignalKind.HTTP_REQUEST, file="/initrd", status=200, bytes=sent, ipxe=True)
+    assert boot_of(console, after=[request]).error.id == "out-of-memory"
