@@ -19,7 +19,7 @@ from plasmatui.pxe.builtin.pool import named_addresses, own_pool
 from plasmatui.pxe.builtin.pool import with_pool as with_pool
 from plasmatui.pxe.builtin.status import Mode
 from plasmatui.pxe.builtin.survey import Survey
-from plasmatui.pxe.render import dnsmasq
+from plasmatui.pxe.render import arch, dnsmasq
 from plasmatui.pxe.render.quoting import DNSMASQ, RefusedError
 from plasmatui.pxe.render.site import Site
 
@@ -30,6 +30,16 @@ _ALWAYS: Final = "tag:!never"
 """A condition that always holds. dnsmasq tries all lines with a condition first (find_config in its dhcp-common.c), so
 without one a node's line would lose against that for unknown machines."""
 
+_SCRIPTLET_OPTION: Final = 0x51
+"""iPXE runs this sub-option in place of its one attempt (DHCP_EB_SCRIPTLET in its dhcp.h). It finds it in the answer
+that the firmware got; under UEFI, Debian 13's build does, and Debian 12's does not."""
+
+_SCRIPTLET: Final = "autoboot" + " ; isset ${scriptlet} && autoboot" * 2
+"""Three attempts of about 15 s each. iPXE's own lease has no scriptlet, so nothing is repeated once it has one."""
+
+_OF_ONE_CARD: Final = ("snponly", "undionly")
+"""Builds that drive only the card that has loaded them. In others, `autoboot` would try all cards."""
+
 
 def configuration(site: Site, mode: Mode, directory: Path) -> str:
     """Return the file `CONFIGURATION`. Raises RefusedError if a path cannot be written in it."""
@@ -39,7 +49,7 @@ def configuration(site: Site, mode: Mode, directory: Path) -> str:
     if mode is Mode.PROXY:
         lines = [*dnsmasq.proxy(site), *dnsmasq.boot_tags(), ("dhcp-hostsfile", "")]
     else:
-        lines = dnsmasq.full(with_pool(site))
+        lines = [*dnsmasq.full(with_pool(site)), *_patient_ipxe(site)]
     lines += [
         ("dhcp-ignore", "tag:!known"),
         ("dhcp-leasefile", ""),
@@ -52,6 +62,16 @@ def configuration(site: Site, mode: Mode, directory: Path) -> str:
     if os.getuid() == 0:  # dnsmasq would become nobody, who cannot read the private directory
         lines += [("user", pwd.getpwuid(0).pw_name), ("group", grp.getgrgid(os.getgid()).gr_name)]
     return dnsmasq.text([(key, _quoted(str(paths[key])) if key in paths else value) for key, value in lines])
+
+
+def _patient_ipxe(site: Site) -> dnsmasq.Lines:
+    """Return the settings with which iPXE outlasts a switch port that blocks for 30 s (IEEE 802.1D) as it starts."""
+    option = f'encap:{arch.ENCAPSULATED},{_SCRIPTLET_OPTION},"{_SCRIPTLET}"'
+    return [
+        ("dhcp-option-force", f"tag:{loader.architecture.name},tag:!ipxe,{option}")
+        for loader in site.loaders
+        if any(build in loader.file for build in _OF_ONE_CARD)
+    ]
 
 
 def _quoted(path: str) -> str:
