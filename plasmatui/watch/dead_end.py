@@ -8,7 +8,7 @@ from typing import Final
 from plasmatui.model.boot import SignalKind
 from plasmatui.model.node import Finding
 from plasmatui.model.words import Severity
-from plasmatui.watch.facts import LOGS
+from plasmatui.watch.facts import LOGS, is_login_to_own_system
 from plasmatui.watch.rules.diagnosis import PROGRESS, Case
 
 K = SignalKind
@@ -48,14 +48,29 @@ def nothing_boots(case: Case) -> bool:
 
 def is_dead_end(case: Case, findings: tuple[Finding, ...]) -> bool:
     """See `BootTimeline.dead_end`."""
+    answers = case.reading.facts.find(K.BOOT_ID, K.STAGE_DONE)
+    logins = [mark.last_order for mark in answers if is_login_to_own_system(mark.last)]
+    if max([case.after(K.LOGIN, K.SSH_UP), *logins]) > case.after(K.PANIC, K.EMERGENCY):
+        return False  # a system has come up, whatever went wrong before
     if any(each.id in _NO_KERNEL_STARTS and each.severity is Severity.ERROR for each in findings):
         return True
-    return is_halted(case) or nothing_boots(case) or _is_at_last_resort(case)
+    return is_halted(case) or nothing_boots(case) or _is_at_last_resort(case) or _has_fatal_line(case)
+
+
+def _has_fatal_line(case: Case) -> bool:
+    """Whether the console has shown a line that a finding, such as a site's own, declares as fatal."""
+    for mark in case.reading.facts.find(K.TROUBLE):
+        cause = case.rules().causes.get(mark.first.code)
+        if cause is None or cause.entry.id == "iso-no-network":  # the firmware goes on to the disk
+            continue
+        if cause.written.fatal and mark.last_order > case.after(*PROGRESS):
+            return True
+    return False
 
 
 def _is_at_last_resort(case: Case) -> bool:
     for mark in case.reading.facts.find(K.CONSOLE_WAITS):
-        is_last = mark.last_order > case.after(K.FIRMWARE, K.BOOT_ID, K.STAGE_DONE, *PROGRESS)
+        is_last = mark.last_order > case.after(K.FIRMWARE, *PROGRESS)
         if is_last and _LAST_RESORT.search(mark.last.evidence.text):
             return True
     return False

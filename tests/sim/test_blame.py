@@ -85,7 +85,7 @@ def test_power_cut_stops_the_rollout_and_leaves_the_system_untried(step, action,
         row, following = rig.operator.ended(rig.operator.start(order, NODE, "node05"), 4000).nodes
         assert (row.state, following.state) == (OperationState.FAILED, OperationState.CANCELLED)
         assert rig.new_marks == [mark], row.message
-        assert row.error == ("power-lost" if mark == "untried" else "unordered-reset")
+        assert row.error == ("power-cut" if mark == "untried" else "unordered-reset")
         assert rig.system.current is rig.system.generations[rig.system.chosen].build is rig.old
 
 

@@ -48,7 +48,7 @@ findings:
     example:
       - A stop job is running for /mnt/data (27min 4s / no limit)
 
-  - id: power-lost
+  - id: power-cut
     severity: error
     cause: The machine lost its power during an order.
     remedy: Read `plasmatui sel NODE`, and check its power supply. When the power is stable, give the order again.

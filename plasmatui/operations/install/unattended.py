@@ -35,7 +35,7 @@ from plasmatui.operations.install.system import BACK_LIMIT
 from plasmatui.operations.power.boot import BOOT_LIMIT, power_steps, power_up, wait_for_network_boot
 from plasmatui.operations.power.boot_after import boot_after
 from plasmatui.operations.power.boot_goals import WRONG_BOOT, FromNetwork, System, poll_until
-from plasmatui.operations.power.boot_wait import POWER_LOST, wait_for_boot
+from plasmatui.operations.power.boot_wait import POWER_CUT, wait_for_boot
 from plasmatui.operations.power.netboot import leave_to_disk, offers_of
 from plasmatui.operations.power.virtual_cd import eject_if_kernel_runs
 from plasmatui.operations.runner.endings import STOP, NodeFailedError, NodeLeftError
@@ -349,7 +349,7 @@ async def _wait_system(work: NodeWork) -> None:
             await asyncio.wait({answers}, timeout=1.0)
         answers.result()
     except NodeFailedError as error:
-        raise switched_off_error(work) if error.id == POWER_LOST else error from None
+        raise switched_off_error(work) if error.id == POWER_CUT else error from None
     finally:
         answers.cancel()
         await asyncio.gather(answers, return_exceptions=True)

@@ -24,7 +24,7 @@ from plasmatui.operations.runner.work import NodeWork
 from plasmatui.text import last_lines
 
 SHUTDOWN_HANGS: Final = "shutdown-hangs"
-POWER_LOST: Final = "power-lost"
+POWER_CUT: Final = "power-cut"
 STALLED: Final = "stalled"
 
 PRESS: Final = "press its power button now"
@@ -88,7 +88,7 @@ async def wait_for_boot(work: NodeWork, goal: Goal, *ordered: str) -> None:
         ordered: the steps that start a boot. The last one that ran counts.
 
     Raises:
-        NodeFailedError: with the timeline's finding if the boot has stopped; `SHUTDOWN_HANGS`; `POWER_LOST`; as the
+        NodeFailedError: with the timeline's finding if the boot has stopped; `SHUTDOWN_HANGS`; `POWER_CUT`; as the
             goal. At the time limit, it says how far the boot was seen to come.
         CommandError: the system is up, and SSH fails.
     """
@@ -188,7 +188,7 @@ class _Wait:
             self._last_on = time.monotonic()
         elif time.monotonic() - self._last_on >= OFF_TIMEOUT:
             text = f"{work.node} is off, although no order has switched it off"
-            raise NodeFailedError(POWER_LOST, text, self._evidence())
+            raise NodeFailedError(POWER_CUT, text, self._evidence())
 
     def _follow_stop(self, boot: BootTimeline) -> None:
         if boot.halted:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
+from plasmatui import units
 from plasmatui.bmc.controller import BmcError
 from plasmatui.model.boot import OTHER_SYSTEM
 from plasmatui.model.command import CommandError
@@ -27,7 +28,7 @@ from plasmatui.operations.members.subject import RESET, Subject, lines_before_bo
 from plasmatui.operations.members.verdict import regressions
 from plasmatui.operations.power.boot_after import boot_after
 from plasmatui.operations.power.boot_goals import TO_NETWORK, System
-from plasmatui.operations.power.boot_wait import POWER_LOST, SHUTDOWN_HANGS, wait_for_boot
+from plasmatui.operations.power.boot_wait import POWER_CUT, SHUTDOWN_HANGS, wait_for_boot
 from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.rolling import LeftOutError
 from plasmatui.operations.runner.site import Site
@@ -247,7 +248,7 @@ def _has_failed(work: NodeWork, step: str) -> bool:
 
 async def _unless_power_was_cut(work: NodeWork, reason: Reason, *, was_off: bool) -> Reason:
     """Return a power cut as the reason if the node went down without an order, and other nodes did so with it."""
-    went_down = was_off or reason.id in (RESET, POWER_LOST) or _has_failed(work, "check-system")
+    went_down = was_off or reason.id in (RESET, POWER_CUT) or _has_failed(work, "check-system")
     if reason.untried or not went_down:
         return reason
     trial_began = work.history.begun("arm") or work.history.begun("boot-once")
@@ -255,9 +256,9 @@ async def _unless_power_was_cut(work: NodeWork, reason: Reason, *, was_off: bool
     victims = await fellow_victims(work, since=max(trial_began, failed_step - SAME_CUT))
     if not victims:
         return reason
-    named = ", ".join(victims[:3]) + (f" and {len(victims) - 3} more" if len(victims) > 3 else "")
+    named = units.first_few(victims)
     text = f"{work.node} went down together with {named}, as in a power cut. The new system is untried, not rejected"
-    cut = Reason(POWER_LOST, text, untried=True)
+    cut = Reason(POWER_CUT, text, untried=True)
     work.keep("check-why", cut, message=cut.message)
     work.update(evidence=(reason.message,), remedy="")
     return cut

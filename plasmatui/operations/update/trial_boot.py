@@ -14,7 +14,7 @@ from plasmatui.operations.members.passphrase import DISK_LOCKED
 from plasmatui.operations.members.silence import RESTART_TIMEOUT, Life, Signs, restart_by_bmc, signs_of
 from plasmatui.operations.power.boot_after import boot_after
 from plasmatui.operations.power.boot_goals import System
-from plasmatui.operations.power.boot_wait import POWER_LOST, SHUTDOWN_HANGS, wait_for_boot
+from plasmatui.operations.power.boot_wait import POWER_CUT, SHUTDOWN_HANGS, wait_for_boot
 from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import system
@@ -77,7 +77,7 @@ async def wait_for_trial(work: NodeWork, change: Change, old_boot: str) -> None:
 
 async def _force_boot(work: NodeWork, change: Change, error: NodeFailedError, old_boot: str) -> bool:
     """Restart the machine once, if the new system may not have started yet. Return whether that was done."""
-    if not work.is_planned(FORCE_BOOT) or work.history.begun(FORCE_BOOT) or error.id in (DISK_LOCKED, POWER_LOST):
+    if not work.is_planned(FORCE_BOOT) or work.history.begun(FORCE_BOOT) or error.id in (DISK_LOCKED, POWER_CUT):
         return False
     if error.id == SHUTDOWN_HANGS:
         if not await _is_shutting_down(work, old_boot):

@@ -1,0 +1,8 @@
+from collections import Counter
+
+from plasmatui.model.catalogue import entries
+
+
+def test_each_finding_is_declared_once():
+    counts = Counter(entry.id for entry in entries())
+    assert [id_ for id_, count in counts.items() if count > 1] == []
