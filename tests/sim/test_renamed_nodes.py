@@ -176,7 +176,7 @@ def test_the_engine_of_a_copied_inventory_changes_no_file(capfd):
             assert site.files() == files, line
 
 
-@pytest.mark.parametrize("line", ["accept a -y", "update a --plan", "render --only flake -o {top}"])
+@pytest.mark.parametrize("line", ["accept a -y", "update a -y", "update a --plan", "render --only flake -o {top}"])
 def test_a_command_that_writes_names_the_moves(capfd, line):
     with Folder(capfd) as site:
         site.write(EDITS["exchanged"][1])

@@ -92,10 +92,13 @@ def start(
     """
     started: list[OperationRecord] = []
     while True:
-        _name_files(plan)
-        check_guard(plan, options)
-        warn_of_skipped(plan, options.as_json)
-        confirm(plan, options)
+        try:
+            check_guard(plan, options)
+            warn_of_skipped(plan, options.as_json)
+            confirm(plan, options)
+        except Failure:
+            _name_files(plan)
+            raise
         check_questions(plan, options)
         try:
             outcome = run_async(_start(settings, request(plan), plan, options, node_json, started))
@@ -116,7 +119,7 @@ def start(
 
 
 def _name_files(plan: Plan) -> None:
-    """Say which files have moved, also if the plan is refused or is not shown."""
+    """Say which files have moved for a plan that is not carried out, and may not have been shown."""
     for sentence in plan.files:
         note(f"plasmatui: {clean(sentence)}")
 
