@@ -8,6 +8,7 @@ from functools import cached_property, partial
 from itertools import takewhile
 
 from plasmatui.model.boot import BootTimeline, Signal, SignalKind, UnknownClient
+from plasmatui.model.facts import Identity as IdentityReading
 from plasmatui.model.words import Severity, Stage
 from plasmatui.watch.boots import is_late, starts_boot
 from plasmatui.watch.console.rulebook import Rulebook, shipped_rules
@@ -105,7 +106,7 @@ class Correlator:
 
     Attributes:
         normal: alarming lines of good boots. rules: returns the rules that the consoles were read with.
-        hostname: returns what a node's system called itself at our last login, or "".
+        last_login: returns a node's `Case.last_login`.
     """
 
     def __init__(
@@ -113,7 +114,7 @@ class Correlator:
     ) -> None:
         self.normal = NormalLines()
         self.rules: Callable[[], Rulebook] = shipped_rules
-        self.hostname: Callable[[str], str] = lambda _: ""
+        self.last_login: Callable[[str], IdentityReading | None] = lambda _: None
         self._identity = Identity(nodes)
         self._usual = usual
         self._servers = servers or Servers()
@@ -251,7 +252,7 @@ class Correlator:
             self._servers,
             self.normal,
             self.rules,
-            self.hostname(node),
+            self.last_login(node),
         )
         findings = diagnose(case, RULES)
         prompt = _passphrase_prompt(case)

@@ -1,12 +1,15 @@
 """A new system is rejected only for what it did, and is kept only after its own trial."""
 
 import asyncio
+import signal
 
 import pytest
 
-from plasmatui.model.operation import UpdateOrder
+from plasmatui.model.operation import PowerOrder, UpdateOrder
 from plasmatui.model.words import OperationState, PowerAction, RebootRule
 from plasmatui.operations.power import boot_wait
+from plasmatui.sim.machine import boot_text
+from plasmatui.sim.machine.steps import Step, line
 from tests.support.boot_rig import NODE, QUICK, boot_rig
 from tests.support.operator import step_of
 from tests.support.updates import release
@@ -99,3 +102,33 @@ def test_unhealthy_system_is_rejected_although_another_node_goes_off():
         rig.before["see-health-again"] = cut
         update_with(rig, "update-unhealthy")
         assert rig.new_marks == ["rejected"]
+
+
+@MANY
+def test_old_kernel_that_panics_in_its_shutdown_costs_the_new_system_nothing(monkeypatch):
+    last_words = [line(20.0, "[  512.100000] Kernel panic - not syncing: Fatal exception"), Step(1e6, b"")]
+    monkeypatch.setattr(boot_text, "shutdown", lambda *_: iter(last_words))
+    with boot_rig() as rig:
+        row = update_with(rig)
+        assert (row.state, rig.new_marks) == (OperationState.DONE, ["good"]), row.message
+
+
+@MANY
+@pytest.mark.parametrize("who", ["the operator", "an engine that is killed"])
+def test_shutdown_that_hangs_costs_one_power_cycle_whoever_orders_it(who):
+    with boot_rig() as rig:
+        release(rig.site, 1)
+        rig.site.rack.fault(NODE, "reboot-hangs")
+        number = rig.operator.start(BY_REBOOT, NODE)
+        if who == "the operator":
+            rig.site.do(asyncio.sleep(60))
+            assert "A stop job is running" in rig.operator.record(number).nodes[0].steps[-1].progress
+            rig.run(PowerOrder(PowerAction.CYCLE))
+        else:
+            rig.operator.wait(number, "the power cycle", lambda _: rig.machine.counters.orders, 600)
+            rig.site.stop_engine(signal.SIGKILL)
+            rig.site.engine()
+        (row,) = rig.operator.ended(number, 600).nodes
+        assert (row.state, rig.new_marks, rig.machine.counters.orders) == (OperationState.DONE, ["good"], 1), (
+            row.message
+        )

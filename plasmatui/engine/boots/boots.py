@@ -19,7 +19,7 @@ from plasmatui.engine.boots.unwritten import PENDING, Unwritten
 from plasmatui.engine.boots.usual import UsualTimes
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.boots import BootJournal, Recalled
-from plasmatui.model.boot import BootTimeline, Evidence, Signal, SignalKind
+from plasmatui.model.boot import OTHER_SYSTEM, BootTimeline, Evidence, Signal, SignalKind
 from plasmatui.model.catalogue import Entry
 from plasmatui.model.event import (
     BootDeviceSeen,
@@ -30,6 +30,7 @@ from plasmatui.model.event import (
     PowerSeen,
     StageSeen,
 )
+from plasmatui.model.facts import Identity as IdentityReading
 from plasmatui.model.health import LOGIN_LOST
 from plasmatui.model.node import Node, NodeState, StageState
 from plasmatui.model.words import ConsoleStatus, Health, Lifecycle, Power, Stage
@@ -94,7 +95,7 @@ class BootWatch:
         self._offers = BootOffers()
         self._correlator = Correlator(self._know(nodes), self.usual.of)
         self._correlator.rules = self.rules
-        self._correlator.hostname = self._hostname
+        self._correlator.last_login = self._last_login
         self._own_rules: Rulebook | None = None
         self.event_logs = EventLogs(self.rules, self._logged)
         self.on_power_off: Callable[[str], None] = lambda _: None
@@ -112,10 +113,9 @@ class BootWatch:
         """Return the rules for consoles."""
         return self._own_rules or shipped_rules()
 
-    def _hostname(self, node: str) -> str:
+    def _last_login(self, node: str) -> IdentityReading | None:
         state = self._store.states.get(node)
-        reading = None if state is None else state.facts.identity("ssh")
-        return "" if reading is None else reading.hostname
+        return None if state is None else state.facts.identity("ssh")
 
     def use_findings(self, own: tuple[Entry, ...]) -> None:
         """Use a site's own findings from now on."""
@@ -245,6 +245,8 @@ class BootWatch:
                 if last.boot_id and system.boot_id not in (last.boot_id, ""):
                     self.new_boot_id(node, last.at)
                 return
+            case FactsSeen(system=system) if system is not None and before.finding(OTHER_SYSTEM):
+                pass  # the first login shows that the system is the node's after all
             case HealthSeen(health=health) if health is not Health.UNKNOWN and _has_booted_unseen(before):
                 self.stage(node, Stage.FIRST_BOOT, "done", "the node answers")
             case _:

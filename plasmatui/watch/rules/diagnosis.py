@@ -13,6 +13,7 @@ from functools import lru_cache
 
 from plasmatui.knowledge.suspicion import guess, is_accusable, kind_of, message, weight
 from plasmatui.model.boot import Evidence, Signal, SignalKind
+from plasmatui.model.facts import Identity
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.node import Finding
 from plasmatui.model.words import Severity, Stage
@@ -78,7 +79,7 @@ class Case:
         restarts: last signal of each boot in a row before this one that broke off while the kernel was running.
         servers: state of the servers and sizes of their files, as their logs show.
         normal: alarming lines that good boots have, too. rules: returns the causes that consoles name.
-        hostname: what the node's system called itself at our last login, or "".
+        last_login: when the node's system was last read over SSH, and what it called itself.
     """
 
     reading: Reading
@@ -91,7 +92,7 @@ class Case:
     servers: Servers = field(default_factory=Servers)
     normal: NormalLines = field(default_factory=NormalLines)
     rules: Callable[[], Rulebook] = shipped_rules
-    hostname: str = ""
+    last_login: Identity | None = None
 
     def after(self, *kinds: SignalKind) -> int:
         """Return the order of the last signal of these kinds, -1 if there is none."""

@@ -50,17 +50,26 @@ def doubt_of(case: Case) -> Doubt | None:
     prompts = prompts or [mark.first for mark in facts.find(K.SSH_UP)]  # sshd starts before the prompt names a host
     if not case.reading.disk or not prompts:
         return None
-    if any(is_login_to_own_system(mark.first) for mark in facts.find(K.BOOT_ID, K.STAGE_DONE)):
+    if _has_answered(case):
         return None
     return _doubt_at_prompt(case, prompts[0])
 
 
+def _has_answered(case: Case) -> bool:
+    facts = case.reading.facts
+    if any(is_login_to_own_system(mark.first) for mark in facts.find(K.BOOT_ID, K.STAGE_DONE)):
+        return True
+    # The first login ever has no boot id to compare, so it leaves no signal.
+    return case.last_login is not None and facts.begin is not None and case.last_login.at >= facts.begin
+
+
 def _doubt_at_prompt(case: Case, prompt: Signal) -> Doubt | None:
     expected = case.reading.facts.expected
-    if expected is None and not is_other_name(case.hostname):
+    hostname = "" if case.last_login is None else case.last_login.hostname
+    if expected is None and not is_other_name(hostname):
         return None  # nothing is known about the node's system
     toplevel = "" if expected is None else expected.file
-    last_name = case.hostname if expected is None else expected.host
+    last_name = hostname if expected is None else expected.host
     greetings = [mark.last for mark in case.reading.facts.find(K.SYSTEMD) if mark.last.code == "greeting"]
     distribution = greetings[0].text if greetings else ""
     name = f" with the name {prompt.host}" if prompt.host else ""

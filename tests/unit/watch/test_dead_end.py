@@ -3,6 +3,7 @@
 import pytest
 
 from plasmatui.model.boot import Evidence, Signal, SignalKind
+from plasmatui.model.facts import Identity
 from plasmatui.watch.console.reader import ConsoleReader
 from plasmatui.watch.identity import NodeIdentity
 from plasmatui.watch.timeline import Correlator
@@ -15,9 +16,9 @@ def told(kind, **fields):
     return Signal(kind=kind, evidence=Evidence("test", 0), node="n1", **fields)
 
 
-def boot_of(console, *, before=(), after=(), hostname="", seconds=600):
+def boot_of(console, *, before=(), after=(), hostname="", login_at=500.0, seconds=600):
     correlator = Correlator([NodeIdentity("n1")])
-    correlator.hostname = lambda _: hostname
+    correlator.last_login = lambda _: Identity("ssh", login_at, hostname=hostname)
     shown = ConsoleReader("n1", "console").feed(console.replace("\n", "\r\n").encode(), 1000.0)
     for signal in (*before, *shown, *after):
         correlator.feed(signal, 1000.0, "n1")
@@ -64,6 +65,7 @@ def test_another_system_is_never_healthy_unless_it_has_our_host_key(greeting, pr
     known = {"before": [told(SignalKind.EXPECTED, file=toplevel)] if toplevel else [], "hostname": hostname}
     assert tuple(boot_of(console, **known, seconds=seconds).outcome for seconds in (0, 40, 200)) == outcomes
     assert boot_of(console, **known, after=[told(SignalKind.BOOT_ID)]).outcome == "healthy"
+    assert boot_of(console, **known, login_at=1010.0).outcome == "healthy"
 
 
 @pytest.mark.parametrize("sent", [0, 65536])
