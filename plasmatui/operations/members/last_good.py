@@ -26,7 +26,7 @@ from plasmatui.operations.members.subject import Subject, require_subject
 from plasmatui.operations.members.verdict import NodeHealth
 from plasmatui.operations.power.boot import installer_device, power_steps, to_installer, watch_steps
 from plasmatui.operations.power.boot_goals import TO_NETWORK, System
-from plasmatui.operations.power.boot_wait import POWER_LOST, wait_for_boot
+from plasmatui.operations.power.boot_wait import POWER_CUT, wait_for_boot
 from plasmatui.operations.power.bootdev import READ_OVERRIDE, in_mode
 from plasmatui.operations.power.netboot import leave_to_disk
 from plasmatui.operations.power.power import restart, restart_from
@@ -179,7 +179,7 @@ async def boot_last_good(work: NodeWork) -> None:
         await work.look("judge-good", lambda: _judge(work, booted.subject))
         await work.act("keep-good", lambda: _keep(work, choice, booted))
     except NodeFailedError as error:
-        may_boot = error.id in (DISK_LOCKED, TO_NETWORK, POWER_LOST) or work.history.last("wait-good") is None
+        may_boot = error.id in (DISK_LOCKED, TO_NETWORK, POWER_CUT) or work.history.last("wait-good") is None
         if not may_boot:
             _note_failure(work)
         text = f"{error.message.removesuffix('.')}. {_way_on(work, may_boot=may_boot)}"
