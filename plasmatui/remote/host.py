@@ -113,6 +113,11 @@ class Host:
         return self._link is not None and not self._link.connection.is_closed()
 
     @property
+    def vanished(self) -> bool:
+        """Whether it has stopped answering on its last connection. A system that shuts down closes that first."""
+        return self._link is not None and self._link.judge.timed_out
+
+    @property
     def alive(self) -> bool:
         """Whether its sshd answers: there is a connection, or a login is under way."""
         return self.connected or self.node in self._opener.greeting

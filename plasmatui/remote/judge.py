@@ -57,6 +57,7 @@ class Judge(asyncssh.SSHClient):
         keys_of_ip: those that are known for its address, if ssh would compare them (`CheckHostIP`).
         in_installer: the machine is known to run an installer in place of the system that is wanted.
         on_lost: called when the connection has ended.
+        timed_out: it has ended because the host stopped answering keepalives.
     """
 
     def __init__(
@@ -66,6 +67,7 @@ class Judge(asyncssh.SSHClient):
         self.name = target.address
         self.keys_of_ip: Sequence[asyncssh.SSHKey] = ()
         self.on_lost: Callable[[], None] = lambda: None
+        self.timed_out = False
         self.in_installer = False
         self._target = target
         self._trust = trust
@@ -91,6 +93,8 @@ class Judge(asyncssh.SSHClient):
         setattr(conn, _CHECK, validate)
 
     def connection_lost(self, exc: Exception | None) -> None:
+        # asyncssh has one exception for this and for a closed socket.
+        self.timed_out = isinstance(exc, asyncssh.ConnectionLost) and "keepalive" in exc.reason
         self.on_lost()
 
     def accepted(self, conn: asyncssh.SSHClientConnection) -> asyncssh.SSHKey:

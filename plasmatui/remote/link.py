@@ -20,6 +20,7 @@ class Link:
 
     def __init__(self, opened: Opened, channels: int) -> None:
         self.connection = opened.connection
+        self.judge = opened.judge
         self._most = channels
         self._channels = asyncio.Semaphore(channels)
         self._users = 0

@@ -69,6 +69,7 @@ class Opened:
 
     connection: asyncssh.SSHClientConnection
     route: Route
+    judge: Judge
 
 
 class Opener:
@@ -209,7 +210,7 @@ class Opener:
             raise
         finally:
             self.greeting.discard(target.node)
-        return Opened(connection, Route(target, " ".join(key.export_public_key().decode().split()[:2]), jump))
+        return Opened(connection, Route(target, " ".join(key.export_public_key().decode().split()[:2]), jump), judge)
 
     async def _reach(self, target: Target) -> tuple[Transport, Jump | None]:
         try:

@@ -100,6 +100,12 @@ async def test_only_a_running_boot_excuses_a_long_silence(site, machine, outcome
     assert await site.told(90) == [["PROBLEM n001: login-lost"]]
 
 
+async def test_a_system_that_vanishes_without_a_shutdown_is_down(site, machine):
+    machine.answers = False
+    machine.vanished = True
+    assert await site.told(180) == [["PROBLEM n001: node-down"]]  # its keepalives have taken up to a minute
+
+
 async def test_an_operation_keeps_the_connection_of_the_watch(site, machine):
     site.store.tell("n001", "test", OperationTouched(7, NodeRecord("n001", OperationState.RUNNING)))
     await asyncio.sleep(60)

@@ -51,6 +51,7 @@ class Machine:
         self.power = Power.ON
         self.bmc_answers = True
         self.answers = True
+        self.vanished = False
         self.sensors = {each: supply(each) for each in ("PS1", "PS2")}
         self.failed_disks = set()
         self.full = set()

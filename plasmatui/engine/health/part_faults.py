@@ -15,6 +15,7 @@ from plasmatui.model.parts import Part, PartFault, PartKind, Reading
 SENSORS = "sensors"
 """The source that is a node's BMC. All others are read over SSH."""
 
+MAX_REMOVED = 64
 _EARLIER_KINDS = {PART_FAILED: PartKind.SENSOR, MIRROR_DEGRADED: PartKind.ARRAY, DISK_FULL: PartKind.FILE_SYSTEM}
 
 
@@ -32,9 +33,6 @@ class NodeParts(msgspec.Struct, frozen=True, omit_defaults=True):
     removed: tuple[str, ...] = ()
     expected: dict[str, tuple[str, ...]] = {}
     old_errors: dict[str, int] = {}
-
-
-MAX_REMOVED = 64
 
 
 def with_reading(known: NodeParts, reading: Reading, now: float) -> NodeParts:

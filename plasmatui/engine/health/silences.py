@@ -17,7 +17,8 @@ SEEN_BOOT: Final = 900.0
 """Seconds without a login that may be a reboot: normally, and while a boot is seen to run."""
 
 DOWN: Final = 120.0
-"""The same if the BMC or all services are silent too. A reboot seldom silences a BMC."""
+"""The same if the BMC or all services are silent too, or if the system has vanished. A reboot seldom silences a BMC,
+and closes its connections first."""
 
 TOGETHER: Final = 90.0
 """Seconds within which the nodes of one outage are found silent."""
@@ -50,6 +51,7 @@ class Silences:
         self._silent: dict[str, _Silence] = {}
         self._suspected: dict[str, float] = {}  # since when something else is silent
         self._logged_in: dict[str, float] = {}
+        self._vanished: dict[str, float] = {}
         self._outage = float("-inf")  # when the last machine that is down fell silent
 
     def __contains__(self, node: str) -> bool:
@@ -62,11 +64,18 @@ class Silences:
     def forget(self, node: str) -> None:
         self._silent.pop(node, None)
         self._suspected.pop(node, None)
+        self._vanished.pop(node, None)
 
-    def logged_in(self, node: str) -> None:
+    def vanished(self, node: str) -> None:
+        """Note that a system has fallen silent without closing its connection."""
+        self._vanished.setdefault(node, time.monotonic())
+
+    def logged_in(self, node: str, at: float) -> None:
+        """`at`: monotonic seconds. The machine may have died during the questions after the login."""
+        self._vanished.pop(node, None)
         self._silent.pop(node, None)
         if node in self._suspected:
-            self._logged_in[node] = time.monotonic()
+            self._logged_in[node] = at
 
     def becomes_suspect(self, state: NodeState) -> bool:
         """Return whether its BMC or its services have just fallen silent."""
@@ -84,6 +93,7 @@ class Silences:
             since = self._suspected.get(node, time.monotonic())
             if self._logged_in.get(node, float("-inf")) >= since:
                 since = time.monotonic()
+            since = min(since, self._vanished.get(node, since))
             silence = self._silent[node] = _Silence(since, refused=refused)
         silence.problem = problem
         silence.read = time.time()
@@ -104,6 +114,8 @@ class Silences:
             self._machines.report(state.name, NODE_DOWN, ())
             return
         evidence = other_silence(state)
+        if not evidence and not boots and state.name in self._vanished:
+            evidence = "its system has stopped answering without a shutdown"
         if evidence and silent_for >= (REBOOT if boots else DOWN):
             self._outage = max(self._outage, silence.since)
         elif state.finding(NODE_DOWN):

@@ -81,11 +81,13 @@ _ROOMS: Final = (
 
 @dataclass(frozen=True)
 class _Look:
-    """The result of a check. Without a login there is no `storage`. `refused`: as opposed to being silent."""
+    """The result of a check. Without a login there is no `storage`. `refused`: as opposed to being silent.
+    `login`: its monotonic seconds."""
 
     system: NodeSystem
     storage: Storage | None = None
     refused: bool = False
+    login: float = 0.0
 
 
 class SystemLooks:
@@ -140,7 +142,8 @@ class SystemLooks:
         if self._silences.becomes_suspect(state) or has_booted:
             self._rounds.within(node, 0.0)
         if node in self._connected and not self._connected[node].connected:
-            del self._connected[node]
+            if self._connected.pop(node).vanished:
+                self._silences.vanished(node)
             last = self._store.systems.get(node)
             self._rounds.within(node, last.at + SILENT_AGAIN - time.time() if last else 0.0)
         if node in self._silences and self._machines.is_away(state):
@@ -278,9 +281,12 @@ class SystemLooks:
         await self._import_rooms()
         from plasmatui.remote.failures import ConnectError, Why
 
+        was_connected = node in self._connected and self._connected[node].connected
         try:
             return await self._ask(node, stay=stay)
         except CommandError as error:
+            if was_connected and isinstance(error, ConnectError) and error.why in (Why.SILENT, Why.UNREACHABLE):
+                self._silences.vanished(node)  # its keepalives would have shown that in a moment
             refused = error.lasting or (isinstance(error, ConnectError) and error.why is Why.DENIED)
             hangs = error.id == "ssh-timeout" and not isinstance(error, ConnectError)
             problem = "it accepts a login, but its programs hang" if hangs else clean_line(error.message, 300)
@@ -303,13 +309,13 @@ class SystemLooks:
         if look.storage is None:
             self._login_failed(system, refused=look.refused)
         elif not self._store.states[node].runs_installer:
-            self._logged_in(node)
+            self._logged_in(node, look.login)
             self._report(system, look.storage)
         self._machines.judge(node)
 
-    def _logged_in(self, node: str) -> None:
+    def _logged_in(self, node: str, at: float) -> None:
         was_silent = node in self._silences
-        self._silences.logged_in(node)
+        self._silences.logged_in(node, at)
         if was_silent:  # the end of an outage is one message, too
             for other in self._silences.unanswered():
                 self._rounds.within(other, 0.0)
@@ -363,6 +369,7 @@ class SystemLooks:
 
         async with asyncio.timeout(NODE_LIMIT):
             identity, state = await read_facts(host)
+        login = time.monotonic()
         self._store.tell(node, "ssh", FactsSeen(identity, state))
         inventory = self._inventory()
         voters = (self._store.states.get(name) for name, each in inventory.nodes.items() if each.voter)
@@ -395,7 +402,7 @@ class SystemLooks:
             usage=parse_usage(output_of(usage), storage.disks),
             unreached=self._unreached(node, reached, ports),
         )
-        return _Look(system, storage)
+        return _Look(system, storage, login=login)
 
     def _unreached(self, node: str, probe: Completed | None, ports: list[Port]) -> tuple[str, ...]:
         if probe is not None:

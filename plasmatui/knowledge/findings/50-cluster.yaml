@@ -25,12 +25,12 @@ findings:
     severity: error
     machine: down
     verdict: down
-    cause: The machine is down, or cut off from the network.
+    cause: The machine is down, hangs, or is cut off from the network.
     remedy: >-
       Check its power cords, its PDU and its switch. If its BMC answers, look at it with `plasmatui console NODE`.
     seen: >-
-      SSH has been silent for 2 minutes, and so is its BMC or each of its services. While a boot is seen to run, it gets
-      5 minutes. A node that fell silent together with such a machine is down, too.
+      SSH has been silent for 2 minutes, and so is its BMC or each of its services; during a boot, for 5 minutes. Or
+      the system has vanished 2 minutes ago without a shutdown. Nodes that fell silent at the same time are down, too.
     example:
       - neither its BMC nor its system answers
 
