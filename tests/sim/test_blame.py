@@ -78,6 +78,7 @@ def test_power_cut_stops_the_rollout_and_leaves_the_system_untried(step, action,
     with boot_rig(nodes=6) as rig:
 
         async def cut():
+            rig.site.rack.rack.machines["node01"].line.write(b"\r\nnode01 login: ")  # which is no restart
             for name in victims:
                 rig.site.rack.rack.machines[name].order(action)
             await asyncio.sleep(5)
@@ -88,7 +89,8 @@ def test_power_cut_stops_the_rollout_and_leaves_the_system_untried(step, action,
         row, following = rig.operator.ended(rig.operator.start(order, NODE, "node05"), 4000).nodes
         assert (row.state, following.state) == (OperationState.FAILED, OperationState.CANCELLED)
         assert rig.new_marks == [mark], row.message
-        assert row.error == ("power-cut" if mark == "untried" else "unordered-reset")
+        assert row.error in ("power-cut", "unordered-reset")
+        assert ("as in a power cut" in row.message) is (mark == "untried")
         assert rig.system.current is rig.system.generations[rig.system.chosen].build is rig.old
 
 

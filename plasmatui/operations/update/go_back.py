@@ -258,7 +258,8 @@ async def _unless_power_was_cut(work: NodeWork, reason: Reason, *, was_off: bool
         return reason
     named = units.first_few(victims)
     text = f"{work.node} went down together with {named}, as in a power cut. The new system is untried, not rejected"
-    cut = Reason(POWER_CUT, text, untried=True)
+    id_ = RESET if reason.id == RESET else POWER_CUT  # scripts know a restart by that id, whatever caused it
+    cut = Reason(id_, text, untried=True)
     work.keep("check-why", cut, message=cut.message)
     work.update(evidence=(reason.message,), remedy="")
     return cut

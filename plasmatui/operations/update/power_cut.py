@@ -9,7 +9,7 @@ from typing import Final
 
 from plasmatui.model.boot import BootTimeline
 from plasmatui.model.command import CommandError
-from plasmatui.model.words import Power
+from plasmatui.model.words import Power, Stage
 from plasmatui.operations.runner.work import NodeWork
 
 MOST_ASKED: Final = 16
@@ -49,7 +49,9 @@ def _was_seen_to_go_down(work: NodeWork, node: str, since: float) -> bool:
         # A machine that a new engine finds switched off has a new `since`, but no new event.
         return min(state.power.since, state.last_event_at) >= since
     boot = work.site.boots.current(node)
-    return boot is not None and (boot.begin or 0.0) >= since
+    # A login prompt alone begins a timeline too, if the machine was found running.
+    stages = () if boot is None else boot.stages
+    return any(span.stage in (Stage.POWERING_ON, Stage.FIRMWARE) and (span.begin or 0.0) >= since for span in stages)
 
 
 async def _start_of(work: NodeWork, node: str) -> float:
