@@ -37,8 +37,9 @@ that the firmware got; under UEFI, Debian 13's build does, and Debian 12's does 
 _SCRIPTLET: Final = "autoboot" + " ; isset ${scriptlet} && autoboot" * 2
 """Three attempts of about 15 s each. iPXE's own lease has no scriptlet, so nothing is repeated once it has one."""
 
-_OF_ONE_CARD: Final = ("snponly", "undionly")
-"""Builds that drive only the card that has loaded them. In others, `autoboot` would try all cards."""
+_OF_ONE_CARD: Final = "snponly"
+"""The build that drives only the card that has loaded it. In others, `autoboot` would try all cards. undionly.kpxe
+made no second attempt in QEMU."""
 
 
 def configuration(site: Site, mode: Mode, directory: Path) -> str:
@@ -70,7 +71,7 @@ def _patient_ipxe(site: Site) -> dnsmasq.Lines:
     return [
         ("dhcp-option-force", f"tag:{loader.architecture.name},tag:!ipxe,{option}")
         for loader in site.loaders
-        if any(build in loader.file for build in _OF_ONE_CARD)
+        if _OF_ONE_CARD in loader.file
     ]
 
 
