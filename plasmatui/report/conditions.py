@@ -24,6 +24,7 @@ from plasmatui.model.progress import times_of
 from plasmatui.model.step import Phase
 from plasmatui.model.words import Health, Lifecycle, OperationState, Power, Severity, Stage
 from plasmatui.report import glyphs
+from plasmatui.report.lines import TextLine, text_line
 from plasmatui.report.operation import is_queued, order_words
 
 
@@ -46,23 +47,30 @@ class Condition(StrEnum):
     UNKNOWN = "unknown"
 
 
-_SIGNS: Final = {
-    Condition.FAILED: ("✗", "X", "bold role-error"),
-    Condition.HELD: ("▲", "!", "bold role-warning"),
-    Condition.WARNING: ("△", "w", "role-warning"),
-    Condition.INSTALLING: ("▼", "v", "role-busy"),
-    Condition.BOOTING: ("◐", "b", "role-busy"),
-    Condition.WORKING: ("~", "~", "bold role-busy"),
-    Condition.QUEUED: ("·", ".", "role-busy"),
-    Condition.DRAINED: ("◌", "d", "role-mark"),
-    Condition.LOCKED: ("■", "L", "role-mark"),
-    Condition.READY: ("◇", "r", "role-ok"),
-    Condition.HEALTHY: ("●", "*", "role-ok"),
-    Condition.ON: ("◉", "+", ""),
-    Condition.OFF: ("○", "o", "role-down"),
-    Condition.UNKNOWN: ("?", "?", "role-unknown"),
+class _Look(msgspec.Struct, frozen=True):
+    sign: str
+    ascii: str
+    style: str
+    meaning: str
+
+
+_LOOKS: Final = {
+    Condition.FAILED: _Look("✗", "X", "bold role-error", "a boot, a service or an operation has failed"),
+    Condition.HELD: _Look("▲", "!", "bold role-warning", "an operation waits for your answer"),
+    Condition.WARNING: _Look("△", "w", "role-warning", "it works, but something is unusual"),
+    Condition.INSTALLING: _Look("▼", "v", "role-busy", "a system is being installed"),
+    Condition.BOOTING: _Look("◐", "b", "role-busy", "it boots, from the network or its disk"),
+    Condition.WORKING: _Look("~", "~", "bold role-busy", "an operation works on it"),
+    Condition.QUEUED: _Look("·", ".", "role-busy", "it waits for its turn in an operation"),
+    Condition.DRAINED: _Look("◌", "d", "role-mark", "out of service, also by another tool"),
+    Condition.LOCKED: _Look("■", "L", "role-mark", "a user keeps others from changing it"),
+    Condition.READY: _Look("◇", "r", "role-ok", "the installer runs, and it holds no system"),
+    Condition.HEALTHY: _Look("●", "*", "role-ok", "its services are well"),
+    Condition.ON: _Look("◉", "+", "", "it has power, and its health is not known"),
+    Condition.OFF: _Look("○", "o", "role-down", "it is switched off"),
+    Condition.UNKNOWN: _Look("?", "?", "role-unknown", "its power is not known"),
 }
-"""Sign, sign in ASCII, style. No two signs are equal, so that the grid can be read without colours."""
+"""No two signs are equal, so that the grid can be read without colours."""
 URGENT: Final = frozenset((Condition.FAILED, Condition.HELD, Condition.WARNING))
 MOVING: Final = frozenset((Condition.INSTALLING, Condition.BOOTING, Condition.WORKING))
 _INSTALLS: Final = (InstallOrder, ProvisionOrder, AddOrder, ReplaceOrder, ReprovisionOrder)
@@ -70,11 +78,22 @@ _BEFORE_THE_INSTALLER: Final = frozenset(tuple(Stage)[: tuple(Stage).index(Stage
 
 
 def sign_of(condition: Condition, glyph: glyphs.Glyphs) -> str:
-    return _SIGNS[condition][glyph.ascii]
+    look = _LOOKS[condition]
+    return look.ascii if glyph.ascii else look.sign
 
 
 def style_of(condition: Condition) -> str:
-    return _SIGNS[condition][2]
+    return _LOOKS[condition].style
+
+
+def legend(glyph: glyphs.Glyphs) -> list[TextLine]:
+    """Return a line for each sign that a node can have, with its name and meaning, the most urgent first."""
+    rows = [(sign_of(each, glyph), style_of(each), str(each), _LOOKS[each].meaning) for each in Condition]
+    rows.append((glyph["mark"], "role-mark", "marked", "behind a name: the next order is for this node"))
+    return [
+        text_line((f" {sign} ", style), (f"{name:<13} ", ""), (meaning, "role-muted"), hang=17)
+        for sign, style, name, meaning in rows
+    ]
 
 
 class Work(msgspec.Struct, frozen=True):
