@@ -28,6 +28,9 @@ RUNNING_FAULTS = {
     "service-silent": "service-silent",
     "service-degraded": "service-unhealthy",
     "clock-skew": "clock-skew",
+    "supply-failed": "part-failed",
+    "mirror-degraded": "mirror-degraded",
+    "machine-down": "node-down",
 }
 """Faults of running machines, with their findings."""
 
@@ -55,7 +58,7 @@ class Drill:
 
     def hints(self) -> Iterator[str]:
         """Hints, from the weakest to the strongest."""
-        what = "power, stage and boot timeline" if self.boots else "BMC, console and services"
+        what = "power, stage and boot timeline" if self.boots else "BMC, console, parts and services"
         yield f"Look at {what} of {', '.join(self.nodes)}."
         yield f"The node is {self.node}."
         yield f"See {self.place}."

@@ -387,6 +387,7 @@ class Rack:
         if fault == "new-board" or node.machine.identity == first.with_new_board():
             node.machine.identity = first.with_new_board() if "new-board" in node.machine.faults else first
             node.ipmi.sessions.guid = node.machine.identity.guid.bytes_le
+        node.machine.faults_changed(fault)
         node.sshd.faults_changed()
         self.provisioning.faults_changed(name, node.machine.faults)
         if fault == "sol-held":

@@ -2,14 +2,19 @@
 
 from __future__ import annotations
 
+import asyncio
 from random import Random
 
 import pytest
 
+from plasmatui.client import EngineClient
+from plasmatui.model import wire
 from plasmatui.model.findings import FINDINGS
+from plasmatui.model.judgement import judge
 from plasmatui.sim.drill import BOOT_FAULTS, RUNNING_FAULTS, Drill, Score, begin, choose, finish
 from plasmatui.sim.machine.faults import CATALOGUE
 from plasmatui.sim.rack import Rack, RackOptions
+from tests.support.quicksite import quick_site
 
 pytestmark = pytest.mark.simulated_time
 
@@ -56,3 +61,28 @@ async def test_a_drill_breaks_one_node_and_is_mended_afterwards() -> None:
 async def test_a_rack_without_a_free_machine_has_no_drill() -> None:
     async with Rack(RackOptions(nodes=1, on=0, faults={"node01": "bmc-dead"})) as rack:
         assert choose(rack, Random(1)) is None
+
+
+@pytest.mark.slow
+def test_the_engine_finds_a_lost_supply_disk_and_machine_and_sees_their_repair():
+    faults = {"node02": "supply-failed", "node03": "mirror-degraded", "node04": "machine-down"}
+    faults["node05"] = "supply-failed"  # over Redfish
+    with quick_site(nodes=5, on=5, voters=1, redfish=1, protocols=True) as site:
+        rack = site.rack.rack
+        site.engine()
+
+        async def findings_after(seconds):
+            async with await EngineClient.connect(site._engines.paths.socket, kind="tui") as engine:
+                await engine.ask(wire.Watch())
+                await asyncio.sleep(seconds)
+                await engine.ask(wire.LookSystems(nodes=("node03",)))
+            states = site._engines.engine._store.states
+            return {name: judge(state).worst.finding.id for name, state in states.items() if judge(state).worst}
+
+        assert site.do(findings_after(70)) == {}
+        for node, fault in faults.items():
+            site.do(rack.set_fault(node, fault))
+        assert site.do(findings_after(240)) == {node: RUNNING_FAULTS[fault] for node, fault in faults.items()}
+        for node in faults:
+            site.do(rack.clear_faults(node))
+        assert site.do(findings_after(240)) == {}

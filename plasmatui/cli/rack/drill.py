@@ -79,7 +79,8 @@ def _announce(drill: Drill) -> None:
     happens = (
         f"{len(drill.nodes)} machines boot from the network, and one of them fails."
         if drill.boots
-        else "A running machine has a fault."
+        else "A running machine has a fault. As in a real rack, it can take three minutes to show.\n"
+        "Disks are read less often: `plasmatui health --systems` reads them now."
     )
     note(f"\nFire drill. {happens}\nWhich node is it, and what is the finding?\n{HELP}")
 

@@ -118,7 +118,7 @@ class IpmiBmc(asyncio.DatagramProtocol):
         self.address, self.port = transport.get_extra_info("sockname")[:2]
 
     def datagram_received(self, data: bytes, addr: Address) -> None:
-        if "bmc-dead" in self.machine.faults or self._unlucky() or time.monotonic() < self._dead_until:
+        if self.machine.bmc_is_dead or self._unlucky() or time.monotonic() < self._dead_until:
             return
         try:
             packet = rmcp.parse(data)

@@ -26,6 +26,8 @@ def _reading(call: Call) -> bytes:
     sensor, machine = _sensor(call), call.machine
     if sensor.bits is not None:
         states = sensor.bits[0 if machine.powered else 1]
+        if machine.has_lost_input(sensor):
+            states |= 1 << sdr.INPUT_LOST
         return bytes([0, 0xC0]) + struct.pack("<H", states | 0x8000)
     value = machine.reading(sensor)
     if value is None:

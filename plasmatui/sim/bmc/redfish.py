@@ -128,7 +128,7 @@ class RedfishBmc:
 
     async def faults_changed(self, *, new_certificate: bool = False) -> None:
         """Apply faults that affect connections: a dead BMC, another certificate."""
-        if "bmc-dead" in self._machine.faults:
+        if self._machine.bmc_is_dead:
             self._alive.clear()
         else:
             self._alive.set()

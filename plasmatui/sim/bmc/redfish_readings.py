@@ -66,7 +66,13 @@ class Readings:
             for index, sensor in enumerate(self._of_kind(sdr.VOLTAGE))
         ]
         supplies = [
-            {"MemberId": str(n), "Name": f"PSU{n + 1}", "PowerCapacityWatts": 1100, "Status": OK} for n in range(2)
+            {
+                "MemberId": str(index),
+                "Name": f"PSU{index + 1}",
+                "PowerCapacityWatts": 1100,
+                "Status": {**OK, "Health": "Critical"} if self._machine.has_lost_input(sensor) else OK,
+            }
+            for index, sensor in enumerate(self._of_kind(sdr.POWER_SUPPLY))
         ]
         return resource(
             path,

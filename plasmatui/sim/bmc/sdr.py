@@ -9,6 +9,9 @@ from dataclasses import dataclass, field
 TEMPERATURE, VOLTAGE, FAN, POWER_SUPPLY, OTHER_UNITS, DRIVE_SLOT, ACPI_STATE = 0x01, 0x02, 0x04, 0x08, 0x0B, 0x0D, 0x22
 DEGREES, VOLTS, WATTS, RPM = 1, 4, 6, 18
 THRESHOLD, SPECIFIC = 0x01, 0x6F
+SECOND_SUPPLY = 41
+INPUT_LOST = 3
+"""The offset "Power Supply input lost (AC/DC)" of a supply's sensor (table 42-3)."""
 
 _BY_ENTITY = {TEMPERATURE: 3, VOLTAGE: 7, FAN: 29, POWER_SUPPLY: 10, OTHER_UNITS: 10, DRIVE_SLOT: 4, ACPI_STATE: 35}
 
@@ -121,7 +124,7 @@ SENSORS: tuple[Sensor, ...] = (
     Sensor(23, "VBAT", VOLTAGE, VOLTS, factor=2, exponent=-2, on=3.06, off=3.06, swing=0.01, low=2.5),
     Sensor(30, "Pwr Consumption", OTHER_UNITS, WATTS, factor=4, on=148, off=12, swing=6, load=260, warning=900),
     Sensor(40, "PSU1 Status", POWER_SUPPLY, bits=(0x01, 0x01)),
-    Sensor(41, "PSU2 Status", POWER_SUPPLY, bits=(0x01, 0x01)),
+    Sensor(SECOND_SUPPLY, "PSU2 Status", POWER_SUPPLY, bits=(0x01, 0x01)),
     Sensor(42, "Drive 0", DRIVE_SLOT, bits=(0x01, 0x01)),
     Sensor(43, "ACPI State", ACPI_STATE, bits=(0x01, 0x20)),
 )

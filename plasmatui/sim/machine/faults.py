@@ -96,6 +96,8 @@ CATALOGUE: dict[str, FaultKind] = {
         FaultKind("first-boot-timeout", "the services of a freshly installed node never come up"),
         FaultKind("new-board", "another MAC, UUID and BMC certificate; a system for the old card has no network"),
         FaultKind("mirror-degraded", "a disk of the system's mirror failed"),
+        FaultKind("supply-failed", "the second power supply has lost its input; the machine runs on the first"),
+        FaultKind("machine-down", "the machine and its BMC have no power; it starts again when the fault is cleared"),
         FaultKind("boot-full", "there is no space for a boot entry; an update reports it, but does not fail"),
         FaultKind("boot-small", "/boot has room for few kernels, and writing more fails; how many", 1.0),
         FaultKind("switch-fails", "an activation fails; its exit code: 1, 2, 4 or 100", 4.0),

@@ -105,6 +105,7 @@ class Machine(Hosting):
         self._installed_by: Unattended | None = None  # until the new system has booted
         self._boot: Boot | None = None
         self._sent_back = False
+        self._waits_for_power = False
         self._sensor_phase = identity.random("sensors").uniform(0.0, 6.28)
         self._remember_the_past()
 
@@ -125,7 +126,7 @@ class Machine(Hosting):
     def order(self, action: PowerAction) -> None:
         """Execute a power command after the usual delay of hardware. Commands that change nothing are ignored."""
         self.counters.orders += 1
-        if "power-stuck" in self.faults:
+        if "power-stuck" in self.faults or "machine-down" in self.faults:
             return
         if action is PowerAction.ON:
             if not self.powered:
@@ -146,6 +147,21 @@ class Machine(Hosting):
         """Start as a machine that was installed and switched on long ago."""
         self.powered = self.installed = True
         self._run(self._installed())
+        self.faults_changed()
+
+    def faults_changed(self, new: str = "") -> None:
+        """Lose or regain power. A machine that ran starts again, as with the power restore policy "previous"."""
+        if new == "supply-failed":
+            self.sel.log(sdr.POWER_SUPPLY, sdr.SECOND_SUPPLY, bytes([sdr.INPUT_LOST, 0xFF, 0xFF]))
+        if "machine-down" in self.faults:
+            if self._task is not None:
+                self._task.cancel()
+            if self.powered:
+                self._waits_for_power = True
+                self._switched_off()
+        elif self._waits_for_power:
+            self._waits_for_power = False
+            self._run(self._power_on())
 
     async def stop(self) -> None:
         """Stop all tasks of this machine."""
@@ -407,6 +423,14 @@ class Machine(Hosting):
         return f"[    0.000000] Linux version {kernel}\n[    2.524556] Run /init as init process"
 
     # Interface for BMCs
+
+    @property
+    def bmc_is_dead(self) -> bool:
+        return "bmc-dead" in self.faults or "machine-down" in self.faults
+
+    def has_lost_input(self, sensor: sdr.Sensor) -> bool:
+        """Whether this is the sensor of a power supply that gets no power."""
+        return sensor.number == sdr.SECOND_SUPPLY and "supply-failed" in self.faults
 
     def set_flags(self, flags: BootFlags) -> None:
         """Set the boot override, unless the fault `override-ignored` is set."""
