@@ -202,13 +202,19 @@ def second_card() -> None:
 
         def gets_script(card: str) -> bool:
             subprocess.run([*there, "ip", "route", "replace", SERVER, "dev", card], check=True)
-            curl = f"curl --silent --noproxy * --max-time 10 http://{SERVER}:8080/boot.ipxe"
+            curl = f"curl --silent --noproxy * --max-time 5 http://{SERVER}:8080/boot.ipxe"
             return subprocess.run([*there, *curl.split()], capture_output=True).stdout.startswith(b"#!ipxe")
 
         with serve():
             until("the start", lambda status: status.ready)
             assert gets_script("eth1")
             assert not gets_script("eth2")
+
+            ip("address", "flush", "dev", "eth2")
+            assert not gets_script("eth2")
+            for card in ("eth0", "eth2"):  # as after an ARP request that both have heard
+                ip("neighbour", "replace", "10.0.100.78", "lladdr", NEW, "dev", card)
+            wait_for("the card without an address", lambda: gets_script("eth2"))
 
 
 def beside_a_router() -> None:

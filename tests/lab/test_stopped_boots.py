@@ -82,11 +82,11 @@ def newer_ipxe(monkeypatch):
 def test_built_in_server_lets_ipxe_outlast_a_blocked_port(newer_ipxe, vm):
     lab = vm.lab
     assert vm.plasmatui("images", "build", "control") == 0
-    assert vm.plasmatui("images", "deploy", "control") == 0
     command = lab.command("sh", "-c", 'echo $$ >serve.pid; exec "$@" >serve.out 2>&1', "sh", *PLASMATUI, "serve")
     with Program(command, env=lab.environment(), stdin=subprocess.DEVNULL):
         try:
             lab.wait_for(lambda: lab.run("ss", "-Hlun", "sport = :67").stdout, "the DHCP server")
+            assert vm.plasmatui("images", "deploy", "control") == 0
             boot_behind_a_port_that_blocks_for_30_seconds(vm)
         finally:
             lab.run("sh", "-c", "kill $(cat serve.pid)")

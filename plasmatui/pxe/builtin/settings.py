@@ -34,8 +34,9 @@ _SCRIPTLET_OPTION: Final = 0x51
 """iPXE runs this sub-option in place of its one attempt (DHCP_EB_SCRIPTLET in its dhcp.h). It finds it in the answer
 that the firmware got; under UEFI, Debian 13's build does, and Debian 12's does not."""
 
-_SCRIPTLET: Final = "autoboot" + " ; isset ${scriptlet} && autoboot" * 2
-"""Three attempts of about 15 s each. iPXE's own lease has no scriptlet, so nothing is repeated once it has one."""
+_SCRIPTLET: Final = "autoboot" + " ; isset ${scriptlet:hex} && autoboot" * 2
+"""Three attempts of about 15 s each. iPXE's own lease has no scriptlet, so nothing is repeated once it has one.
+Without `:hex`, iPXE would expand the scriptlet within itself for ever."""
 
 _OF_ONE_CARD: Final = "snponly"
 """The build that drives only the card that has loaded it. In others, `autoboot` would try all cards. undionly.kpxe

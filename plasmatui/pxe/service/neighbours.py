@@ -27,6 +27,15 @@ def cards_on(interface: str) -> dict[str, str]:
     return {row[0]: row[3] for row in rows if row[-1] == interface and int(row[2], 16) & _COMPLETE}
 
 
+def cards_beside(interface: str) -> set[str]:
+    """Return this host's other cards that have a neighbour in common with this one, by its address and MAC."""
+    with contextlib.suppress(OSError):
+        own = cards_on(interface)
+        rows = (line.split() for line in _ARP.read_text().splitlines()[1:])
+        return {row[-1] for row in rows if own.get(row[0]) == row[3]} - {interface}
+    return set()
+
+
 def udp_ports(table: str = _TABLES[0]) -> set[int]:
     """Return the UDP ports in use on this host, by default those of IPv4; see proc(5). Raises OSError."""
     # The kernel gives the table page by page, and skips a socket when an earlier one closes between two pages.

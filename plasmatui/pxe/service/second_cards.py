@@ -12,20 +12,24 @@ from typing import Final
 
 from plasmatui.base.cards import cards
 from plasmatui.pxe.service.bmc_cards import Accept, Listen
+from plasmatui.pxe.service.neighbours import cards_beside
 
-INTERVAL: Final = 10.0
-"""Seconds between two looks at this host's cards."""
+INTERVAL: Final = 1.0
+"""Seconds between two looks at this host's cards. iPXE starts a few seconds after its firmware's ARP request."""
 
 
-def _second_cards(interface: str) -> set[tuple[str, str]]:
-    """Return the name of each other card in the boot card's network, with the boot card's address."""
-    found = cards()
-    own = next((card.address for card in found if card.name == interface), None)
+def _second_cards(interface: str, known: set[str]) -> set[tuple[str, str]]:
+    """Return the name of each other card in the boot card's network, with the boot card's address.
+
+    A card without an address is there if it has heard a machine that the boot card has heard too, or is `known`.
+    """
+    addresses = {card.name: card.address for card in cards()}
+    own = addresses.pop(interface, None)
     if own is None:
         return set()
-    return {
-        (card.name, str(own.ip)) for card in found if card.name != interface and card.address.network == own.network
-    }
+    by_address = {name for name, address in addresses.items() if address.network == own.network}
+    by_neighbour = (known | cards_beside(interface)) - addresses.keys()
+    return {(name, str(own.ip)) for name in by_address | by_neighbour}
 
 
 async def listen_at_second_cards(
@@ -36,7 +40,7 @@ async def listen_at_second_cards(
     failed: set[str] = set()
     try:
         while True:
-            wanted = _second_cards(interface)
+            wanted = _second_cards(interface, known={name for name, _ in servers})
             for gone in servers.keys() - wanted:
                 servers.pop(gone).close()
             for name, address in wanted - servers.keys():
