@@ -14,6 +14,7 @@ HELP = (
     "ctrl-e c o   close and open the console again",
     "ctrl-e c ?   this list",
     "ctrl-e ctrl-e   send ctrl-e itself",
+    "ctrl-h   backspace in firmware and boot loaders",
 )
 
 

@@ -140,6 +140,20 @@ def test_pen_lost_while_writing(inventory: Path, engine: Served) -> None:
     assert engine.written == b""
 
 
+def test_a_displaced_user_types_again_after_the_other_has_gone(inventory: Path, engine: Served) -> None:
+    with terminal(inventory, "console", "node01") as term:
+        opened(term)
+        engine.start_typing("berta", "pts/7")
+        assert term.read(LIMIT, b"is typing now"), bytes(term.output)
+        engine.call(lambda: engine.engine._consoles.stop_typing("node01", 999))
+        assert term.read(LIMIT, b"press enter to type again"), bytes(term.output)
+        term.send(b"the end of a line\r")
+        assert term.read(LIMIT, b"writing again"), bytes(term.output)
+        term.send(b"x" + PREFIX + b"c.")
+        assert term.wait(LIMIT) == 0
+    assert engine.written == b"x"
+
+
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGHUP, signal.SIGINT])
 def test_terminal_is_restored_after_a_signal(inventory: Path, engine: Served, number: signal.Signals) -> None:
     with terminal(inventory, "console", "node01") as term:

@@ -48,6 +48,7 @@ class Session:
         self._filter = ConsoleFilter(sys.stdout.encoding, modes=self.output.terminal)
         self._keys = PrefixParser()
         self._writing = False
+        self._displaced = False  # it wants to type, and somebody else does
         self._typing_since = 0.0
         self._told_read_only = False
         self._at = 0
@@ -138,9 +139,12 @@ class Session:
         except EngineError as error:
             if error.problem.id not in ("pen-held", "read-only", "role", "locked"):
                 raise
+            self._displaced = error.problem.id == "pen-held"
             await self._say(f"{error.problem.message}; going on read-only")
         else:
             self._writing = True
+            self._displaced = False
+            self._told_read_only = False
             pen = expect(reply, wire.ConsoleReply).state.pen
             self._typing_since = pen.since if pen is not None else 0.0
 
@@ -202,8 +206,13 @@ class Session:
     async def _tell_changes(self) -> None:
         """Show a message when the state of the console or the write permission changes."""
         shown = self._standing()
+        was_free = False
         while True:
             await self._tell_new_typist()  # before the first wait, too: another user may have taken over already
+            is_free = self._may_type_again()
+            if is_free and not was_free:
+                await self._say("nobody else is typing now; press enter to type again")
+            was_free = is_free
             now = self._standing()
             if now != shown:
                 await self._say(f"console {now}")
@@ -216,7 +225,18 @@ class Session:
         newer = pen is not None and pen.since > self._typing_since
         if self._writing and pen is not None and newer and pen.client != self.client.welcome.client:
             self._writing = False
+            self._displaced = True
             await self._say(f"{_holder(pen)} is typing now; going on read-only")
+
+    def _may_type_again(self) -> bool:
+        return self._displaced and self._state().pen is None
+
+    async def _type_again(self) -> None:
+        """Enter asks for this, and is not sent. Otherwise a forgotten terminal would hold the console, and the end of
+        a line whose beginning was dropped would reach the machine."""
+        await self._start_typing(steal=False)
+        if self._writing:
+            await self._say("writing again")
 
     def _standing(self) -> str:
         return _standing(self._state())
@@ -248,11 +268,14 @@ class Session:
                     await self._obey(item)
                 elif self._writing:
                     await self.client.ask(wire.ConsoleWrite(self.node, item))
+                elif self._may_type_again() and item.endswith((b"\r", b"\n")):
+                    await self._type_again()
                 elif not self._told_read_only:
                     self._told_read_only = True
                     await self._say("read-only: keys are not sent; ctrl-e c . or ctrl-c leaves")
             except EngineError as error:
                 if error.problem.id in ("pen-held", "read-only"):
+                    self._displaced |= self._writing
                     self._writing = False
                 await self._say(error.problem.message)
 
