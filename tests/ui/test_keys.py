@@ -78,3 +78,11 @@ async def test_every_key_does_its_action(cockpit, scope: str, monkeypatch: pytes
                 await ui.pilot.press(pressed(key))
                 await ui.pilot.pause()
                 assert [each.id for each in done] == [action.id], key
+
+
+async def test_an_order_goes_to_the_open_range_and_esc_takes_the_range_back(cockpit):
+    async with cockpit(grid=True) as ui:
+        await ui.press("space", "right", "v", "right", "right", "right", "left", "P")
+        assert ui.dialog.targets == ("node01", "node03", "node04", "node05")
+        await ui.press("escape", "escape")
+        assert ui.context.marks == {"node01"}

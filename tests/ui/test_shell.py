@@ -25,7 +25,7 @@ def ran(monkeypatch: pytest.MonkeyPatch) -> list[tuple[str, ...]]:
     def say(log: str) -> None:
         Path(log).write_text("Connection closed by remote host\r\n")
 
-    async def run(_: object, argv: tuple[str, ...]) -> int:
+    async def run(_: object, argv: tuple[str, ...], warning: str) -> int:
         started.append(argv)
         if len(started) > 1:
             return 0
@@ -95,3 +95,28 @@ async def test_who_may_not(cockpit, ran, options) -> None:
         await ui.settle(lambda: ui.toasts())
         assert not ran
         assert ui.app.grab is None
+
+
+async def test_marked_nodes_are_offered_before_the_unmarked_one_under_the_cursor(cockpit, ran):
+    async with cockpit(world()) as ui:
+        await ui.press("space", "space", "s")
+        await ui.settle(lambda: "under the cursor, not marked" in ui.text())
+        assert not ui.world.of(wire.AskShell)
+        await ui.press("2")
+        await ui.settle(lambda: ran)
+        assert ui.world.of(wire.AskShell) == [wire.AskShell("node02")]
+
+
+async def test_the_lock_of_a_colleague_is_named_above_the_shell(cockpit, monkeypatch):
+    warnings = []
+
+    async def run(app, argv, warning):
+        warnings.append(warning)
+        return 0
+
+    monkeypatch.setattr(shell, "run_in_terminal", run)
+    async with cockpit() as ui:
+        ui.world.answers[wire.AskShell] = lambda *_: wire.Shell(COMMAND, locked="node01 is locked by ben: firmware")
+        await ui.press("s")
+        await ui.settle(lambda: warnings)
+        assert warnings == ["warning: node01 is locked by ben: firmware"]

@@ -116,7 +116,7 @@ class NodeActions:
         self._main.app.push_screen(BiosDialog(marked if len(marked) > 1 else tuple(self._main.context.store.nodes)))
 
     def action_shell(self) -> None:
-        self._main.shells.key(self._main.view.copy_source())
+        self._main.shells.key(self._main.view.copy_source(), self._targets())
 
     def action_copy(self) -> None:
         from plasmatui.ui.dialogs.menu import MenuDialog, MenuItem
@@ -148,4 +148,4 @@ class NodeActions:
         self._main.app.push_screen(MenuDialog(f"Copy from {name}", items), chosen)
 
     async def _copy_ssh(self, name: str) -> None:
-        self._main.view.copy(shlex.join(await self._main.shells.command(name)))
+        self._main.view.copy(shlex.join((await self._main.shells.ask(name)).argv))

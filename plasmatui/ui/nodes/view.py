@@ -73,6 +73,8 @@ class NodesView(FilteringView):
         self.only_marked = False
         self.only_condition: Condition | None = None
         self.range_from = ""
+        self._range_to = ""
+        self._marks_before_range: frozenset[str] = frozenset()
         self.conditions: dict[str, Condition] = {}
         self._work: Mapping[str, Work] = {}
         self._order: list[str] = []
@@ -117,6 +119,7 @@ class NodesView(FilteringView):
 
     def hidden(self) -> None:
         super().hidden()
+        self.range_from = ""
         self.panes.close()
 
     def complete(self) -> None:
@@ -246,6 +249,7 @@ class NodesView(FilteringView):
         """Move the cursor to the nodes of an order that this screen has just given, unless it is on one."""
         if self.context.started != self._started:
             self._started = self.context.started
+            self.range_from = ""
             record = self.context.store.operations.get(self._started)
             ordered = {node.node for node in record.nodes} if record is not None else set()
             listed = [name for name in self._order if name in ordered]
@@ -368,6 +372,7 @@ class NodesView(FilteringView):
     def _remember(self) -> None:
         """Share the marked, hidden and selected nodes with the other views."""
         context = self.context
+        self._mark_range()
         context.marks = self.grid.marks
         context.hidden = context.marks.difference(self._order) if context.marks else frozenset()
         context.current = self.grid.cursor_key or ""
@@ -392,7 +397,7 @@ class NodesView(FilteringView):
         if self.only_marked:
             parts.append((" only", "bold role-mark"))
         if self.range_from:
-            parts.append((f"  range from {self.range_from}: move, then v", "role-mark"))
+            parts.append((f"  range from {self.range_from}: move, then an order or v", "role-mark"))
         return parts
 
     def action_condition(self, step: int) -> None:
@@ -502,6 +507,7 @@ class NodesView(FilteringView):
         """A click selects a node, and opens the selected one."""
         event.stop()
         if event.mark:
+            self.range_from = ""
             self.grid.toggle_mark(event.node)
         elif event.node == self.grid.cursor_key:
             self.action_open()
@@ -548,6 +554,9 @@ class NodesView(FilteringView):
         return {name for problem in self.context.problems if problem.operation for name in problem.nodes}
 
     def action_mark(self) -> None:
+        if self.range_from:
+            self.action_mark_range()
+            return
         self.grid.toggle_mark()
         self.action_step(1)
 
@@ -564,18 +573,29 @@ class NodesView(FilteringView):
 
     def action_mark_all(self) -> None:
         """Mark all visible rows, or unmark them if all are marked."""
+        self.range_from = ""
         listed = set(self._order)
         self.grid.set_marks(self.grid.marks - listed if listed <= self.grid.marks else self.grid.marks | listed)
 
     def action_mark_range(self) -> None:
-        here = self.grid.cursor_key or ""
-        if not self.range_from or self.range_from not in self._order:
-            self.range_from = here
-        elif here:
-            first, last = sorted((self._order.index(self.range_from), self._order.index(here)))
-            self.range_from = ""
-            self.grid.set_marks(self.grid.marks | set(self._order[first : last + 1]))
+        self._mark_range()
+        self.range_from = "" if self.range_from else self.grid.cursor_key or ""
+        self._marks_before_range = self.grid.marks
+        self._range_to = ""
+        self._remember()
         self.refresh_bars()
+
+    def _mark_range(self) -> None:
+        """An open range is marked as it grows. Only the cursor changes it: rows that are sorted anew do not."""
+        here = self.grid.cursor_key or ""
+        if not self.range_from or here == self._range_to:
+            return
+        if self.range_from not in self._order or here not in self._order:
+            self.range_from = ""
+            return
+        self._range_to = here
+        first, last = sorted((self._order.index(self.range_from), self._order.index(here)))
+        self.grid.set_marks(self._marks_before_range.union(self._order[first : last + 1]))
 
     def action_unmark(self) -> None:
         self.range_from = ""
@@ -583,6 +603,7 @@ class NodesView(FilteringView):
 
     def mark(self, names: tuple[str, ...]) -> None:
         """Mark exactly these nodes."""
+        self.range_from = ""
         self.grid.set_marks(names)
 
     def _use(self, new: Filter) -> None:
@@ -642,6 +663,7 @@ class NodesView(FilteringView):
     def back(self) -> bool:
         if self.range_from:
             self.range_from = ""
+            self.grid.set_marks(self._marks_before_range)
         elif self._zoomed:
             self.zoom(False)
         elif self.filter:

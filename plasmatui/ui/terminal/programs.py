@@ -10,6 +10,7 @@ import termios
 from collections.abc import Iterator, Sequence
 from typing import Any
 
+from plasmatui.text import clean_line
 from plasmatui.ui.terminal.internals import switch_mouse as switch_mouse
 from plasmatui.ui.terminal.pacing import PacedApp
 
@@ -17,15 +18,17 @@ _TO_THE_PROGRAM = (signal.SIGINT, signal.SIGQUIT)
 """Signals that the terminal also sends to us. We install a handler, because the program would inherit "ignore"."""
 
 
-async def run_in_terminal(app: PacedApp[Any], argv: Sequence[str]) -> int:
+async def run_in_terminal(app: PacedApp[Any], argv: Sequence[str], warning: str = "") -> int:
     """Run a program in the terminal, then return to the screen. Return its exit status.
 
-    The screen's tasks go on meanwhile, so the engine's messages are still processed.
+    The screen's tasks go on meanwhile, so the engine's messages are still processed. `warning` is printed first.
 
     Raises:
         OSError: the program cannot be started.
     """
     with _given_away(app):
+        if warning:
+            os.write(1, f"{clean_line(warning)}\n".encode())
         process = await asyncio.create_subprocess_exec(*argv)
         return await process.wait()
 

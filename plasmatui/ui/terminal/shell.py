@@ -7,12 +7,15 @@ from pathlib import Path
 from time import monotonic
 from typing import TYPE_CHECKING
 
+from msgspec.structs import replace
+
 from plasmatui.client import EngineError, EngineUnreachableError
 from plasmatui.model import wire
 from plasmatui.text import clean_line
 from plasmatui.ui.commands.key_pause import PAUSE, KeyPause
 from plasmatui.ui.console.typing_stopped import Stop, Stopped, characters
 from plasmatui.ui.context import ContextApp, app_of
+from plasmatui.ui.dialogs.menu import MenuDialog, MenuItem
 from plasmatui.ui.terminal.programs import run_in_terminal
 from plasmatui.ui.terminal.typeahead import Typed, length
 
@@ -33,7 +36,7 @@ class Shells:
     def _app(self) -> ContextApp:
         return app_of(self._main.app)
 
-    def key(self, node: str) -> None:
+    def key(self, node: str, targets: tuple[str, ...]) -> None:
         """Handle the key `s`. Open a shell only if no other key follows at once: text meant for something else, such
         as the next pane of tmux, would run as a command on the node."""
         if node not in self._main.context.store.nodes or not self.allowed():
@@ -51,12 +54,26 @@ class Shells:
             if dropped or in_text:
                 told = f" Dropped what came right after it: {characters(dropped)}." if dropped else ""
                 self._main.tell(f"No shell was opened, because the s was typed as part of a word.{told}", "warning")
+            elif targets and node not in targets:
+                self.choose(targets, unmarked=node)
             else:
                 self.open(node)
 
         in_text = monotonic() - self._main.context.strayed < PAUSE
         self._app.grab = drop
         pause = KeyPause(self._app, paused)
+
+    def choose(self, marked: tuple[str, ...], unmarked: str = "") -> None:
+        """Ask which node gets the shell. `unmarked`: the one under the cursor."""
+
+        def chosen(node: str | None) -> None:
+            if node:
+                self.open(node)
+
+        items = [MenuItem(node, node, "marked") for node in marked]
+        if unmarked:
+            items.append(MenuItem(unmarked, unmarked, "under the cursor, not marked"))
+        self._app.push_screen(MenuDialog("Open a shell on which node?", items), chosen)
 
     def allowed(self) -> bool:
         """Return whether this screen may open shells now. If not, show the reason."""
@@ -75,20 +92,22 @@ class Shells:
         self._app.grab = lambda _: True  # typed for the shell that is about to open
         self._main.spawn(self._run(node), f"shell {node}")
 
-    async def command(self, node: str) -> tuple[str, ...]:
+    async def ask(self, node: str) -> wire.Shell:
         """Return the command line that opens a shell on a node. Raises as `Link.ask`."""
         reply = await self._main.context.link.ask(wire.AskShell(node))
         assert isinstance(reply, wire.Shell)
         remote = self._main.context.options.remote  # the node's address only has its meaning on the engine's host
-        return reply.argv if remote is None else remote.command(reply.argv, "-t")
+        return reply if remote is None else replace(reply, argv=remote.command(reply.argv, "-t"))
 
     async def _run(self, node: str) -> None:
         why = ""
         try:
-            argv = await self.command(node)
+            shell = await self.ask(node)
+            program, *arguments = shell.argv
+            warning = f"warning: {shell.locked}" if shell.locked else ""
             with tempfile.TemporaryDirectory(prefix="plasmatui-") as directory:
                 log = Path(directory) / "ssh.log"  # what ssh says would be gone with the terminal
-                status = await run_in_terminal(self._app, (argv[0], "-E", str(log), *argv[1:]))
+                status = await run_in_terminal(self._app, (program, "-E", str(log), *arguments), warning)
                 if status == LOST:
                     said = [line for line in log.read_text("utf-8", "replace").splitlines() if line.strip()]
                     why = clean_line(" ".join(said[-3:]), 400) or "the connection was lost"
