@@ -29,7 +29,7 @@ from plasmatui.paths import state_root
 from plasmatui.report.operation import by_reason
 from plasmatui.report.standing import last_event
 from plasmatui.report.usual import slow
-from plasmatui.ui.dialogs.order import ANSWERED, LEAVES_AFTER
+from plasmatui.ui.dialogs.order import ANSWERED
 from plasmatui.ui.dialogs.running import ChangedDialog, RetryDialog
 from tests.ui.fake import NOW, FakeWorld
 
@@ -110,13 +110,13 @@ async def test_a_failure_ends_when_it_is_retried_or_superseded(rack_cockpit):
         assert [each.number for each in store.failed if each.number == 1] == []
 
 
-async def test_a_slow_plan_leaves_its_dialog_outlives_the_screen_and_then_asks(rack_cockpit, builds):
+async def test_a_plan_in_the_background_outlives_the_screen_and_then_asks(rack_cockpit, builds):
     async with rack_cockpit((80, 24), nodes=1, on=0) as ui:
         store, machine = ui.context.store, ui.world.rack.machines["node01"]
         await ui.press("P", "o")
-        await ui.settle(
-            lambda: ui.dialog is ui.main and "power on node01 is being prepared" in ui.text(), LEAVES_AFTER + 3
-        )
+        await ui.settle(lambda: "& go on in the background" in ui.text())
+        await ui.press("&")
+        await ui.settle(lambda: ui.dialog is ui.main and "power on node01 is being prepared" in ui.text())
         await ui.press("4")
         await ui.settle(lambda: "compiling the kernel" in ui.text())
         since = store.link.since
@@ -128,9 +128,9 @@ async def test_a_slow_plan_leaves_its_dialog_outlives_the_screen_and_then_asks(r
         assert (ui.dialog, machine.counters.orders) == (ui.main, 0), "it does not interrupt a user who has gone on"
 
         await ui.plan("Q")
-        await ui.press("escape")
+        await ui.press("&")
         await ui.plan("Q")
-        assert (len(ui.world.of(wire.PlanOrder)), ui.world.of(wire.DropPlan)) == (1, []), "looking does not end it"
+        assert (len(ui.world.of(wire.PlanOrder)), ui.world.of(wire.DropPlan)) == (1, []), "it has waited"
         path = ui.world.rack.inventory_path
         path.write_text(path.read_text().replace("52:54:", "52:56:"))
         await ui.press("y")
@@ -147,20 +147,69 @@ async def test_a_slow_plan_is_cancelled_or_returns_to_a_user_who_waits(rack_cock
         assert planning.is_cancelled, "a plan that arrives while the dialog is removed must not be shown"
         await ui.settle(lambda: not builds.running)
         await ui.press("P", "o")
-        await ui.settle(lambda: store.pending)
+        await ui.pilot.pause(10)
+        assert ui.act == "power", "only the user sends a plan to the background"
+        await ui.press("escape")
+        await ui.settle(lambda: not builds.running)
+        assert not store.pending
+
+        await to_background(ui, "P", "o")
         await ui.press("K", "y")
         await ui.settle(lambda: not store.pending and not builds.running)
 
-        await ui.press("P", "o")
-        await ui.settle(lambda: store.pending and ui.dialog is ui.main)
+        await to_background(ui, "P", "o")
+        builds.set()
+        await ui.plan()
+        assert "esc: cancel" in ui.text()
+        await ui.press("escape")
+        await ui.settle(lambda: not store.pending)
+
+        builds.clear()
+        await to_background(ui, "P", "o")
         builds.set()
         await ui.plan()
         await ui.plan("c")
         assert ui.dialog.plan.order == PowerOrder(PowerAction.CYCLE), "a changed option needs a plan of its own"
         await ui.press("escape")
-        await ui.plan("Q")
+        await ui.settle(lambda: not store.pending)
+
+
+async def to_background(ui, *keys):
+    await ui.press(*keys)
+    await ui.settle(lambda: "in the background" in ui.text())
+    await ui.press("&")
+    await ui.settle(lambda: ui.dialog is ui.main and ui.context.store.pending)
+
+
+async def test_a_new_plan_replaces_the_older_one_of_the_same_order(rack_cockpit, builds):
+    async with rack_cockpit(nodes=2, on=0) as ui:
+        store = ui.context.store
+        for keys in (("P", "o"), ("P", "c"), ("P", "o"), ("down", "P", "o")):
+            await to_background(ui, *keys)
+        await ui.settle(lambda: [each.number for each in store.pending] == [2, 3, 4])
+        await ui.press("P", "o")
+        await ui.settle(lambda: [each.number for each in store.pending] == [2, 3])
+        await ui.press("escape")
+        builds.set()
         async with await ui.world.connect(False) as other:
-            await other.ask(wire.DropPlan(store.pending[0].number))
+            await other.ask(wire.StartOrder(PowerOrder(PowerAction.ON), ("node01", "node02")))
+        await ui.settle(lambda: [each.number for each in store.pending] == [2])
+
+
+async def test_esc_leaves_the_plan_of_another_screen_and_says_so(rack_cockpit, builds):
+    async with rack_cockpit(nodes=1, on=0) as ui, await ui.world.connect(False) as other:
+        store = ui.context.store
+        planning = asyncio.create_task(other.ask(wire.PlanOrder(PowerOrder(PowerAction.ON), ("node01",))))
+        await ui.settle(lambda: builds.running)
+        await other.ask(wire.KeepPlan())
+        builds.set()
+        await planning
+        await ui.settle(lambda: "Q look and confirm" in ui.text())
+        await ui.plan("Q")
+        assert "esc: leave it waiting" in ui.text()
+        await ui.press("escape")
+        await ui.plan("Q")
+        await other.ask(wire.DropPlan(store.pending[0].number))
         await ui.settle(lambda: not store.pending)
         await ui.press("y")
         assert (ANSWERED in ui.dialog.verdict.plain, ui.world.of(wire.StartOrder)) == (True, [])

@@ -8,7 +8,7 @@ import itertools
 import logging
 import time
 from collections import deque
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Collection, Coroutine
 from typing import Any
 
 from msgspec.structs import replace
@@ -18,8 +18,10 @@ from plasmatui.engine.ports import ProblemError
 from plasmatui.engine.server.session import Session
 from plasmatui.engine.state.store import Store
 from plasmatui.model import wire
+from plasmatui.model.access import role_of_order
 from plasmatui.model.consequences import Reboot
-from plasmatui.model.operation import Plan
+from plasmatui.model.operation import Order, Plan, UnknownOrder
+from plasmatui.model.order import BaseOrder, settings
 from plasmatui.model.progress import estimate_of_plan
 from plasmatui.text import clean_line
 
@@ -69,6 +71,8 @@ class PendingPlans:
 
     async def make(self, session: Session, request: wire.PlanOrder, planner: Planner, show: Show) -> Plan:
         """Return the plan. If the request is cancelled, so is the planning, unless it is kept."""
+        if _is_meant(session, request):
+            self.supersede(request.order, request.nodes, by=session.id.user)
         planning = self._newest[session.id.number] = _Planning(request, planner, show)
         try:
             return await asyncio.shield(planning.task)
@@ -83,6 +87,7 @@ class PendingPlans:
         planning = self._newest.get(session.id.number)
         if planning is None or planning.kept or planning.task.done():
             return wire.Done()
+        self.supersede(planning.request.order, planning.request.nodes, by=session.id.user)
         if len(self._kept) >= MOST:
             raise ProblemError("refused", f"{MOST} plans are pending already. Confirm or cancel one of them first.")
         number = next(self._numbers)
@@ -94,6 +99,13 @@ class PendingPlans:
         )
         self._store.set_pending((*self._store.pending, pending))
         return wire.PlanKept(pending)
+
+    def supersede(self, order: Order | UnknownOrder, nodes: Collection[str], *, by: str | None = None) -> None:
+        """Drop the plans of the same order for these nodes, or for some of them. `by`: only those of this user."""
+        for pending in self._store.pending:
+            is_covered = set(pending.request.nodes).issubset(nodes)
+            if is_covered and by in (None, pending.by) and _is_same_order(pending.request.order, order):
+                self._forget(pending.number)
 
     def plan(self, number: int) -> Plan:
         """Return a finished plan. Raises `ProblemError` if there is none."""
@@ -153,6 +165,20 @@ class PendingPlans:
             reboots=sum(node.consequences.reboots is Reboot.YES for node in taking),
             seconds=estimate_of_plan(plan).total,
         )
+
+
+def _is_meant(session: Session, request: wire.PlanOrder) -> bool:
+    """Whether a plan is made to be confirmed. One that somebody only reads must change nothing."""
+    may_start = not session.read_only and session.role.covers(role_of_order(request.order))
+    return may_start and (request.to_start or session.kind == "tui")
+
+
+def _is_same_order(first: Order, second: Order | UnknownOrder) -> bool:
+    """Options may differ, but arguments may not: `power on` and `power off` are two orders."""
+    if not isinstance(second, BaseOrder) or type(first) is not type(second):
+        return False
+    arguments = (each for each in settings(type(first)) if not each.options[0].flags)
+    return all(each.of(first) == each.of(second) for each in arguments)
 
 
 def _explained(error: BaseException) -> str:

@@ -108,7 +108,9 @@ class OperationRequests:
             self._runner.take_back(number, session.id.user, session.id.origin)
 
     def _started(self, session: Session, record: OperationRecord, *, attached: bool) -> wire.OperationReply:
-        self._files.end_doubts([row.node for row in record.nodes])
+        nodes = [row.node for row in record.nodes]
+        self._files.end_doubts(nodes)
+        self._pending.supersede(record.order, nodes)
         if attached:
             self._attached.setdefault(session.id.number, []).append(record.number)
         return wire.OperationReply(record)

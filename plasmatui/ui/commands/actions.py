@@ -21,6 +21,8 @@ TYPING: Final = "TYPING"
 PREFIX: Final = "ctrl+e"
 """While the user types on a console, the key after this one is a command."""
 STOP_TYPING: Final = f"{PREFIX} . to stop"
+OTHER_BACKSPACE: Final = "ctrl+h: backspace in firmware"
+"""Terminals send DEL for the backspace key. iPXE ignores that, and systemd-boot deletes forwards."""
 
 ACTIONS: tuple[Action, ...] = (
     _a("global.nodes", "1", "View: Nodes", "view('nodes')", word="nodes"),
@@ -90,7 +92,7 @@ ACTIONS: tuple[Action, ...] = (
 "@worker). ! inverts a word."),
     _a("nodes.mark", "space", "Mark or unmark", "mark", footer="mark"),
     _a("nodes.range", "v", "Mark a range", "mark_range",
-       help="Press the key on the first node, move to the last node, and press it again."),
+       help="Press the key on the first node, and move to the last one. Then give an order, or press it again."),
     _a("nodes.mark_all", "a", "Mark all that are listed, or unmark them", "mark_all",
        help="With a filter, only the nodes that match it."),
     _a("nodes.marked", "m", "Marked nodes only", "marked_only"),
@@ -329,6 +331,8 @@ ACTIONS: tuple[Action, ...] = (
     _a("start.leave", "q esc ctrl+c", "Leave", "leave", footer="leave"),
     _a("dialog.accept", "y", "Yes, do it", "", help="Level 2 ignores it for 500 ms. Level 3 needs the text."),
     _a("dialog.copy", "=", "Copy the command line that does the same", "", help="Of the plan that is shown."),
+    _a("dialog.background", "&", "Leave the plan in the background", "",
+       help="The engine goes on preparing it, also without the screen. It then waits for your answer."),
     _a("dialog.cancel", "esc n", "Cancel", ""),
     _a("dialog.move", "tab shift+tab", "Next field, previous field", ""),
 )  # fmt: skip

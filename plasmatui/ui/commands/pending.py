@@ -32,10 +32,12 @@ class PendingPlans:
         self._start_operation, self._cancel_operation = start, cancel
         self._bell = bell
         self._told: set[tuple[int, float]] = set()
+        self._own: set[tuple[int, float]] = set()  # the plans that this screen has left to the engine
         self._awaited = (0, 0)  # the plan whose dialog has closed last, and the user's inputs until then
 
     def left_dialog(self, pending: wire.PendingPlan) -> None:
-        """Take note that a dialog of this screen has closed because its plan takes long."""
+        """Take note that the user has left the plan of a dialog to the engine."""
+        self._own.add((pending.number, pending.begin))
         self._awaited = (pending.number, app_of(self._main.app).inputs)
         self._main.refused = monotonic()
         self._told.discard((pending.number, pending.begin))
@@ -114,10 +116,14 @@ class PendingPlans:
         from plasmatui.ui.dialogs.running import RetryDialog
 
         def answered(outcome: Outcome | None) -> None:
-            if outcome is not None and dialog.is_prepared:
+            if outcome is pending:  # it goes on waiting
+                return
+            is_confirmed = outcome is not None and dialog.is_prepared
+            if is_own or is_confirmed:
                 self._drop(pending)
             self._start_operation(outcome)
 
+        is_own = (pending.number, pending.begin) in self._own
         context, request = self._main.context, pending.request
         record = await context.link.load_operation(pending.retry_of) if pending.retry_of else None
         dialog: OrderDialog
@@ -125,5 +131,5 @@ class PendingPlans:
             dialog = RetryDialog(record, request.order)
         else:
             dialog = ActDialog(ORDERS[type(request.order)].act, request.nodes, context.hidden, request.order)
-        dialog.resume(pending)
+        dialog.resume(pending, is_own=is_own)
         self._main.app.push_screen(dialog, answered)

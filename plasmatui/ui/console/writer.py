@@ -21,7 +21,7 @@ from plasmatui.model import wire
 from plasmatui.model.words import ConsoleStatus
 from plasmatui.report.lines import Part
 from plasmatui.text import clean_line, decode
-from plasmatui.ui.commands.actions import ACTIONS, BY_ID, PREFIX, STOP_TYPING, TYPING
+from plasmatui.ui.commands.actions import ACTIONS, BY_ID, OTHER_BACKSPACE, PREFIX, STOP_TYPING, TYPING
 from plasmatui.ui.commands.key_pause import PAUSE, KeyPause
 from plasmatui.ui.console.typing_stopped import Stop, Stopped, characters
 from plasmatui.ui.context import Context
@@ -106,6 +106,8 @@ class Writer:
             ]
         if self.armed:
             parts.append((f"  {PREFIX}: {HELP}", "role-busy"))
+        elif self._tile is not None:
+            parts.append((f"  {OTHER_BACKSPACE}", "role-muted"))
         return parts
 
     # Beginning

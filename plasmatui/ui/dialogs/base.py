@@ -144,6 +144,7 @@ class Confirm(Dialog[Answer]):
         self.phrase = ""
         self.blocked = ""
         self.missing = ""
+        self.escape_word = "cancel"
         self._left_field = False
         self._shown_at = 0.0
         self.body = LinesPane(id="body", wrap=True)
@@ -199,7 +200,7 @@ class Confirm(Dialog[Answer]):
         blocked: str = "",
         missing: str = "",
         yes: str = "yes",
-        no: str = "cancel",
+        no: str = "",
     ) -> None:
         """Show the question. `blocked` says why it cannot be accepted, `missing` what has to come first. `yes`, `no`:
         what the keys do."""
@@ -214,7 +215,7 @@ class Confirm(Dialog[Answer]):
         accept = self.query_one("#yes", Choice)
         accept.display = level < 3 and open_
         accept.update(clean_line(f"[ y: {yes} ]", 80))
-        self.query_one("#cancel", Choice).update(f"[ esc: {no} ]")
+        self.query_one("#cancel", Choice).update(f"[ esc: {no or self.escape_word} ]")
         asked: list[Part] = [('To go ahead, type "', ""), (phrase, "bold role-error"), ('" and press enter:', "")]
         self.phrase_line.say(asked, [("shift+tab: options ", "role-muted")])
         self.verdict.say(self._verdict())

@@ -7,6 +7,7 @@ from time import monotonic
 
 from textual.await_complete import AwaitComplete
 from textual.widget import Widget
+from textual.widgets import Input
 from textual.worker import Worker
 
 from plasmatui import units
@@ -26,6 +27,7 @@ from plasmatui.report.operation import order_words, without_store_paths
 from plasmatui.ui.dialogs.base import Confirm
 from plasmatui.ui.dialogs.option import Option
 from plasmatui.ui.paragraph import Paragraph, Unit
+from plasmatui.ui.screens.messages import BellRequested
 from plasmatui.ui.screens.work import spawn
 
 PARALLEL = (0, 1, 4, 16, 64)
@@ -50,8 +52,11 @@ ANSWERED = "Somebody else has confirmed or cancelled this plan. Nothing was star
 PATIENCE = 2.0
 """Seconds after which the dialog shows how long the plan takes."""
 
-LEAVES_AFTER = 4.0
-"""Seconds without a plan or a key after which the dialog closes, and the engine goes on with the plan alone."""
+LONG = 4.0
+"""Seconds of planning after which the user may have looked away, so that the plan is announced."""
+
+BACKGROUND = "&"
+"""Key that closes the dialog, and leaves its plan with the engine. Letters belong to the options of orders."""
 
 STEPS = "tab"
 """Key for the next page: the summary, the details with the options, and the steps with their commands."""
@@ -99,12 +104,15 @@ class OrderDialog(Confirm[Outcome]):
         self._page = SUMMARY
         self._waits_for = ""
         self._early = False
-        self._asked_at = self._keyed_at = 0.0
+        self._asked_at = 0.0
         self._leaving = False
         self._pending: wire.PendingPlan | None = None
 
-    def resume(self, pending: wire.PendingPlan) -> None:
-        """Begin with a plan that the engine has made in the background. Call it before the dialog is shown."""
+    def resume(self, pending: wire.PendingPlan, *, is_own: bool) -> None:
+        """Begin with a plan that the engine has made in the background. Call it before the dialog is shown.
+        `is_own`: this screen has ordered it. Esc does not cancel the plan of another one."""
+        if not is_own:
+            self.escape_word = "leave it waiting"
         self._pending, choice = pending, pending.request.choice
         self.parallel.chosen = PARALLEL.index(choice.parallel or 0)
         self.stagger.chosen = STAGGER.index(choice.stagger or 0.0)
@@ -133,28 +141,38 @@ class OrderDialog(Confirm[Outcome]):
         took = monotonic() - self._asked_at
         if took >= PATIENCE or self._waits_for:
             self.verdict.say([(f"{self._waits_for or PLANNING} {units.age(took)}", "bold role-busy")])
-        if min(took, monotonic() - self._keyed_at) >= LEAVES_AFTER and not self._leaving:
-            self._leaving = True
-            spawn(self, self._leave(), "keep plan")
+            self.more.say([], [(f" {BACKGROUND}", "bold role-busy"), (" go on in the background ", "")])
 
     @property
     def _is_planning(self) -> bool:
         return self._planning is not None and not self._planning.is_finished
 
+    def _to_background(self) -> None:
+        if self._pending is not None:
+            self.dismiss(self._pending)
+        elif self._is_planning and not self._leaving:
+            self._leaving = True
+            # The screen below owns the worker, which must drop the plan if esc closes this dialog first.
+            spawn(self.app.screen_stack[0], self._leave(), "keep plan")
+
+    def on_input_changed(self, event: Input.Changed) -> None:
+        if event.value == BACKGROUND and self._pending is not None:
+            self._to_background()
+
     async def _leave(self) -> None:
         """Let the engine go on with the plan, and close."""
-        planning, keyed_at = self._planning, self._keyed_at
+        planning = self._planning
+        link = self.context.link
         try:
-            reply = await self.context.link.ask(wire.KeepPlan(self.retry_of))
+            reply = await link.ask(wire.KeepPlan(self.retry_of))
             if not isinstance(reply, wire.PlanKept):
                 return
-            if planning is self._planning and self._is_planning and keyed_at == self._keyed_at:
+            if planning is self._planning and self.app.screen is self:
                 self.dismiss(reply.pending)
-            else:  # the plan or a key has come meanwhile
-                await self.context.link.ask(wire.DropPlan(reply.pending.number))
-                if self._is_planning or self.plan is None:
-                    self._changed()
+            else:  # esc or another option has come meanwhile
+                await link.ask(wire.DropPlan(reply.pending.number))
         except (EngineError, EngineUnreachableError) as error:
+            self._leaving = False
             self.say(str(error))
 
     def dismiss(self, result: Outcome | None = None) -> AwaitComplete:
@@ -219,7 +237,9 @@ class OrderDialog(Confirm[Outcome]):
         return PaceChoice(parallel or None, stagger or None, PER_RACK[self.per_rack.chosen] or None)
 
     async def pressed(self, key: str) -> bool:
-        self._keyed_at = monotonic()
+        if key == BACKGROUND:
+            self._to_background()
+            return True
         if self._too_early(key) or (key == "y" and self._typed_at < self._shown_at):  # typed before the plan was there
             return True
         if self.option_pressed(key):
@@ -308,14 +328,16 @@ class OrderDialog(Confirm[Outcome]):
     async def _ask(self, order: Order) -> None:
         try:
             plan = await self.ask_plan(order)
-        except EngineError as error:
-            self.question(self._targets(), 1, blocked=error.problem.message)
-            return
-        except EngineUnreachableError as error:
-            self.question(self._targets(), 1, blocked=str(error))
-            return
-        self.plan = self.seen(plan)
-        self._show_plan(self.plan)
+        except (EngineError, EngineUnreachableError) as error:
+            reason = error.problem.message if isinstance(error, EngineError) else str(error)
+            self.more.say([])
+            self.question(self._targets(), 1, blocked=reason)
+        else:
+            self.plan = self.seen(plan)
+            self._show_plan(self.plan)
+        if monotonic() - self._asked_at >= LONG:
+            text = f"The plan of {order_words(order)} {fold(self.targets)} waits for you."
+            self.app.screen_stack[0].post_message(BellRequested(text))
 
     async def ask_plan(self, order: Order) -> Plan:
         """Raises as `Link.ask`."""
@@ -324,7 +346,10 @@ class OrderDialog(Confirm[Outcome]):
             reply = await self.context.link.ask(wire.AskPlan(self._pending.number))
             assert isinstance(reply, wire.PlanReply)
             return reply.plan
-        self._pending = None
+        if self._pending is not None:
+            self._pending = None
+            self.escape_word = "cancel"
+            self.say("")
         return await self.context.link.plan(request, self._progress)
 
     def seen(self, plan: Plan) -> Plan:
@@ -389,6 +414,8 @@ class OrderDialog(Confirm[Outcome]):
     def _offer_steps(self, plan: Plan) -> None:
         pages = self._pages(plan)
         self.more.say([], [(f" {STEPS}", "bold role-busy"), (f" {pages[(self._page + 1) % len(pages)]} ", "")])
+        if self._pending is not None:
+            self.say(f"{BACKGROUND}: decide later")
 
     def _plan_lines(self, plan: Plan) -> list[TextLine]:
         glyph = self.context.glyphs

@@ -90,3 +90,10 @@ class PendingRequested(Message):
     cancel: bool = False
     record: OperationRecord | None = None
     node: str = ""
+
+
+@dataclass
+class BellRequested(Message):
+    """Call a user who may have looked away."""
+
+    text: str
