@@ -38,9 +38,8 @@ _SCRIPTLET: Final = "autoboot" + " ; isset ${scriptlet:hex} && autoboot" * 2
 """Three attempts of about 15 s each. iPXE's own lease has no scriptlet, so nothing is repeated once it has one.
 Without `:hex`, iPXE would expand the scriptlet within itself for ever."""
 
-_OF_ONE_CARD: Final = "snponly"
-"""The build that drives only the card that has loaded it. In others, `autoboot` would try all cards. undionly.kpxe
-made no second attempt in QEMU."""
+_OF_ONE_CARD: Final = ("snponly", "undionly")
+"""Builds that drive only the card that has loaded them. In others, `autoboot` would try all cards."""
 
 
 def configuration(site: Site, mode: Mode, directory: Path) -> str:
@@ -72,7 +71,7 @@ def _patient_ipxe(site: Site) -> dnsmasq.Lines:
     return [
         ("dhcp-option-force", f"tag:{loader.architecture.name},tag:!ipxe,{option}")
         for loader in site.loaders
-        if _OF_ONE_CARD in loader.file
+        if any(build in loader.file for build in _OF_ONE_CARD)
     ]
 
 
