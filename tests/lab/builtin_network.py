@@ -201,13 +201,15 @@ def second_card() -> None:
             Path(f"/proc/sys/net/ipv4/conf/{card}/arp_ignore").write_text("0")
 
         def gets_script(card: str) -> bool:
+            ip("route", "replace", "10.0.100.77" if card == "eth1" else "10.0.7.77", "dev", card)
             subprocess.run([*there, "ip", "route", "replace", SERVER, "dev", card], check=True)
-            curl = f"curl --silent --noproxy * --max-time 5 http://{SERVER}:8080/boot.ipxe"
+            curl = f"curl --silent --noproxy * --max-time 3 http://{SERVER}:8080/boot.ipxe"
             return subprocess.run([*there, *curl.split()], capture_output=True).stdout.startswith(b"#!ipxe")
 
         with serve():
             until("the start", lambda status: status.ready)
             assert gets_script("eth1")
+            assert dhcp_lab.fetch(f"http://{SERVER}:8080/boot.ipxe")["status"] == 200, "as this host's checks ask"
             assert not gets_script("eth2")
 
             ip("address", "flush", "dev", "eth2")

@@ -129,9 +129,9 @@ class BootService:
                     bmcs = listen_for_bmcs(self.source, listen, accept, self.note)
                     helpers.append(group.create_task(bmcs, name="cards of the BMCs"))
                     interface = self.source.inventory.pxe.interface
-                    for port, serve in self._ports(server).items():
-                        second = listen_at_second_cards(interface, port, listen, serve, self.note)
-                        helpers.append(group.create_task(second, name=f"port {port} at second cards"))
+                    for first, serve in self._sockets(server).items():
+                        second = listen_at_second_cards(interface, first, serve, self.note)
+                        helpers.append(group.create_task(second, name="second cards"))
                 if ready is not None:
                     helpers.append(group.create_task(_announce(server, ready), name="ready"))
                 with _signals(server, self.note):
@@ -146,14 +146,14 @@ class BootService:
             log.close()
             self.source.close()
 
-    def _ports(self, server: _Server) -> dict[int, Accept]:
-        """Return the ports that are served, each with the way to serve it at one more socket."""
-        ports: dict[int, Accept] = {}
+    def _sockets(self, server: _Server) -> dict[socket.socket, Accept]:
+        """Return the listening sockets, each with the way to serve one more like it."""
+        sockets: dict[socket.socket, Accept] = {}
         if self.listener is not None:
-            ports[self.listener.getsockname()[1]] = partial(_accept, server, server.config)
+            sockets[self.listener] = partial(_accept, server, server.config)
         if self.tls is not None:
-            ports[self.tls.socket.getsockname()[1]] = partial(server.accept_tls, self.tls)
-        return ports
+            sockets[self.tls.socket] = partial(server.accept_tls, self.tls)
+        return sockets
 
     def _config(self, app: ASGIApp) -> uvicorn.Config:
         _quiet_uvicorn(self.note)
@@ -208,7 +208,9 @@ class BootService:
 async def _accept(server: uvicorn.Server, config: uvicorn.Config, listener: socket.socket) -> asyncio.Server:
     """Take connections at one more socket. The server checks and ends them with its own."""
     return await asyncio.get_running_loop().create_server(
-        lambda: Connection(config=config, server_state=server.server_state, app_state={}), sock=listener
+        lambda: Connection(config=config, server_state=server.server_state, app_state={}),
+        sock=listener,
+        backlog=config.backlog,
     )
 
 
