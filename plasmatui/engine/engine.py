@@ -21,6 +21,7 @@ from plasmatui.engine.health.checks import ChecksRequests
 from plasmatui.engine.health.guard import QuorumGuard
 from plasmatui.engine.health.hardware import HardwareWatch
 from plasmatui.engine.health.health import HealthWatch
+from plasmatui.engine.health.silencing import Silencing
 from plasmatui.engine.health.system_looks import SystemLooks
 from plasmatui.engine.health.systems import Systems
 from plasmatui.engine.health.undeclared import UndeclaredMembers
@@ -283,6 +284,7 @@ class Engine:
             looks=self._looks,
             pending=self._pending,
             failed=self._failed,
+            silencing=Silencing(self._store, self._marks, paths.current, self.refresh),
             commands=RemoteCommands(self._store, self._marks, lambda: self._systems.hosts),
             shells=ShellRequests(
                 self._store, in_use, lambda: self._systems.hosts, self._watch.boots.fingerprints, self._marks

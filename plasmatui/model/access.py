@@ -50,6 +50,7 @@ REQUEST_ROLES: dict[type, Role] = {
     requests.SearchLogs: Role.VIEWER,
     requests.MakeBundle: Role.ADMIN,  # written as the engine's user, to any directory in the request
     requests.EnrolNode: Role.ADMIN,
+    requests.SilenceParts: Role.ADMIN,  # edits the inventory
     AskChecks: Role.VIEWER,
     AskCertificates: Role.VIEWER,
     requests.LookHealth: Role.VIEWER,

@@ -278,6 +278,13 @@ class EnrolReply(msgspec.Struct, frozen=True, tag="enrol"):
     applied: bool
 
 
+class SilencedParts(msgspec.Struct, frozen=True, tag="silenced"):
+    """A node's `ignore_sensors` after the change, and the change of the inventory."""
+
+    names: tuple[str, ...]
+    diff: str
+
+
 class Trends(msgspec.Struct, frozen=True, tag="trends"):
     node: str
     trends: tuple[Trend, ...]
@@ -342,6 +349,7 @@ ReplyBody = (
     | LogHits
     | BundleReply
     | EnrolReply
+    | SilencedParts
     | Certificates
     | PxeReply
     | Past

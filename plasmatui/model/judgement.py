@@ -59,6 +59,12 @@ class Judgement(msgspec.Struct, frozen=True):
         return self.faults[0].verdict if self.faults else Verdict.WELL
 
     @property
+    def silenceable(self) -> tuple[Part, ...]:
+        """The parts whose faults `ignore_sensors` can silence. Services and logins are not among them."""
+        parts = (fault.part for fault in self.faults if fault.part is not None)
+        return tuple(part for part in parts if part.name and part.kind not in (PartKind.LOGIN, PartKind.SERVICE))
+
+    @property
     def findings(self) -> tuple[Finding, ...]:
         """The findings that count, the worst first."""
         return tuple({fault.finding.id: fault.finding for fault in self.faults}.values())

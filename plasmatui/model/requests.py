@@ -334,6 +334,16 @@ class EnrolNode(msgspec.Struct, frozen=True, tag="enrol"):
     apply: bool = False
 
 
+class SilenceParts(msgspec.Struct, frozen=True, tag="silence"):
+    """Add the names of faulty parts to a node's `ignore_sensors`, or remove names. Reply: `SilencedParts`. The
+    inventory is written only with `apply`."""
+
+    node: str
+    add: tuple[str, ...] = ()
+    remove: tuple[str, ...] = ()
+    apply: bool = False
+
+
 class LookHealth(msgspec.Struct, frozen=True, tag="look-health"):
     """Check every service and raft group now, including those that did not answer before. Reply: `Done` when all
     have answered or timed out; the results come with `Changes`. `nodes`: only the services of these."""
@@ -481,6 +491,7 @@ RequestBody = (
     | SearchLogs
     | MakeBundle
     | EnrolNode
+    | SilenceParts
     | AskChecks
     | AskCertificates
     | LookHealth

@@ -45,7 +45,7 @@ ROLES = {kind.__name__.removesuffix("Order"): role for kind, role in ORDER_ROLES
         (Role.ADMIN, "wipe disks", "Install Provision Reprovision Decommission"),
         (Role.ADMIN, "change members", "Add Replace RecoverCluster"),
         (Role.ADMIN, "change BIOS settings and credentials", "SetBios SetBmcPassword CertsRotate SshKeysRotate"),
-        (Role.ADMIN, "change images and the inventory", "ActivateImage RollBackImage EnrolNode Reload"),
+        (Role.ADMIN, "change images and the inventory", "ActivateImage RollBackImage EnrolNode SilenceParts Reload"),
         (Role.ADMIN, "back up, restore and stop the engine", "Backup Restore StopEngine"),
     ],
 )

@@ -204,6 +204,7 @@ async def test_every_request_is_answered(start: Start, tmp_path: Path) -> None:
         wire.FollowLogs(LogFilter()),
         wire.SearchLogs("x"),
         wire.MakeBundle(node, str(tmp_path / "bundle")),
+        wire.SilenceParts("n1"),
         wire.EnrolNode("n9", "52:54:00:00:00:09"),
         wire.AskChecks(("journal", "quorum-voters")),
         wire.AskCertificates(),
@@ -247,7 +248,7 @@ async def test_every_request_is_answered(start: Start, tmp_path: Path) -> None:
         *(wire.ActivateImage, wire.RollBackImage, wire.DismissOperation, wire.AskPlan, wire.AskPlanOutput),
     )
     unsupported = (wire.VerifyImage, wire.AskDriftDiff, wire.AskJournal)
-    inventory = (wire.Reload, wire.EnrolNode)
+    inventory = (wire.Reload, wire.EnrolNode, wire.SilenceParts)
     assert problems == {
         **dict.fromkeys(refused, "refused"),
         **dict.fromkeys(unsupported, "unsupported"),

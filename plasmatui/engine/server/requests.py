@@ -13,6 +13,7 @@ from plasmatui.engine.bundle.evidence import Collector
 from plasmatui.engine.consoles.consoles import ConsoleHub
 from plasmatui.engine.health.checks import ChecksRequests
 from plasmatui.engine.health.health import HealthWatch
+from plasmatui.engine.health.silencing import Silencing
 from plasmatui.engine.health.system_looks import SystemLooks
 from plasmatui.engine.identity.node_files import NodeFiles
 from plasmatui.engine.operations.failed import FailedOperations
@@ -59,6 +60,7 @@ _ACTING = (
     wire.AcknowledgeLoss,
     wire.ActivateImage,
     wire.RollBackImage,
+    wire.SilenceParts,
     wire.PutNote,
     wire.LockNodes,
     wire.UnlockNodes,
@@ -141,6 +143,7 @@ class RequestHandler:
         commands: RemoteCommands,
         pending: PendingPlans,
         failed: FailedOperations,
+        silencing: Silencing,
     ) -> None:
         self._store = store
         self._bmcs = bmcs
@@ -176,6 +179,7 @@ class RequestHandler:
             wire.Here: self._here,
             wire.RunCommand: commands.run,
             wire.CommandInput: commands.pass_input,
+            wire.SilenceParts: silencing.answer,
             **marks.handlers,
             **self._operation_requests.handlers,
             **checks.handlers,

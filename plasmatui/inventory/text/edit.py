@@ -176,6 +176,48 @@ class Editor:
             self._text, self._reading = before
             raise
 
+    def silence(self, name: str, *, add: Row[str] = (), remove: Row[str] = ()) -> tuple[str, ...]:
+        """Change a node's `ignore_sensors`, and return the new list."""
+        old = self._reading.inventory.ignore_sensors
+        parts = tuple(part for part in dict.fromkeys((*old.get(name, ()), *add)) if part not in remove)
+        if parts == old.get(name, ()):
+            return parts
+        expected = {node: each for node, each in (old | {name: parts}).items() if each}
+        before = self._text, self._reading
+        try:
+            self._set_list(name, "ignore_sensors", parts)
+            if not parts and name in self._reading.inventory.ignore_sensors:  # a merge key supplies a list
+                self.set_field(name, "ignore_sensors", [])
+            if self._reading.inventory.ignore_sensors != expected:
+                raise EditError(f"other nodes share the ignore_sensors of {name}; edit the inventory by hand")
+        except EditError:
+            self._text, self._reading = before
+            raise
+        return parts
+
+    def _set_list(self, name: str, key: str, texts: Row[str]) -> None:
+        """Set a list, or remove it if it is empty. In a list with a line for each item, those that stay keep their
+        comments."""
+        if len(self._entry(name).names) > 1:
+            self._split(name, drop=False)
+        entry = self._entry(name)
+        old = _value_of(entry.value, key) if isinstance(entry.value, Mapping) else None
+        if not texts or not isinstance(old, Sequence) or old.flow or old.start < entry.key.end:
+            self.set_field(name, key, list(texts) or None)
+            return
+        text = self._text if self._text.endswith("\n") else self._text + self._break
+        changes: list[tuple[int, int, str]] = []
+        items = [item for item in old.items if isinstance(item, Scalar)]
+        for item in items:
+            if item.text not in texts:
+                changes.append((text.rfind("\n", 0, item.start) + 1, line_end(text, item.end), ""))
+        last = items[-1]
+        dash = text[text.rfind("\n", 0, last.start) + 1 : last.start]
+        present = {item.text for item in items}
+        added = "".join(f"{dash}{flow(each)}{self._break}" for each in texts if each not in present)
+        end = line_end(text, last.end)
+        self._commit(spliced(text, 0, len(text), [*changes, (end, end, added)]), {name})
+
     def add_card(self, name: str, mac: str, address: str = "") -> None:
         """Add a MAC to those of a node, and set its `provisioning_ip` unless `address` is empty. What the node has
         already is not written again."""
