@@ -15,6 +15,7 @@ from plasmatui.cli.settings import SIM_NODES, NoInventoryError, Settings, found_
 
 if TYPE_CHECKING:
     from plasmatui.inventory.inventory import Diagnostic
+    from plasmatui.ui.commands.real import RealCommands
     from plasmatui.ui.options import Connect, Engine
     from plasmatui.ui.welcome import Trouble
 
@@ -42,6 +43,7 @@ def open_screen(settings: Settings) -> int:
     return start(
         TuiOptions(
             path,
+            real_commands,
             read_only=settings.read_only,
             theme=settings.theme or "",
             ascii=settings.ascii or only_ascii(os.environ),
@@ -53,6 +55,12 @@ def open_screen(settings: Settings) -> int:
             guide=settings.sim is None and remote is None and not settings.read_only,
         )
     )
+
+
+def real_commands() -> RealCommands:
+    from plasmatui.cli.for_screen import ScreenCommands
+
+    return ScreenCommands()
 
 
 def _usable(settings: Settings) -> tuple[Settings, Path]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Awaitable, Callable
 from pathlib import Path
-from typing import Protocol, overload
+from typing import TYPE_CHECKING, Protocol, overload
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -14,6 +14,9 @@ from plasmatui.model import wire
 from plasmatui.model.operation import Plan
 from plasmatui.paths import engine_paths
 from plasmatui.paths.remote import Remote
+
+if TYPE_CHECKING:
+    from plasmatui.ui.commands.real import RealCommands
 
 
 class Engine(Protocol):
@@ -57,6 +60,7 @@ class TuiOptions(Struct, frozen=True):
 
     Attributes:
         inventory: the file whose engine is shown, or the address of one on another host (`remote`).
+        real_commands: loads the commands of the command line. The first frame does not need them.
         read_only: the screen and the engine refuse all changes.
         theme: name of a theme; "" is the default.
         ascii: draw only ASCII characters.
@@ -69,6 +73,7 @@ class TuiOptions(Struct, frozen=True):
     """
 
     inventory: Path
+    real_commands: Callable[[], RealCommands]
     read_only: bool = False
     theme: str = ""
     ascii: bool = False

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 import time
 from collections.abc import AsyncIterator, Callable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
@@ -14,6 +15,8 @@ from textual._compositor import Compositor
 from textual.keys import _character_to_key
 from textual.pilot import Pilot
 
+from plasmatui.base.launch import own_command
+from plasmatui.cli.screen import real_commands
 from plasmatui.model.operation import OperationRecord
 from plasmatui.model.words import Role
 from plasmatui.ui.app import PlasmatuiApp
@@ -22,6 +25,7 @@ from plasmatui.ui.dialogs.act import ActDialog
 from plasmatui.ui.lines import Line
 from plasmatui.ui.options import TuiOptions
 from plasmatui.ui.screens.main import MainScreen
+from plasmatui.ui.terminal.child import Child
 from plasmatui.ui.terminal.internals import make_keyboard
 from tests.support.rackengine import printing
 from tests.support.rackworld import RackWorld, rack_world
@@ -120,6 +124,19 @@ def _quick(monkeypatch: pytest.MonkeyPatch) -> None:
     clocks.install(monkeypatch)
 
 
+@pytest.fixture(autouse=True)
+def handed(monkeypatch: pytest.MonkeyPatch) -> list[str]:
+    """The lines that the screen hands to the real command. None runs: it would find no engine of these tests."""
+    lines: list[str] = []
+
+    async def run(child: Child, columns: int, rows: int) -> int:
+        lines.append(shlex.join(child._argv[len(own_command("plasmatui", "-i", "FILE")) :]))
+        return 0
+
+    monkeypatch.setattr(Child, "run", run)
+    return lines
+
+
 @pytest.fixture
 def cockpit(monkeypatch: pytest.MonkeyPatch) -> Callable[..., AbstractAsyncContextManager[Cockpit]]:
     """Starts the app. What a test looks at is drawn by `Cockpit.text`; `frames` draws all that a terminal would get.
@@ -140,7 +157,9 @@ def cockpit(monkeypatch: pytest.MonkeyPatch) -> Callable[..., AbstractAsyncConte
             monkeypatch.setattr(Compositor, "render_update", quick.unseen)
         world = world or FakeWorld()
         if isinstance(world, RackWorld):
-            app = PlasmatuiApp(TuiOptions(world.rack.inventory_path, connect=world.connect, **options), clock=time.time)
+            app = PlasmatuiApp(
+                TuiOptions(world.rack.inventory_path, real_commands, connect=world.connect, **options), clock=time.time
+            )
         else:
             app = make_app(world, **options)
         async with app.run_test(size=size, notifications=True) as pilot:

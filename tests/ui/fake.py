@@ -16,6 +16,7 @@ from typing import Any
 import msgspec
 import pytest
 
+from plasmatui.cli.screen import real_commands
 from plasmatui.client import EngineClient, EngineError, EngineUnreachableError
 from plasmatui.model import wire
 from plasmatui.model.bios import Bios
@@ -377,6 +378,8 @@ class FakeWorld:
             hits = [line for line in self.logs if self.passes(line, body.filter) and re.search(body.pattern, line.text)]
             seqs, walls = [line.seq for line in hits], [line.wall for line in hits]
             return wire.LogHits(tuple(seqs[: body.limit]), tuple(walls[: body.limit]), len(seqs))
+        if isinstance(body, wire.SilenceParts):
+            return wire.SilencedParts(body.add, "")
         if isinstance(body, wire.EnrolNode):
             return wire.EnrolReply(f"--- inventory.yaml\n+  {body.name}:\n+    mac: {body.mac}\n", body.apply)
         if isinstance(body, wire.AskTimeline):
@@ -486,7 +489,9 @@ class FakeWorld:
 
 def make_app(world: FakeWorld, **options: Any) -> PlasmatuiApp:
     """The app on this world, with a frozen clock."""
-    return PlasmatuiApp(TuiOptions(Path("inventory.yaml"), connect=world.connect, **options), clock=lambda: NOW)
+    return PlasmatuiApp(
+        TuiOptions(Path("inventory.yaml"), real_commands, connect=world.connect, **options), clock=lambda: NOW
+    )
 
 
 @contextlib.asynccontextmanager

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import shlex
+
 import pytest
 from rich.cells import cell_len
 
@@ -30,7 +32,12 @@ async def test_power_opens_the_dialog_with_the_set(cockpit) -> None:
 WRONG = [
     ("power cycle", "Missing argument 'SET'"),
     ("power on nothing01", "no node nothing01"),
-    ("certs node01", "expected certs rotate SET"),
+    ("power off node01 -y", "Leave out -y"),
+    ("replace node01 --confirm=node01", "Leave out --confirm"),
+    ("backup node01 --yes", "Leave out --yes"),
+    ("ops retry 1 -y", "Leave out -y"),
+    ("drain node01 -i other.yaml", "Leave out -i"),
+    ("ssh uptime", "no node uptime"),
     ("power up node01", "'up' is not one of"),
     ("bootdev pxe node01 --bios --uefi", "exclude each other"),
     ("bootdev floppy node01", "'floppy' is not one of"),
@@ -50,6 +57,77 @@ async def test_what_is_wrong_is_said_and_nothing_done(cockpit) -> None:
             assert ui.main.prompt.is_open
             assert not ui.world.of(wire.PlanOrder)
             await ui.press("escape")
+
+
+HANDED = {
+    "generations": "generations 'node[01-02]'",
+    "plasmatui generations node05": "generations node05",
+    "sensors": "sensors 'node[01-02]'",
+    "power status": "power status 'node[01-02]'",
+    "bootdev pxe --parallel 1": "bootdev pxe 'node[01-02]' --parallel 1",
+    "update --batch 2 --plan": "update 'node[01-02]' --batch 2 --plan",
+    "lock --reason fans": "lock 'node[01-02]' --reason fans",
+    "ssh df -i ~": "ssh 'node[01-02]' -- df -i '~'",
+    "ssh --timeout 5 -- uptime": "ssh --timeout 5 'node[01-02]' -- uptime",
+    "ssh node[03-04] uptime": "ssh 'node[03-04]' uptime",
+    "ssh node99 reboot": "ssh node99 reboot",
+    "ops cancel 3 --json": "ops cancel 3 --json",
+    "serve pending": "serve pending",
+    "backup list": "backup list",
+    "backup make": "backup make 'node[01-02]'",
+    "help drain": "help drain",
+}
+
+
+async def test_other_lines_go_to_the_real_command_with_the_marked_nodes(cockpit, handed):
+    async with cockpit() as ui:
+        await ui.press("space", "space")
+        for line, expected in HANDED.items():
+            assert CommandLine(ui.main).run(line) == ""
+            await ui.settle(lambda: handed)
+            assert handed.pop() == expected
+            await ui.press("escape")
+        for order in ("drain", "backup"):
+            await command(ui, order)
+            assert (ui.act, ui.dialog.targets) == (order, ("node01", "node02"))
+            await ui.press("escape")
+
+
+async def test_a_read_only_screen_runs_read_only_commands(cockpit, handed):
+    async with cockpit(read_only=True) as ui:
+        await command(ui, "unlock node01")
+        assert handed == ["--read-only unlock node01"]
+
+
+async def test_a_command_for_a_node_that_was_not_named_asks_first(cockpit, handed):
+    async with cockpit() as ui:
+        await ui.find("run a command")
+        await ui.type("echo 'a  b' | wc")
+        await ui.press("enter")
+        await ui.pilot.pause(1)
+        assert not handed
+        await ui.press("y")
+        assert shlex.split(handed[0]) == ["ssh", "node01", "--", "echo 'a  b' | wc"]
+
+
+async def test_the_repairs_are_found_by_their_plain_names(cockpit):
+    first = {
+        "rescue": "nodes.rescue",
+        "sensors": "nodes.sensors",
+        "mute": "nodes.silence",
+        "run command": "nodes.ssh_command",
+        "replace disk": "nodes.retry",
+        "theme": "global.theme",
+        "legend": "global.legend",
+    }
+    async with cockpit() as ui:
+        await ui.press("question_mark")
+        for words, action in first.items():
+            ui.dialog.query_one("#search").value = words
+            await ui.settle()
+            assert ui.dialog.pane.cursor == action
+        await ui.press("enter")
+        assert "drained" in ui.dialog.pane.text
 
 
 async def test_words_of_views(cockpit) -> None:

@@ -118,7 +118,7 @@ def _act(scope: str, act: Act) -> Action:
 
 
 def step_actions(scope: str) -> tuple[Action, ...]:
-    """Create the actions that continue or end what goes on with the selected node."""
+    """Create the actions that look into a node's trouble, mend it, or end what goes on with it."""
     return (
         action(
             f"{scope}.retry",
@@ -140,6 +140,44 @@ def step_actions(scope: str) -> tuple[Action, ...]:
             dialog="ConfirmDialog",
             word="ops cancel NUMBER",
             help="The other nodes of its operation go on. Also cancels a plan that is being prepared.",
+        ),
+        action(
+            f"{scope}.silence",
+            "S",
+            "Silence a known fault, or undo that ...",
+            "silence",
+            confirm=2,
+            role=Role.ADMIN,
+            dialog="ConfirmDialog",
+            help="Writes the part's name into the node's ignore_sensors. The fault stays visible at the node.",
+        ),
+        action(
+            f"{scope}.rescue",
+            "",
+            "Rescue: repair the system from the installer ...",
+            "rescue",
+            confirm=2,
+            dialog="ActDialog",
+            word="boot SET",
+            help="Boots the installer, and wipes nothing. Once that runs, this shows the further steps.",
+        ),
+        action(
+            f"{scope}.ssh_command",
+            "",
+            "Run a command on the marked nodes ...",
+            "ssh_command",
+            confirm=2,
+            dialog="CommandDialog",
+            word="ssh SET COMMAND",
+            help="Runs it over SSH, and shows equal answers once. Without marks, it takes the selected node.",
+        ),
+        action(
+            f"{scope}.sensors",
+            "",
+            "Sensors",
+            "sensors",
+            word="sensors SET",
+            help="Temperatures, fans and supplies, as the BMC reads them now.",
         ),
     )
 

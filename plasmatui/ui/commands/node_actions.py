@@ -7,9 +7,11 @@ from time import monotonic
 from typing import TYPE_CHECKING
 
 from plasmatui.inventory.ranges import fold
+from plasmatui.model.operation import BootOrder
 from plasmatui.model.orders.own import OwnOrder
 from plasmatui.model.words import Role
 from plasmatui.report.operation import asks
+from plasmatui.text import shown
 from plasmatui.ui.nodes.remedies import (
     command_of,
     failed_operation_to_retry,
@@ -19,6 +21,7 @@ from plasmatui.ui.nodes.remedies import (
     worst_of,
 )
 from plasmatui.ui.operations.progress import at_work
+from plasmatui.ui.prompt import PromptUse
 
 if TYPE_CHECKING:
     from plasmatui.ui.screens.parts import Parts
@@ -67,6 +70,34 @@ class NodeActions:
             self._main.orders.give("recover", (node,))
         else:
             self._main.tell(f"nothing failed on {node}")
+
+    def action_silence(self) -> None:
+        """The node under the cursor is the one whose faults are in sight, also while others are marked."""
+        from plasmatui.ui.commands.silencing import Silencer
+
+        node = self._main.view.copy_source()
+        if node in self._main.context.store.nodes:
+            self._main.spawn(Silencer(self._main, node).choose(), "silence")
+
+    def action_rescue(self) -> None:
+        targets = self._targets()
+        self._main.guide.offer("boot", targets, lambda: self._main.orders.give("boot", targets, BootOrder()))
+
+    def action_sensors(self) -> None:
+        self._main.do("sensors", self._targets())
+
+    def action_ssh_command(self) -> None:
+        targets = self._targets()
+
+        def accept(command: str) -> str:
+            if command.strip():
+                self._main.do(shlex.join(("ssh", "--", command)), targets)
+            return ""
+
+        if targets:
+            self._main.ask(PromptUse(f"run on {shown(fold(targets), 30)}: ", accept))
+        else:
+            self._main.tell("no node is marked or under the cursor", "warning")
 
     def action_cancel(self) -> None:
         """Cancel what an operation does on these nodes, or a pending plan."""

@@ -77,7 +77,7 @@ class EnrolDialog(Confirm[wire.EnrolNode]):
             return
         assert isinstance(reply, wire.EnrolReply)
         self._shown = request
-        self.question(_diff(reply.diff), 1)
+        self.question(diff_lines(reply.diff), 1)
         self.set_focus(self.query_one("#cancel"))
 
     def accepted(self) -> None:
@@ -85,5 +85,5 @@ class EnrolDialog(Confirm[wire.EnrolNode]):
             self.dismiss(self._request(True))
 
 
-def _diff(text: str) -> list[TextLine]:
+def diff_lines(text: str) -> list[TextLine]:
     return [text_line((line, _ROLES.get(line[:1], "role-muted"))) for line in text.splitlines()]

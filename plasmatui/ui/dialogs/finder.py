@@ -10,11 +10,13 @@ from textual.widget import Widget
 from textual.widgets import Input
 
 from plasmatui.inventory.ranges import fold
+from plasmatui.report.conditions import legend
 from plasmatui.report.lines import TextLine, text_line
 from plasmatui.ui.commands.action import MOVES, SCOPES, Action
 from plasmatui.ui.commands.actions import ACTIONS, BY_ID, own_actions
 from plasmatui.ui.commands.synonyms import SYNONYMS, searched
 from plasmatui.ui.dialogs.base import Dialog
+from plasmatui.ui.dialogs.lists import ListDialog
 from plasmatui.ui.lines import LinesPane
 from plasmatui.ui.nodes.next_steps import next_steps
 from plasmatui.ui.paragraph import Paragraph
@@ -34,7 +36,21 @@ def score(words: list[str], action: Action) -> int:
         if word not in text:
             return 0
         total += 4 if action.title.lower().startswith(word) else 2 if f" {word}" in named else 1
-    return total
+    is_named_by_all = all(f" {word}" in named for word in words)
+    return total * 2 if is_named_by_all else total
+
+
+class LegendDialog(ListDialog[None]):
+    FITS = True
+
+    def __init__(self) -> None:
+        super().__init__("Legend of signs   esc: close")
+
+    def on_mount(self) -> None:
+        self.show_lines()
+
+    def lines(self) -> list[TextLine]:
+        return legend(self.context.glyphs)
 
 
 class FinderDialog(Dialog[Action]):
@@ -48,7 +64,9 @@ class FinderDialog(Dialog[Action]):
         self.add_class("tall")
         self._scope, self._targets, self._looks_first = scope, nodes, looks_first
         self._search = Input(
-            placeholder="What do you want to do? For example: reboot, sort, ssh", id="search", select_on_focus=False
+            placeholder="What do you want to do? For example: reboot, rescue, ssh, legend",
+            id="search",
+            select_on_focus=False,
         )
         self._search.cursor_blink = False
         self.pane = LinesPane(id="list", wrap=True)
@@ -92,9 +110,10 @@ class FinderDialog(Dialog[Action]):
         self._actions = {action.id: action for actions in sections.values() for action in actions}
         lines: list[TextLine] = []
         if words:
-            lines = [self._line(action) for action in self._found(words)] or [
-                text_line((" nothing found", "role-muted"))
-            ]
+            matches = self._found(words)
+            lines = [self._line(action) for action in matches] or [text_line((" nothing found", "role-muted"))]
+            if matches[:1] == [BY_ID["global.legend"]]:
+                lines += [text_line(), *legend(self.context.glyphs)]
         for title, actions in () if words else sections.items():
             moves = [action for action in actions if action.id.partition(".")[2] in MOVES]
             found = [self._line(action) for action in actions if action not in moves]

@@ -1,0 +1,140 @@
+"""The commands as the screen's `:` line sees them. All that it knows comes from their own declarations."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from typing import Final
+
+import click
+
+from plasmatui.cli.commands import command_names
+from plasmatui.cli.main import cli
+from plasmatui.cli.sets import fold
+from plasmatui.cli.spellings import ALIASES
+from plasmatui.client.orders import SET, kind_named, parameters
+from plasmatui.model.orders import ORDERS
+from plasmatui.ui.commands.real import Call
+
+_NODE_ARGUMENTS: Final = (SET, "node", "words")
+"""Names of the arguments that take nodes."""
+_OTHER_RACK: Final = frozenset(("-i", "--inventory", "--sim"))
+_UNASKED: Final = frozenset(("-y", "--yes", "--confirm"))
+
+
+@dataclass
+class _Line:
+    """The parts of a line. `end`: the index behind the command's name and its arguments, where one more belongs."""
+
+    command: click.Command
+    arguments: list[str] = field(default_factory=list)
+    options: set[str] = field(default_factory=set)
+    end: int = 0
+
+    @property
+    def next_argument(self) -> click.Argument | None:
+        declared = [each for each in self.command.params if isinstance(each, click.Argument)]
+        return next(iter(declared[len(self.arguments) :]), None)
+
+    @property
+    def lacks_nodes(self) -> bool:
+        return self.next_argument is not None and self.next_argument.name in _NODE_ARGUMENTS
+
+    @property
+    def flags(self) -> dict[str, click.Option]:
+        options = (each for each in self.command.params if isinstance(each, click.Option) and not each.hidden)
+        return {flag: option for option in options for flag in (*option.opts, *option.secondary_opts)}
+
+
+def _read(words: Sequence[str]) -> _Line:
+    """Unlike click's parser, this takes incomplete lines, and neither prints nor opens anything."""
+    line = _Line(cli)
+    rest = iter(enumerate(words, 1))
+    for end, word in rest:
+        if word == "--":
+            break
+        if word.startswith("-") and word != "-":
+            flag = word.partition("=")[0] if word.startswith("--") else word[:2]
+            line.options.add(flag)
+            if word in line.flags and not line.flags[word].is_flag:
+                next(rest, None)
+            continue
+        line.end = end
+        below = None if line.arguments else _below(line.command, word)
+        if below is not None:
+            line.command = below
+            continue
+        line.arguments.append(word)
+        if _runs_on_nodes(line.command):
+            break
+    if not _runs_on_nodes(line.command):
+        line.arguments += [word for _, word in rest]
+    return line
+
+
+def _below(command: click.Command, word: str) -> click.Command | None:
+    if not isinstance(command, click.Group):
+        return None
+    return command.get_command(click.Context(command), ALIASES.get(word, word) if command is cli else word)
+
+
+def _runs_on_nodes(command: click.Command) -> bool:
+    """Whether the words after its nodes are a command for them, as those of `ssh` are."""
+    return command.context_settings.get("allow_interspersed_args") is False
+
+
+def _is_declared_form(line: _Line, words: Sequence[str]) -> bool:
+    """Whether an order is written as the screen's parser takes it. `backup make` is not, since `make` is no node."""
+    kind = kind_named(words)
+    if kind is None:
+        return False
+    before_nodes, _ = parameters(kind)
+    return bool(before_nodes) or line.command.name == ORDERS[kind].words.split()[-1]
+
+
+class ScreenCommands:
+    """Implements `RealCommands`."""
+
+    def names(self) -> list[str]:
+        return [*command_names(), *ALIASES]
+
+    def following(self, words: Sequence[str], nodes: Sequence[str]) -> list[str]:
+        line = _read(words)
+        if line.command is cli or (_runs_on_nodes(line.command) and line.arguments):
+            return []
+        if line.next_argument is not None and isinstance(line.next_argument.type, click.Choice):
+            return [str(choice) for choice in line.next_argument.type.choices]
+        found: list[str] = []
+        if isinstance(line.command, click.Group) and not line.arguments:
+            found += [name for name, each in line.command.commands.items() if not each.hidden]
+        if any(each.name in _NODE_ARGUMENTS for each in line.command.params):
+            found += nodes
+        unused = (flag for flag in line.flags if flag not in line.options | _UNASKED)
+        return found + [flag for flag in unused if flag.startswith("--")]
+
+    def call(self, words: Sequence[str], marked: Sequence[str]) -> Call:
+        line = _read(words)
+        if other := (line.options & _OTHER_RACK).difference(line.flags):
+            raise ValueError(f"Leave out {min(other)}: a command of this screen is for its rack. :clusters switches.")
+        is_default_order = isinstance(line.command, click.Group) and kind_named(words) is not None
+        is_order = is_default_order or "--detach" in line.flags
+        unasked = line.options & _UNASKED
+        if is_order and unasked:
+            raise ValueError(f"Leave out {min(unasked)}: on the screen, an order always shows its plan and asks.")
+
+        has_dialog = is_order and _is_declared_form(line, words)
+        is_for_nodes = _runs_on_nodes(line.command)
+        whole = list(words) if is_for_nodes else [os.path.expanduser(word) for word in words]
+        if "--no-screen" in line.flags:
+            whole.append("--no-screen")
+        # The nodes of `ops` are those of an operation, which have nothing to do with the marks.
+        if not marked or not line.lacks_nodes or words[0] == "ops":
+            return Call(tuple(whole), has_dialog)
+        if is_for_nodes:  # its own options must stay before the nodes
+            whole.insert(whole.index("--") if "--" in whole else len(whole), fold(marked))
+        else:
+            whole.insert(line.end, fold(marked))
+        # For one node and no options, `ssh` is plain ssh, which does not ask.
+        is_plain_ssh = is_for_nodes and len(marked) == 1 and not line.options
+        return Call(tuple(whole), has_dialog, needs_question=is_plain_ssh or bool(unasked))
