@@ -1,4 +1,4 @@
-# An image for `plasmatui serve` (docs/boot-service.md). It has no nix, so it cannot build or install systems.
+# An image for `plasmatui serve` (docs/boot/boot-service.md). It has no nix, so it cannot build or install systems.
 # A dnsmasq older than Debian 13's would also need CAP_NET_ADMIN.
 ARG BASE=debian:trixie-slim
 FROM $BASE

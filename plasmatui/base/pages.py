@@ -1,13 +1,101 @@
-"""Find the documentation: in the installed package, or beside it in a checkout."""
+"""List, find and search the pages of the manual: in the installed package, or beside it in a checkout.
+
+A page is known by its file's name without `.md`, which is unique, so no caller needs to know its folder.
+"""
 
 from __future__ import annotations
 
+import os
+import re
+from collections.abc import Sequence
+from dataclasses import dataclass
 from pathlib import Path
 
 import plasmatui
 
 INDEX = "README.md"
-TROUBLESHOOTING = "troubleshooting.md"
+TROUBLESHOOTING = "reference/troubleshooting.md"
+
+FOLDERS = {
+    "start": "Start",
+    "tasks": "Tasks",
+    "repair": "When something is wrong",
+    "boot": "Network boot",
+    "reference": "Reference",
+    "develop": "Develop plasmatui",
+}
+"""The folders with their titles, in reading order."""
+
+LINK = re.compile(r"\[([^\]]+)\]\(([^)\s]+)\)")
+"""A link's text and its target."""
+
+_HEADING = re.compile(r"(#+) (.+)")
+_BESIDE = ("README.md", "CHANGELOG.md", "CONTRIBUTING.md")
+
+
+@dataclass(frozen=True)
+class Section:
+    """A heading with the text below it. The first section of a page is the whole page."""
+
+    page: Page
+    heading: str
+    level: int
+    text: str
+    """With the heading's line, and with all sections below this one."""
+    own_text: str
+    """Only up to the next heading."""
+
+    @property
+    def anchor(self) -> str:
+        return anchor_of(self.heading)
+
+
+@dataclass(frozen=True)
+class Page:
+    name: str
+    folder: str
+    """One of `FOLDERS`, or empty for the index and for the files beside the manual."""
+    path: Path
+
+    def text(self) -> str:
+        return self.path.read_text(encoding="utf-8")
+
+    def title(self) -> str:
+        return self.text().partition("\n")[0].lstrip("# ")
+
+    def sections(self) -> list[Section]:
+        lines = self.text().splitlines(keepends=True)
+        levels = _heading_levels(lines)
+        sections = []
+        for start, level in levels.items():
+            later = [number for number in levels if number > start]
+            own_end = next(iter(later), None)
+            end = next((number for number in later if levels[number] <= level), None)
+            heading = lines[start].lstrip("#").strip()
+            sections.append(Section(self, heading, level, "".join(lines[start:end]), "".join(lines[start:own_end])))
+        return sections
+
+    def section(self, heading: str) -> Section | None:
+        """Return the section with exactly this heading or anchor."""
+        anchor = anchor_of(heading)
+        return next((section for section in self.sections() if section.anchor == anchor), None)
+
+    def linked_file(self, target: str) -> Path:
+        """Return the file that a link of this page leads to."""
+        file = target.partition("#")[0]
+        return Path(os.path.normpath(self.path.parent / file)) if file else self.path
+
+    def linked_page(self, target: str) -> Page | None:
+        """Return the page that a link of this page leads to, or None if it leads to something else."""
+        file = self.linked_file(target)
+        return next((page for page in all_pages() if page.path == file), None)
+
+
+@dataclass(frozen=True)
+class Hit:
+    section: Section
+    line: str
+    """The line of the section that fits the search best, without the targets of its links."""
 
 
 def docs_dir() -> Path:
@@ -17,6 +105,59 @@ def docs_dir() -> Path:
     return inside if inside.is_dir() else package.parent / "docs"
 
 
+def all_pages() -> list[Page]:
+    """Return the pages by folder, and then `index`, `readme`, `changelog` and `contributing`."""
+    root = docs_dir()
+    pages = [Page(path.stem, folder, path) for folder in FOLDERS for path in sorted((root / folder).glob("*.md"))]
+    others = [Page("index", "", root / INDEX)]
+    others += [Page(Path(file).stem.lower(), "", root.parent / file) for file in _BESIDE]
+    return pages + [page for page in others if page.path.is_file()]
+
+
+def find_page(name: str) -> Page | None:
+    """Return a page by its name. Folders and `.md` are ignored, so `docs/repair.md` in an old message is found too."""
+    wanted = "index" if name == INDEX else name.rpartition("/")[2].removesuffix(".md").lower()
+    return next((page for page in all_pages() if page.name == wanted), None)
+
+
+def search(query: str, pages: Sequence[Page] | None = None) -> list[Hit]:
+    """Return the sections in which each word of the query begins a word, best first. Case is ignored."""
+    words = [re.compile(rf"(?<![a-z0-9]){re.escape(word)}", re.IGNORECASE) for word in query.split()]
+    if not words:
+        return []
+
+    def words_in(text: str) -> int:
+        return sum(1 for word in words if word.search(text))
+
+    hits = []
+    for page in all_pages() if pages is None else pages:
+        for section in page.sections():
+            text = LINK.sub(r"\1", section.own_text)
+            if words_in(text) == len(words):
+                lines = [line.strip() for line in text.splitlines()[1:] if line.strip()]
+                hits.append(Hit(section, max(lines, key=words_in, default="")))
+    return sorted(hits, key=lambda hit: (-words_in(hit.section.heading), -words_in(hit.line)))
+
+
+def anchor_of(heading: str) -> str:
+    """Return a heading's anchor in the form that repository web pages use."""
+    words = re.sub(r"[^\w\- ]", "", heading.lstrip("#").strip().lower())
+    return words.replace(" ", "-")
+
+
 def finding_page(finding: str) -> str:
     """Return where the documentation explains a finding, for display."""
     return f"docs/{TROUBLESHOOTING}#{finding}"
+
+
+def _heading_levels(lines: Sequence[str]) -> dict[int, int]:
+    """Return the level of each heading by the index of its line. A comment in a fenced block is no heading."""
+    levels = {}
+    fenced = False
+    for number, line in enumerate(lines):
+        heading = _HEADING.match(line)
+        if line.lstrip().startswith("```"):
+            fenced = not fenced
+        elif heading and not fenced:
+            levels[number] = len(heading[1])
+    return levels

@@ -132,7 +132,7 @@ async def boot_service(context: Context) -> Found:
 
 
 async def boot_service_health(context: Context) -> Found:
-    """Return the health that the boot service reports (docs/boot-service.md)."""
+    """Return the health that the boot service reports (docs/boot/boot-service.md)."""
     from plasmatui.checks import web
 
     connected = await boot_service(context)

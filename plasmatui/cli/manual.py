@@ -1,7 +1,7 @@
 """Generate the reference of all commands: run `python -m plasmatui.cli.manual` in the root of the sources.
 
-Writes `docs/commands.md` with the notes of `plasmatui/cli/manual.md`, the manual page `docs/plasmatui.1` (man-pages(7),
-groff_man(7)), and `docs/troubleshooting.md` from the catalogue of findings.
+Writes the page `commands` with the notes of `plasmatui/cli/manual.md`, the manual page `docs/plasmatui.1`
+(man-pages(7), groff_man(7)), and the page `troubleshooting` from the catalogue of findings.
 """
 
 from __future__ import annotations
@@ -116,7 +116,7 @@ def _options(command: click.Command, context: click.Context) -> Iterator[tuple[s
 
 
 def markdown() -> str:
-    """Return `docs/commands.md`: the head of the notes, then each command with its note."""
+    """Return `docs/reference/commands.md`: the head of the notes, then each command with its note."""
     head, *sections = re.split(r"(?m)^## (?=plasmatui\b)", NOTES.read_text(encoding="utf-8"))
     notes = {path: text.strip("\n") for path, _, text in (section.partition("\n") for section in sections)}
     head = head.replace("EXIT_CODES\n", _table("Code", EXIT_CODES))
@@ -220,9 +220,9 @@ def _roff(text: str) -> str:
 
 
 DOCUMENTS: dict[str, Callable[[], str]] = {
-    "commands.md": markdown,
+    "reference/commands.md": markdown,
     "plasmatui.1": manual_page,
-    "troubleshooting.md": troubleshooting,
+    "reference/troubleshooting.md": troubleshooting,
 }
 """File in `docs/` -> function that generates it."""
 

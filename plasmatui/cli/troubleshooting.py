@@ -1,4 +1,4 @@
-"""Generate `docs/troubleshooting.md`: all findings and failures by stage. Run `python -m plasmatui.cli.manual`."""
+"""Generate the page `troubleshooting`: all findings and failures by stage. Run `python -m plasmatui.cli.manual`."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ The sections follow the stages of a boot. Each entry has the cause, typical line
 and what to do; it is an error unless it says otherwise. `plasmatui explain FINDING` also says what exactly raises it.
 Where a message has a more exact cause or remedy, they stand above its lines; words in capitals, such as DEVICE, are
 taken from the message. What is shown if no rule knows a message, and how to add your own, is in
-[boots.md](boots.md#when-no-rule-knows-the-cause).
+[boots.md](../repair/boots.md#when-no-rule-knows-the-cause).
 """
 
 

@@ -8,8 +8,8 @@ from pathlib import Path
 from plasmatui.paths import make_private
 
 STARTER = """\
-# The machines of this rack. Every key is described in docs/inventory.md; `plasmatui check` names every mistake with its
-# place. Replace the addresses, then add nodes: the fewest keys that are of use are `bmc` and, to watch boots, `mac`.
+# The machines of this rack. `plasmatui help reference/inventory` describes every key.
+# `plasmatui check` names every mistake with its place. Replace the addresses, then add nodes: the fewest keys that are of use are `bmc` and, to watch boots, `mac`.
 
 version: 1
 

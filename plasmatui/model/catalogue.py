@@ -78,7 +78,7 @@ class Entry(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class Section(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """One file, and one section of `docs/troubleshooting.md`."""
+    """One file, and one section of `docs/reference/troubleshooting.md`."""
 
     title: str
     about: str

@@ -24,7 +24,7 @@ DEFAULTS: Final = {
 }
 """Seconds of a phase that has never run at this site. They are assumptions, not measurements: a server spends three
 minutes in its firmware and one in its boot, 6 GB cross a link of 1 Gbit/s in a minute, a build finds its packages in a
-cache, and the other phases are a few calls or a restart of services. `docs/operations.md` states them."""
+cache, and the other phases are a few calls or a restart of services. `docs/repair/operations.md` states them."""
 
 OVERDUE: Final = 0.05
 """Share of its expected time that is left of a phase until it ends or is overdue."""

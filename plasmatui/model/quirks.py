@@ -1,6 +1,6 @@
 """What BMCs do differently from the standards, or only for a moment. Each row names its source.
 
-Only behaviour that a driver cannot find out by trying has a row in `QUIRKS`. docs/vendors.md also lists the rest.
+Only behaviour that a driver cannot find out by trying has a row in `QUIRKS`. The page `vendors` also lists the rest.
 """
 
 from dataclasses import dataclass

@@ -7,7 +7,6 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from plasmatui.base.pages import finding_page
 from plasmatui.model.node import Finding
 from plasmatui.report import glyphs
 from plasmatui.report.glyphs import Glyphs
@@ -97,4 +96,4 @@ def finding_lines(glyph: Glyphs, finding: Finding, *, whole: bool = False) -> li
 
 def page_line(finding: str) -> TextLine:
     """Return the page that explains a finding."""
-    return text_line((f"   {finding_page(finding)}   plasmatui explain {finding}", "role-muted"))
+    return text_line((f"   plasmatui explain {finding}", "role-muted"))

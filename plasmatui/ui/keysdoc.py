@@ -1,4 +1,4 @@
-"""Generate `docs/keys.md` from the registry: `python -m plasmatui.ui.keysdoc > docs/keys.md`."""
+"""Generate `docs/reference/keys.md` from the registry: `python -m plasmatui.ui.keysdoc > docs/reference/keys.md`."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from plasmatui.ui.commands.actions import ACTIONS
 
 _HEAD = """# Keys
 
-This page is generated from the registry of actions (`python -m plasmatui.ui.keysdoc > docs/keys.md`).
+This page is generated from the registry of actions (`python -m plasmatui.ui.keysdoc > docs/reference/keys.md`).
 
 Lower-case looks, UPPER-CASE acts: no lower-case letter, Enter, Backspace or Delete ever changes a machine. An acting
 key opens a dialog with the decision and Cancel in focus; tab shows the steps. Levels: 1 reversible,

@@ -1,4 +1,4 @@
-"""Run the benches of docs/performance.md, and write their rows anew: `python -m tests.bench.page [BENCH ...]`.
+"""Run the benches of the page `performance`, and write their rows anew: `python -m tests.bench.page [BENCH ...]`.
 
 The page is written after each bench. The rows of benches that were not chosen, or that failed, stay as they are. Each
 bench has its peers from its own run, and names the load under which it began.
@@ -20,7 +20,7 @@ from tests.bench import cockpit, consoles, replay
 from tests.bench.__main__ import BENCHES, cancel_on_signals
 from tests.bench.report import Figure, Report
 
-PAGE = Path(__file__).parents[2] / "docs/performance.md"
+PAGE = Path(__file__).parents[2] / "docs/reference/performance.md"
 HEAD = "| Bench (load) | Measured | plasmatui | Beside it | Ratio |\n|---|---|---|---|---|\n"
 COCKPIT = "cockpit of 1000 nodes"
 

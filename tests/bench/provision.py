@@ -31,7 +31,7 @@ SELF_TEST = 120.0
 DL380 over one minute after a random delay of up to two (coreboot's mailing list)."""
 
 EVALUATION = 8.0
-"""Seconds on one core, as measured with real nix (docs/performance.md)."""
+"""Seconds on one core, as measured with real nix (docs/reference/performance.md)."""
 
 BUILD = sum(seconds for _, seconds in building._STEPS) + building._LAST_SECONDS
 """Seconds on one core for a system whose packages are there. This is the simulator's guess, as are the seconds of

@@ -1,4 +1,4 @@
-"""What docs/team.md promises about locks and notes, row by row. The shared store is a script here."""
+"""What docs/tasks/team.md promises about locks and notes, row by row. The shared store is a script here."""
 
 import asyncio
 import time

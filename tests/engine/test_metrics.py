@@ -276,7 +276,7 @@ async def test_dashboard_and_alerts_ask_for_what_there_is(rig: Rig) -> None:
         assert text.count("(") == text.count(")"), text
         for name in re.findall(r"rate\((plasmatui_[a-z0-9_]+)", text):
             assert families[name] in ("counter", "histogram"), text
-    documented = (ROOT / "docs/metrics.md").read_text()
+    documented = (ROOT / "docs/tasks/metrics.md").read_text()
     bases = {re.sub(r"_(bucket|sum|count)$", "", name) for name in families}
     assert sorted(name for name in bases if f"`{name}`" not in documented) == []
 

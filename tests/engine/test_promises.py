@@ -1,4 +1,4 @@
-"""What docs/team.md promises about roles and docs/engine.md about the engine, row by row."""
+"""What docs/tasks/team.md promises about roles and docs/tasks/engine.md about the engine, row by row."""
 
 from __future__ import annotations
 

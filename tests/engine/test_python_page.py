@@ -10,7 +10,7 @@ from pathlib import Path
 
 from plasmatui.model.words import Power
 
-PAGE = (Path(__file__).parents[2] / "docs/python.md").read_text()
+PAGE = (Path(__file__).parents[2] / "docs/reference/python.md").read_text()
 
 
 async def test_example_switches_on_what_is_off(start):

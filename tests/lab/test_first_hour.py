@@ -72,7 +72,7 @@ def lab(request, tmp_path) -> Iterator[JumpLab]:
 
 @pytest.mark.timeout(3600 if checkouts() else 1800)
 def test_three_commands_lead_to_the_installer_s_login(lab: JumpLab) -> None:
-    commands, page = manual("docs/real-rack.md")
+    commands, page = manual("docs/start/real-rack.md")
     assert len(commands) == 3
     assert manual("README.md")[0] == commands
     answers = {

@@ -23,7 +23,7 @@ from tests.support.watched import headlines
 
 pytestmark = [pytest.mark.lab, pytest.mark.real_time, pytest.mark.needs("ipmi_sim", "curl")]
 
-PAGE = (Path(__file__).parents[2] / "docs/hooks.md").read_text()
+PAGE = (Path(__file__).parents[2] / "docs/tasks/hooks.md").read_text()
 RECORDS = (sdr.compact_record(1, sdr.REPOSITORY.sensors[41]), sdr.full_record(2, sdr.REPOSITORY.sensors[10]))
 SENSORS = (
     "".join(f"main_sdr_add 0x20 {' '.join(map(hex, record))}\n" for record in RECORDS)

@@ -45,7 +45,7 @@ pytestmark = [
 ROOT = Path(__file__).parents[2]
 EXAMPLES = {
     f"{page.name}-{index}": text
-    for page in (ROOT / "README.md", *sorted((ROOT / "docs").glob("*.md")))
+    for page in (ROOT / "README.md", *sorted((ROOT / "docs").rglob("*.md")))
     for index, text in enumerate(re.findall(r"^```nix\n(.*?)^```", page.read_text(), re.MULTILINE | re.DOTALL))
 }
 OTHER_SERVICES = """\

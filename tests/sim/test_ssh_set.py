@@ -24,7 +24,7 @@ def site(services_without_tls):
 
 
 def test_equal_answers_are_folded_and_an_unreachable_node_is_named(site):
-    page = (Path(__file__).parents[2] / "docs/nodes.md").read_text()
+    page = (Path(__file__).parents[2] / "docs/tasks/nodes.md").read_text()
     (line,) = (line for line in page.splitlines() if line.startswith("    plasmatui ssh"))
     done = site.cli(*shlex.split(line)[1:])
     assert (done.code, done.out) == (3, f"{RUNNING}: 6.12.41\n")

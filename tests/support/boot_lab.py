@@ -205,7 +205,7 @@ def order(work: Path, *words: str) -> None:
 
 
 def publish(work: Path) -> None:
-    """As docs/pxe.md says it: publish the image, render, and put the files at their places."""
+    """As docs/boot/pxe.md says it: publish the image, render, and put the files at their places."""
     for place in ("/run", "/srv", "/var/lib"):
         mount("-t", "tmpfs", "-o", "mode=755", "lab", place)
     for place in ("kea", "misc", "nginx"):

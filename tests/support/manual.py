@@ -1,13 +1,12 @@
 """The commands and files that a section of the manual shows."""
 
 import re
-from pathlib import Path
 
-DOCS = Path(__file__).parents[2] / "docs"
+from plasmatui.base.pages import find_page
 
 
 def section(page, heading):
-    return (DOCS / page).read_text().split(f"\n## {heading}\n")[1].split("\n## ")[0]
+    return find_page(page).text().split(f"\n## {heading}\n")[1].split("\n## ")[0]
 
 
 def commands(page, heading):

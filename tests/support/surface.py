@@ -58,7 +58,7 @@ def exit_codes() -> Names:
 
 def metrics() -> Names:
     """Those that the documentation names; another test compares it with the program."""
-    text = (PACKAGE.parent / "docs" / "metrics.md").read_text(encoding="utf-8")
+    text = (PACKAGE.parent / "docs/tasks/metrics.md").read_text(encoding="utf-8")
     return {name: [] for name in re.findall(r"\bplasmatui_[a-z_]+[a-z]\b", text)}
 
 

@@ -1,4 +1,4 @@
-"""Every key that docs/keys.md names is pressed in its view, and reaches its action."""
+"""Every key that docs/reference/keys.md names is pressed in its view, and reaches its action."""
 
 from __future__ import annotations
 

@@ -10,7 +10,7 @@ from plasmatui.model.words import PowerAction
 from plasmatui.ui.commands.keymap import default_keymap
 
 PAGES = Path(__file__).parents[2] / "docs"
-PAGE = " ".join((PAGES / "first-steps.md").read_text().split())
+PAGE = " ".join((PAGES / "start/first-steps.md").read_text().split())
 
 
 async def test_the_first_order(rack_cockpit) -> None:
@@ -41,7 +41,7 @@ async def test_the_views_and_leaving(cockpit) -> None:
 
 def test_the_screens_page_names_keys_as_they_are() -> None:
     """What they do is played in test_keys.py and in the tests of each."""
-    page = (PAGES / "screen.md").read_text()
+    page = (PAGES / "reference/screen.md").read_text()
     keys = default_keymap()
     named = {
         "n": "nodes.attention", "/": "nodes.filter", "tab": "nodes.condition", "b": "nodes.group", "T": "nodes.table",

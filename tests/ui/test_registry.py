@@ -181,8 +181,10 @@ def test_keys_as_people_type_them() -> None:
 
 
 def test_the_documented_keys_are_current() -> None:
-    path = Path(__file__).parents[2] / "docs" / "keys.md"
-    assert path.read_text(encoding="utf-8") == keys_document(), "run: python -m plasmatui.ui.keysdoc > docs/keys.md"
+    path = Path(__file__).parents[2] / "docs/reference/keys.md"
+    assert path.read_text(encoding="utf-8") == keys_document(), (
+        "run: python -m plasmatui.ui.keysdoc > docs/reference/keys.md"
+    )
 
 
 def test_a_keymap_from_before_keeps_its_keys(tmp_path: Path) -> None:

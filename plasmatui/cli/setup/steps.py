@@ -164,7 +164,8 @@ def _extend_inventory(files: Files, answers: Answers, questions: Questions) -> b
     pxe = inventory.pxe
     if files.has_setting("pxe") and not pxe.builtin:
         hint = (
-            "keep them (docs/pxe.md) and add machines with plasmatui discover, or remove `pxe` from the inventory and "
+            "keep them (`plasmatui help pxe`) and add machines with plasmatui discover, "
+            "or remove `pxe` from the inventory and "
             "run plasmatui setup again"
         )
         raise Failure(USAGE, "the inventory already describes your own boot servers, so nothing was changed", hint)

@@ -1,4 +1,4 @@
-"""Every action of the screen, once: keys, footer, finder, `docs/keys.md` and `keymap.yaml` come from here.
+"""Every action of the screen, once: keys, footer, finder, `docs/reference/keys.md` and `keymap.yaml` come from here.
 
 Rule of the keys: lower-case looks, UPPER-CASE acts. An action that changes something has a confirm level and a dialog,
 and its keys are upper-case letters. An action that only looks has lower-case keys, except for those known from pagers

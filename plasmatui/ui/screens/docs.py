@@ -8,7 +8,7 @@ from itertools import cycle, zip_longest
 from textual import events
 from textual.app import ComposeResult
 
-from plasmatui.base.pages import INDEX, docs_dir
+from plasmatui.base.pages import INDEX, docs_dir, find_page
 from plasmatui.report.lines import Part, TextLine, text_line
 from plasmatui.ui.commands.keymap import typed
 from plasmatui.ui.lines import Line, LinesPane
@@ -52,7 +52,8 @@ class DocsScreen(PacedScreen[None]):
     def _show(self, target: str) -> None:
         name, _, anchor = target.partition("#")
         self._page = name or self._page
-        path = docs_dir() / self._page
+        page = find_page(self._page)
+        path = page.path if page else docs_dir() / self._page
         try:
             lines = page_lines(path.read_text(encoding="utf-8"), self.app.size.width - 1)
         except (OSError, UnicodeDecodeError) as error:
@@ -148,7 +149,7 @@ def page_lines(text: str, width: int = 120) -> list[TextLine]:
 def _prose(text: str, number: int) -> TextLine:
     """Return text with its links. The first link to one of our pages can be followed."""
     text = _PICTURE.sub(r"(picture: \1)", text)
-    targets = [found[2] for found in _LINK.finditer(text) if re.match(r"[\w-]*(\.md)?(#|$)", found[2])]
+    targets = [found[2] for found in _LINK.finditer(text) if re.match(r"([\w./-]*\.md)?(#|$)", found[2])]
     parts: list[Part] = []
     end = 0
     for found in _LINK.finditer(text):

@@ -61,7 +61,7 @@ def write_jump_host(rack: Rack) -> None:
     shutil.copy("key.pub", home / ".ssh/authorized_keys")
     for name in ("plasmatui", "docs", "themes"):
         shutil.copytree(SOURCES / name, home / "plasmatui" / name, ignore=shutil.ignore_patterns("__pycache__"))
-    for name in ("pyproject.toml", "README.md", "LICENSE", "inventory.yaml"):
+    for name in ("pyproject.toml", "README.md", "CHANGELOG.md", "CONTRIBUTING.md", "LICENSE", "inventory.yaml"):
         shutil.copy(SOURCES / name, home / "plasmatui")
     if rack.sources:
         installing.prepare(ROOT)

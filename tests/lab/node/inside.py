@@ -117,7 +117,7 @@ def start_etcd(name: str) -> subprocess.Popen[bytes]:
 
 
 def start_pxe_servers(lab: Lab, setup: Setup) -> list[subprocess.Popen[bytes]]:
-    """As docs/pxe.md has it: dnsmasq with the rendered file, `serve`, and the installer's image."""
+    """As docs/boot/pxe.md has it: dnsmasq with the rendered file, `serve`, and the installer's image."""
     plasmatui = (*PLASMATUI, "-i", lab.inventory)
     for loader in LOADERS:
         shutil.copy(loader, "/lab/tftp")

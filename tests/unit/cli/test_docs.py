@@ -18,7 +18,7 @@ from plasmatui.nix.failrules import all_rules
 from plasmatui.watch.rules import remedies
 
 ROOT = Path(__file__).parents[3]
-MANUAL_WORDS = frozenset(re.findall(r"[\w-]+", (ROOT / "docs/commands.md").read_text()))
+MANUAL_WORDS = frozenset(re.findall(r"[\w-]+", (ROOT / "docs/reference/commands.md").read_text()))
 EXAMPLES = re.compile(r"(?m)^    plasmatui (.*?)(?:   .*|>.*)?$")
 INLINE = re.compile(r"`plasmatui ([^`]*)`")
 
@@ -54,7 +54,7 @@ def test_lists_of_commands_show_whole_sentences() -> None:
 
 def test_operators_manual_explains_every_finding() -> None:
     """Each stands in one section of the page, which another test holds against the catalogue, with how it is seen."""
-    text = (ROOT / "docs/troubleshooting.md").read_text()
+    text = (ROOT / "docs/reference/troubleshooting.md").read_text()
     assert [name for name in (*FINDINGS, *FAILURES) if text.count(f"\n### {name}\n") != 1] == []
     placed = [entry.id for entry in entries()]
     assert sorted(placed) == sorted(SIGNS) == sorted((*FINDINGS, *FAILURES))
@@ -83,7 +83,7 @@ def test_every_finding_is_explained(name: str, capsys: pytest.CaptureFixture[str
     told = capsys.readouterr().out
     assert re.search(r"^cause: +\S.*\.$", told, re.M)
     assert re.search(r"^remedy: +\S.*\.$", told, re.M)
-    assert re.search(rf"^page: +docs/troubleshooting.md#{name}$", told, re.M)
+    assert re.search(rf"^page: +docs/reference/troubleshooting.md#{name}$", told, re.M)
 
 
 REMEDIES = {name: kind.remedy for name, kind in (FINDINGS | FAILURES).items()}
@@ -117,7 +117,7 @@ def test_examples_are_understood(monkeypatch: pytest.MonkeyPatch) -> None:
             monkeypatch.setattr(command, "callback", lambda *_, **__: 0)
     monkeypatch.setattr("plasmatui.cli.screen.open_screen", lambda _: 0)
     monkeypatch.setattr("os.access", lambda *_, **__: True)  # this host may have an example's log, closed to this user
-    pages = [ROOT / "README.md", *(page for page in (ROOT / "docs").glob("*.md") if page.name != "troubleshooting.md")]
+    pages = [ROOT / "README.md", *(page for page in (ROOT / "docs").rglob("*.md") if page.name != "troubleshooting.md")]
     text = "\n".join(page.read_text() for page in pages)
     examples = [*EXAMPLES.findall(text), *INLINE.findall(text)]
     examples = [line for line in examples if " " in line and not re.search(r"[A-Z]{3,}| \[-|\.\.\.|\|", line)]

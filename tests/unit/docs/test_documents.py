@@ -10,11 +10,12 @@ from pathlib import Path
 import click
 import pytest
 
+from plasmatui.base.pages import all_pages, find_page
 from plasmatui.cli.main import cli
 from plasmatui.cli.manual import DOCUMENTS
 
 ROOT = Path(__file__).parents[3]
-PAGES = sorted([ROOT / "README.md", ROOT / "CHANGELOG.md", ROOT / "CONTRIBUTING.md", *(ROOT / "docs").glob("*.md")])
+PAGES = sorted([ROOT / "README.md", ROOT / "CHANGELOG.md", ROOT / "CONTRIBUTING.md", *(ROOT / "docs").rglob("*.md")])
 NAMES = [str(page.relative_to(ROOT)) for page in PAGES]
 
 _LINK = re.compile(r"\[[^\]]*\]\(([^)\s]+)\)")
@@ -46,17 +47,15 @@ def test_links_lead_somewhere(name: str) -> None:
         assert not anchor or anchor in anchors(there.read_text()), f"{name}: {target}"
 
 
-def test_the_first_page_names_every_page() -> None:
-    linked = {target.partition("#")[0] for target in _LINK.findall((ROOT / "README.md").read_text())}
-    pages = {f"docs/{page.name}" for page in (ROOT / "docs").glob("*.md")}
-    assert sorted(pages - linked) == []
+def test_every_page_is_found_by_its_name() -> None:
+    assert sorted(find_page(page.name).path for page in all_pages()) == PAGES
 
 
 def test_the_index_names_every_page() -> None:
     """An installed program has only this one, and the screen's reader follows the first link of a line."""
     lines = (ROOT / "docs/README.md").read_text().splitlines()
-    linked = {found[1] for line in lines if (found := _LINK.search(line))}
-    assert sorted({page.name for page in (ROOT / "docs").glob("*.md")} - linked) == ["README.md"]
+    linked = {Path(found[1]).name for line in lines if (found := _LINK.search(line))}
+    assert sorted({page.name for page in (ROOT / "docs").rglob("*.md")} - linked) == ["README.md"]
 
 
 @pytest.mark.parametrize("name", [*NAMES, "docs/plasmatui.1"])

@@ -553,7 +553,7 @@ def test_a_thousand_nodes_load(tmp_path: Path) -> None:
 
 
 def test_the_references_example_loads_and_every_key_is_described(tmp_path: Path) -> None:
-    text = (ROOT / "docs" / "inventory.md").read_text()
+    text = (ROOT / "docs/reference/inventory.md").read_text()
     inventory = load_text(tmp_path, text.split("```yaml\n")[1].split("```")[0])
     assert len(inventory.nodes) == 33
     assert inventory.warnings == ()

@@ -1,4 +1,4 @@
-"""What docs/erase.md promises, row by row. The installer and the person are scripts here."""
+"""What docs/tasks/erase.md promises, row by row. The installer and the person are scripts here."""
 
 import asyncio
 import json

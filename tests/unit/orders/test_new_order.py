@@ -1,4 +1,4 @@
-"""A new order is added by its declaration, its module and its test alone: those of docs/extending.md."""
+"""A new order is added by its declaration, its module and its test alone: those of docs/develop/extending.md."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ def test_three_files_make_an_order(tmp_path: Path) -> None:
         there = tmp_path / "tests" / name
         there.parent.mkdir(parents=True, exist_ok=True)
         (shutil.copytree if (ROOT / "tests" / name).is_dir() else shutil.copy)(ROOT / "tests" / name, there)
-    found = FILES.findall((ROOT / "docs/extending.md").read_text())
+    found = FILES.findall((ROOT / "docs/develop/extending.md").read_text())
     assert [Path(name).parts[0] for name, _ in found] == ["plasmatui", "plasmatui", "tests"]
     for name, text in found:
         assert not (tmp_path / name).exists()

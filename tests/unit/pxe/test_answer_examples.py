@@ -17,7 +17,9 @@ from plasmatui.pxe.installers.answers import fill
 from tests.unit.pxe.test_answers import INVENTORY, URL
 
 DOCS = Path(__file__).parents[3] / "docs"
-PROFILES = yaml.safe_load(re.search(r"(?s)```yaml\n(.*?)```", (DOCS / "installers.md").read_text())[1])["profiles"]
+PROFILES = yaml.safe_load(re.search(r"(?s)```yaml\n(.*?)```", (DOCS / "tasks/installers.md").read_text())[1])[
+    "profiles"
+]
 KSVALIDATOR = Path(sys.executable).with_name("ksvalidator")
 KEY = 'ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIOMqqnkVzrm0SdG6UOoqKLsabgH5C9okWi0dh2l9GKJl it\'s "mine" # $HOME'
 

@@ -1,4 +1,4 @@
-"""What docs/real-rack.md promises about the files of `setup` and its undo, row by row. The other files of this folder
+"""What docs/start/real-rack.md promises about the files of `setup` and its undo, row by row. The other files here
 have the rows of its table about the host."""
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""What vendors do to power, virtual media, BIOS settings and first logins. docs/vendors.md names the sources."""
+"""What vendors do to power, virtual media, BIOS settings and first logins. The page `vendors` names the sources."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What docs/boot-service.md promises about the HTTP side of learning, and about versions."""
+"""What docs/boot/boot-service.md promises about the HTTP side of learning, and about versions."""
 
 from __future__ import annotations
 

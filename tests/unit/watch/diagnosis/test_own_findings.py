@@ -11,7 +11,7 @@ from plasmatui.watch.console.own_findings import MAX_BYTES, read_own_findings
 from plasmatui.watch.console.reader import ConsoleReader
 from plasmatui.watch.console.rulebook import Rulebook
 
-MANUAL = (Path(__file__).parents[4] / "docs/boots.md").read_text()
+MANUAL = (Path(__file__).parents[4] / "docs/repair/boots.md").read_text()
 TOY = textwrap.dedent(re.search(r"^    findings:\n(?:    .*\n)+", MANUAL, re.M)[0])
 OTHER = "  - {id: other, severity: error, cause: A., remedy: B., console: [{text: wxyz, example: wxyz}]}\n"
 
