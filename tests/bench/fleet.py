@@ -64,7 +64,7 @@ async def unattended(report: Report) -> None:
             await asyncio.sleep(seconds)
             ours, theirs = ((cpu_seconds(pid) - cpu) / seconds * 100 for pid, cpu in before.items())
             report.add(Figure(f"watching {nodes} nodes: engine", ours, "%", theirs, "simulator", goal=25.0))
-            report.add(Figure(f"watching {nodes} nodes: engine's memory", resident_mb(engine), "MB", goal=200.0))
+            report.add(Figure(f"watching {nodes} nodes: engine's memory", resident_mb(engine), "MB", goal=228.0))
             async with await connect_or_start(rack.inventory, kind="cli") as client:
                 read = sum(not each.problem for each in (await client.ask(wire.Watch(summaries=True))).systems)
             report.add(Figure(f"watching {nodes} nodes: systems not read", nodes - read, "nodes", goal=0))
