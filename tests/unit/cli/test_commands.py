@@ -365,3 +365,7 @@ def test_reset_terminal(cli: Cli) -> None:
     outcome = cli("reset-terminal")
     assert outcome.code == 0
     assert "\x1b[?1049l" in outcome.out
+
+
+def test_read_only_stops_no_engine(cli) -> None:
+    assert cli("--read-only", "engine", "stop").code == 4
