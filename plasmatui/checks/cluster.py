@@ -129,7 +129,7 @@ async def health(context: Context) -> Found:
             continue
         state = FAILED if any(each.status is Health.FAILED for each in wrong) else WARNING
         if all(each.status is Health.UNKNOWN for each in wrong):
-            state = FAILED if context.installed(node) else UNKNOWN
+            state = FAILED if context.was_put_into_service(node) else UNKNOWN
         text = "; ".join(f"{each.service} {each.status.value}: {each.message}" for each in wrong[:3])
         usual = _look_at(context, wrong[0].service, "journalctl -u", node)
         found[node] = Found(state, text, next((each.remedy for each in wrong if each.remedy), usual))

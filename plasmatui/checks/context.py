@@ -95,10 +95,14 @@ class Context:
     def installed(self, node: str) -> bool:
         """Whether the node is known to have an installed system."""
         state = self.states.get(node)
+        return state is not None and state.holds_system
+
+    def was_put_into_service(self, node: str) -> bool:
+        state = self.states.get(node)
         return state is not None and state.lifecycle in _RUNS
 
     def _runs(self, node: Node) -> bool:
         state = self.states.get(node.name)
         if state is None or state.power.value is Power.OFF:
             return False
-        return not state.runs_installer or self.installed(node.name)
+        return not state.runs_installer or self.was_put_into_service(node.name)

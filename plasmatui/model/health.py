@@ -346,6 +346,14 @@ _BOOTS: Final = {"running": "booting", "installer-up": "installer", "stopped": "
 """Words for nodes whose system does not run, by the outcome of their boot."""
 
 
+def is_no_member(node: str, leader: str, members: Iterable[str]) -> bool:
+    """Whether a raft group certainly lacks a node. `members`: the node of each member, or "" if that is not known.
+
+    Only a group with a leader knows its members, and a member whose node is not known may be this one.
+    """
+    return bool(leader) and {node, ""}.isdisjoint(members)
+
+
 def kind_of(finding: str) -> FindingKind | None:
     """Return the catalogue's entry for a finding's id."""
     from plasmatui.model.findings import FINDINGS  # a screen without findings need not read the catalogue

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from plasmatui.model.health import is_no_member
 from plasmatui.model.words import Power
 from plasmatui.operations.members.condition import Condition, Repair, next_repair
 
@@ -50,3 +51,11 @@ def test_the_smallest_repair_that_may_do(now: Condition, tried: tuple[Repair, ..
 
 def test_what_is_well_is_not_cured_whatever_was_tried() -> None:
     assert next_repair(ON, frozenset(Repair)) is None
+
+
+@pytest.mark.parametrize(
+    ("leader", "members", "is_removed"),
+    [("n2", ["n2"], True), ("n2", ["n1", "n2"], False), ("", ["n2"], False), ("n2", ["n2", ""], False)],
+)
+def test_removal_from_raft_must_be_certain_since_it_suggests_a_wipe(leader, members, is_removed):
+    assert is_no_member("n1", leader, members) is is_removed

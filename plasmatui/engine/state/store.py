@@ -34,7 +34,7 @@ from plasmatui.model.event import (
 )
 from plasmatui.model.facts import SystemKind
 from plasmatui.model.failed import FailedOperation
-from plasmatui.model.health import GroupState, HealthLook, NodeServices, NodeSystem
+from plasmatui.model.health import GroupState, HealthLook, NodeServices, NodeSystem, is_no_member
 from plasmatui.model.node import Finding, Node, NodeState, StageState
 from plasmatui.model.operation import NOWHERE, NodeRecord, OperationRecord, Origin
 from plasmatui.model.rows import Rows, settled, since, summarized, tally_of
@@ -54,11 +54,6 @@ and keeps the states when older events are deleted."""
 
 Subscriber = Callable[[wire.Changes, bytes], None]
 """Called with each change set and its frame, which is encoded once for all clients. Must be quick."""
-
-
-def _does_not_list(group: GroupState, node: str) -> bool:
-    """Only a group with a leader knows its members, and a member whose node is not known may be this one."""
-    return bool(group.leader) and all(member.node not in (node, "") for member in group.members)
 
 
 class Store:
@@ -197,7 +192,9 @@ class Store:
         state = self.states[node]
         services = {each.service for each in self.services.get(node, NodeServices(node)).services}
         own_groups = [group for group in self.groups if group.name in services and self.nodes[node].voter]
-        is_missing = any(_does_not_list(group, node) for group in own_groups)
+        is_missing = any(
+            is_no_member(node, group.leader, (each.node for each in group.members)) for group in own_groups
+        )
         has_yet_to_join = not state.holds_system or state.lifecycle in (Lifecycle.JOINING, Lifecycle.INSTALLED)
         removed = is_missing and not has_yet_to_join
         if removed != state.removed_from_raft:

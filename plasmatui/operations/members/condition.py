@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 from plasmatui.bmc.controller import BmcError
 from plasmatui.inventory.inventory import NO_UNIT
 from plasmatui.model.command import CommandError
+from plasmatui.model.health import is_no_member
 from plasmatui.model.words import Health, Power
 from plasmatui.operations.install.joining import groups_of, services_of
 from plasmatui.operations.members.membership import groups_now
@@ -250,7 +251,7 @@ def _missed(groups: tuple[RaftGroup, ...], node: str, votes: tuple[str, ...]) ->
         member = group.member(node)
         if member is None and group.name in votes:
             found.append(f"{group.name}: it is no member" if group.leader else f"{group.name}: it has no leader")
-            lost = lost or bool(group.leader)
+            lost = lost or is_no_member(node, group.leader, (each.node for each in group.members))
         elif member is not None and not member.healthy:
             found.append(f"{group.name}: {member.condition}")
     return tuple(found), lost
