@@ -148,6 +148,8 @@ def in_use(node: str, use: Use, site: Site, *, takes_over: bool = False) -> str:
         return "; ".join(use.running) or "its cluster calls it ready"
     if takes_over and state.lifecycle not in INSTALLED:
         return ""
+    if state.lifecycle is Lifecycle.RETIRED:  # `decommission` has given its system up, and `add` is its way back
+        return ""
     if state.holds_system:
         return _protection(state, use, site)
     if not _is_unknown(state):
