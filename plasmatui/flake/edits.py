@@ -15,8 +15,8 @@ from plasmatui.flake.records import read_record
 
 _TOKEN: Final = re.compile(
     r"""(?P<comment> \#[^\n]* )
-      | (?P<indented> ''(?: ''['$\\] | '(?!') | [^'] )*+'' )
-      | "(?: \\. | [^"\\] )*+"
+      | (?P<indented> ''(?: ''['$\\] | '(?!') | [^'] )*'' )
+      | "(?: \\. | [^"\\] )*"
       | (?P<last_comma> ,(?=\s*\}) )
       | \w[\w'-]*
       | \S""",

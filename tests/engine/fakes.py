@@ -12,6 +12,7 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Never, cast
 
 from plasmatui.bmc.controller import BmcError, Controller
@@ -362,5 +363,6 @@ def make_site(inventory: Inventory, machines: Machines, ledger: Ledger, jobs: Pa
     def absent() -> Never:
         raise AssertionError("this test has no network")
 
-    outside = (lambda: inventory, absent, absent, frozenset)
+    without_host_keys = SimpleNamespace(keys=SimpleNamespace(keys=lambda _: ()))
+    outside = (lambda: inventory, lambda: without_host_keys, absent, frozenset)
     return Site(machines, ledger, FakeBoots(), FakeGuard(), *outside, jobs, absent, workloads=Workloads(*outside))
