@@ -6,6 +6,7 @@ from typing import Literal
 import msgspec
 
 from plasmatui import knowledge
+from plasmatui.model.findingkind import Recipe
 from plasmatui.model.parts import Verdict
 from plasmatui.model.words import Severity
 
@@ -50,6 +51,7 @@ class Entry(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     Attributes:
         remedy: what to do, with the key or command.
         command: what the screen's key `F` runs, without `plasmatui`; NODE stands for the node.
+        recipe: the steps that `F` opens if no order helps. Without it, `F` opens the finding's own section.
         seen: what raises the finding, for `explain`.
         example: lines of logs, consoles and programs that come with it.
         console: messages that raise it.
@@ -69,6 +71,7 @@ class Entry(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     command: str = ""
     machine: str = ""
     verdict: Verdict = Verdict.FAILED
+    recipe: Recipe | None = None
 
     @property
     def lines(self) -> tuple[str, ...]:

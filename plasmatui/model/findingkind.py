@@ -6,9 +6,16 @@ from plasmatui.model.parts import Verdict
 from plasmatui.model.words import Severity
 
 
+class Recipe(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """A section of the manual. `page`: the name that `plasmatui help` takes."""
+
+    page: str
+    heading: str
+
+
 class FindingKind(msgspec.Struct, frozen=True):
     """An entry of the catalogue. `remedy` is a sentence that says what to do, with the key or command.
-    `command`, `machine`, `verdict`: see `catalogue.Entry`."""
+    `command`, `machine`, `verdict`, `recipe`: see `catalogue.Entry`."""
 
     id: str
     severity: Severity
@@ -17,6 +24,12 @@ class FindingKind(msgspec.Struct, frozen=True):
     command: str = ""
     machine: str = ""
     verdict: Verdict = Verdict.FAILED
+    recipe: Recipe | None = None
+
+    @property
+    def explanation(self) -> Recipe:
+        """Its own section in the list of all findings."""
+        return Recipe("troubleshooting", self.id)
 
 
 class Sign(msgspec.Struct, frozen=True):

@@ -12,7 +12,8 @@ from plasmatui.base.pages import INDEX
 from plasmatui.inventory.loader import load
 from plasmatui.inventory.starter import STARTER, write_starter
 from plasmatui.paths import config_dir
-from plasmatui.ui.screens.docs import DocsScreen, page_lines
+from plasmatui.ui.screens.docs import DocsScreen
+from plasmatui.ui.screens.markdown import page_lines
 from plasmatui.ui.welcome import Trouble, WelcomeApp, WelcomeScreen, Wish
 
 

@@ -4,6 +4,7 @@ about: >-
 findings:
   - id: bmc-unreachable
     severity: error
+    recipe: {page: symptoms, heading: The BMC does not answer}
     cause: The BMC does not answer.
     remedy: Check the BMC's power, cable and VLAN, and `bmc:` in the inventory. The engine retries automatically.
     seen: >-

@@ -228,6 +228,7 @@ findings:
 
   - id: mirror-degraded
     severity: error
+    recipe: {page: repair, heading: Replace a mirror's disk}
     machine: disk
     verdict: needs-part
     cause: A disk or an array has a fault. If another disk fails, data may be lost.

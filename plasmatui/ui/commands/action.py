@@ -123,13 +123,13 @@ def step_actions(scope: str) -> tuple[Action, ...]:
         action(
             f"{scope}.retry",
             "F",
-            "Fix it: retry, recover, or run the remedy's command ...",
+            "Fix it: retry, recover, or show how to repair it ...",
             "retry",
             confirm=2,
             dialog="RetryDialog",
             word="ops retry NUMBER",
-            help="Retries the last failed operation. If there is none, it runs the finding's remedy, or recovers the "
-            "node.",
+            help="Retries what has failed, or plans the order that helps. If none does, such as for a dead disk, it "
+            "opens the steps of the repair.",
         ),
         action(
             f"{scope}.cancel",

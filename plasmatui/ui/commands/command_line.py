@@ -7,6 +7,7 @@ import shlex
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
+from plasmatui.base.pages import all_pages, find_page
 from plasmatui.base.times import moment
 from plasmatui.client.orders import following, kind_named
 from plasmatui.inventory.nodesets import fold, groups
@@ -55,7 +56,7 @@ class CommandLine:
             "zone": self._zone,
             "freeze": lambda words: main.action_freeze(),
             "theme": self._theme,
-            "docs": lambda words: main.action_docs(),
+            "docs": lambda words: main.action_docs(*words),
             "quit": lambda words: main.orders.ask_to_leave(),
             "q": lambda words: main.orders.ask_to_leave(),
         }
@@ -154,6 +155,10 @@ class CommandLine:
                 return list(Zone)
             case ["notify"]:
                 return list(WAYS)
+            case ["docs"]:
+                return [page.name for page in all_pages()]
+            case ["docs", name] if (page := find_page(name)) is not None:
+                return [section.anchor for section in page.sections()[1:]]
             case ["explain"]:
                 return [*FINDINGS, *FAILURES]
             case ["consoles" | "edit" | "mark" | "refresh", *_]:

@@ -7,19 +7,14 @@ from time import monotonic
 from typing import TYPE_CHECKING
 
 from plasmatui.inventory.ranges import fold
+from plasmatui.model.findingkind import Recipe
 from plasmatui.model.operation import BootOrder
 from plasmatui.model.orders.own import OwnOrder
 from plasmatui.model.words import Role
 from plasmatui.report.operation import asks
 from plasmatui.text import shown
-from plasmatui.ui.nodes.remedies import (
-    command_of,
-    failed_operation_to_retry,
-    failed_work,
-    needs_recovery,
-    to_fix,
-    worst_of,
-)
+from plasmatui.ui.commands.actions import BY_ID
+from plasmatui.ui.nodes import remedies
 from plasmatui.ui.operations.progress import at_work
 from plasmatui.ui.prompt import PromptUse
 
@@ -48,28 +43,45 @@ class NodeActions:
         """Open the dialog of one of the site's own commands."""
         self._main.orders.give("own", self._targets(), OwnOrder(name))
 
+    def _to_fix(self) -> str:
+        return remedies.to_fix(self._main.context, self._main.view.copy_source(), self._targets())
+
+    def fix_only_reads(self) -> bool:
+        """Whether the key for faults would open the manual, which everybody may do."""
+        return isinstance(remedies.remedy_of(self._main.context, self._to_fix()), remedies.Read)
+
     def action_retry(self) -> None:
-        """Retry what failed on the node, else run the command of its finding's remedy. Both ask first."""
+        """Do the next right thing for the node. If it is well, offer to retry what has failed elsewhere."""
         context = self._main.context
-        node = to_fix(context, self._main.view.copy_source(), self._targets())
-        if number := failed_operation_to_retry(context, node):
+        node = self._to_fix()
+        if remedy := remedies.remedy_of(context, node):
+            self.apply(remedy, node)
+        elif number := remedies.operation_to_retry(context, node):
             self._main.spawn(self._main.operations.retry_number(number), f"operation {number}")
-            return
-        if not node:
-            return
-        worst, stage = worst_of(context, node), context.store.state(node).stage
-        if number := failed_work(context, node):
-            self._main.operations.retry(context.store.operations[number])
-        elif stage is not None and stage.outcome == "stopped" and (work := at_work(context.store).get(node)):
-            self._main.operations.retry_soon(work[0])
-        elif worst is not None and (command := command_of(worst, node)):
-            self._main.do(command)
-        elif stage is not None and stage.outcome == "stopped":
-            self._main.orders.give("boot", (node,))
-        elif needs_recovery(context, node):
-            self._main.orders.give("recover", (node,))
+        elif node:
+            elsewhere = f" {context.keymap.first('global.problems')} lists all problems." if context.problems else ""
+            self._main.tell(f"{node} has no fault to fix.{elsewhere}")
+
+    def apply(self, remedy: remedies.Remedy, node: str) -> None:
+        """Open the recipe or the dialog of a remedy."""
+        if isinstance(remedy, remedies.Read):
+            self._open_recipe(remedy.recipe, node)
+        elif reason := self._main.context.disabled(BY_ID["nodes.retry"]):
+            self._main.tell(f"{remedy.label}: {reason}", "warning")
+        elif isinstance(remedy, remedies.Command):
+            self._main.do(remedy.label)
+        elif isinstance(remedy, remedies.Act):
+            self._main.orders.give(remedy.id, (node,))
+        elif remedy.when_failed:
+            self._main.operations.retry_soon(remedy.record)
         else:
-            self._main.tell(f"nothing failed on {node}")
+            self._main.operations.retry(remedy.record)
+
+    def _open_recipe(self, recipe: Recipe, node: str) -> None:
+        from plasmatui.ui.commands.recipes import place_of
+        from plasmatui.ui.screens.docs import DocsScreen
+
+        self._main.app.push_screen(DocsScreen(place_of(self._main.context, recipe, node)))
 
     def action_silence(self) -> None:
         """The node under the cursor is the one whose faults are in sight, also while others are marked."""
@@ -81,6 +93,9 @@ class NodeActions:
 
     def action_rescue(self) -> None:
         targets = self._targets()
+        if len(targets) == 1 and self._main.context.store.state(targets[0]).in_rescue:
+            self._open_recipe(remedies.RESCUE, targets[0])
+            return
         self._main.guide.offer("boot", targets, lambda: self._main.orders.give("boot", targets, BootOrder()))
 
     def action_sensors(self) -> None:

@@ -67,9 +67,10 @@ class ShownCommands:
             "audit": self._audit,
             "note": self._note,
             "lock": self._lock,
+            "help": self._help,
             "explain": self._explain,
             "check": partial(self._as_key, "global.checks"),
-            **{each: partial(self._as_key, f"global.{each}") for each in ("health", "clusters", "who", "help")},
+            **{each: partial(self._as_key, f"global.{each}") for each in ("health", "clusters", "who")},
             **{each: partial(self._tab, each) for each in ("sensors", "sel", "inventory")},
         }
         has_options = any(word.startswith("--") or (word[:1] == "-" and word[1:2].isalpha()) for word in words)
@@ -147,10 +148,18 @@ class ShownCommands:
             self._main.perform("nodes.bios")
         return True
 
+    def _help(self, words: list[str]) -> bool:
+        if not words:
+            return self._as_key("global.help", words)
+        if words[0] in self._context.options.real_commands().names():
+            return False
+        self._main.action_docs(*words)
+        return True
+
     def _explain(self, words: list[str]) -> bool:
         if len(words) != 1 or words[0] not in (*FINDINGS, *FAILURES):
             return False
-        self._main.action_docs(f"{TROUBLESHOOTING}#{words[0]}")
+        self._main.action_docs(TROUBLESHOOTING, words[0])
         return True
 
     def _audit(self, words: list[str]) -> bool:

@@ -19,6 +19,7 @@ from plasmatui.report.problems import Problem, Source
 from plasmatui.ui.commands.actions import BY_ID
 from plasmatui.ui.dialogs.lists import ListDialog
 from plasmatui.ui.lines import LinesPane
+from plasmatui.ui.nodes.remedies import Remedy, remedy_of_finding
 from plasmatui.ui.screens.work import spawn
 from plasmatui.ui.terminal import clipboard
 from plasmatui.ui.widgets.drawing import fit
@@ -33,18 +34,20 @@ RETRY, DISMISS = "F", "D"
 
 @dataclass(frozen=True)
 class Jump:
-    """Where to go: to the problem's node or operation, to its log lines, or to the retry of its operation."""
+    """Where to go: to the problem's node or operation, to its log lines, to the retry of its operation, or
+    to its remedy."""
 
     problem: Problem
     logs: bool = False
     retry: bool = False
+    remedy: Remedy | None = None
 
 
 class ProblemsDialog(ListDialog[Jump]):
     """See the module."""
 
     def __init__(self) -> None:
-        super().__init__("Problems   enter: open  l: log lines  y: copy remedy  esc: close")
+        super().__init__("Problems   enter: open  F: fix  l: log lines  y: copy remedy  esc: close")
         self.about = LinesPane(id="about", wrap=True)
         self.about.can_focus = False
 
@@ -82,6 +85,8 @@ class ProblemsDialog(ListDialog[Jump]):
                 self.dismiss(Jump(problem, retry=True))
             else:
                 spawn(self, self._dismiss(problem.operation), "dismiss")
+        elif key == RETRY and problem is not None and problem.source is Source.NODE:
+            self.dismiss(Jump(problem, remedy=remedy_of_finding(self.context, problem.finding, problem.nodes[0])))
         else:
             handled = await super().pressed(key)
             self._explain()

@@ -25,7 +25,7 @@ from plasmatui.report.pipeline import outlook
 from plasmatui.report.problems import Source
 from plasmatui.report.usual import slow
 from plasmatui.ui.context import Context
-from plasmatui.ui.nodes.remedies import failed_operation_to_retry, failed_work
+from plasmatui.ui.nodes.remedies import operation_to_retry
 
 JOBS_SHOWN = 2
 CELLS = 10
@@ -86,7 +86,7 @@ def failed_lines(context: Context, node: str) -> list[tuple[list[Part], list[Par
     if problem is None:
         return []
     first = context.keymap.first
-    retries = (failed_operation_to_retry(context, node) or failed_work(context, node)) == problem.operation
+    retries = operation_to_retry(context, node) == problem.operation
     keys = _keys((first("nodes.retry") * retries, "retry"), (first("global.problems"), "why"))
     head: Part = (f" {context.glyphs['error']} {problem.subject} {problem.state} ", "bold role-error")
     return [([head, (problem.scope, ""), (f": {problem.finding.cause}", "role-muted")], keys)]

@@ -1,87 +1,114 @@
-"""The documentation on the screen: an index with links to the pages."""
+"""The manual on the screen: its pages and their links, a search, and the recipe for a node's fault."""
 
 from __future__ import annotations
 
 import re
-from itertools import cycle, zip_longest
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Final
 
 from textual import events
 from textual.app import ComposeResult
 
-from plasmatui.base.pages import INDEX, docs_dir, find_page
-from plasmatui.report.lines import Part, TextLine, text_line
+from plasmatui.base.pages import INDEX, docs_dir, find_page, search
+from plasmatui.report.lines import TextLine, text_line
 from plasmatui.ui.commands.keymap import typed
 from plasmatui.ui.lines import Line, LinesPane
+from plasmatui.ui.prompt import Prompt, PromptUse
+from plasmatui.ui.screens.markdown import page_lines
+from plasmatui.ui.terminal.outside import open_text, pager, write_text
 from plasmatui.ui.terminal.pacing import PacedScreen
 
-_LINK = re.compile(r"\[([^\]]+)\]\(([^)\s]+)\)")
-_STANDS_ALONE = re.compile(r"#|```|    |[-*] |\d+\. |$")
-_PICTURE = re.compile(r"!\[([^\]]*)\]\([^)]*\)")
-_MARKED = re.compile(r"``\s?(.+?)\s?``|`([^`]+)`|\*\*([^*]+)\*\*")
-"""Code in two or in single backticks, or bold text."""
-_COLUMN = 60
-"""Widest cell that the others of its column are padded to."""
+MOST_HITS: Final = 100
+
+_KEYS: Final = {"down up": "move", "enter": "link", "space b": "page", "/": "search", "|": "pager", "esc": "back"}
+_PAGES: Final = {"pgdn": 1.0, "space": 1.0, "pgup": -1.0, "b": -1.0, "ctrl+d": 0.5, "ctrl+u": -0.5}
+_MOVES: Final = {"down": 1, "j": 1, "up": -1, "k": -1}
+
+
+@dataclass(frozen=True)
+class Place:
+    """A page, one section of it, or the results of a `query`.
+
+    Attributes:
+        facts: lines about a node, which stand above the text.
+        names: the real names that replace the examples of the text.
+    """
+
+    page: str = INDEX
+    heading: str = ""
+    query: str = ""
+    facts: tuple[TextLine, ...] = ()
+    names: Mapping[str, str] = field(default_factory=dict)
+
+
+def place_named(words: Sequence[str]) -> Place:
+    """Return the place of `PAGE [HEADING]`. Any other words are searched for."""
+    if not words:
+        return Place()
+    name, _, anchor = words[0].partition("#")
+    heading = anchor or " ".join(words[1:])
+    page = find_page(name)
+    if page is not None and (not heading or page.section(heading) is not None):
+        return Place(page.name, heading)
+    return Place(query=" ".join(words))
 
 
 class DocsScreen(PacedScreen[None]):
-    """See the module. Enter follows the selected link. Escape goes back a page, and closes the screen on the first."""
+    """Enter follows the selected link. Escape goes back, and closes the screen on its first place."""
 
     AUTO_FOCUS = ""
 
-    def __init__(self, page: str = INDEX) -> None:
+    def __init__(self, place: Place | None = None) -> None:
         super().__init__()
-        self._trail: list[str] = []
-        self._page = page
+        self._place = place or Place()
+        self._trail: list[tuple[Place, int, str]] = []  # with the first line in sight, and the selected link
         self._title = Line(id="crumbs")
         self._keys = Line(id="keys")
+        self._hints = Line(id="hints")
+        self._prompt = Prompt(self._hints, lambda: None)
         self.pane = LinesPane(wrap=True)
+        self.pane.can_focus = False
 
     def compose(self) -> ComposeResult:
-        yield self._title
-        yield self.pane
-        yield self._keys
+        yield from (self._title, self.pane, self._hints, self._prompt, self._keys)
 
     def on_mount(self) -> None:
-        self.pane.focus()
-        self._keys.say(
-            [(" down up", "bold role-busy"), (" next link ", ""), (" enter", "bold role-busy"), (" follow it ", ""),
-             (" space b", "bold role-busy"), (" page ", ""), (" esc", "bold role-busy"), (" back ", "")]
-        )  # fmt: skip
-        self._show(self._page)
+        named = (((f" {key}", "bold role-busy"), (f" {word} ", "")) for key, word in _KEYS.items())
+        self._keys.say([part for parts in named for part in parts])
+        self._show(self._place)
 
-    def _show(self, target: str) -> None:
-        name, _, anchor = target.partition("#")
-        self._page = name or self._page
-        page = find_page(self._page)
-        path = page.path if page else docs_dir() / self._page
+    def _show(self, place: Place) -> None:
+        self._place = place
         try:
-            lines = page_lines(path.read_text(encoding="utf-8"), self.app.size.width - 1)
+            title, lines = _found(place.query) if place.query else _read(place, self.app.size.width - 1)
         except (OSError, UnicodeDecodeError) as error:
-            lines = [text_line((f"{path} cannot be read: {error}", "role-error"))]
-        self._title.say([(f" {path}", "bold")])
+            title = "Manual"
+            lines = [text_line((f"The manual cannot be read: {error}", "role-error"))]
+        self._title.say([(f" {title}", "bold")])
         self.pane.begin(follow=False)
-        self.pane.set_lines(lines)
-        if anchor:
-            self.call_after_refresh(self._go_to, anchor)
-
-    def _go_to(self, anchor: str) -> None:
-        for place, line in enumerate(self.pane.lines):
-            if line.plain.startswith("#") and _anchor(line.plain) == anchor:
-                self.pane.scroll_to(y=place, animate=False, force=True)
-                return
+        self.pane.set_lines([*place.facts, *lines])
+        if place.query:
+            self.pane.move(0)
 
     async def on_key(self, event: events.Key) -> None:
+        if self._prompt.is_open or self.app.screen is not self:
+            return
         key = typed(event.key, event.character)
-        pages = {"pgdn": 1.0, "space": 1.0, "pgup": -1.0, "b": -1.0, "ctrl+d": 0.5, "ctrl+u": -0.5}
-        moves = {"down": 1, "j": 1, "tab": 1, "up": -1, "k": -1, "shift+tab": -1}
-        if key in pages:
-            self.pane.page(pages[key])
-        elif key in moves:
-            self.pane.move(moves[key])
+        if key in _PAGES:
+            self.pane.page(_PAGES[key])
+        elif key in _MOVES:
+            self._move(_MOVES[key])
+        elif key in ("tab", "shift+tab"):
+            self.pane.move(1 if key == "tab" else -1)
         elif key in ("home", "g", "end", "G"):
             self.pane.scroll_to(y=0 if key in ("home", "g") else self.pane.max_scroll_y, animate=False, force=True)
         elif key == "enter":
             self._follow(self.pane.cursor)
+        elif key == "/":
+            self._prompt.open(PromptUse("search the manual: ", self._search))
+        elif key == "|":
+            self.run_worker(self._open_pager(), name="pager")
         elif key in ("esc", "backspace", "left"):
             self._back()
         elif key in ("q", "ctrl+c"):
@@ -91,106 +118,77 @@ class DocsScreen(PacedScreen[None]):
         event.stop()
         event.prevent_default()
 
+    def _move(self, step: int) -> None:
+        """Go to the next link in sight, or else scroll. A jump to a distant link would skip steps of a recipe."""
+        top = self.pane.scroll_offset.y
+        links = [line.key for line in self.pane.lines[top : top + self.pane.size.height] if line.key][::step]
+        if self.pane.cursor in links:
+            links = links[links.index(self.pane.cursor) + 1 :]
+        if links:
+            self.pane.choose(links[0])
+        else:
+            self.pane.scroll_relative(y=step, animate=False, force=True, immediate=True)
+
+    async def _open_pager(self) -> None:
+        if problem := await open_text(self.app, pager(), "manual", write_text(self.pane.text)):
+            self._title.say([(f" {problem}", "role-error")])
+
+    def _search(self, query: str) -> str:
+        if query.strip():
+            self._go(Place(query=query))
+        return ""
+
     def on_lines_pane_chosen(self, event: LinesPane.Chosen) -> None:
         self._follow(event.pane.cursor)
 
     def _follow(self, key: str) -> None:
         target = key.partition(" ")[2]
-        if target:
-            self._trail.append(self._page)
-            self._show(target)
+        if not target:
+            return
+        file, _, anchor = target.partition("#")
+        here = find_page(self._place.page)
+        page = (here.linked_page(target) if here is not None else None) or find_page(file)
+        if page is not None and page == here and not self._place.query:
+            self._go(replace(self._place, heading=anchor))
+        else:
+            self._go(Place(file if page is None else page.name, anchor))
+
+    def _go(self, place: Place) -> None:
+        self._trail.append((self._place, self.pane.scroll_offset.y, self.pane.cursor))
+        self._show(place)
 
     def _back(self) -> None:
-        if self._trail:
-            self._show(self._trail.pop())
-        else:
+        if not self._trail:
             self.dismiss(None)
+            return
+        place, top, link = self._trail.pop()
+        self._show(place)
+        self.pane.choose(link)
+        self.call_after_refresh(self.pane.scroll_to, y=top, animate=False, force=True)
 
 
-def page_lines(text: str, width: int = 120) -> list[TextLine]:
-    """Convert a page for a `LinesPane`. Paragraphs become single lines, which the pane wraps. A line with a link to
-    another page is selectable, and its key ends in the link's target."""
+def _read(place: Place, width: int) -> tuple[str, list[TextLine]]:
+    """Return the title and the lines of a page or a section."""
+    page = find_page(place.page)
+    if page is None:
+        raise FileNotFoundError(f"{docs_dir()} has no page {place.page}")
+    section = page.section(place.heading) if place.heading else None
+    text = page.text() if section is None else f"{section.text.rstrip()}\n\nThe whole page: [{page.title()}](#)\n"
+    filled = re.sub(r"\w+", lambda word: place.names.get(word[0], word[0]), text)
+    return f"{page.title()} ({page.path.name})", page_lines(filled, width)
+
+
+def _found(query: str) -> tuple[str, list[TextLine]]:
+    """Return the title and the lines of a search."""
+    hits = search(query)
     lines: list[TextLine] = []
-    paragraph: list[str] = []
-    table: list[str] = []
-    fenced = False
-
-    def flush() -> None:
-        lines.extend(_table(table, len(lines), width))
-        table.clear()
-        if paragraph:
-            lines.append(_prose(" ".join(paragraph), len(lines)))
-            paragraph.clear()
-
-    for line in text.splitlines():
-        if line.startswith("```"):
-            flush()
-            fenced = not fenced
-        elif fenced or (line.startswith("    ") and not paragraph):
-            flush()
-            lines.append(text_line((line, "role-ok")))
-        elif line.startswith("|"):
-            if not table:
-                flush()
-            table.append(line)
-        elif _STANDS_ALONE.match(line) and not (paragraph and line.startswith("    ")):
-            flush()
-            if re.match(r"[-*] |\d+\. ", line):
-                paragraph.append(line)
-            else:
-                style = "bold role-busy" if line.startswith("#") else ""
-                lines.append(text_line((line, style)) if style or not line else _prose(line, len(lines)))
-        else:
-            paragraph.append(line.strip())
-    flush()
-    return lines
-
-
-def _prose(text: str, number: int) -> TextLine:
-    """Return text with its links. The first link to one of our pages can be followed."""
-    text = _PICTURE.sub(r"(picture: \1)", text)
-    targets = [found[2] for found in _LINK.finditer(text) if re.match(r"([\w./-]*\.md)?(#|$)", found[2])]
-    parts: list[Part] = []
-    end = 0
-    for found in _LINK.finditer(text):
-        parts += [*_marked(text[end : found.start()]), (found[1].replace("`", ""), "underline role-busy")]
-        end = found.end()
-    parts += _marked(text[end:])
-    return text_line(*parts, key=f"{number} {targets[0]}" if targets else "")
-
-
-def _marked(text: str) -> list[Part]:
-    """Return text with styles in the place of backticks and asterisks."""
-    styles = cycle(("", "role-ok", "role-ok", "bold"))
-    return [(piece, style) for piece, style in zip(_MARKED.split(text), styles, strict=False) if piece]
-
-
-def _table(rows: list[str], number: int, room: int) -> list[TextLine]:
-    """Return the rows of a table in aligned columns, without padding if those before the last would leave it little
-    `room`. `number`: of its first line on the page."""
-    cells = [
-        [_prose(cell.strip().replace("\\|", "|"), number + index) for cell in re.split(r"(?<!\\)\|", row)[1:-1]]
-        for index, row in enumerate(rows)
-        if row.strip("|-: ")
-    ]
-    widths = [
-        max(len(cell.plain) for cell in column if len(cell.plain) <= _COLUMN or cell is column[0])
-        for column in zip_longest(*cells, fillvalue=text_line())
-    ]
-    if sum(widths[:-1]) + 2 * len(widths) + min([*widths[-1:], _COLUMN // 2]) > room:
-        widths = [2] * len(widths)
-    lines: list[TextLine] = []
-    for row in cells:
-        parts: list[Part] = []
-        for cell, width in zip(row, widths, strict=False):
-            parts += [(text, style if lines else "role-muted") for text, style in cell.parts]
-            parts.append((" " * max(2, width + 2 - len(cell.plain)), ""))
-        key = next((cell.key for cell in row if cell.key), "")
-        lines.append(text_line(*parts[:-1], key=key, hang=widths[0] + 2))
-    return lines
-
-
-def _anchor(heading: str) -> str:
-    """Return a heading's anchor in the form that repository web pages use."""
-    words = re.sub(r"[^\w\- ]", "", heading.lstrip("#").strip().lower())
-    return words.replace(" ", "-")
+    for number, hit in enumerate(hits[:MOST_HITS]):
+        section = hit.section
+        parts = ((" ", ""), (section.heading, "underline role-busy"), (f"  {section.page.name}", "role-muted"))
+        lines.append(text_line(*parts, key=f"{number} {section.page.name}#{section.anchor}", cut=True))
+        lines.append(text_line((f"   {hit.line}", "role-muted"), cut=True))
+    if not hits:
+        lines.append(text_line((" No section has all of these words. Press / to try others.", "")))
+    elif len(hits) > MOST_HITS:
+        lines.append(text_line((f" These are the first {MOST_HITS}. Press / and add a word.", "")))
+    return f'Search for "{query}": {len(hits)} found', lines
