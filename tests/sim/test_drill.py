@@ -83,6 +83,8 @@ def test_the_engine_finds_a_lost_supply_disk_and_machine_and_sees_their_repair()
         for node, fault in faults.items():
             site.do(rack.set_fault(node, fault))
         assert site.do(findings_after(240)) == {node: RUNNING_FAULTS[fault] for node, fault in faults.items()}
+        down = judge(site._engines.engine._store.states["node04"]).worst
+        assert down.finding.since - down.since >= 100, "it has been down since it fell silent"
         for node in faults:
             site.do(rack.clear_faults(node))
         assert site.do(findings_after(240)) == {}

@@ -124,5 +124,7 @@ class Silences:
             evidence = "its system does not answer, and fell silent with other machines"
         else:
             return
-        machine = Part("", PartKind.LOGIN, label="machine", read=silence.read)
+        known = state.finding(NODE_DOWN)
+        since = known.subjects[0].since if known is not None and known.subjects else time.time() - silent_for
+        machine = Part("", PartKind.LOGIN, label="machine", since=since, read=silence.read)
         self._machines.report(state.name, NODE_DOWN, (evidence,), machine)
