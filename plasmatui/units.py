@@ -92,17 +92,17 @@ def ago(seconds: float) -> str:
     return "just now" if seconds < 5 else f"{age(seconds)} ago"
 
 
-def clock(wall: float, *, seconds: bool = True, millis: bool = False) -> str:
-    """Format a time of day with its zone: 14:30:05Z, 23:30:05+09."""
+def clock(wall: float, *, seconds: bool = True, millis: bool = False, zone: bool = True) -> str:
+    """Format a time of day with its zone: 14:30:05Z, 23:30:05+09. Lists on the screen leave the zone to its header."""
     if not millis:
-        return _text(wall, "%H:%M:%S" if seconds else "%H:%M")
+        return _text(wall, "%H:%M:%S" if seconds else "%H:%M", zone=zone)
     whole, part = divmod(round(wall * 1000), 1000)
-    return _text(whole, "%H:%M:%S", f".{part:03d}")
+    return _text(whole, "%H:%M:%S", f".{part:03d}", zone=zone)
 
 
 def date(wall: float) -> str:
     """Format a date: 2026-11-21."""
-    return _text(wall, "%Y-%m-%d")
+    return _text(wall, "%Y-%m-%d", zone=False)
 
 
 def dated(wall: float, *, seconds: bool = True, millis: bool = False) -> str:
@@ -129,15 +129,15 @@ def stamp(wall: float | None = None) -> str:
     return time.strftime("%Y%m%dT%H%M%SZ", time.gmtime(wall))
 
 
-def _text(wall: float, pattern: str, rest: str = "") -> str:
+def _text(wall: float, pattern: str, rest: str = "", *, zone: bool = True) -> str:
     """Format a time, or return `?` if it is outside the calendar: logs and BMCs may contain any number."""
     try:
         if _zone is Zone.UTC:
-            return _in_utc(floor(wall), pattern) + rest + ("" if pattern == "%Y-%m-%d" else "Z")
+            return _in_utc(floor(wall), pattern) + rest + ("Z" if zone else "")
         at = time.localtime(wall)
     except (ValueError, OverflowError, OSError):
         return "?"
-    return time.strftime(pattern, at) + rest + ("" if pattern == "%Y-%m-%d" else _offset(at.tm_gmtoff))
+    return time.strftime(pattern, at) + rest + (_offset(at.tm_gmtoff) if zone else "")
 
 
 @lru_cache(1024)

@@ -20,9 +20,10 @@ from plasmatui.model.operation import (
     ReplaceOrder,
     ReprovisionOrder,
 )
+from plasmatui.model.parts import Verdict
 from plasmatui.model.progress import times_of
 from plasmatui.model.step import Phase
-from plasmatui.model.words import Health, Lifecycle, OperationState, Power, Severity, Stage
+from plasmatui.model.words import Health, Lifecycle, OperationState, Power, Stage
 from plasmatui.report import glyphs
 from plasmatui.report.lines import TextLine, text_line
 from plasmatui.report.operation import is_queued, order_words
@@ -31,13 +32,17 @@ from plasmatui.report.operation import is_queued, order_words
 class Condition(StrEnum):
     """From the most urgent to the calmest."""
 
+    DOWN = "down"
     FAILED = "failed"
     HELD = "held"
+    NEEDS_PART = "needs-part"
+    UNWATCHED = "unwatched"
     WARNING = "warning"
     INSTALLING = "installing"
     BOOTING = "booting"
     WORKING = "working"
     QUEUED = "queued"
+    RESCUE = "rescue"
     DRAINED = "drained"
     LOCKED = "locked"
     READY = "ready"
@@ -45,6 +50,12 @@ class Condition(StrEnum):
     ON = "on"
     OFF = "off"
     UNKNOWN = "unknown"
+
+    def words(self, nodes: int = 1) -> str:
+        """Return what follows a number of nodes: `down`, `need a part`."""
+        if self is Condition.NEEDS_PART:
+            return "needs a part" if nodes == 1 else "need a part"
+        return "in rescue" if self is Condition.RESCUE else str(self)
 
 
 class _Look(msgspec.Struct, frozen=True):
@@ -55,13 +66,17 @@ class _Look(msgspec.Struct, frozen=True):
 
 
 _LOOKS: Final = {
+    Condition.DOWN: _Look("⊘", "#", "bold role-error", "it should run, but is off or gives no sign of life"),
     Condition.FAILED: _Look("✗", "X", "bold role-error", "a boot, a service or an operation has failed"),
     Condition.HELD: _Look("▲", "!", "bold role-warning", "an operation waits for your answer"),
+    Condition.NEEDS_PART: _Look("◪", "P", "bold role-warning", "a disk, supply, fan or file system needs repair"),
+    Condition.UNWATCHED: _Look("▽", "u", "bold role-unknown", "its BMC, console, login or sensors cannot be used"),
     Condition.WARNING: _Look("△", "w", "role-warning", "it works, but something is unusual"),
     Condition.INSTALLING: _Look("▼", "v", "role-busy", "a system is being installed"),
     Condition.BOOTING: _Look("◐", "b", "role-busy", "it boots, from the network or its disk"),
     Condition.WORKING: _Look("~", "~", "bold role-busy", "an operation works on it"),
     Condition.QUEUED: _Look("·", ".", "role-busy", "it waits for its turn in an operation"),
+    Condition.RESCUE: _Look("◈", "R", "role-mark", "the installer runs, and its disks hold a system"),
     Condition.DRAINED: _Look("◌", "d", "role-mark", "out of service, also by another tool"),
     Condition.LOCKED: _Look("■", "L", "role-mark", "a user keeps others from changing it"),
     Condition.READY: _Look("◇", "r", "role-ok", "the installer runs, and it holds no system"),
@@ -71,7 +86,18 @@ _LOOKS: Final = {
     Condition.UNKNOWN: _Look("?", "?", "role-unknown", "its power is not known"),
 }
 """No two signs are equal, so that the grid can be read without colours."""
-URGENT: Final = frozenset((Condition.FAILED, Condition.HELD, Condition.WARNING))
+BROKEN: Final = frozenset((Condition.DOWN, Condition.FAILED))
+IMPAIRED: Final = frozenset((Condition.NEEDS_PART, Condition.UNWATCHED))
+"""Errors that do not keep a node from its work."""
+URGENT: Final = BROKEN | IMPAIRED | {Condition.HELD, Condition.WARNING}
+OF_VERDICT: Final = {
+    Verdict.DOWN: Condition.DOWN,
+    Verdict.FAILED: Condition.FAILED,
+    Verdict.NEEDS_PART: Condition.NEEDS_PART,
+    Verdict.UNWATCHED: Condition.UNWATCHED,
+    Verdict.WARNING: Condition.WARNING,
+    Verdict.WELL: Condition.HEALTHY,
+}
 MOVING: Final = frozenset((Condition.INSTALLING, Condition.BOOTING, Condition.WORKING))
 _INSTALLS: Final = (InstallOrder, ProvisionOrder, AddOrder, ReplaceOrder, ReprovisionOrder)
 _BEFORE_THE_INSTALLER: Final = frozenset(tuple(Stage)[: tuple(Stage).index(Stage.INSTALLER_UP) + 1])
@@ -86,9 +112,15 @@ def style_of(condition: Condition) -> str:
     return _LOOKS[condition].style
 
 
+def colour_of(condition: Condition) -> str:
+    """Return the style of the words beside a sign."""
+    return style_of(condition).removeprefix("bold ")
+
+
 def legend(glyph: glyphs.Glyphs) -> list[TextLine]:
     """Return a line for each sign that a node can have, with its name and meaning, the most urgent first."""
-    rows = [(sign_of(each, glyph), style_of(each), str(each), _LOOKS[each].meaning) for each in Condition]
+    rows = [(sign_of(each, glyph), style_of(each), each.words(), _LOOKS[each].meaning) for each in Condition]
+    rows.append((glyph["none"], "role-muted", "silenced", "before a part: its fault is known, and does not count"))
     rows.append((glyph["mark"], "role-mark", "marked", "behind a name: the next order is for this node"))
     return [
         text_line((f" {sign} ", style), (f"{name:<13} ", ""), (meaning, "role-muted"), hang=17)
@@ -143,16 +175,18 @@ def works(operations: Mapping[int, OperationRecord]) -> dict[str, Work]:
 
 
 def condition_of(state: NodeState, work: Work | None) -> Condition:
-    """Return the most important condition: a question, an error, something that runs, a warning, the normal state."""
+    """Return the most important condition: a question, an outage, something that runs, a lesser fault, the normal
+    state."""
     if work is not None and (work.node.state is OperationState.HELD or work.held):
         return Condition.HELD
-    fault = judge(state).worst
-    worst = None if fault is None else fault.finding.severity
+    judged = OF_VERDICT[judge(state).verdict]
     workloads = state.facts.workloads
-    if worst is Severity.ERROR and not _is_retried(state, work):
-        return Condition.FAILED
+    if judged in BROKEN and not _is_retried(state, work):
+        return judged
     if (moving := _moving(state, work)) is not None:
         return moving
+    if judged in IMPAIRED:
+        return judged
     if work is not None and state.health is not Health.OK and (work.installs or state.power.value is Power.ON):
         return Condition.FAILED  # its last operation failed, and nothing shows that it is well again
     if state.lifecycle is Lifecycle.DRAINED or "cordoned" in state.flags or any(each.cordoned for each in workloads):
@@ -160,7 +194,7 @@ def condition_of(state: NodeState, work: Work | None) -> Condition:
     if state.health is Health.FAILED:
         return Condition.FAILED
     unready = state.health is Health.OK and any(each.ready is False for each in workloads)
-    if worst is Severity.WARNING or state.health is Health.DEGRADED or unready:
+    if judged is Condition.WARNING or state.health is Health.DEGRADED or unready:
         return Condition.WARNING
     return Condition.LOCKED if state.lock is not None else _resting(state)
 
@@ -190,11 +224,13 @@ def _moving(state: NodeState, work: Work | None) -> Condition | None:
 def _resting(state: NodeState) -> Condition:
     if state.power.value is Power.OFF:
         return Condition.OFF
+    if state.in_rescue:
+        return Condition.RESCUE
     if state.health is Health.OK:
         return Condition.HEALTHY
     if state.power.value is Power.UNKNOWN:
         return Condition.UNKNOWN
-    return Condition.READY if state.runs_installer and not state.in_rescue else Condition.ON
+    return Condition.READY if state.runs_installer else Condition.ON
 
 
 def runs_installer(state: NodeState) -> bool:

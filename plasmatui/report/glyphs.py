@@ -13,6 +13,7 @@ _UNICODE = {
     "off": "○",
     "unknown": "?",
     "ok": "✓",
+    "info": "i",
     "busy": "~",
     "wait": "…",
     "running": "◐",
@@ -44,6 +45,7 @@ _ASCII = {
     "off": "o",
     "unknown": "?",
     "ok": "+",
+    "info": "i",
     "busy": "~",
     "wait": ".",
     "running": "~",
@@ -117,7 +119,11 @@ HEALTH = {
     Health.FAILED: ("error", "error"),
 }
 
-SEVERITY = {Severity.INFO: ("ok", "busy"), Severity.WARNING: ("warning", "warning"), Severity.ERROR: ("error", "error")}
+SEVERITY = {
+    Severity.INFO: ("info", "busy"),
+    Severity.WARNING: ("warning", "warning"),
+    Severity.ERROR: ("error", "error"),
+}
 
 OPERATION = {
     OperationState.PLANNED: ("wait", "muted"),

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.failed import FailedOperation
-from plasmatui.model.health import PART_SILENCED, GroupState
+from plasmatui.model.health import GroupState
 from plasmatui.model.judgement import judge
 from plasmatui.model.messages import group_messages
 from plasmatui.model.node import Finding, NodeState
@@ -20,6 +20,9 @@ from plasmatui.model.parts import Verdict
 from plasmatui.model.step import Phase
 from plasmatui.model.words import Health, OperationState, Severity
 from plasmatui.report import glyphs
+from plasmatui.report.conditions import OF_VERDICT, Condition, colour_of, sign_of
+from plasmatui.report.faults import by_finding, fault_words, faults_to_show, remarks_of, serials_of, words_of
+from plasmatui.report.finding import of_node
 from plasmatui.report.operation import (
     asks,
     by_reason,
@@ -30,7 +33,6 @@ from plasmatui.report.operation import (
     remedy_of,
     running_step,
 )
-from plasmatui.report.standing import words_of
 
 _QUORUM_FINDINGS = ("quorum-lost", "quorum-at-risk")
 
@@ -55,6 +57,8 @@ class Problem(msgspec.Struct, frozen=True):
         finding: its severity, cause, remedy and evidence.
         operation: the number of the operation that it is about, 0 for none.
         scope: for a failed operation, how far it got: "at node07, which went back; 8 not begun".
+        verdict: what it means for its nodes; None if it is no fault of nodes.
+        serials: of the parts that it is about.
     """
 
     key: str
@@ -65,6 +69,22 @@ class Problem(msgspec.Struct, frozen=True):
     nodes: tuple[str, ...] = ()
     operation: int = 0
     scope: str = ""
+    verdict: Verdict | None = None
+    serials: str = ""
+
+    @property
+    def condition(self) -> Condition | None:
+        """The condition of its nodes, if that says more than the severity."""
+        if self.verdict in (Verdict.DOWN, Verdict.NEEDS_PART, Verdict.UNWATCHED):
+            return OF_VERDICT[self.verdict]
+        return None
+
+    def look(self, glyph: glyphs.Glyphs) -> tuple[str, str]:
+        """Return its sign and its style."""
+        if self.condition is not None:
+            return sign_of(self.condition, glyph), colour_of(self.condition)
+        sign, role = glyphs.SEVERITY[self.finding.severity]
+        return glyph[sign], f"role-{role}"
 
 
 def problems(
@@ -87,35 +107,50 @@ def problems(
             for text in notices
         ),
     ]
-    return sorted(found, key=lambda each: -glyphs.rank(each.finding.severity))
+    return sorted(found, key=_urgency)
+
+
+def _urgency(problem: Problem) -> tuple[bool, int, int]:
+    """A cluster without quorum comes before the machines that are down, and these before all other errors."""
+    verdict = problem.verdict or Verdict.FAILED
+    return problem.finding.id != "quorum-lost", -glyphs.rank(problem.finding.severity), tuple(Verdict).index(verdict)
+
+
+def _of_node(state: NodeState) -> Iterator[Problem]:
+    def problem(finding: Finding, words: str, verdict: Verdict, serials: str = "") -> Problem:
+        key = f"{state.name} {finding.id}"
+        return Problem(key, Source.NODE, state.name, words, finding, (state.name,), verdict=verdict, serials=serials)
+
+    for faults in by_finding(faults_to_show(state)):
+        worst = faults[0]
+        # Nodes with different services are still one problem, and nodes with different parts are not.
+        is_of_machine = worst.verdict in (Verdict.DOWN, Verdict.NEEDS_PART)
+        words = fault_words(state, faults) if is_of_machine else words_of(worst.finding.id)
+        yield problem(replace(worst.finding, since=worst.since), words, worst.verdict, serials_of(faults))
+    # Beside a failure, a remark is one of its consequences, such as the panic after a missing initrd.
+    for finding in remarks_of(state):
+        if finding.severity is not Severity.INFO or judge(state).verdict is not Verdict.FAILED:
+            yield problem(finding, words_of(finding.id), Verdict.WELL)
 
 
 def _of_nodes(states: Iterable[NodeState]) -> list[Problem]:
     """Equal findings on several nodes are one problem, with the evidence of all of them."""
-    kinds: dict[tuple[str, Severity], dict[str, Finding]] = {}
-    verdicts: dict[tuple[str, str], Verdict] = {}
+    kinds: dict[tuple[object, ...], dict[str, Problem]] = {}
     for state in sorted((each for each in states if each.findings), key=lambda each: each.name):
-        for fault in judge(state).faults:
-            verdicts[state.name, fault.finding.id] = fault.verdict
-        for finding in state.findings:
-            if finding.id != PART_SILENCED:
-                kinds.setdefault((finding.id, finding.severity), {})[state.name] = finding
+        for own in _of_node(state):
+            kind = (own.finding.id, own.finding.severity, own.verdict, own.state, own.serials)
+            kinds.setdefault(kind, {})[state.name] = own
     found = []
-    for findings in kinds.values():
-        for group in group_messages((name, each.cause) for name, each in findings.items()):
+    for alike in kinds.values():
+        for group in group_messages((name, each.finding.cause) for name, each in alike.items()):
             names = tuple(group.nodes)
-            first, where = findings[names[0]], fold(names)
-            evidence = tuple(dict.fromkeys(line for name in names for line in findings[name].evidence))
-            finding = replace(
-                first, cause=group.text, evidence=evidence, remedy=first.remedy.replace("NODE", where), subjects=()
-            )
-            found.append(Problem(f"{names[0]} {first.id}", Source.NODE, where, words_of(first.id), finding, names))
-
-    def urgency(problem: Problem) -> int:
-        of_nodes = (verdicts.get((name, problem.finding.id), Verdict.WELL) for name in problem.nodes)
-        return min(map(tuple(Verdict).index, of_nodes))
-
-    return sorted(found, key=urgency)
+            first = alike[names[0]]
+            where = fold(names)
+            evidence = tuple(dict.fromkeys(line for name in names for line in alike[name].finding.evidence))
+            subjects = tuple(part for name in names for part in alike[name].finding.subjects)
+            finding = replace(of_node(first.finding, where), cause=group.text, evidence=evidence, subjects=subjects)
+            found.append(replace(first, subject=where, finding=finding, nodes=names))
+    return found
 
 
 def _of_groups(groups: Iterable[GroupState]) -> Iterator[Problem]:

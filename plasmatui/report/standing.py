@@ -12,7 +12,8 @@ from plasmatui.model.progress import Overdue, estimate, spent
 from plasmatui.model.step import Effect, Phase, StepRecord
 from plasmatui.model.words import BmcStatus, Health, Lifecycle, Power, Stage, without_node
 from plasmatui.report import glyphs
-from plasmatui.report.conditions import MOVING, Condition, Work, condition_of
+from plasmatui.report.conditions import MOVING, OF_VERDICT, Condition, Work, colour_of, condition_of
+from plasmatui.report.faults import fault_detail, fault_words, faults_to_show
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import Cell
 from plasmatui.report.operation import activity, asks, question, reason, running_step, watches_boot
@@ -46,12 +47,6 @@ _BOOTS = (
 )
 """The stages of a boot from the network, and of one from the disk."""
 
-_OF_SERVICES = {"service-unhealthy": "unhealthy", "service-silent": "silent"}
-"""Findings whose lines of evidence begin with a service."""
-_SPELLED = {
-    word.lower(): word for word in ("BMC", "DHCP", "HTTP", "iPXE", "MAC", "NIC", "NixOS", "SOL", "SSH", "TFTP", "TLS")
-}
-
 LOCKED = "locked"
 """Flag of a locked node."""
 _REPEATED = frozenset(("bmc", "console", "health", "stage"))
@@ -65,6 +60,12 @@ def role(name: str) -> str:
 
 def cell(text: str, name: str = "") -> Cell:
     return Cell(text, role(name))
+
+
+def name_cell(state: NodeState) -> Cell:
+    """Return a node's name in the colour of its worst fault."""
+    worst = judge(state).worst
+    return Cell(clean_line(state.name, 64), "" if worst is None else colour_of(OF_VERDICT[worst.verdict]))
 
 
 def bmc_cell(state: NodeState, glyph: Glyphs) -> Cell:
@@ -111,7 +112,6 @@ class Standing(msgspec.Struct, frozen=True):
 def standing(state: NodeState, glyph: Glyphs, now: float, work: Work | None = None) -> Standing:
     """`now`: Unix seconds, 0 for no times."""
     condition = condition_of(state, work)
-    worst = judge(state).worst
     if condition in MOVING:
         return _running(condition, state, now, work)
     if work is not None and condition is Condition.HELD:
@@ -124,33 +124,25 @@ def standing(state: NodeState, glyph: Glyphs, now: float, work: Work | None = No
         detail = f"It runs the installer. `plasmatui boot {state.name} --disk` starts its system."
         return Standing(condition, "in rescue", "role-mark", Cell(reason(work.node) if work else detail))
     failed = condition is Condition.FAILED
-    if worst is not None and glyphs.rank(worst.finding.severity) == (
-        3 if failed else 2 if condition is Condition.WARNING else 0
-    ):
-        return _found(condition, state, worst, now)
+    faults = faults_to_show(state)
+    if faults and OF_VERDICT[faults[0].verdict] is condition:
+        return _found(condition, state, faults, now)
     if work is not None and failed:
         return Standing(condition, f"{work.order} failed", "role-error", Cell(reason(work.node) or work.node.error))
     return _quiet(condition, state, glyph, now, failed=work is not None)
 
 
-def _found(condition: Condition, state: NodeState, fault: Fault, now: float) -> Standing:
-    finding = fault.finding
-    time = f"for {units.age(now - fault.since)}" if fault.since and now else ""
-    style = role(glyphs.SEVERITY[finding.severity][1])
-    if fault.read is not None:
-        return Standing(condition, words_of(finding.id), style, Cell(clean_line(fault.describe(now), 240)), time)
-    if finding.id not in _OF_SERVICES or not finding.evidence:
-        return Standing(condition, words_of(finding.id), style, Cell(clean_line(finding.cause, 240)), time)
-    service, *others = (clean_line(line.partition(":")[0], 40) for line in finding.evidence)
-    facts = state.facts.workload(service)
-    how = "not ready" if facts is not None and facts.ready is False and not others else _OF_SERVICES[finding.id]
-    word = f"{f'{len(others) + 1} services' if others else service} {how}"
-    return Standing(condition, word, style, Cell(clean_line("; ".join(finding.evidence), 240)), time)
+def _found(condition: Condition, state: NodeState, faults: list[Fault], now: float) -> Standing:
+    worst = faults[0]
+    time = f"for {units.age(now - worst.since)}" if worst.since and now else ""
+    detail = Cell(clean_line(fault_detail(worst, now), 240))
+    return Standing(condition, fault_words(state, faults), colour_of(condition), detail, time)
 
 
-def words_of(finding: str) -> str:
-    """Return the id of a finding as words: `no DHCP answer`."""
-    return " ".join(_SPELLED.get(word, word) for word in finding.split("-"))
+def silenced_words(state: NodeState) -> str:
+    """Name the parts whose faults are silenced: `PSU2 silenced`, "" if there are none."""
+    silenced = judge(state).silenced
+    return fault_words(state, silenced) if silenced else ""
 
 
 def _running(condition: Condition, state: NodeState, now: float, work: Work | None) -> Standing:
@@ -228,6 +220,8 @@ def _quiet(condition: Condition, state: NodeState, glyph: Glyphs, now: float, *,
     detail = cell(glyph.text(event), "warning" if failed and kind == "operation" else "muted")
     dated = event or condition is Condition.READY
     since = units.age(now - state.last_event_at) if dated and state.last_event_at and now else ""
+    if silenced := silenced_words(state):
+        detail = Cell(f"{silenced}  {detail.text}".rstrip(), detail.style)
     if state.lock is not None:
         locked = "" if condition is Condition.LOCKED else "locked "
         detail = cell(clean_line(f"{locked}by {state.lock.by}: {state.lock.reason}", 240), "warning")

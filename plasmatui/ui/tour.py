@@ -70,7 +70,7 @@ class Tour:
         """Start two operations, so that the failed boot can be retried while the others go on."""
         main = self._main
         view = cast("NodesView", await main.show_view("nodes"))
-        view.grid.move_to(self._nodes[-1])
+        view.lead_to(self._nodes[-1])
         for names in (self._nodes[-1:], self._nodes[:-1]):
             reply = await main.context.link.ask(wire.StartOrder(BootOrder(), names))
             assert isinstance(reply, wire.OperationReply)
@@ -138,9 +138,8 @@ class Tour:
         if not self._worker:
             others = (name for name in store.nodes if name not in self._nodes and store.state(name).health is Health.OK)
             self._worker = min(others, key=lambda name: store.nodes[name].voter, default="")
-            if view.SCOPE == "nodes":
-                view.grid.move_to(self._worker)
-                self._main.context.current = view.grid.cursor_key or ""
+            if view.SCOPE == "nodes" and self._main.context.current == self._nodes[-1]:
+                view.lead_to(self._worker)
         return self._worker
 
 

@@ -20,6 +20,8 @@ from tests.support.terminal import resident_mb
 
 pytestmark = pytest.mark.pty
 
+NONE_IS_OFF = r"(?m)^(?!.* off ).* T table"
+"""The line of counts above the grid."""
 NODES = [f"node{number:02d}" for number in range(2, 10)]
 """The eight nodes that are switched on; node01 runs all the time."""
 
@@ -116,9 +118,9 @@ def test_killed_screen_and_stopped_screen(lab: Site) -> None:
     still_runs(lab)
     ended_well(lab)
     second.read(0.2)
-    assert not re.search("9 on", second.text), "it was not stopped"
+    assert not re.search(NONE_IS_OFF, second.text), "it was not stopped"
     os.kill(second.pid, signal.SIGCONT)
-    second.see("9 on")
+    second.see(NONE_IS_OFF)
     second.send(b"4")
     second.see(r"1 . done +power on node\[02-09\] .* 8/8 done")
     leave(second)
@@ -149,7 +151,7 @@ def test_stalled_terminal(lab: Site) -> None:
     assert screen.process.poll() is None
     assert resident_mb(screen.pid) - memory < 60, "what nobody reads piles up in the screen"
     # Read again: the present comes, not the past.
-    screen.see("9 on")
+    screen.see(NONE_IS_OFF)
     screen.send(b"4")
     screen.see(r"1 . done +power on node\[02-09\] .* 8/8 done")
     leave(screen)

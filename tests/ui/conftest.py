@@ -32,6 +32,9 @@ from tests.support.rackworld import RackWorld, rack_world
 from tests.ui import clocks, quick
 from tests.ui.fake import FakeWorld, make_app
 
+SHOWN_WHEN_CONNECTED = ("connected  ", "quorum", " down", " unwatched")
+"""A narrow top line gives the room of "connected" to what is wrong."""
+
 
 def send(app: Any, data: bytes) -> None:
     """Deliver the bytes of a terminal. Pilot's keys have only names, which a console does not use."""
@@ -171,7 +174,7 @@ def cockpit(monkeypatch: pytest.MonkeyPatch) -> Callable[..., AbstractAsyncConte
                 )
             )
             status = cockpit.main.query_one("#status", Line)
-            await cockpit.settle(lambda: world.down or "connected  " in status.plain or "quorum" in status.plain)
+            await cockpit.settle(lambda: world.down or any(word in status.plain for word in SHOWN_WHEN_CONNECTED))
             if not grid and not options.get("keep"):
                 cockpit.main.nodes_view.action_table()
                 await cockpit.settle()

@@ -165,7 +165,7 @@ async def test_the_table_shows_who_is_not_updated_and_is_kept(cockpit, tmp_path:
 
 
 async def test_tiles_follow_what_boots_or_fails(cockpit) -> None:
-    async with cockpit(fleet(12), grid=True) as ui:
+    async with cockpit(fleet(12), (120, 35), grid=True) as ui:
         tiles = ui.main.view.panes.tiles
         ui.world.change("node005", stage=BOOTING)
         await ui.settle(lambda: tiles.names == ("node001", "node005"))
@@ -176,7 +176,7 @@ async def test_tiles_follow_what_boots_or_fails(cockpit) -> None:
         await ui.settle(lambda: tiles.names == ("node001", "node009"))
         assert tiles.tiles[1].console.has_class("failed")
         await ui.pilot.resize_terminal(200, 60)
-        await ui.settle(lambda: len(tiles.names) == 6 and {"node003", "node005"} < set(tiles.names))
+        await ui.settle(lambda: set(tiles.names) == {"node001", "node003", "node005", "node009"})
         await ui.press("4")
         await ui.settle(lambda: not ui.context.hub.open_nodes)
 
@@ -217,7 +217,7 @@ async def test_the_key_line_offers_what_fits_the_node(cockpit) -> None:
         ui.world.change("node001", lifecycle=Lifecycle.DRAINED)
         await ui.settle(lambda: footer(ui).startswith(" U undrain"))
         ui.world.change("node001", lifecycle=Lifecycle.ACTIVE, health=Health.FAILED)
-        await ui.settle(lambda: footer(ui).startswith(" F recover  X replace"))
+        await ui.settle(lambda: footer(ui).startswith(" F recover  s shell  R roll back"))
         await ui.press("F")
         await ui.settle(lambda: ui.world.of(wire.PlanOrder))
         assert ui.world.of(wire.PlanOrder)[0].order == RecoverOrder()

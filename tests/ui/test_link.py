@@ -36,7 +36,7 @@ async def test_losing_the_engine_is_shown_and_everything_comes_back(cockpit, mon
         await ui.settle(lambda: "after" in ui.text())
         for word in ("before", "meanwhile", "after"):
             assert ui.text().count(word) == 1, word
-        assert "● 5 on" in ui.text()
+        assert ui.context.store.state("node02").power.value is Power.ON
         assert not ui.main.has_class("stale")
 
 

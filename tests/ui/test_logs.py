@@ -255,7 +255,7 @@ def test_what_nobody_reads_is_left_out_until_lines_are_wrapped() -> None:
         shown = line_parts(line, Look(), "*")
         assert "".join(text for text, _ in shown).endswith(f" n1         {short}")
         assert "".join(text for text, _ in line_parts(line, Look(whole=True), "*")).endswith(f" n1         {text}")
-        assert shown[0][0] == " 22:13:21.000Z", "rounded once"
+        assert shown[0][0] == " 22:13:21.000", "rounded once"
         assert saved_line(line) == f"2023-11-14T22:13:21.000Z log n1 {text}\n"
 
 

@@ -50,7 +50,7 @@ FILTERS = [
     ("tag=ssd rack=r2 power=on", {"node11"}),
     ("NODE12", {"node12"}),
     ("node05 node06", {"node05", "node06"}),
-    ("state=failed", {"node07", "node09"}),
+    ("state=unwatched", {"node07", "node09"}),
     ("no(thing", set()),
 ]
 
@@ -171,20 +171,20 @@ async def test_the_pane_says_what_is_behind_the_worst_finding(cockpit) -> None:
         await ui.settle(lambda: ui.context.hub.open_nodes == {"node01"})
         await ui.press(*["down"] * 6)
         await ui.settle(lambda: ui.context.hub.open_nodes == {"node07"})
-        assert "bmc-auth: The BMC refuses the user or the password." in ui.text()
+        assert ui.main.view.detail.pane.text.count("The BMC refuses the user or the password.") == 1
         assert "Correct `bmc_defaults`." in ui.text()
 
 
 async def test_the_pane_names_its_node_after_another_view(cockpit) -> None:
     async with cockpit(size=(120, 40)) as ui:
         await ui.press("down", "e")
-        await ui.settle(lambda: " node02  status  history" in ui.text())
+        await ui.settle(lambda: " node02  status " in ui.text())
         for view in ("3", "4", "6", "2"):
             await ui.press(view)
             await ui.pilot.pause(0.1)
             await ui.press("1")
             await ui.pilot.pause(0.1)
-            assert " node02  status  history" in ui.text(), view
+            assert " node02  status " in ui.text(), view
 
 
 async def test_the_last_event_does_not_repeat_the_name_of_its_row(cockpit) -> None:

@@ -52,9 +52,9 @@ def test_every_declared_command_is_an_order_for_a_node_of_any_name() -> None:
 async def test_a_small_screen_explains_in_the_lines_that_are_free(cockpit) -> None:
     async with cockpit(size=(80, 24), grid=True) as ui:
         ui.world.change("node01", stage=STOPPED, findings=(MISSING,))
-        await ui.settle(lambda: "✗ kernel-missing: There is no kernel." in ui.text())
+        await ui.settle(lambda: "There is no kernel." in ui.text())
         assert "F boot it again" in ui.text()
-        assert 'access.log      "GET /bzImage" 404' in ui.text()
+        assert 'access.log: "GET /bzImage" 404' in ui.text()
         await ui.press("F", "i")
         await ui.settle(lambda: ui.world.of(wire.PlanOrder))
         assert ui.world.of(wire.PlanOrder)[0].nodes == ("node01",)

@@ -35,8 +35,8 @@ async def test_the_boot_tab_tells_stages_times_and_why(cockpit) -> None:
         await ui.press("enter")
         await ui.settle(lambda: "boot 7" in ui.text())
         text = ui.text()
-        assert "kernel-missing: The server has no such kernel." in text
-        assert "to fix          Build it: images build." in text
+        assert "✗ The server has no such kernel." in text
+        assert "to fix: Build it: images build." in text
         assert "6.0x usual (5.0s)" in text
         assert "3 tries" in text
         assert "not seen, but implied by a later stage" in text

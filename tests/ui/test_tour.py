@@ -8,13 +8,14 @@ import pytest
 from msgspec.structs import replace
 
 from plasmatui.model import wire
-from plasmatui.model.node import Finding, StageState
+from plasmatui.model.node import BmcState, Finding, StageState
 from plasmatui.model.operation import BootOrder, NodeRecord
-from plasmatui.model.words import OperationState, Severity, Stage
+from plasmatui.model.words import BmcStatus, OperationState, Severity, Stage
 from plasmatui.report.operation import order_words
 from tests.support.rackengine import printing
 from tests.support.rackworld import rack_world
 from tests.ui.fake import NOW, FakeWorld
+from tests.ui.test_first_view import calm
 
 NODES = ("node02", "node04", "node08")
 
@@ -86,3 +87,15 @@ async def test_the_bottom_line_alone_leads_through_install_drain_and_rollback(
                 await ui.settle(lambda: "The rack is yours" in _line(ui), 300)
             ended = [(order_words(each.order), each.state) for _, each in sorted(world.operations.items())][3:]
             assert ended == [(words, "done") for words in ("install", "drain", "undrain", "update", "rollback")]
+
+
+async def test_the_tour_leaves_the_cursor_to_a_user_who_has_moved_it(cockpit) -> None:
+    world = calm()
+    async with cockpit(world, grid=True, tour=NODES) as ui:
+        await ui.press("right")
+        for name in NODES:
+            world.change(name, bmc=BmcState(BmcStatus.UP))
+        await ui.settle(lambda: len(world.of(wire.StartOrder)) == 2)
+        assert ui.context.current == "node02"
+        assert ui.main.tour._choose_worker() not in ("", "node02")
+        assert ui.context.current == "node02"

@@ -14,7 +14,7 @@ from plasmatui.model.event import EventLine
 from plasmatui.report.lines import Part, TextLine, text_line
 from plasmatui.ui.boot.lines import CLIENT, FILE, IMAGE, SERVICE, SOURCE, parse_key, section_lines, wrong_parts
 from plasmatui.ui.lines import Line, LinesPane, wrapped
-from plasmatui.ui.nodes.panes import TAIL_LEAST
+from plasmatui.ui.nodes.room import TAIL_LEAST
 from plasmatui.ui.nodes.tail import Tail
 from plasmatui.ui.prompt import PromptUse
 from plasmatui.ui.screens.base import View

@@ -10,7 +10,7 @@ from textual.worker import Worker
 from plasmatui import units
 from plasmatui.model import wire
 from plasmatui.paths import UnsafeDirectoryError, make_private, state_root
-from plasmatui.report.conditions import Condition, sign_of
+from plasmatui.report.conditions import BROKEN, Condition, sign_of
 from plasmatui.report.standing import standing
 from plasmatui.ui.commands.actions import STOP_TYPING, TYPING
 from plasmatui.ui.console.feeds import ConsoleHub
@@ -123,7 +123,7 @@ class Tile:
         else:
             console.status = ""
         told = standing(state, context.glyphs, 0.0, context.work.get(self.node))
-        console.set_class(told.condition is Condition.FAILED, "failed")
+        console.set_class(told.condition in BROKEN, "failed")
         calm = told.condition in (Condition.HEALTHY, Condition.ON)
         doing = "" if calm else f"{sign_of(told.condition, context.glyphs)} {told.word}"
         if console.preview:  # it has no lower border

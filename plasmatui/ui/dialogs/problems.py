@@ -11,8 +11,7 @@ from textual.widget import Widget
 from plasmatui import units
 from plasmatui.inventory.ranges import fold
 from plasmatui.model import wire
-from plasmatui.report import glyphs
-from plasmatui.report.finding import finding_lines
+from plasmatui.report.faults import explained
 from plasmatui.report.health import group_lines
 from plasmatui.report.lines import TextLine, text_line
 from plasmatui.report.problems import Problem, Source
@@ -110,14 +109,14 @@ class ProblemsDialog(ListDialog[Jump]):
 
     def _line(self, problem: Problem) -> TextLine:
         finding = problem.finding
-        sign, role = glyphs.SEVERITY[finding.severity]
+        sign, style = problem.look(self.context.glyphs)
         age = units.age(self.context.clock() - finding.since) if finding.since else ""
-        state = finding.id if problem.source is Source.NODE else f"{problem.state} {problem.scope}".strip()
+        state = f"{problem.state} {problem.scope or problem.serials}".strip()
         parts = [
-            (f"{self.context.glyphs[sign]} ", f"role-{role}"),
+            (f"{sign} ", style),
             (f"{fit(problem.subject, NAMES)} ", "bold"),
             (f"{age:>4}  ", "role-muted"),
-            (state and f"{state}: ", f"role-{role}"),
+            (state and f"{state}: ", style),
             (finding.cause, ""),
         ]
         return text_line(*parts, key=problem.key, cut=True)
@@ -128,12 +127,14 @@ class ProblemsDialog(ListDialog[Jump]):
         self.about.display = problem is not None
         if problem is None:
             return
-        lines = finding_lines(glyph, problem.finding)
+        lines = explained(glyph, problem.finding, self.context.clock(), look=problem.look(glyph))
         if problem.source is Source.NOTICE:
             lines = [text_line((f" {problem.finding.cause}", ""), hang=1)]
         elif problem.source is Source.GROUP:
             groups = [group for group in self.context.store.groups if group.name == problem.subject]
             lines += group_lines(glyph, groups, {}, members=False)[:2]
+        elif problem.source is Source.NODE:
+            lines.append(text_line((f"   plasmatui explain {problem.finding.id}", "role-muted")))
         if problem.nodes[1:]:
             lines.append(text_line((f"   {len(problem.nodes)} nodes: {fold(problem.nodes)}", "role-muted")))
         if problem.source is Source.FAILED:

@@ -6,13 +6,14 @@ from collections.abc import Iterable, Sequence
 
 from plasmatui import units
 from plasmatui.model.health import ON_PURPOSE, NodeServices, ServiceState, service_of, state_word
+from plasmatui.model.judgement import judge
 from plasmatui.model.node import NodeState
+from plasmatui.model.parts import Verdict
 from plasmatui.model.words import Health
-from plasmatui.report import glyphs
+from plasmatui.report.conditions import OF_VERDICT, colour_of, sign_of
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.health import SIGNS, certificate, clock, look, short_word, system
-from plasmatui.report.standing import role
-from plasmatui.text import clean_line
+from plasmatui.report.standing import name_cell, role
 from plasmatui.ui.context import Context
 from plasmatui.ui.nodes.columns import NARROWEST_NAME, WIDEST_NAME, natural
 from plasmatui.ui.widgets.gridlayout import GAP, GUTTER, Cell, Column
@@ -65,9 +66,14 @@ def telling(context: Context, nodes: Iterable[NodeServices]) -> frozenset[str]:
 
 
 def urgency(state: NodeState) -> int:
-    """Return the sort key of a node: failed services first, then silent ones that should answer, degraded, unknown,
-    other problems, healthy, out of service on purpose."""
+    """Return the sort key of a node: down first, then failed services, silent ones that should answer, degraded or
+    in need of a part, unknown, other problems, healthy, out of service on purpose."""
     found = {finding.id for finding in state.findings}
+    verdict = judge(state).verdict
+    if verdict is Verdict.DOWN:
+        return -1
+    if verdict is Verdict.NEEDS_PART:
+        return 2
     if state.health is Health.FAILED:
         return 0
     if state.health is Health.DEGRADED:
@@ -109,9 +115,8 @@ def row_cells(context: Context, node: str, names: Sequence[str], *, words: bool,
     services, state = store.services[node], store.state(node)
     word = state_word(state)
     name, colour = look(state.health, word)
-    worst = glyphs.worst(state)
     cells = {
-        "node": Cell(clean_line(node, 64), role(glyphs.SEVERITY[worst][1]) if worst else ""),
+        "node": name_cell(state),
         "health": _health(state, f"{glyph[name]} {word}", colour, glyph),
     }
     for service in names:
@@ -129,6 +134,12 @@ def row_cells(context: Context, node: str, names: Sequence[str], *, words: bool,
 def _health(state: NodeState, text: str, colour: str, glyph: Glyphs) -> Cell:
     """Return the health. After an "ok", add any other problem of the node."""
     beside = list(dict.fromkeys(filter(None, (short_word(finding.id) for finding in state.findings))))
+    worst = judge(state).worst
+    if worst is not None and worst.verdict in (Verdict.DOWN, Verdict.NEEDS_PART):
+        condition = OF_VERDICT[worst.verdict]
+        word = "down" if worst.verdict is Verdict.DOWN else short_word(worst.finding.id)
+        services = f"{text} " if state.health is Health.OK else ""
+        return Cell(f"{services}{sign_of(condition, glyph)} {word}", colour_of(condition))
     if state.health is not Health.OK or not beside:
         return Cell(text, role(colour))
     return Cell(f"{text} {glyph['warning']} {beside[0]}", role("warning"))

@@ -49,6 +49,7 @@ class EventLine(LogLine, frozen=True):
 
     full: tuple[Part, ...] = ()
     brief: tuple[Part, ...] = ()
+    signal: SignalKind | None = None
 
     @property
     def texts(self) -> tuple[str, str]:
@@ -114,7 +115,7 @@ class EventReader:
             if len(self._transactions) > _TRANSACTIONS_KEPT:
                 del self._transactions[next(iter(self._transactions))]
         full, brief = (clean_parts(_parts(signal, bool(line.node), short)) for short in (False, True))
-        return EventLine(**msgspec.structs.asdict(line), full=full, brief=brief)
+        return EventLine(**msgspec.structs.asdict(line), full=full, brief=brief, signal=signal.kind)
 
     def _belongs_to_event(self, line: LogLine) -> bool:
         if isinstance(line, EventLine) or line.kind not in ("dhcp", "tftp"):  # dnsmasq is both

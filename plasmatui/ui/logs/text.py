@@ -132,4 +132,6 @@ def saved_line(line: LogLine) -> str:
 
 
 def _stamp(wall: float, look: Look) -> str:
-    return (units.dated if look.stamps == "date" else units.clock)(wall, millis=look.millis)
+    if look.stamps == "date":
+        return units.dated(wall, millis=look.millis)
+    return units.clock(wall, millis=look.millis, zone=False)

@@ -20,7 +20,7 @@ from plasmatui.report.conditions import MOVING, Work, sign_of
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.node import boot_words, finding_words, system_words
 from plasmatui.report.standing import Standing as Standing
-from plasmatui.report.standing import bmc_cell, cell, health_cell, last_event, lifecycle_cell, standing
+from plasmatui.report.standing import bmc_cell, cell, health_cell, last_event, lifecycle_cell, name_cell, standing
 from plasmatui.report.standing import role as role
 from plasmatui.report.systems import load_of, revision_of, role_of
 from plasmatui.text import clean_line
@@ -52,8 +52,7 @@ def natural(text: str) -> tuple[tuple[int, str], ...]:
 
 
 def _node(node: Node, state: NodeState, glyph: Glyphs) -> Cell:
-    worst = glyphs.worst(state)
-    return cell(clean_line(node.name, 64), glyphs.SEVERITY[worst][1] if worst else "")
+    return name_cell(state)
 
 
 def _power(node: Node, state: NodeState, glyph: Glyphs) -> Cell:
@@ -239,6 +238,6 @@ def row_cells(
         "detail": Cell(f"{bar}{told.detail.text}", told.detail.style),
         "time": Cell(told.time, told.style if told.condition in MOVING else "role-muted"),
         "system": cell(system, "muted" if system == revision == cluster.revision else "warning"),
-        "role": Cell(role_of(node, cluster.groups)),
+        "role": cell(role_of(node, cluster.groups), "" if node.voter else "muted"),
     }
     return {field.id: cells[field.id] if field.cell is None else field.cell(node, state, glyph) for field in fields}

@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 from plasmatui import units
+from plasmatui.model.facts import SystemKind
 from plasmatui.model.node import NodeState
 from plasmatui.model.words import BmcStatus, ConsoleStatus, Health, Power
 from plasmatui.report import glyphs
 from plasmatui.report.conditions import sign_of, style_of
+from plasmatui.report.faults import words_of
 from plasmatui.report.finding import finding_lines, of_node, page_line
 from plasmatui.report.lines import Part, TextLine, text_line
 from plasmatui.report.node import boot_words, lifecycle_words
-from plasmatui.report.standing import standing, words_of
+from plasmatui.report.standing import standing
 from plasmatui.report.systems import revision_of
 from plasmatui.ui.context import Context
 from plasmatui.ui.health import lines as healthlines
@@ -102,9 +104,13 @@ def _system_rows(context: Context, name: str) -> list[tuple[str, list[Part]]]:
         generation = f"  generation {system.generation}" if system.generation else ""
         version = f"  {system.version}" if system.revision else ""
         pending: Part = ("  needs a reboot" if state.needs_reboot else "", "role-warning")
-        rows.append(("runs", [(revision_of(state), "bold"), (generation, ""), (version, "role-muted"), pending]))
+        is_up = state.power.value is not Power.OFF and (state.stage is None or state.stage.outcome == "healthy")
+        title = "runs" if is_up or system.kind is SystemKind.INSTALLER else "has"
+        rows.append((title, [(revision_of(state), "bold"), (generation, ""), (version, "role-muted"), pending]))
     for each in state.facts.workloads:
         odd = each.cordoned or each.ready is False or each.problem
+        if not (odd or each.summary or each.count == 0):
+            continue
         rows.append(
             (
                 each.service,

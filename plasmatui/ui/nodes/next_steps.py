@@ -6,12 +6,11 @@ from collections.abc import Sequence
 from typing import Final
 
 from plasmatui.model.facts import SystemKind
-from plasmatui.model.judgement import judge
+from plasmatui.model.node import NodeState
 from plasmatui.model.operation import InstallOrder, ProvisionOrder, ReplaceOrder, ReprovisionOrder
 from plasmatui.model.order import BaseOrder
-from plasmatui.model.parts import Verdict
-from plasmatui.model.words import Health, Lifecycle, Power
-from plasmatui.report.conditions import Condition, Work, condition_of
+from plasmatui.model.words import Health, Power
+from plasmatui.report.conditions import BROKEN, IMPAIRED, URGENT, Condition, Work, condition_of
 from plasmatui.report.operation import asks
 from plasmatui.ui.context import Context
 from plasmatui.ui.nodes.remedies import to_fix, way_out
@@ -21,15 +20,15 @@ Step = tuple[str, str]
 _CANCEL: Final = ("cancel", "cancel")
 _POWER, _BOOT, _INSTALL = ("power", "power"), ("boot", "boot"), ("install", "install")
 _REBOOT, _ROLLBACK = ("power", "reboot/power"), ("rollback", "roll back")
-_IN_SERVICE: Final = (("drain", "drain"), ("update", "update"), _REBOOT, _ROLLBACK, _BOOT)
+_DRAIN: Final = ("drain", "drain")
+_UNDRAIN: Final = ("undrain", "undrain")
+_SHELL: Final = ("shell", "shell")
+_IN_SERVICE: Final = (_DRAIN, ("update", "update"), _REBOOT, _ROLLBACK, _BOOT)
 _STEPS: Final[dict[Condition, tuple[Step, ...]]] = {
     Condition.HELD: (("answer", "answer"), _CANCEL),
-    Condition.INSTALLING: (_CANCEL,),
-    Condition.QUEUED: (_CANCEL,),
-    Condition.WORKING: (_CANCEL,),
-    Condition.DRAINED: (("undrain", "undrain"), _REBOOT, ("update", "update"), _ROLLBACK),
+    Condition.DRAINED: (_UNDRAIN, _REBOOT, ("update", "update"), _ROLLBACK),
     Condition.LOCKED: (("lock", "unlock"),),
-    Condition.READY: (_INSTALL, ("shell", "shell"), _BOOT, _POWER),
+    Condition.READY: (_INSTALL, _SHELL, _BOOT, _POWER),
     Condition.HEALTHY: _IN_SERVICE,
     Condition.WARNING: _IN_SERVICE,
 }
@@ -47,26 +46,41 @@ def next_steps(context: Context, nodes: Sequence[str], selected: str = "") -> li
 
 
 def _steps(context: Context, name: str, work: Work | None) -> list[Step]:
+    """A wipe is offered only for a machine that holds no system, or that raft has removed."""
     state = context.store.state(name)
     condition = condition_of(state, work)
-    steps = list(_STEPS.get(condition, (_POWER, _BOOT, _INSTALL)))
-    if condition in (Condition.FAILED, Condition.BOOTING) and work is not None and not work.node.state.ended:
-        steps = [_CANCEL]
-    elif state.in_rescue and not state.operation:
-        steps = [("shell", "shell"), _BOOT, _POWER]
-    elif condition is Condition.FAILED and judge(state).verdict is Verdict.NEEDS_PART and state.holds_system:
-        steps = [*_STEPS[Condition.DRAINED if state.is_drained else Condition.HEALTHY]]
-    elif condition is Condition.FAILED and _is_member(context, name):
-        steps = [("reprovision", "replace"), *([] if state.power.value is Power.OFF else [_ROLLBACK]), _POWER]
-    elif condition is Condition.HELD and work is not None and not asks(work.node):
-        steps = [("answer", "release"), _CANCEL]
-    elif condition is Condition.WARNING and state.runs_installer:
-        steps = [*_STEPS[Condition.READY]]
-    elif _REBOOT in steps and state.needs_reboot:
+    is_at_work = work is not None and not work.node.state.ended
+    if condition is Condition.HELD and work is not None and not asks(work.node):
+        return [("answer", "release"), _CANCEL]
+    if is_at_work or condition in (Condition.WORKING, Condition.LOCKED):
+        return [*_STEPS.get(condition, (_CANCEL,))]
+    steps = [*_at_rest(state, condition, has_system=_has_system(context, state))]
+    if state.removed_from_raft:
+        steps.insert(0, ("reprovision", "replace"))
+    elif _REBOOT in steps and state.needs_reboot and condition not in IMPAIRED:
         steps.insert(0, _REBOOT)
-    elif condition is Condition.ON and state.facts.system is not None and state.facts.system.kind is SystemKind.NIXOS:
-        steps = [*_IN_SERVICE]  # it runs NixOS, and has no services whose health is known
     return steps
+
+
+def _at_rest(state: NodeState, condition: Condition, *, has_system: bool) -> tuple[Step, ...]:
+    if state.in_rescue:
+        return (_SHELL, _BOOT, _POWER)
+    if state.runs_installer and condition not in BROKEN:
+        return _STEPS[Condition.READY]
+    if not has_system:
+        return _STEPS[condition] if condition is Condition.DRAINED else (_POWER, _BOOT, _INSTALL)
+    drain = _UNDRAIN if state.is_drained else _DRAIN
+    if condition is Condition.DOWN or (condition in URGENT and state.power.value is Power.OFF):
+        return (_POWER, _BOOT, drain)
+    if condition is Condition.FAILED:
+        return (_SHELL, _ROLLBACK, _POWER, drain, _BOOT)
+    if condition is Condition.NEEDS_PART:
+        return (drain, _SHELL, ("silence", "known fault"), _REBOOT)
+    if condition is Condition.UNWATCHED:
+        return (drain, _SHELL, _REBOOT)
+    if condition is Condition.ON and state.facts.system is not None and state.facts.system.kind is SystemKind.NIXOS:
+        return _IN_SERVICE  # it has no services whose health is known
+    return _STEPS.get(condition, (_POWER, _BOOT))
 
 
 def fitting_installation(context: Context, nodes: Sequence[str]) -> BaseOrder:
@@ -85,7 +99,7 @@ def _installation(context: Context, name: str) -> BaseOrder:
     return ReplaceOrder() if state.power.value is Power.OFF else ReprovisionOrder()
 
 
-def _is_member(context: Context, name: str) -> bool:
-    state = context.store.state(name)
-    voter = any(member.node == name for group in context.store.groups for member in group.members)
-    return voter or state.lifecycle is Lifecycle.ACTIVE or state.health is not Health.UNKNOWN
+def _has_system(context: Context, state: NodeState) -> bool:
+    """Until the first login to a node that was found running, only its services and its cluster show its system."""
+    is_member = any(member.node == state.name for group in context.store.groups for member in group.members)
+    return state.holds_system or is_member or state.health is not Health.UNKNOWN

@@ -14,7 +14,7 @@ from plasmatui.report.audit import audit_lines
 from plasmatui.report.hardware import answer_lines
 from plasmatui.report.lines import Part, TextLine, text_line
 from plasmatui.ui.context import Context, context_of
-from plasmatui.ui.lines import Clicked, Line, LinesPane
+from plasmatui.ui.lines import Clicked, Line, LinesPane, wrapped
 from plasmatui.ui.nodes import facts
 from plasmatui.ui.nodes.status_lines import status_lines
 from plasmatui.ui.screens.work import spawn
@@ -54,7 +54,7 @@ class NodeDetail(Vertical):
         self.tile: Tile | None = None
         self._drawn = ("", "")
         self._asked: set[Asked] = set()
-        self._evidence = False
+        self.evidence = False
         self._queries = tuple(QUERIES)
         self._answers: dict[tuple[str, str], list[TextLine]] = {}
 
@@ -102,7 +102,8 @@ class NodeDetail(Vertical):
 
     def toggle_evidence(self) -> None:
         """Show or hide the log lines that prove findings and the stages of a boot."""
-        self._evidence = not self._evidence
+        self.evidence = not self.evidence
+        self.pane.ends(-1)
         self.show(self.name_shown, "status")
 
     def refresh_detail(self, dirt: Dirt) -> None:
@@ -126,17 +127,20 @@ class NodeDetail(Vertical):
 
     def _redraw(self) -> None:
         name = self.name_shown if self.name_shown in self.context.store.nodes else ""
-        self.tabs.say(self._tab_parts())
         self._show_console(name if self.tab == "console" else "")
         if self._drawn != (name, self.tab):
             self._drawn = (name, self.tab)
             self.pane.begin(follow=self.tab == "history")
+        is_cut = False
         if not name or self.tab == "console":
             self.pane.set_lines(())
         elif self.tab == "status":
             self._ask_once(wire.AskTimeline(name))
             boots, size = self.context.store.boots.get(name, ()), (self.size.width, self.size.height)
-            self.pane.set_lines(status_lines(self.context, name, boots, size, self._evidence))
+            lines = status_lines(self.context, name, boots, size, self.evidence)
+            self.pane.set_lines(lines)
+            if self.evidence or self.context.store.state(name).findings:
+                is_cut = sum(len(wrapped(line, self.size.width - 1)) for line in lines) >= self.size.height
         elif self.tab == "history":
             self._ask_once(wire.ListEvents(node=name))
             self._ask_once(wire.ListAudit(nodes=(name,)))
@@ -145,15 +149,26 @@ class NodeDetail(Vertical):
             self.pane.set_lines(facts.details(self.context, name))
         else:
             self.pane.set_lines(self._hardware(name))
+        self.tabs.say(self._tab_parts(self._more_parts() if is_cut else []))
 
-    def _tab_parts(self) -> list[Part]:
+    def _tab_parts(self, more: list[Part]) -> list[Part]:
         rule = self.context.glyphs["line"]
         parts: list[Part] = [(f"{rule} ", "role-muted"), (f"{self.name_shown} ", "bold")]
         parts += [(f" {tab} ", "reverse" if tab == self.tab else "role-muted") for tab in self.offered]
         keys = [self.context.keymap.first(f"nodes.{way}_tab") for way in ("previous", "next")]
         parts += [(f" {key}", "bold role-busy") for key in keys]
         rest = self.size.width - sum(len(text) for text, _ in parts) - 1
-        return [*parts, (f" {rule * rest}", "role-muted")]
+        length = sum(len(text) for text, _ in more)
+        if length >= rest:
+            return [*parts, (f" {rule * rest}", "role-muted")]
+        return [*parts, (f" {rule * (rest - length)}", "role-muted"), *more]
+
+    def _more_parts(self) -> list[Part]:
+        """In view 1 the pane has no scrollbar. Name the key that shows the lines that do not fit."""
+        if self.has_class("full"):
+            return []
+        key = self.context.keymap.first("nodes.page_down" if self.evidence else "nodes.open")
+        return [(f" {key}", "bold role-busy"), (" more ", "role-muted")]
 
     def _show_console(self, name: str) -> None:
         if name and self.tile is None:

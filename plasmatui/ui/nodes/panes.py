@@ -7,23 +7,19 @@ from collections.abc import Mapping
 from textual.app import ComposeResult
 from textual.containers import Container
 
-from plasmatui.report.conditions import Condition
+from plasmatui.report.conditions import BROKEN, IMPAIRED, Condition
 from plasmatui.ui.context import context_of
+from plasmatui.ui.lines import wrapped
+from plasmatui.ui.nodes.fault_lines import fault_lines
 from plasmatui.ui.nodes.pane import NodeDetail
+from plasmatui.ui.nodes.room import Room, divide, fault_width
 from plasmatui.ui.nodes.tail import Tail
-from plasmatui.ui.nodes.tiles import Tiles
+from plasmatui.ui.nodes.tiles import Tiles, shows_stopped_boot
 from plasmatui.ui.state.store import Dirt, Topic
 
-WIDE = 110
-"""Columns from which on consoles stand beside the node. With fewer, a console and the tail stand below it."""
-NARROWEST = 76
-"""Columns below which there is only the node."""
-LEFT_LEAST, LEFT_MOST = 55, 84
-"""Width of the node and the tail beside the consoles."""
-DETAIL_LEAST, TAIL_LEAST = 10, 5
-"""Fewest lines of both. With less room there is no tail."""
-STRIP_LEAST = 4
-"""Fewest lines of the console and the tail below the node."""
+_AROUND_FAULT = 3
+"""Lines of the tabs, of the key for the remedy, and of an operation at the bottom of the screen."""
+_BOOTS = frozenset((Condition.BOOTING, Condition.INSTALLING))
 
 
 class Panes(Container):
@@ -35,7 +31,8 @@ class Panes(Container):
         self.tail = Tail(id="tail")
         self.tiles = Tiles(id="consoles-beside")
         self._conditions = conditions
-        self._room = (0, 0)
+        self._whole = (0, 0)
+        self._room: Room | None = None
         self._open = False
 
     def compose(self) -> ComposeResult:
@@ -43,23 +40,46 @@ class Panes(Container):
 
     def share(self, width: int, height: int) -> None:
         """Divide this room."""
-        wide = width >= WIDE and height >= DETAIL_LEAST
-        below = not wide and width >= NARROWEST and height >= DETAIL_LEAST + STRIP_LEAST
-        tail = below or height >= DETAIL_LEAST + TAIL_LEAST
-        left = min(LEFT_MOST, max(LEFT_LEAST, width // 2 if width < 150 else width * 2 // 5)) if wide else width // 2
-        strip = max(STRIP_LEAST, height // 3) if below else max(TAIL_LEAST, height * 2 // 5)
-        self._room = (width - left, strip if below else height)
-        self.tiles.display, self.tail.display = wide or below, tail
-        self.tail.set_class(below, "beside-console")
-        self.detail.offer_console(not wide)
-        self.styles.grid_size_columns, self.styles.grid_size_rows = 1 + (wide or below), 1 + tail
-        self.styles.grid_columns = f"{left} 1fr" if wide or below else "1fr"
-        self.styles.grid_rows = f"1fr {strip}" if tail else "1fr"
-        self.detail.styles.column_span = 1 + below
-        self.tiles.styles.row_span = 1 + (wide and tail)
+        self._whole = (width, height)
+        self._divide(self.detail.name_shown)
+
+    def _divide(self, name: str) -> bool:
+        """Share the room by what there is to show. Return whether that has changed anything."""
+        busy = not _BOOTS.isdisjoint(self._conditions.values())
+        room = divide(*self._whole, fault=self._fault_height(name), busy=busy, evidence=self.detail.evidence)
+        if room == self._room:
+            return False
+        self._room = room
+        has_consoles = room.beside or room.below
+        self.tiles.display = has_consoles
+        self.tail.display = room.strip > 0
+        self.tail.set_class(room.below, "beside-console")
+        self.detail.offer_console(not room.beside)
+        self.styles.grid_size_columns = 2 if has_consoles else 1
+        self.styles.grid_size_rows = 2 if room.strip else 1
+        self.styles.grid_columns = f"{room.left} 1fr" if has_consoles else "1fr"
+        self.styles.grid_rows = f"1fr {room.strip}" if room.strip else "1fr"
+        self.detail.styles.column_span = 2 if room.below else 1
+        self.tiles.styles.row_span = 2 if room.beside and room.strip else 1
+        return True
+
+    def _fault_height(self, name: str) -> int:
+        """Return the lines that a node's faults need. Return 0 if it has none, or if its console or the output of its
+        operation shows what has gone wrong."""
+        context = context_of(self)
+        condition = self._conditions.get(name)
+        if condition not in BROKEN | IMPAIRED or (condition is Condition.FAILED and name in context.work):
+            return 0
+        state = context.store.state(name)
+        if state.operation or shows_stopped_boot(state):
+            return 0
+        width = fault_width(self._whole[0])
+        lines = sum(len(wrapped(line, width)) for line in fault_lines(context, name))
+        return lines + _AROUND_FAULT if lines else 0
 
     def show(self, name: str) -> None:
         self._open = True
+        self._divide(name)
         self.detail.show(name)
         self.tail.open() if self.tail.display else self.tail.close()
         self._follow()
@@ -79,6 +99,9 @@ class Panes(Container):
     def update(self, dirt: Dirt, *, conditions_changed: bool) -> None:
         if not self._open:
             return
+        name = self.detail.name_shown
+        if (conditions_changed or name in dirt.names) and self._divide(name):
+            self.show(name)
         self.detail.refresh_detail(dirt)
         self.tiles.retitle(dirt.names)
         if Topic.LINK in dirt.topics and self.tail.display:
@@ -90,7 +113,9 @@ class Panes(Container):
 
     def _follow(self) -> None:
         name = self.detail.name_shown
-        if self.tiles.display and name in context_of(self).store.nodes:
-            self.tiles.follow(name, self._conditions, *self._room)
+        if self._room is not None and self.tiles.display and name in context_of(self).store.nodes:
+            width, height = self._whole
+            lines = self._room.strip if self._room.below else height
+            self.tiles.follow(name, self._conditions, width - self._room.left, lines)
         else:
             self.tiles.close()

@@ -7,13 +7,16 @@ from msgspec.structs import replace
 from plasmatui import units
 from plasmatui.model.boot import BootTimeline, StageSpan
 from plasmatui.model.event import OF_FINDINGS
+from plasmatui.model.judgement import judge
 from plasmatui.model.node import Finding
 from plasmatui.model.operation import BootOrder, NodeRecord, OperationRecord, StepRecord
 from plasmatui.model.words import OperationState, Severity, Stage
 from plasmatui.report import boot as boot_report
 from plasmatui.report import glyphs, pipeline
 from plasmatui.report import operation as report
-from plasmatui.report.finding import finding_lines, of_node
+from plasmatui.report.conditions import URGENT, condition_of
+from plasmatui.report.faults import explained
+from plasmatui.report.finding import of_node
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import Part, TextLine, text_line
 from plasmatui.report.operation import order_text
@@ -22,13 +25,12 @@ from plasmatui.report.usual import slow
 from plasmatui.ui.context import Context
 from plasmatui.ui.lines import wrapped
 from plasmatui.ui.nodes import facts
+from plasmatui.ui.nodes.fault_lines import fault_lines
 from plasmatui.ui.nodes.remedies import way_out
 from plasmatui.ui.operations.progress import last_work, parts_of
 
 ROOMY = 22
 """Lines from which on each stage of a boot and each step of an operation has its own."""
-NARROW = 80
-OVERVIEW_HANG = 13
 EVENTS_LEAST = 4
 _BLANK = text_line()
 
@@ -41,10 +43,7 @@ def status_lines(
     short, way = height < ROOMY and not evidence, way_out(context, name)
     boot = boot_lines(context, boots, way, width, evidence, short=short) if boots else []
     of_boot = {finding.id for finding in boots[0].findings} if boots else set()
-    found: list[TextLine] = []
-    for finding in sorted(state.findings, key=lambda each: -glyphs.rank(each.severity)):
-        if finding.id not in of_boot:
-            found += finding_lines(context.glyphs, of_node(finding, name), whole=evidence)
+    found = fault_lines(context, name, without=of_boot, whole=evidence)
     if found and way:
         found.append(text_line((f"   {context.keymap.first('nodes.retry')}", "bold role-busy"), (f" {way}", "bold")))
     last = last_work(context.store, name)
@@ -62,10 +61,12 @@ def status_lines(
     elif last is not None and last[1].state not in (OperationState.DONE, OperationState.CANCELLED):
         sections = [found, work, facts.overview(context, name)[1:], boot]
     else:
-        sections = [found, facts.overview(context, name), work[:1], boot[:1] if short else boot]
+        overview = facts.overview(context, name)
+        repeats_fault = condition_of(state, None) in URGENT and judge(state).worst is not None and not state.in_rescue
+        sections = [found, overview[1:] if repeats_fault else overview, work[:1], boot[:1] if short else boot]
     lines = [line for section in sections if section for line in (_BLANK, *section)][1:]
     lines += _last_events(context, name, height - sum(len(wrapped(line, width - 1)) for line in lines) - 4)
-    return lines if width >= NARROW else [_without_column(line) for line in lines]
+    return lines
 
 
 def _operation_lines(context: Context, problem: Problem, name: str) -> list[TextLine]:
@@ -73,27 +74,21 @@ def _operation_lines(context: Context, problem: Problem, name: str) -> list[Text
     if problem.source is Source.HELD:
         return []
     if problem.source is not Source.FAILED:
-        return finding_lines(context.glyphs, problem.finding)
+        return explained(context.glyphs, problem.finding, context.clock())
     failure = next(each for each in context.store.failed if each.number == problem.operation)
     own = finding_of([row for row in failure.nodes if row.node == name], failure.number, failure.end)
     head = text_line((f" {problem.subject} {problem.state} ", "bold role-error"), (problem.scope, ""), cut=True)
-    return [head, *finding_lines(context.glyphs, own)]
+    return [head, *explained(context.glyphs, own, context.clock())]
 
 
 def _last_events(context: Context, name: str, room: int) -> list[TextLine]:
     """Return the node's newest events, if the pane has `room` for some."""
     own = (each for each in context.store.events if each.node == name and each.kind not in OF_FINDINGS)
     events = list(own)[-room:] if room >= EVENTS_LEAST else []
-    lines = [text_line((f" {units.clock(each.wall)} {each.text}", "role-muted"), cut=True) for each in events]
+    lines = [
+        text_line((f" {units.clock(each.wall, zone=False)} {each.text}", "role-muted"), cut=True) for each in events
+    ]
     return [_BLANK, text_line((" Lately", "bold")), *lines] if lines else []
-
-
-def _without_column(line: TextLine) -> TextLine:
-    """Let the text of a finding use the whole width, instead of standing beside its label."""
-    if line.hang <= OVERVIEW_HANG or not line.parts:
-        return line
-    (label, style), *rest = line.parts
-    return replace(line, parts=((f"{label.rstrip()} ", style), *rest), hang=3)
 
 
 SHORTEST_AXIS, LONGEST_AXIS = 20, 60
@@ -133,7 +128,8 @@ def boot_lines(
         keys = [(f"  {first('nodes.retry')}", "bold role-busy"), (f" {way}", ""), *keys]
     head = boot_report.head(newest, why=not newest.findings, words=True)
     lines = [text_line(*((head[0], head[2]) if short else head[:3]), *keys)]  # the stages say how far it came
-    found = boot_report.findings(glyph, newest, evidence=whole)
+    named = (of_node(finding, newest.node) for finding in newest.findings)
+    found = [line for finding in named for line in explained(glyph, finding, context.clock(), whole=whole)]
     if short:
         return [*lines, *found[:2], stage_strip(glyph, context.clock(), newest), *found[2:]]
     lines += found
@@ -219,7 +215,7 @@ def part_lines(context: Context, name: str, *, short: bool = False, cause: bool 
     if node.state is OperationState.FAILED and node.error:
         remedy = report.remedy(record, node)
         failure = Finding(node.error, Severity.ERROR, report.reason(node), remedy, record.end, node.evidence)
-        lines += finding_lines(context.glyphs, failure) if cause else []
+        lines += explained(context.glyphs, failure, context.clock()) if cause else []
     elif told := report.outcome(context.glyphs, node):
         lines.append(text_line(("   ", ""), *told))
     once = tuple(replace(step, message="") if step.message == node.message else step for step in node.steps)

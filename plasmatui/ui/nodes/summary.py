@@ -9,20 +9,27 @@ from rich.cells import cell_len
 
 from plasmatui import units
 from plasmatui.model.event import OF_FINDINGS
-from plasmatui.model.facts import WorkloadFacts, total_load
+from plasmatui.model.facts import SystemKind, WorkloadFacts, total_load
 from plasmatui.model.health import GroupState
+from plasmatui.model.judgement import judge
+from plasmatui.model.node import NodeState
+from plasmatui.model.parts import Verdict
 from plasmatui.model.words import Health, Lifecycle, Power, without_node
 from plasmatui.report import glyphs
 from plasmatui.report.conditions import URGENT, Condition, sign_of, style_of
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import Part, TextLine, text_line
 from plasmatui.report.problems import Source
+from plasmatui.report.standing import silenced_words
 from plasmatui.report.systems import revision_of, revisions
 from plasmatui.ui.context import Context
 
 _NAME = 11
 """Width of the first column beside the grid."""
 _REVISIONS = 3
+_OURS = (SystemKind.NIXOS, SystemKind.INSTALLER)
+_PROBLEMS_LEAST = 4
+"""Lines that problems get before any other row."""
 _EVENTS_LEAST = 6
 _ROOMY = 44
 """Width from which on causes and events are shown."""
@@ -36,7 +43,7 @@ def count_parts(glyph: Glyphs, conditions: Iterable[Condition], chosen: Conditio
     for worded in range(len(present), -1, -1):
         parts = []
         for index, each in enumerate(present):
-            word = f" {each}" if index < worded or each is chosen else ""
+            word = f" {each.words(counts[each])}" if index < worded or each is chosen else ""
             style = f"reverse {style_of(each)}" if each is chosen else style_of(each) if each in URGENT else ""
             parts += [(f" {sign_of(each, glyph)} ", style_of(each)), (f"{counts[each]}{word}", style), (" ", "")]
         if sum(cell_len(text) for text, _ in parts) <= room:
@@ -45,33 +52,53 @@ def count_parts(glyph: Glyphs, conditions: Iterable[Condition], chosen: Conditio
 
 
 def health_lines(context: Context, width: int, height: int) -> list[TextLine]:
-    """Return raft groups, services, workloads and systems, and as many problems as fit below them. The problems always
-    get a line: rows that are well make room for it."""
+    """Return raft groups, services, workloads and systems, and below them the problems, the worst first. Rows make
+    room for the first problems, and those that do not fit are counted."""
     problems = _problems(context, width)
     lines = [_group(context.glyphs, group, width) for group in context.store.groups]
     lines += [*_services(context), *workload_lines(context, width)]
-    lines += _systems(context, height - len(lines) - min(2, len(problems)))
-    while len(lines) >= max(1, height) and problems:
+    wanted = min(_PROBLEMS_LEAST, len(problems))
+    lines += _systems(context, height - len(lines) - wanted)
+    while lines and len(lines) + wanted > height:
         well = [line for line in lines if line.parts[0][1] == "role-ok"]
         lines.remove((well or lines)[-1])
     room = max(1, height - len(lines))
+    if len(problems) > room:
+        key = context.keymap.first("global.problems")
+        rest = f" {len(problems) - room + 1} more problems" if room > 1 else f" {len(problems)} problems"
+        problems[room - 1 :] = [text_line((f" {key}", "bold role-busy"), (rest, ""))]
+    problems += _silenced(context)
     if lines and len(problems) < room:
         lines.append(text_line())
-    if len(problems) > room > 1:
-        key = context.keymap.first("global.problems")
-        more_line = text_line((f" {key}", "bold role-busy"), (f" {len(problems) - room + 1} more problems", ""))
-        problems[room - 1 :] = [more_line]
     lines += problems[:room]
     return lines + (_events(context, height - len(lines) - 1) if width >= _ROOMY else [])
 
 
+def _silenced(context: Context) -> list[TextLine]:
+    """Return a line that reminds of the silenced faults, if there are any."""
+    states = [state for state in context.store.states.values() if state.findings and judge(state).silenced]
+    if not states:
+        return []
+    text = f"{states[0].name} {silenced_words(states[0])}" if len(states) == 1 else f"silenced on {len(states)} nodes"
+    return [text_line((f" {context.glyphs['none']} {text}", "role-muted"), cut=True)]
+
+
+def _may_run_a_system(state: NodeState) -> bool:
+    if state.power.value is Power.OFF or state.runs_installer or judge(state).verdict is Verdict.DOWN:
+        return False
+    return state.holds_system or (state.power.value is Power.ON and state.stage is None)
+
+
 def _systems(context: Context, room: int) -> list[TextLine]:
-    """Return lines that cover every node: one for each revision, or one for all if there is no `room` for that."""
-    glyph, total = context.glyphs, len(context.store.nodes)
+    """Return lines that cover every system: one for each revision, or one for all if there is no `room` for that."""
+    glyph = context.glyphs
     found = revisions(context.store.states.values())
     if not found:
         return []
-    unknown = sum(not revision_of(context.store.state(name)) for name in context.store.nodes)
+    states = context.store.states.values()
+    unknown = sum(not revision_of(state) and _may_run_a_system(state) for state in states)
+    foreign = sum(state.facts.system is not None and state.facts.system.kind not in _OURS for state in states)
+    total = unknown + foreign + sum(count for _, count in found)
     others = total - unknown - sum(count for _, count in found[:_REVISIONS])
     rows = [
         *found[:_REVISIONS],
@@ -101,7 +128,7 @@ def _events(context: Context, room: int) -> list[TextLine]:
     shown = [event for event in list(events)[-room:] if event.number >= first + -first % step]
     lines = [
         text_line(
-            (f" {units.clock(event.wall)} ", "role-muted"),
+            (f" {units.clock(event.wall, zone=False)} ", "role-muted"),
             (f"{event.node} " if event.node else "", ""),
             (without_node(event.text, event.node), "role-muted"),
             cut=True,
@@ -170,17 +197,23 @@ def workload_lines(context: Context, width: int) -> list[TextLine]:
 
 def _problems(context: Context, width: int) -> list[TextLine]:
     lines = []
+    day_ago = context.clock() - 24 * 3600
     for problem in context.problems:
-        sign, role = glyphs.SEVERITY[problem.finding.severity]
+        sign, style = problem.look(context.glyphs)
         who = problem.subject
         if problem.source is Source.NODE and problem.nodes[1:] and len(who) + len(problem.state) + 5 >= width:
             who = f"{len(problem.nodes)} nodes"
-        shows_cause = width >= _ROOMY + len(who) or not problem.state
-        cause = f"{'  ' * bool(problem.state)}{problem.finding.cause}" if shows_cause else ""
-        head: Part = (f" {context.glyphs[sign]} ", f"role-{role}")
-        lines.append(
-            text_line(head, (f"{who} ", "bold"), (problem.state, f"role-{role}"), (cause, "role-muted"), cut=True)
-        )
+        parts: list[Part] = [(f" {sign} ", style), (f"{who} ", "bold"), (problem.state, style)]
+        since = problem.finding.since if problem.condition is not None else 0.0
+        details = (problem.serials, f"since {units.clock(since, seconds=False, zone=False)}" if since > day_ago else "")
+        for detail in filter(None, details):
+            if sum(cell_len(text) for text, _ in parts) + cell_len(detail) + 2 <= width:
+                parts.append((f"  {detail}", "role-muted"))
+        if not problem.state:
+            parts.append((problem.finding.cause, "role-muted"))
+        elif problem.condition is None and width >= _ROOMY + len(who):
+            parts.append((f"  {problem.finding.cause}", "role-muted"))
+        lines.append(text_line(*parts, cut=True))
     if lines or any(group.health is not Health.OK for group in context.store.groups):
         return lines
     return [text_line((f" {context.glyphs['ok']} ", "role-ok"), ("no problems", "role-muted"))]

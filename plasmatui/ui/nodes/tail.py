@@ -7,7 +7,7 @@ from collections import deque
 from typing import TYPE_CHECKING
 
 from plasmatui.client import EngineError, EngineUnreachableError
-from plasmatui.model.boot import LogFilter, LogLine
+from plasmatui.model.boot import LogFilter, LogLine, SignalKind
 from plasmatui.report.lines import TextLine, text_line
 from plasmatui.ui.context import context_of
 from plasmatui.ui.lines import LinesPane, shorter
@@ -22,7 +22,27 @@ PERIOD = 0.5
 """Seconds between two updates. Each moves all lines."""
 KEPT, READ = 100, 300
 """Events in memory, and the newest lines that one update reads. In a flood, more would delay keys."""
+START_UP = 5.0
+"""Seconds around the start of a server in which it describes its configuration."""
 WANTED = LogFilter(kinds=("dhcp", "tftp", "http"))
+
+
+def _without_start_up(lines: list[LogLine]) -> list[LogLine]:
+    """Leave out what a server says while it starts. Its warnings stay, and so does a start that follows a stop."""
+    signals = [getattr(line, "signal", None) for line in lines]
+    starts = [line for line, signal in zip(lines, signals, strict=True) if signal is SignalKind.SERVER_UP]
+    stopped = set()
+    kept = []
+    for line, signal in zip(lines, signals, strict=True):
+        if signal is SignalKind.SERVER_DOWN:
+            stopped.add(line.source)
+        if signal is SignalKind.SERVER_UP and line.source not in stopped:
+            continue
+        is_chatter = signal is None and not line.node and not line.severity
+        if is_chatter and any(each.source == line.source and abs(each.wall - line.wall) <= START_UP for each in starts):
+            continue
+        kept.append(line)
+    return kept
 
 
 def _without_repeats(lines: list[LogLine]) -> list[tuple[LogLine, int]]:
@@ -100,7 +120,9 @@ class Tail(LinesPane, can_focus=False):
         from plasmatui.ui.logs.text import Look, line_parts
 
         width, height = self.size
-        events = _without_repeats(sorted(self._events, key=lambda line: line.wall))[-max(1, height) :]
+        events = _without_repeats(_without_start_up(sorted(self._events, key=lambda line: line.wall)))[
+            -max(1, height) :
+        ]
         name = max((len(line.node) or 1 for line, _ in events), default=1)
         look = Look(millis=False, narrow=True, width=width, name=name)
         lines = [
@@ -115,4 +137,4 @@ class Tail(LinesPane, can_focus=False):
         if not sources and store.past is None:
             return "The inventory names no logs: add `logs` to see them."
         broken = next((source for source in sources if source.status != "running"), None)
-        return f"{broken.name}: {broken.message}" if broken else "No machine has asked for an address or a file."
+        return f"{broken.name}: {broken.message}" if broken else "No machine has asked for anything."

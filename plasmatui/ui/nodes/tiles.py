@@ -12,7 +12,7 @@ from textual.timer import Timer
 
 from plasmatui.model.node import NodeState
 from plasmatui.model.words import Power
-from plasmatui.report.conditions import MOVING, Condition, Work, condition_of
+from plasmatui.report.conditions import BROKEN, MOVING, Condition, Work, condition_of
 from plasmatui.report.operation import watches_boot
 from plasmatui.ui.context import context_of
 from plasmatui.ui.terminal.pacing import in_background
@@ -22,10 +22,10 @@ if TYPE_CHECKING:
     from plasmatui.ui.console.tile import Tile
     from plasmatui.ui.operations.output import StepOutput
 
-NARROWEST, LOWEST = 56, 10
+NARROWEST, LOWEST = 56, 9
 """Fewest columns and lines of a tile."""
 MOST_COLUMNS, MOST_ROWS = 3, 3
-STOPPED, BUSY, IDLE = range(3)
+STOPPED, BUSY = range(2)
 """How much a console deserves a tile."""
 
 
@@ -85,17 +85,17 @@ class Tiles(Container):
         """Give out the tiles that fit into this room."""
         columns = max(1, min(MOST_COLUMNS, width // NARROWEST))
         room = columns * max(1, min(MOST_ROWS, height // LOWEST)) - 1
-        ranks, numbers = self._ranks(selected, conditions, room), {name: index for index, name in enumerate(conditions)}
-        if columns == 1:  # the selected console gives up lines only for something that happens
-            ranks = {name: rank for name, rank in ranks.items() if rank != IDLE}
+        ranks = self._ranks(selected, conditions)
+        numbers = {name: index for index, name in enumerate(conditions)}
         chosen = sorted(ranks, key=lambda name: (ranks[name], self._began(name) if ranks[name] == BUSY else 0.0))[:room]
         places: list[str | None] = [None] * len(chosen)
         for name in chosen:  # each has a favourite place, so that one that leaves seldom moves the others
             around = ((numbers[name] - 1 + step) % len(places) for step in range(len(places)))
             places[next(index for index in around if places[index] is None)] = name
         self._show([selected or None, *places], columns)
-        more = sum(rank != IDLE for rank in ranks.values()) - sum(ranks[name] != IDLE for name in chosen)
+        more = len(ranks) - len(chosen)
         for index, tile in enumerate(self.tiles):
+            tile.console.set_class(index == 0 and conditions.get(selected) not in MOVING | BROKEN, "idle")
             tile.count_others(more if index == len(chosen) else 0)
         self._choose_sources()
 
@@ -105,18 +105,15 @@ class Tiles(Container):
         work, stage = context.work.get(name), context.store.state(name).stage
         return work.begin if work is not None else stage.begin if stage is not None else 0.0
 
-    def _ranks(self, selected: str, conditions: Mapping[str, Condition], room: int) -> dict[str, int]:
-        """Of the idle machines, return only those that could get a tile."""
-        states, ranks = context_of(self).store.states, {}
-        idle, failed, on = 0, Condition.FAILED, Power.ON
+    def _ranks(self, selected: str, conditions: Mapping[str, Condition]) -> dict[str, int]:
+        """Return the machines on which something happens, or whose boot has stopped."""
+        store = context_of(self).store
+        ranks = {}
         for name, condition in conditions.items():
             if condition in MOVING:
                 ranks[name] = BUSY
-            elif (condition is failed or idle <= room) and (state := states.get(name)) is not None:
-                stopped = condition is failed and state.stage is not None and state.stage.outcome == "stopped"
-                if state.power.value is on:
-                    ranks[name] = STOPPED if stopped else IDLE
-                    idle += not stopped
+            elif condition in BROKEN and shows_stopped_boot(store.state(name)):
+                ranks[name] = STOPPED
         ranks.pop(selected, None)
         return ranks
 
@@ -145,8 +142,13 @@ class Tiles(Container):
                 widget.styles.column_span = columns * rows - len(names) + 1
 
 
+def shows_stopped_boot(state: NodeState) -> bool:
+    """Return whether a machine's console shows where its boot has stopped."""
+    return state.power.value is Power.ON and state.stage is not None and state.stage.outcome == "stopped"
+
+
 def _prints(work: Work, state: NodeState) -> bool:
     """Return whether an operation's output tells more of a node than its console: now, or when it failed."""
     if not work.node.steps or watches_boot(work.node.steps[-1]):
         return False
-    return not work.node.state.ended or condition_of(state, work) is Condition.FAILED
+    return not work.node.state.ended or condition_of(state, work) in BROKEN

@@ -12,13 +12,14 @@ from textual.app import ComposeResult
 from textual.containers import Horizontal
 from textual.timer import Timer
 
-from plasmatui.report.conditions import MOVING, URGENT, Condition, Work, condition_of, sign_of, style_of
+from plasmatui.report.conditions import URGENT, Condition, Work, condition_of, sign_of
 from plasmatui.report.lines import Part, text_line
-from plasmatui.report.standing import standing
-from plasmatui.report.systems import load_of, revision_of, role_of
+from plasmatui.report.systems import revision_of
 from plasmatui.ui.lines import Clicked, Line, LinesPane
 from plasmatui.ui.nodes import columns
-from plasmatui.ui.nodes.panes import NARROWEST, WIDE, Panes
+from plasmatui.ui.nodes.faces import face_of
+from plasmatui.ui.nodes.panes import Panes
+from plasmatui.ui.nodes.room import NARROWEST, WIDE
 from plasmatui.ui.nodes.summary import count_parts, health_lines
 from plasmatui.ui.nodes.table import Table
 from plasmatui.ui.noengine import no_engine_lines
@@ -81,6 +82,7 @@ class NodesView(FilteringView):
         self._groups: list[Group] = []
         self._room = (0, 0)
         self._zoomed = False
+        self._steered = False
         self._summary_due = False
         self._moved_at = 0.0
         self._started, self._led_to = 0, ""
@@ -312,17 +314,7 @@ class NodesView(FilteringView):
             self.health.set_lines(health_lines(self.context, width - self._room[0] - 1, self._room[1])[: self._room[1]])
 
     def _face(self, name: str, card: bool) -> Face:
-        store, glyph = self.context.store, self.context.glyphs
-        condition = self.conditions.get(name, Condition.UNKNOWN)
-        sign, style, loud = sign_of(condition, glyph), style_of(condition), condition in URGENT | MOVING
-        if not card or name not in store.nodes:
-            return Face(sign, f"dim {style}" if condition is Condition.HEALTHY else style, loud)
-        state = store.state(name)
-        told = standing(state, glyph, self.context.clock(), self.context.work.get(name))
-        if loud or condition in (Condition.QUEUED, Condition.LOCKED):
-            return Face(sign, style, loud, told.spent, (told.word, told.style), told.detail.text, told.progress)
-        runs = "" if condition in (Condition.OFF, Condition.READY) else load_of(state) or revision_of(state)
-        return Face(sign, style, loud, role_of(store.nodes[name], store.groups), (told.word, told.style), runs)
+        return face_of(self.context, name, self.conditions.get(name, Condition.UNKNOWN), card=card)
 
     # Order and filters
 
@@ -356,7 +348,7 @@ class NodesView(FilteringView):
                 label = store.nodes[name].rack if grouping == "rack" else store.nodes[name].profile
             groups.setdefault(label, []).append(name)
         if grouping == "state":
-            return [(str(each), groups[each]) for each in Condition if each in groups]
+            return [(each.words(), groups[each]) for each in Condition if each in groups]
         labels = sorted(groups, key=lambda label: (not label, columns.natural(label)))
         return [(label or "-" * (len(labels) > 1), groups[label]) for label in labels]
 
@@ -386,7 +378,9 @@ class NodesView(FilteringView):
         if self.filter:
             parts.append((f"  /{self.filter.text}", "role-busy"))
         if self.only_condition is not None:
-            parts.append((f"  {self.only_condition} only", "role-warning"))
+            parts.append((f"  {self.only_condition.words()} only", "role-warning"))
+        if self._shows_evidence:
+            parts += [("  evidence", "bold"), ("  esc", "bold role-busy"), (" less", "")]
         if self.only_problems:
             parts.append(("  problems only", "role-warning"))
         if not self._order and context.store.nodes:
@@ -415,7 +409,7 @@ class NodesView(FilteringView):
         """A click on a count shows only those nodes, or all again."""
         counts = Counter(self.conditions.values())
         for each in Condition:
-            if event.text in (sign_of(each, self.context.glyphs), f"{counts[each]} {each}"):
+            if event.text in (sign_of(each, self.context.glyphs), f"{counts[each]} {each.words(counts[each])}"):
                 event.stop()
                 self._only(None if each is self.only_condition else each)
 
@@ -511,7 +505,13 @@ class NodesView(FilteringView):
             self.grid.toggle_mark(event.node)
         elif event.node == self.grid.cursor_key:
             self.action_open()
+        self._steered = True
         self._go(event.node)
+
+    def lead_to(self, name: str) -> None:
+        """Select a node for a user who has never moved the cursor. One who has would act on the wrong node."""
+        if not self._steered and not self.grid.marks and self.app.screen is self.screen:
+            self._go(name)
 
     def _go(self, name: str) -> None:
         self.grid.move_to(name)
@@ -522,10 +522,12 @@ class NodesView(FilteringView):
             self.request(NodeRequested(self.grid.cursor_key))
 
     def action_step(self, nodes: int) -> None:
+        self._steered = True
         self.grid.action_move(nodes)
         self._remember()
 
     def action_move(self, rows: int) -> None:
+        self._steered = True
         if self.as_table:
             self.action_step(rows)
         else:
@@ -535,11 +537,19 @@ class NodesView(FilteringView):
         self.action_step(direction * len(self._order))
 
     def action_page(self, pages: float) -> None:
-        self.action_move(int(pages * max(2, self._room[1] - 2)))
+        if self._shows_evidence:
+            self.detail.pane.page(pages)
+        else:
+            self.action_move(int(pages * max(2, self._room[1] - 2)))
+
+    @property
+    def _shows_evidence(self) -> bool:
+        return self.panes.display and self.detail.evidence
 
     def action_attention(self, step: int) -> None:
         """Go to the next node that has failed or asks; if there is none, to the next with a warning."""
         self.catch_up()
+        self._steered = True
         here = self._order.index(self.grid.cursor_key) if self.grid.cursor_key in self._order else 0
         around = [self._order[(here + step * (1 + index)) % len(self._order)] for index in range(len(self._order))]
         listed = self._of_operations()
@@ -647,6 +657,7 @@ class NodesView(FilteringView):
             self.action_pane()
         if self.panes.display:
             self.detail.toggle_evidence()
+            self._show_panes()
 
     def file_shown(self) -> tuple[Path, int] | None:
         from plasmatui.ui.commands.outside import inventory_place
@@ -664,6 +675,8 @@ class NodesView(FilteringView):
         if self.range_from:
             self.range_from = ""
             self.grid.set_marks(self._marks_before_range)
+        elif self._shows_evidence:
+            self.action_evidence()
         elif self._zoomed:
             self.zoom(False)
         elif self.filter:

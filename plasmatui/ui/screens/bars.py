@@ -9,8 +9,8 @@ from rich.cells import cell_len
 
 from plasmatui import units
 from plasmatui.model.health import GroupState
-from plasmatui.model.words import Power, Role, Severity
-from plasmatui.report import glyphs
+from plasmatui.model.words import Role, Severity
+from plasmatui.report.conditions import Condition
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import Part
 from plasmatui.report.problems import Source
@@ -27,9 +27,9 @@ CONNECTED: Part = (" connected ", "role-muted")
 
 
 def status_parts(context: Context, fresh: int, width: int) -> tuple[list[Part], list[Part]]:
-    """Return the top line: cluster, environment, counts, findings; connection and clock at the right. Only what is
+    """Return the top line: cluster, environment, quorum, problems; connection and clock at the right. Only what is
     unusual has a colour."""
-    store, glyph = context.store, context.glyphs
+    store = context.store
     welcome = store.welcome
     left: list[Part] = [(" plasmatui ", "bold role-busy")] if width >= WIDE else [(" ", "")]
     if welcome is not None:
@@ -44,7 +44,6 @@ def status_parts(context: Context, fresh: int, width: int) -> tuple[list[Part], 
     if width >= WIDE:
         left.append((f" {len(store.nodes)} node{'s' * (len(store.nodes) != 1)} ", ""))
     left += quorum_parts(context.glyphs, store.groups)
-    left += problem_parts(context)
     right: list[Part] = held_chip(context, wide=width >= WIDE)
     if others := len(store.others):
         right.append((f" {others + 1} users ", "role-busy"))
@@ -56,29 +55,47 @@ def status_parts(context: Context, fresh: int, width: int) -> tuple[list[Part], 
         right.append((f" STALE {units.age(store.clock() - store.link.seen)} ", "reverse role-error"))
     right.append((f" {units.clock(context.clock(), seconds=False)} ", ""))
     room = width - sum(cell_len(text) for text, _ in (*left, *right))
-    if room < 0:  # the margin must not be cut off
+    if CONNECTED in right:
+        room += len(CONNECTED[0])
+    problems = problem_parts(context, room)
+    if sum(cell_len(text) for text, _ in (*problems, CONNECTED)) > room:
         right = [part for part in right if part is not CONNECTED]
-    powers = Counter(store.state(name).power.value for name in store.nodes)
-    counts: list[Part] = [(" ", "")]
-    for power in filter(powers.get, Power):
-        name, role = glyphs.POWER[power]
-        counts += [(f"  {glyph[name]}", f"role-{role}"), (f" {powers[power]} {power}", "")]
-    return [*left, *(counts if sum(cell_len(text) for text, _ in counts) <= room else ())], right
+    return [*left, *problems], right
 
 
-def problem_parts(context: Context) -> list[Part]:
-    """Name the newest failed operation, and count the other problems. Quorum and holds have their own places."""
-    glyph, parts, severities = context.glyphs, list[Part](), Counter[Severity]()
+def problem_parts(context: Context, room: int) -> list[Part]:
+    """Name the newest failed operation, and count the other problems, the worst first. The mildest lose their words
+    if there is no `room`. Quorum and holds have their own places."""
+    glyph = context.glyphs
+    named: list[Part] = []
+    numbers = Counter[Condition | Severity]()
+    looks: dict[Condition | Severity, tuple[str, str]] = {}
+    counted: set[str] = set()
     for problem in context.problems:
-        if problem.source is Source.FAILED and not parts:
-            parts.append((f"  {glyph['error']} {problem.subject} {problem.state}", "bold role-error"))
+        kind = problem.condition or problem.finding.severity
+        looks.setdefault(kind, problem.look(glyph))
+        if problem.source is Source.FAILED and not named:
+            named.append((f"  {glyph['error']} {problem.subject} {problem.state}", "bold role-error"))
+        elif problem.source is Source.NODE:
+            # As in the grid, a node has only the worst of its conditions.
+            numbers[kind] += len(set(problem.nodes) - counted) if problem.condition else len(problem.nodes)
+            if problem.finding.id != "quorum-lost":
+                counted.update(problem.nodes)
         elif problem.source not in (Source.GROUP, Source.HELD):
-            severities[problem.finding.severity] += len(problem.nodes) if problem.source is Source.NODE else 1
-    for severity in filter(severities.get, reversed(glyphs.SEVERITY)):
-        name, role = glyphs.SEVERITY[severity]
-        many = "s" if severities[severity] > 1 and severity is not Severity.INFO else ""
-        parts.append((f"  {glyph[name]} {severities[severity]} {severity}{many}", f"bold role-{role}"))
-    return parts
+            numbers[kind] += 1
+    counts = [(*looks[kind], count, _words(kind, count)) for kind, count in numbers.items() if count]
+    parts = [(f"  {sign} {count} {words}", f"bold {style}") for sign, style, count, words in counts]
+    for index, (sign, style, count, _) in reversed(list(enumerate(counts))):
+        if sum(cell_len(text) for text, _ in (*named, *parts)) > room:
+            parts[index] = (f"  {sign} {count}", f"bold {style}")
+    place = 1 if next(iter(numbers), None) is Condition.DOWN else 0
+    return [*parts[:place], *named, *parts[place:]]
+
+
+def _words(kind: Condition | Severity, count: int) -> str:
+    if isinstance(kind, Condition):
+        return kind.words(count)
+    return f"{kind}s" if count > 1 and kind is not Severity.INFO else str(kind)
 
 
 def quorum_parts(glyph: Glyphs, groups: Sequence[GroupState]) -> list[Part]:

@@ -1,0 +1,44 @@
+"""What the cell of a node in the grid says."""
+
+from __future__ import annotations
+
+from plasmatui import units
+from plasmatui.model.judgement import judge
+from plasmatui.report.conditions import IMPAIRED, MOVING, URGENT, Condition, sign_of, style_of
+from plasmatui.report.faults import serials_of
+from plasmatui.report.standing import silenced_words, standing
+from plasmatui.report.systems import load_of, revision_of, role_of
+from plasmatui.ui.context import Context
+from plasmatui.ui.nodes.fault_lines import duty_of
+from plasmatui.ui.widgets.cell_grid import Face
+
+_LOUD = URGENT | MOVING
+
+
+def face_of(context: Context, name: str, condition: Condition, *, card: bool) -> Face:
+    """Only a `card` has words."""
+    store = context.store
+    sign = sign_of(condition, context.glyphs)
+    style = style_of(condition)
+    loud = condition in _LOUD
+    if not card or name not in store.nodes:
+        return Face(sign, f"dim {style}" if condition is Condition.HEALTHY else style, loud)
+    state = store.state(name)
+    told = standing(state, context.glyphs, context.clock(), context.work.get(name))
+    word = (told.word, told.style)
+    faults = judge(state).faults
+    if condition in IMPAIRED:
+        return Face(sign, style, loud, duty_of(context, name), word, serials_of(faults[:1]))
+    if condition is Condition.DOWN and faults:
+        age = units.age(context.clock() - faults[0].since)
+        return Face(sign, style, loud, age, (f"  {told.word}", f"reverse {style}"))
+    if loud or condition in (Condition.QUEUED, Condition.LOCKED):
+        return Face(sign, style, loud, told.spent, word, told.detail.text, told.progress)
+    node = store.nodes[name]
+    role = role_of(node, store.groups)
+    if role == "learner" and not node.voter:  # every worker is one
+        role = ""
+    if silenced := silenced_words(state):
+        return Face(sign, style, loud, told.word, (silenced, ""))
+    runs = "" if condition in (Condition.OFF, Condition.READY) else load_of(state) or revision_of(state)
+    return Face(sign, style, loud, role, word, runs)
