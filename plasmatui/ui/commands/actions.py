@@ -21,7 +21,7 @@ TYPING: Final = "TYPING"
 PREFIX: Final = "ctrl+e"
 """While the user types on a console, the key after this one is a command."""
 STOP_TYPING: Final = f"{PREFIX} . to stop"
-OTHER_BACKSPACE: Final = "ctrl+h: backspace in firmware"
+OTHER_BACKSPACE: Final = "ctrl+h: backspace"
 """Terminals send DEL for the backspace key. iPXE ignores that, and systemd-boot deletes forwards."""
 
 ACTIONS: tuple[Action, ...] = (

@@ -27,7 +27,8 @@ def place_of(context: Context, recipe: Recipe, node: str) -> Place:
         if fault.part is not None and fault.part.serial:
             facts.append(text_line((f"{node}: {fault.part.short_name}, serial number {fault.part.serial}", "bold")))
         facts.append(text_line((f"{node}: {fault.describe(context.clock())}", "role-warning")))
-        if fault.finding.remedy != kind.remedy or not is_in_manual:
+        has_own_remedy = kind.recipe is None and fault.finding.remedy != kind.remedy
+        if has_own_remedy or not is_in_manual:
             facts.append(text_line((fault.finding.remedy.replace("NODE", node), "")))
     if facts:
         facts.append(text_line())
