@@ -45,10 +45,10 @@ _NAMES = 60
 """Characters of a node set from which on the sentence only counts its nodes."""
 
 
-def brief_lines(glyph: Glyphs, plan: Plan, *, every_disk: bool = False) -> list[TextLine]:
-    """Return the lines. Their number does not grow with that of the nodes, unless `every_disk` is named."""
+def brief_lines(glyph: Glyphs, plan: Plan, *, every_disk: bool = False, every_reason: bool = False) -> list[TextLine]:
+    """Return the lines. Their number does not grow with that of the nodes, unless `every_disk` is named, or
+    `every_reason` for which a node is left out."""
     taking = [node for node in plan.nodes if not node.skipped]
-    left_out = [(node.node, without_node(node.skipped, node.node)) for node in plan.nodes if node.skipped]
     flake = flake_of(plan.order)
     rows: list[Row] = [
         *([_sentence(plan, taking)] if taking else []),
@@ -60,7 +60,7 @@ def brief_lines(glyph: Glyphs, plan: Plan, *, every_disk: bool = False) -> list[
         *_effects(glyph, plan, taking),
         *decision.way_back_rows(taking, whole=False),
         *_quorum(glyph, plan, taking),
-        *_after("Left out: ", decision.by_kind(left_out, "role-warning", None), "role-warning"),
+        *_after("Left out: ", decision.left_out_rows(plan, whole=every_reason), "role-warning"),
         *warning_rows(plan),
     ]
     unusual = {

@@ -39,12 +39,12 @@ Now = Callable[[str], list[Part]]
 """Describes a node as it is now."""
 
 
-def decision_lines(glyph: Glyphs, plan: Plan, now: Now | None = None) -> list[TextLine]:
-    """What will happen comes before what is only good to know. Nodes for which a line is the same share it."""
+def decision_lines(glyph: Glyphs, plan: Plan, now: Now | None = None, *, refusals: bool = True) -> list[TextLine]:
+    """What will happen comes before what is only good to know. Nodes for which a line is the same share it.
+    `refusals`: false if the reader has just been told why nodes are left out or refused."""
     taking = [node for node in plan.nodes if not node.skipped]
     alone, count = len(plan.nodes) == 1, len(taking)
     summaries = [(node.node, node.summary) for node in taking if node.summary is not None]
-    left_out = [(node.node, without_node(node.skipped, node.node)) for node in plan.nodes if node.skipped]
     notes = [(node.node, without_node(note, node.node)) for node in taking for note in node.notes]
     flake, guarded = flake_of(plan.order), any(step.disruptive for node in taking for step in node.steps)
     remarks: list[Row] = [[(note, "")] for note in plan.notes if not (guarded and note in plan.judged)]
@@ -54,7 +54,7 @@ def decision_lines(glyph: Glyphs, plan: Plan, now: Now | None = None) -> list[Te
             *_nodes([node.node for node in taking], now or _power(taking), whole=True),
             *interrupted_rows(glyph, taking),
         ],
-        "Left out": _shared(left_out, "role-warning", None),
+        "Left out": left_out_rows(plan, whole=True) if refusals else [],
     }
     what: dict[str, list[Row]] = {
         "Erases": disk_rows(taking, alone=alone, whole=True),
@@ -68,7 +68,7 @@ def decision_lines(glyph: Glyphs, plan: Plan, now: Now | None = None) -> list[Te
         "Edits": [[("the inventory file", "")]] if any(node.diff for node in plan.nodes) else [],
         "Way back": way_back_rows(taking, whole=True),
         "Takes": _takes(plan, taking),
-        "Quorum": _quorum(glyph, plan, taking) if guarded else [],
+        "Quorum": _quorum(glyph, plan, taking, refusals=refusals) if guarded else [],
         "Locked": [[(text, "bold role-warning")] for text in (plan.own_locks and f"by you: {plan.own_locks}",) if text],
         "Notes": [*_shared(notes, "role-warning", count), *remarks],
     }
@@ -330,12 +330,12 @@ def _many_disks(taking: list[NodePlan]) -> Row:
     ]
 
 
-def _quorum(glyph: Glyphs, plan: Plan, taking: list[NodePlan]) -> list[Row]:
+def _quorum(glyph: Glyphs, plan: Plan, taking: list[NodePlan], *, refusals: bool) -> list[Row]:
     """It is safe only if no node would be refused. The refusal of the whole plan stands in the place of the
     question."""
     rows: list[Row] = [[(note, "")] for note in plan.judged]
     if plan.refused or plan.verdict.refused:
-        return [*refused_rows(glyph, plan), *rows]
+        return [*refused_rows(glyph, plan), *rows] if refusals else rows
     return [[safe(glyph)], *rows] if rows or has_voter(taking) else []
 
 
@@ -346,6 +346,12 @@ def has_voter(taking: list[NodePlan]) -> bool:
 
 def safe(glyph: Glyphs) -> Part:
     return (f"{glyph['ok']} Quorum is safe.", "role-ok")
+
+
+def left_out_rows(plan: Plan, *, whole: bool) -> list[Row]:
+    """Return why nodes are left out. Many similar reasons are only counted, unless the `whole` list is wanted."""
+    reasons = [(node.node, without_node(node.skipped, node.node)) for node in plan.nodes if node.skipped]
+    return _shared(reasons, "role-warning", None) if whole else by_kind(reasons, "role-warning", None)
 
 
 def refused_rows(glyph: Glyphs, plan: Plan) -> list[Row]:

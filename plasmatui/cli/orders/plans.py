@@ -104,10 +104,11 @@ def _disk_json(disk: Disk) -> dict[str, Any]:
 
 def plan_lines(plan: Plan) -> list[TextLine]:
     """Return the lines of the screen's dialog, then the details, and the exact command of every step, by node."""
-    lines = [*brief_lines(PLAIN, plan), *_refusals(plan), text_line(), text_line((clean(plan.cli), ""))]
-    lines += [*decision_lines(PLAIN, plan), *_targets(plan)]
+    lines = [*brief_lines(PLAIN, plan, every_reason=True), *_refusals(plan)]
+    lines += [text_line(), text_line((clean(plan.cli), ""))]
+    lines += [*decision_lines(PLAIN, plan, refusals=False), *_targets(plan)]
     for node in plan.nodes:
-        why = f" {report.skipped(node)}" if node.skipped else ""
+        why = " left out, as said above" if node.skipped else ""
         lines += [text_line((f"{node.node}:{why}", "")), *report.steps(node, whole=True)]
     lines += report.inventory_changes(plan)
     if not report.targets(plan):

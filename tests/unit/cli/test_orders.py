@@ -121,6 +121,8 @@ async def test_a_plan_shows_everything_and_what_it_leaves_out_is_not_started(rac
         text = " ".join((await cli("provision node[01-02] --plan")).out.split())
         for part in (disk["name"], "DESTROYS DATA", wipe["precondition"], "node02: left out", "--confirm node01"):
             assert part in text
+        end_of_reason = " ".join(value["nodes"]["node02"]["error"]["message"].split()[-4:])
+        assert text.count(end_of_reason) == 1
 
         outcome = await cli("install node01 --confirm node01 --json")
         assert (outcome.code, outcome.json["nodes"]["node01"]["error"]["id"]) == (2, "skipped")
