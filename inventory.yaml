@@ -1,5 +1,5 @@
 # The cluster of the operator runbook: three control-plane nodes and two workers.
-# Every key is described in docs/reference/inventory.md; `plasmatui check` says what is wrong with it.
+# `plasmatui help reference/inventory` describes every key; `plasmatui check` says what is wrong with it.
 
 version: 1
 

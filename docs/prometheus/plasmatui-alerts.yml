@@ -1,4 +1,4 @@
-# Alerts on what an engine of plasmatui tells (docs/tasks/metrics.md). For `rule_files` of Prometheus.
+# Alerts on what an engine of plasmatui tells (`plasmatui help metrics`). For `rule_files` of Prometheus.
 groups:
   - name: plasmatui-engine
     rules:

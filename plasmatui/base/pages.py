@@ -9,6 +9,7 @@ import os
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass
+from functools import cache
 from pathlib import Path
 
 import plasmatui
@@ -107,7 +108,11 @@ def docs_dir() -> Path:
 
 def all_pages() -> list[Page]:
     """Return the pages by folder, and then `index`, `readme`, `changelog` and `contributing`."""
-    root = docs_dir()
+    return list(_pages_in(docs_dir()))
+
+
+@cache
+def _pages_in(root: Path) -> list[Page]:
     pages = [Page(path.stem, folder, path) for folder in FOLDERS for path in sorted((root / folder).glob("*.md"))]
     others = [Page("index", "", root / INDEX)]
     others += [Page(Path(file).stem.lower(), "", root.parent / file) for file in _BESIDE]
@@ -146,8 +151,8 @@ def anchor_of(heading: str) -> str:
 
 
 def finding_page(finding: str) -> str:
-    """Return where the documentation explains a finding, for display."""
-    return f"docs/{TROUBLESHOOTING}#{finding}"
+    """Return a finding's `page` for JSON. It keeps its released form without a folder, which `help` accepts."""
+    return f"docs/troubleshooting.md#{finding}"
 
 
 def _heading_levels(lines: Sequence[str]) -> dict[int, int]:

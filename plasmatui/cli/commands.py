@@ -39,6 +39,7 @@ COMMANDS: Final = {
     "unlock": "show.people",
     "clusters": "show.clusters",
     "engine": "engine",
+    "help": "reading",
     "info": "info",
     "sim": "rack.sim",
     "timeline": "show.timeline",

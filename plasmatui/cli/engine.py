@@ -16,6 +16,7 @@ from plasmatui.base import pidfd
 from plasmatui.cli.engine_link import engine as connected
 from plasmatui.cli.engine_link import expect, require_writable, run_async, running_engine
 from plasmatui.cli.failure import DONE, FAILED, UNREACHABLE, Failure
+from plasmatui.cli.group import Group
 from plasmatui.cli.output import clean, note, print_json, result
 from plasmatui.cli.settings import Settings
 from plasmatui.client.errors import NOBODY, EngineUnreachableError, OtherVersionError
@@ -30,7 +31,7 @@ STOP_LIMIT = 30.0
 """Seconds that an engine gets to close its sessions with the BMCs."""
 
 
-@click.group()
+@click.group(cls=Group)
 def engine() -> None:
     """Start, stop, reload or ask the background process."""
 

@@ -39,9 +39,11 @@ def explain(settings: Settings, finding: str, as_json: bool) -> int:
     """Explain a finding or an error, and say what to do."""
     known = {entry.id: entry for entry in entries()}
     page = finding_page(finding)
+    way_there = f"plasmatui help troubleshooting {finding}"
     if finding not in known:
         known |= {entry.id: entry for entry in own_findings(settings)}
         page = "findings.yaml beside the inventory"
+        way_there = page
     if (entry := known.get(finding)) is None:
         hint = close_to(finding, tuple(known)) or f"; there are: {' '.join(known)}"
         raise Failure(USAGE, f"no finding {finding!r}{hint}")
@@ -51,5 +53,5 @@ def explain(settings: Settings, finding: str, as_json: bool) -> int:
         return DONE
     result(f"{entry.id} ({entry.severity})\ncause:  {entry.cause}\nremedy: {entry.remedy}")
     lines = (f"    {clean(line)}" for line in entry.lines)
-    result("\n".join((f"seen by: {clean(entry.seen)}", *lines, f"page:   {page}")))
+    result("\n".join((f"seen by: {clean(entry.seen)}", *lines, f"page:   {way_there}")))
     return DONE

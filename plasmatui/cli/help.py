@@ -41,10 +41,12 @@ GROUPS: Final = {
         "run": "Run a command of your own for each node.",
     },
     "Install": {
-        "provision": "Boot the installer, wipe the disks and install a machine.",
+        "provision": "Boot the installer, and install a bare machine.",
+        "add": "Provision a machine for a cluster that runs.",
+        "install": "Use a running installer, or any Linux: --kexec.",
     },
     "Hardware": {
-        "boot": "Boot from the network and wait for the installer.",
+        "boot": "Boot the installer, also for a rescue. Wipes nothing.",
         "bootdev": "Set the boot device.",
         "identify": "Switch on the identify light.",
         "sel": "Print the BMC's event log.",
@@ -69,10 +71,10 @@ GROUPS: Final = {
     },
     "Look after the cluster": {
         "backup": "Take, list and verify backups.",
-        "restore": "Replace the data of nodes with a backup.",
-        "recover-cluster": "Restore a cluster whose voters have all lost their data.",
-        "reprovision": "Drain a running member, wipe it and install it again.",
-        "replace": "Replace a member that is dead, or has new hardware.",
+        "restore": "Restore nodes from a backup.",
+        "recover-cluster": "Restore all voters from a backup.",
+        "reprovision": "Drain a running member, and install it again.",
+        "replace": "Install a dead member again, or its successor.",
         "decommission": "Remove nodes for good.",
         "certs": "List, issue and rotate certificates.",
         "sshkeys": "Show and replace the provisioning key.",
@@ -87,13 +89,10 @@ GROUPS: Final = {
         "pin": "Show and pin the certificates of Redfish BMCs.",
         "render": "Write the configuration of DHCP, TFTP and HTTP servers.",
         "images": "Fetch, build, check and publish netboot images.",
-        "serve": "Serve boot scripts and images over HTTP.",
-    },
-    "Variants of provision, for scripts": {
-        "add": "First check that the cluster runs and can take the node.",
-        "install": "Skip the boot, because the installer runs already.",
+        "serve": "Run the boot servers: DHCP, TFTP and HTTP.",
     },
     "plasmatui itself": {
+        "help": "Show a command's options, or a page of the manual.",
         "engine": "Start, stop, reload or inspect the background process.",
         "clusters": "List the engines of this host, and those of other hosts.",
         "info": "Print versions and paths.",
@@ -112,6 +111,49 @@ EXAMPLES: Final = {
     "plasmatui help drain": "The options of a command.",
 }
 
+MANUAL: Final = {
+    "plasmatui help --list": "List its pages.",
+    "plasmatui help how-it-works": "The networks, the site, and a node's life.",
+    "plasmatui help symptoms": "Start here when something is wrong.",
+    "plasmatui help --search mirror": "Find the sections with a word.",
+}
+
+PAGES: Final = {
+    "real-rack": ("setup",),
+    "start/import": ("import", "discover"),
+    "tasks/install": ("provision", "add", "install"),
+    "tasks/update": ("update", "rollback", "generations"),
+    "tasks/drain": ("drain", "undrain", "reboot"),
+    "tasks/power": ("power", "boot", "bootdev"),
+    "tasks/nodes": ("nodes", "ssh", "recover", "replace", "reprovision", "decommission"),
+    "tasks/health": ("health", "sensors"),
+    "tasks/backup": ("backup", "restore", "recover-cluster"),
+    "tasks/engine": ("engine",),
+    "bmcs": ("pin", "bios", "set-bios", "set-bmc-password"),
+    "certificates": ("certs", "sshkeys"),
+    "checklist": ("check",),
+    "hooks": ("run",),
+    "team": ("lock", "unlock", "note", "who", "audit"),
+    "rooms": ("clusters",),
+    "boots": ("timeline", "logs", "replay", "bundle"),
+    "operations": ("ops",),
+    "guards": ("accept",),
+    "boot-service": ("serve", "enrol"),
+    "pxe": ("render",),
+    "boot/images": ("images",),
+    "consoles": ("console",),
+    "reference/inventory": ("inventory",),
+    "first-steps": ("sim",),
+}
+"""Page of the manual -> the commands whose help names it. These include the command that has the page's name."""
+
+
+def epilog(command: str) -> str:
+    """Return the end of a command's help. click does not wrap a paragraph that begins with a backspace."""
+    topics = [page for page, commands in PAGES.items() if command in commands]
+    topics.append(f"commands plasmatui-{command}")
+    return "\n".join(("\b", "In the manual:", *(f"  plasmatui help {topic}" for topic in topics)))
+
 
 def groups() -> dict[str, dict[str, str]]:
     """Return the commands with their summaries, by group. One that `GROUPS` lacks, such as a new order, comes last."""
@@ -120,7 +162,12 @@ def groups() -> dict[str, dict[str, str]]:
     listed = {name for group in GROUPS.values() for name in group}
     orders = {about.words: (kind.__doc__ or "").partition("\n")[0] for kind, about in ORDERS.items()}
     more = {name: orders.get(name, "") for name in command_names() if name not in listed}
-    return {**GROUPS, "More": more} if more else GROUPS
+    all_groups = {**GROUPS, "More": more} if more else GROUPS
+    losses = {about.words: about.loss for about in ORDERS.values()}
+    return {
+        title: {name: f"{summary} {losses.get(name, '')}".rstrip() for name, summary in commands.items()}
+        for title, commands in all_groups.items()
+    }
 
 
 def text() -> str:
@@ -130,6 +177,7 @@ def text() -> str:
     parts += [_section(title, commands, width) for title, commands in groups().items()]
     parts.append(_section("Options (-i, --sim and --read-only may also follow the command)", OPTIONS))
     parts.append("A SET is node04, node[01-03,07], @worker, @rack:r1 or @all; several may follow.")
+    parts.append(_section("The manual", MANUAL))
     return "\n\n".join(parts)
 
 

@@ -8,7 +8,7 @@ from functools import cache
 
 from plasmatui.cli.commands import command_names
 
-_ELSEWHERE = frozenset(("clusters", "completions", "explain", "import", "replay", "reset-terminal", "sim"))
+_ELSEWHERE = frozenset(("clusters", "completions", "explain", "help", "import", "replay", "reset-terminal", "sim"))
 """Commands that need no inventory: they work without the options."""
 
 _options: Callable[[], str] = str

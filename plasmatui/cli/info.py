@@ -102,6 +102,7 @@ def _lines(
     lines = [f"{name}: {value}" for name, value in versions.items()]
     lines.append(f"terminal: TERM={os.environ.get('TERM', 'unset')}, encoding {sys.stdout.encoding}")
     lines += [f"{name}: {path}" for name, path in paths.items()]
+    lines.append("manual: plasmatui help --list")
     if problem:
         lines.append(f"inventory: {problem}")
     elif isinstance(status, EngineUnreachableError):

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import errno
 import importlib
-import keyword
 import os
 import sys
 from collections.abc import Callable, Sequence
@@ -19,45 +18,39 @@ from plasmatui.cli import help as help_
 from plasmatui.cli import hints, spellings
 from plasmatui.cli.commands import COMMANDS, command_names
 from plasmatui.cli.failure import DONE, FAILED, INTERRUPTED, UNREACHABLE, USAGE, Failure, write_crash_file
+from plasmatui.cli.group import Group
 from plasmatui.cli.settings import Settings
 from plasmatui.paths import zone
 
 _OUTPUT_FAILED = (errno.ENOSPC, errno.EDQUOT, errno.EIO)
+_PYTHONS_OWN = ("import", "help")
 
 
-class _Commands(click.Group):
+class _Commands(Group):
     """Imports a command's module on first use, so that `--version` stays fast."""
 
     def list_commands(self, ctx: click.Context) -> list[str]:
         return command_names()
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
-        module = COMMANDS.get(cmd_name)
-        if module is None:
-            return _order_named(cmd_name)
-        loaded = importlib.import_module(f"plasmatui.cli.{module}")
-        name = cmd_name.replace("-", "_")
-        command = getattr(loaded, f"{name}_" if keyword.iskeyword(name) else name)
-        assert isinstance(command, click.Command)
-        return spellings.with_several_sets(command)
-
-    def resolve_command(
-        self, ctx: click.Context, args: list[str]
-    ) -> tuple[str | None, click.Command | None, list[str]]:
-        if args and not ctx.resilient_parsing and self.get_command(ctx, args[0]) is None:
-            import difflib
-
-            near = difflib.get_close_matches(args[0], [*self.list_commands(ctx), *spellings.ALIASES, "help"], 1)
-            meant = spellings.MEANT.get(args[0]) or next(iter(near), "")
-            hint = f" Did you mean {meant!r}?" if meant else ""
-            ctx.fail(f"no such command {args[0]!r}.{hint}")
-        return super().resolve_command(ctx, args)
+        command = _declared_command(cmd_name) if cmd_name in COMMANDS else _order_named(cmd_name)
+        if command is not None:
+            command.epilog = help_.epilog(cmd_name)
+        return command
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         return super().parse_args(ctx, spellings.usual(self, ctx, args))
 
     def get_help(self, ctx: click.Context) -> str:
         return help_.text()
+
+
+def _declared_command(name: str) -> click.Command:
+    module = importlib.import_module(f"plasmatui.cli.{COMMANDS[name]}")
+    function = name.replace("-", "_")
+    command = getattr(module, f"{function}_" if name in _PYTHONS_OWN else function)
+    assert isinstance(command, click.Command)
+    return spellings.with_several_sets(command)
 
 
 @cache

@@ -15,6 +15,7 @@ from pathlib import Path
 import click
 
 from plasmatui import __version__
+from plasmatui.cli.help import MANUAL
 from plasmatui.cli.main import cli
 from plasmatui.cli.orders.options import order_options
 from plasmatui.cli.troubleshooting import troubleshooting
@@ -122,7 +123,7 @@ def markdown() -> str:
     head = head.replace("EXIT_CODES\n", _table("Code", EXIT_CODES))
     parts = [head.replace("OPERATION_OPTIONS\n", _table("Option", operation_options())).rstrip() + "\n"]
     for entry in entries():
-        parts.append(f"\n## {entry.path}\n\n    {entry.usage}\n")
+        parts.append(f"\n## {entry.path}\n\n```text\n{entry.usage}\n```\n")
         parts += [f"\n{_cells(paragraph)}\n" for paragraph in entry.about]
         if entry.options:
             parts.append("\n" + _table("Option", entry.options))
@@ -191,6 +192,9 @@ def manual_page() -> str:
                 ("plasmatui explain kernel-missing", "what a finding means and what to do"),
             )
         ),
+        '.SH "SEE ALSO"',
+        "The whole manual is installed with the program.",
+        *_tagged(tuple(MANUAL.items())),
     ]
     return "\n".join(lines) + "\n"
 

@@ -20,15 +20,23 @@ MEANT: Final = {
     "apply": "update", "cordon": "drain", "uncordon": "undrain", "remove": "decommission", "validate": "check",
     "reload": "engine reload", "stop": "engine stop", "version": "--version",
     "erase": "decommission --erase", "wipe": "decommission --erase",
+    "reinstall": "reprovision", "reimage": "reprovision", "rescue": "boot", "netboot": "boot", "repair": "recover",
+    "fix": "recover", "exec": "ssh", "shell": "ssh", "login": "ssh", "init": "setup", "bootstrap": "setup",
+    "switch": "update", "rebuild": "update", "diff": "update --plan", "revert": "rollback", "abort": "ops cancel",
+    "delete": "decommission", "rm": "decommission", "scan": "discover", "doctor": "check --online", "history": "audit",
+    "log": "logs", "docs": "help --list", "man": "help --list", "manual": "help --list", "search": "help --search",
+    "uninstall": "help installation", "rename": "help second-day",
 }  # fmt: skip
 """Words of other tools with the command to suggest. They are never run: some would be a guess that stops a machine."""
 
 _ANYWHERE: Final = frozenset({"-i", "--inventory", "--sim", "--read-only"})
 """Options of the program that may also follow the command, unless it has one of that name itself."""
 
+_FOR_MANUAL: Final = frozenset({"-l", "--list", "-k", "--search"})
+
 
 def usual(root: click.Group, context: click.Context, arguments: Sequence[str]) -> list[str]:
-    """Return the arguments with the program's options first, a number for `--sim`, and without `help` and aliases."""
+    """Return the arguments with the program's options first, a number for `--sim`, and no `help COMMAND` or alias."""
     command: click.Command = root
     first: list[str] = []
     rest: list[str] = []
@@ -39,6 +47,10 @@ def usual(root: click.Group, context: click.Context, arguments: Sequence[str]) -
         and words[0] != "--"
         and (not positionals or command.context_settings.get("allow_interspersed_args", True))
     ):
+        if helps and command is root and _is_for_manual(root, context, words):
+            helps = False
+            command = root.get_command(context, "help") or root
+            rest.append("help")
         word = words.pop(0)
         if word.startswith("-") and word != "-":
             name = word.partition("=")[0] if word.startswith("--") else word[:2]
@@ -63,7 +75,7 @@ def usual(root: click.Group, context: click.Context, arguments: Sequence[str]) -
             helps = True
         else:
             word = ALIASES.get(word, word) if command is root else word
-            if command.name == "ops" and word.isdecimal():
+            if command.name == "ops" and rest[-1] == "ops" and word.isdecimal():
                 word, words = "show", [word, *words]
             rest.append(word)
             if not isinstance(command, click.Group):
@@ -72,7 +84,17 @@ def usual(root: click.Group, context: click.Context, arguments: Sequence[str]) -
                 command = below
             elif command is root:
                 break
+    if helps and command is root and context.resilient_parsing:
+        rest.append("help")  # it completes both commands and pages
     return [*first, *rest, *(["--help"] if helps and not context.resilient_parsing else []), *words]
+
+
+def _is_for_manual(root: click.Group, context: click.Context, words: Sequence[str]) -> bool:
+    """Whether these words after `help` ask for the manual, and not for the options of a command."""
+    if not _FOR_MANUAL.isdisjoint(words):
+        return True
+    name = ALIASES.get(words[0], words[0])
+    return not name.startswith("-") and root.get_command(context, name) is None
 
 
 def _option(command: click.Command, name: str) -> click.Option | None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable
 
 from plasmatui import knowledge
 from plasmatui.model.catalogue import Entry, sections
@@ -15,13 +16,13 @@ This page is generated from the catalogue of findings (`python -m plasmatui.cli.
 
 A finding says where a machine stopped, why, and what to do. On the screen you see it in the `STATE` column, in the
 node's tab `status` with its log lines (`e`), and in the list of problems (`!`). `plasmatui nodes` and
-`plasmatui timeline NODE` print it.
+`plasmatui timeline NODE` print it. If you have no finding, begin with [help by symptom](../repair/symptoms.md).
 
 The sections follow the stages of a boot. Each entry has the cause, typical lines (`...` marks text that was left out)
 and what to do; it is an error unless it says otherwise. `plasmatui explain FINDING` also says what exactly raises it.
 Where a message has a more exact cause or remedy, they stand above its lines; words in capitals, such as DEVICE, are
 taken from the message. What is shown if no rule knows a message, and how to add your own, is in
-[boots.md](../repair/boots.md#when-no-rule-knows-the-cause).
+[the page on boots](../repair/boots.md#when-no-rule-knows-the-cause).
 """
 
 
@@ -55,7 +56,7 @@ def _entry(entry: Entry) -> str:
     for remedy, examples in lines.items():
         start = " " if remedy == entry.remedy else "\n"
         text += f"{start}{' '.join((*causes.get(remedy, ()), remedy))}\n\n"
-        text += "".join(f"    {line}\n" for line in examples)
+        text += _output(examples)
     return text
 
 
@@ -64,5 +65,11 @@ def _of_nix(rule: dict[str, str], remedy: str) -> str:
     words = f"{rule['cause'].rstrip('.')}. {remedy}".rstrip()
     words = re.sub(r"HERE|FETCHER", "the machine", words).replace("{what}", "the step")
     words = re.sub(r"\{\{|\}\}|\{(\w+)\}(?:\{\w+\})*", lambda found: (found[1] or found[0][0]).upper(), words)
-    example = "".join(f"    {line}".rstrip() + "\n" for line in rule["example"].splitlines())
+    example = _output(rule["example"].splitlines())
     return f"\nCause: {words}\n\n{example}"
+
+
+def _output(lines: Iterable[str]) -> str:
+    """Return a block that nobody takes for commands."""
+    text = "".join(f"{line.rstrip()}\n" for line in lines)
+    return f"```text\n{text}```\n" if text else ""

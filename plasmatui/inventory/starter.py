@@ -9,7 +9,8 @@ from plasmatui.paths import make_private
 
 STARTER = """\
 # The machines of this rack. `plasmatui help reference/inventory` describes every key.
-# `plasmatui check` names every mistake with its place. Replace the addresses, then add nodes: the fewest keys that are of use are `bmc` and, to watch boots, `mac`.
+# `plasmatui check` names every mistake with its place.
+# Replace the addresses, then add nodes: the fewest keys that are of use are `bmc` and, to watch boots, `mac`.
 
 version: 1
 

@@ -105,6 +105,7 @@ class About(msgspec.Struct, frozen=True):
         paced: users may choose how many nodes are worked on at once.
         everywhere: without a node set it applies to all nodes.
         steps: ids of its steps in 0.3.0 that no other order has. A new order names none.
+        loss: the sentence that ends the summary of a destructive order, wherever that is shown.
     """
 
     words: str
@@ -117,6 +118,7 @@ class About(msgspec.Struct, frozen=True):
     paced: bool = True
     everywhere: bool = False
     steps: tuple[str, ...] = ()
+    loss: str = ""
 
 
 ORDERS: dict[type[BaseOrder], About] = {}
@@ -139,6 +141,8 @@ def order(
     **more: Any,
 ) -> Callable[[O], O]:
     """Declare an order: its title and a note for the screen, or the act that it shares with others."""
+    if level == 3:
+        more.setdefault("loss", "Destroys data.")
 
     def declare(kind: O) -> O:
         tag = str(kind.__struct_config__.tag)

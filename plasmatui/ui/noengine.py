@@ -21,6 +21,6 @@ def no_engine_lines(context: Context) -> list[TextLine]:
         text_line((f"   engine log  {log}", "role-muted")),
         text_line(("", "")),
         text_line((f"   {key:<10}", "bold role-busy"), ("start it and retry now; the screen retries by itself", "")),
-        text_line(("   :docs     ", "bold role-busy"), ("the documentation: operations, When something is wrong", "")),
+        text_line(("   manual    ", "bold role-busy"), ("  plasmatui help tasks/engine problem", "")),
         text_line(("   in a shell", "bold role-busy"), (f"  {context.cli('engine', 'status')}", "")),
     ]

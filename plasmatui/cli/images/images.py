@@ -11,6 +11,7 @@ import click
 
 from plasmatui.cli.completion import complete_node
 from plasmatui.cli.failure import DONE, FAILED, REFUSED, SOME_FAILED, USAGE, Failure
+from plasmatui.cli.group import Group
 from plasmatui.cli.images.listing import check_data, check_lines
 from plasmatui.cli.images.reporting import shown_bytes, told
 from plasmatui.cli.images.signing import prepare_signing
@@ -32,7 +33,7 @@ _root = click.option(
 _json = click.option("--json", "as_json", is_flag=True, help="Machine-readable output.")
 
 
-@click.group()
+@click.group(cls=Group)
 def images() -> None:
     """Fetch, build, check and publish the netboot images."""
 

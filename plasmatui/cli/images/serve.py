@@ -14,6 +14,7 @@ from plasmatui import units
 from plasmatui.base.users import user_name
 from plasmatui.cli.completion import complete_set
 from plasmatui.cli.failure import DONE, FAILED, USAGE, Failure
+from plasmatui.cli.group import Group
 from plasmatui.cli.images.serve_rpc import RpcOptions, RpcService, why_unavailable
 from plasmatui.cli.images.serve_tls import https_context
 from plasmatui.cli.output import clean, note, print_json, result, table, verbatim
@@ -80,7 +81,7 @@ def _file_option(flag: str, default: str, text: str) -> Callable[[F], F]:
     return click.option(flag, type=kind, metavar="FILE", default=default, envvar=variable, help=f"{text} ({default}).")
 
 
-@click.group(invoke_without_command=True, subcommand_metavar="[COMMAND] [ARGS]...")
+@click.group(cls=Group, invoke_without_command=True, subcommand_metavar="[COMMAND] [ARGS]...")
 @click.option(
     "--address",
     metavar="HOST:PORT",

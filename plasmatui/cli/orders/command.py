@@ -55,7 +55,9 @@ def order_command(
         )
     words = name or declared.words.rpartition(" ")[2]
     wipes = declared.level == 3
-    command = click.command(words, help=about or inspect.getdoc(kind))(
+    summary, _, details = (about or inspect.getdoc(kind) or "").partition("\n\n")
+    summary = f"{summary} {declared.loss}".rstrip()
+    command = click.command(words, help=f"{summary}\n\n{details}".rstrip())(
         (wiping_options if wipes else order_options)(give)
     )
     command.params[:0] = [each for each in (*before, place, *options) if each.name not in fixed]

@@ -7,6 +7,7 @@ from typing import Any
 import click
 
 from plasmatui.cli.completion import complete_set
+from plasmatui.cli.group import Group
 from plasmatui.cli.orders.command import order_command
 from plasmatui.cli.output import verbatim
 from plasmatui.cli.settings import Settings
@@ -17,7 +18,7 @@ from plasmatui.model.operation import NodeRecord, PowerOrder
 from plasmatui.model.words import Power, PowerAction
 
 
-@click.group()
+@click.group(cls=Group)
 def power() -> None:
     """Power of nodes: status on off soft cycle reset."""
 

@@ -28,7 +28,7 @@ def list_domains(uri: str) -> list[Domain]:
     finally:
         line.clear()
     if not domains:
-        raise ValueError(f"{uri} has no virtual machine; docs/start/virtual-machines.md shows how to create one")
+        raise ValueError(f"{uri} has no virtual machine; `plasmatui help virtual-machines` shows how to create one")
     return domains
 
 

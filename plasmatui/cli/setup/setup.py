@@ -10,6 +10,7 @@ from click.core import ParameterSource
 from plasmatui.cli.completion import complete_set
 from plasmatui.cli.engine_link import refresh_running_engine, require_writable, run_async
 from plasmatui.cli.failure import DONE, SOME_FAILED
+from plasmatui.cli.group import Group
 from plasmatui.cli.images.images import SOURCE_VARIABLE
 from plasmatui.cli.output import note
 from plasmatui.cli.sets import ALL
@@ -22,7 +23,7 @@ _yes = click.option(
 )
 
 
-@click.group(invoke_without_command=True, subcommand_metavar="[COMMAND] [ARGS]...")
+@click.group(cls=Group, invoke_without_command=True, subcommand_metavar="[COMMAND] [ARGS]...")
 @click.option(
     "--machines",
     metavar="WHERE",

@@ -11,6 +11,7 @@ import msgspec
 from plasmatui import units
 from plasmatui.cli.engine_link import Watcher, engine, expect, records, run_async
 from plasmatui.cli.failure import DONE
+from plasmatui.cli.group import Group
 from plasmatui.cli.orders.following import interrupted
 from plasmatui.cli.orders.order import follow_on, one_operation
 from plasmatui.cli.orders.records import holds, operation_json, operation_lines, outcome_json, print_outcome
@@ -28,7 +29,7 @@ WHOLE_PAGE = 5
 """Operations per request: as summaries, and with all nodes and steps, of which `--json` needs the nodes."""
 
 
-@click.group(invoke_without_command=True)
+@click.group(cls=Group, invoke_without_command=True)
 @click.pass_context
 def ops(context: click.Context) -> int | None:
     """Show, follow, hold, release, cancel and retry operations. Without a command, list them."""

@@ -12,6 +12,7 @@ import click
 from plasmatui.cli.completion import complete_set
 from plasmatui.cli.engine_link import engine, expect, require_writable, run_async
 from plasmatui.cli.failure import DONE, FAILED, SOME_FAILED, USAGE, Failure
+from plasmatui.cli.group import Group
 from plasmatui.cli.inventories import load_inventory
 from plasmatui.cli.orders.command import order_command
 from plasmatui.cli.output import clean, note, print_json, result, table
@@ -27,7 +28,7 @@ if TYPE_CHECKING:
     from plasmatui.inventory.secrets import Secret
 
 
-@click.group()
+@click.group(cls=Group)
 def certs() -> None:
     """List, issue and rotate certificates."""
 

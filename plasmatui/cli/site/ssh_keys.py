@@ -9,6 +9,7 @@ import click
 from plasmatui.cli.completion import complete_set
 from plasmatui.cli.engine_link import engine, run_async
 from plasmatui.cli.failure import code_of_results
+from plasmatui.cli.group import Group
 from plasmatui.cli.inventories import load_inventory
 from plasmatui.cli.orders.command import order_command
 from plasmatui.cli.output import LiveLine, clean, collated, json_error, note, print_json, result
@@ -18,7 +19,7 @@ from plasmatui.model import wire
 from plasmatui.model.operation import SshKeysRotateOrder
 
 
-@click.group()
+@click.group(cls=Group)
 def sshkeys() -> None:
     """Show and replace the provisioning key."""
 

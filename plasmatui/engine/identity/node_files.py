@@ -126,7 +126,7 @@ class NodeFiles:
         if pairs:
             sentences.append(
                 f"The inventory does not prove that {first_few(pairs)}, so no folder, secrets, host key or notes have "
-                'moved. If it is so, see "Rename a node" in docs/tasks/second-day.md.'
+                "moved. If it is so, see `plasmatui help second-day rename-a-node`."
             )
         return sentences
 

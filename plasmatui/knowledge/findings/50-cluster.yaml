@@ -124,7 +124,7 @@ findings:
     cause: A file system has met an error, and may take no more writes. Its disk may be dying.
     remedy: >-
       Run `plasmatui ssh NODE dmesg`, and save its data before any reboot. Then check it from the installer, as in
-      "Rescue a system" (docs/repair/repair.md).
+      `plasmatui help repair rescue-a-system`.
     seen: Linux has made it read-only or shut it down, or ext4 has recorded an error since the boot.
     example:
       - an error has made / (/dev/sda2) read-only
@@ -233,7 +233,7 @@ findings:
     verdict: needs-part
     cause: A disk or an array has a fault. If another disk fails, data may be lost.
     remedy: >-
-      Follow "Replace a mirror's disk" in the manual's page "When something breaks" (docs/repair/repair.md). An array that is
+      Follow the recipe that `plasmatui help repair replace-a-mirrors-disk` prints. An array that is
       being rebuilt only needs time.
     seen: md, ZFS or btrfs reports a failed or missing disk, errors of a disk or of data, or an array that has stopped.
     example:

@@ -57,9 +57,17 @@ class BackupOrder(BaseOrder, frozen=True, tag="backup"):
         return "One node at a time, leaders last"
 
 
-@order(RESTORE, level=3, role=Role.ADMIN, paced=False, letter="r", choice="restore: the others live")
+@order(
+    RESTORE,
+    level=3,
+    role=Role.ADMIN,
+    paced=False,
+    letter="r",
+    choice="restore: the others live",
+    loss="Replaces their data.",
+)
 class RestoreOrder(BaseOrder, frozen=True, tag="restore"):
-    """Replace the nodes' data with the backup in DIR.
+    """Restore nodes from the backup in DIR.
 
     The backup is read and compared first. Its data is copied next to the present data and checked, then the service is
     stopped and the two are swapped. If the service does not start, they are swapped back. The old data is kept.
@@ -72,7 +80,15 @@ class RestoreOrder(BaseOrder, frozen=True, tag="restore"):
         return "The backup replaces the present data of its services. The old data stays on the disk."
 
 
-@order(RESTORE, level=3, role=Role.ADMIN, paced=False, letter="c", choice="recover the cluster: all is lost")
+@order(
+    RESTORE,
+    level=3,
+    role=Role.ADMIN,
+    paced=False,
+    letter="c",
+    choice="recover the cluster: all is lost",
+    loss="Replaces their data.",
+)
 class RecoverClusterOrder(BaseOrder, frozen=True, tag="recover-cluster"):
     """Restore a cluster whose voters have all lost their data.
 

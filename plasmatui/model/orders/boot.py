@@ -71,9 +71,9 @@ class NodeDisks(msgspec.Struct, frozen=True):
     seen: tuple[Disk, ...] = ()
 
 
-@order(INSTALL, level=3, role=Role.ADMIN, letter="i", choice="install on the running installer")
+@order(INSTALL, level=3, role=Role.ADMIN, letter="i", choice="install on the running installer", loss="Wipes disks.")
 class InstallOrder(BaseOrder, frozen=True, tag="install"):
-    """Install NixOS on SET, whose installers must be running, unless --kexec starts them. Wipes disks.
+    """Install NixOS on SET, whose installers must be running, unless --kexec starts them.
 
     The disks are read from the installers and shown before anything is done.
     """
@@ -88,9 +88,9 @@ class InstallOrder(BaseOrder, frozen=True, tag="install"):
     nix_path: NixPath = msgspec.UNSET
 
 
-@order(INSTALL, level=3, role=Role.ADMIN, letter="p", choice="boot, install and join")
+@order(INSTALL, level=3, role=Role.ADMIN, letter="p", choice="boot, install and join", loss="Wipes disks.")
 class ProvisionOrder(BaseOrder, frozen=True, tag="provision"):
-    """Make bare machines members of the cluster. Wipes disks.
+    """Make bare machines members of the cluster.
 
     Boots the installer, installs, boots the new system, and waits until the node is healthy in the cluster.
     """
@@ -101,9 +101,9 @@ class ProvisionOrder(BaseOrder, frozen=True, tag="provision"):
     nix_path: NixPath = msgspec.UNSET
 
 
-@order(INSTALL, level=3, role=Role.ADMIN, letter="d", choice="add to running cluster")
+@order(INSTALL, level=3, role=Role.ADMIN, letter="d", choice="add to running cluster", loss="Wipes disks.")
 class AddOrder(BaseOrder, frozen=True, tag="add"):
-    """Add nodes of the inventory to the running cluster. Wipes disks.
+    """Add nodes of the inventory to the running cluster.
 
     Each raft group must have a leader and no member of the same name. The nodes are provisioned and join through the
     leader. The order ends when they are members, and voters if their profile says so.

@@ -28,12 +28,12 @@ class RecoverOrder(BaseOrder, frozen=True, tag="recover"):
     """
 
 
-@order(REPLACE, level=3, role=Role.ADMIN, letter="r", choice="replace a dead node")
+@order(REPLACE, level=3, role=Role.ADMIN, letter="r", choice="replace a dead node", loss="Wipes disks.")
 class ReplaceOrder(BaseOrder, frozen=True, tag="replace"):
-    """Replace dead nodes, under the same names. Wipes disks.
+    """Replace dead nodes, under the same names.
 
     The dead node is switched off and removed from the raft groups. Then the machine, the same or a new one, is
-    provisioned and joins. One voter at a time.
+    provisioned and joins. One voter at a time. A node with a new board and its old disks needs only `accept`.
     """
 
     uefi: Firmware = None
@@ -43,9 +43,11 @@ class ReplaceOrder(BaseOrder, frozen=True, tag="replace"):
     nix_path: NixPath = msgspec.UNSET
 
 
-@order(REPLACE, level=3, role=Role.ADMIN, work="provision", letter="p", choice="wipe and reinstall")
+@order(
+    REPLACE, level=3, role=Role.ADMIN, work="provision", letter="p", choice="wipe and reinstall", loss="Wipes disks."
+)
 class ReprovisionOrder(BaseOrder, frozen=True, tag="reprovision"):
-    """Install members of the cluster again. Wipes disks.
+    """Install members of the cluster again.
 
     They are drained, removed from the cluster and provisioned. They come back under the same names.
     """
@@ -55,7 +57,14 @@ class ReprovisionOrder(BaseOrder, frozen=True, tag="reprovision"):
     nix_path: NixPath = msgspec.UNSET
 
 
-@order(REPLACE, level=3, role=Role.ADMIN, letter="d", choice="remove from cluster, with or without erasing")
+@order(
+    REPLACE,
+    level=3,
+    role=Role.ADMIN,
+    letter="d",
+    choice="remove from cluster, with or without erasing",
+    loss="With --erase, it erases their disks.",
+)
 class DecommissionOrder(BaseOrder, frozen=True, tag="decommission"):
     """Remove nodes from the cluster for good.
 

@@ -80,7 +80,7 @@ def by_hand(node: str) -> str:
     """Return the ways on for a node that does not boot. None of them loses data."""
     return (
         f"restart it and choose an older generation in its boot menu on `plasmatui console {node}`, or repair its "
-        f'system from a rescue with `plasmatui boot {node}` (see "When something breaks" in the manual)'
+        f"system from a rescue with `plasmatui boot {node}` (see `plasmatui help repair`)"
     )
 
 

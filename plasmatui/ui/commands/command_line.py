@@ -60,7 +60,7 @@ class CommandLine:
             "quit": lambda words: main.orders.ask_to_leave(),
             "q": lambda words: main.orders.ask_to_leave(),
         }
-        self._names = sorted({*self._own, *self._real.names(), "help"})
+        self._names = sorted({*self._own, *self._real.names()})
 
     def run(self, text: str, nodes: Sequence[str] = ()) -> str:
         """Run a command. Return the error, "" on success. `nodes`: instead of the marked ones."""

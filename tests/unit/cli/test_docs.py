@@ -19,7 +19,6 @@ from plasmatui.watch.rules import remedies
 
 ROOT = Path(__file__).parents[3]
 MANUAL_WORDS = frozenset(re.findall(r"[\w-]+", (ROOT / "docs/reference/commands.md").read_text()))
-EXAMPLES = re.compile(r"(?m)^    plasmatui (.*?)(?:   .*|>.*)?$")
 INLINE = re.compile(r"`plasmatui ([^`]*)`")
 
 
@@ -83,7 +82,7 @@ def test_every_finding_is_explained(name: str, capsys: pytest.CaptureFixture[str
     told = capsys.readouterr().out
     assert re.search(r"^cause: +\S.*\.$", told, re.M)
     assert re.search(r"^remedy: +\S.*\.$", told, re.M)
-    assert re.search(rf"^page: +docs/reference/troubleshooting.md#{name}$", told, re.M)
+    assert re.search(rf"^page: +plasmatui help troubleshooting {name}$", told, re.M)
 
 
 REMEDIES = {name: kind.remedy for name, kind in (FINDINGS | FAILURES).items()}
@@ -111,7 +110,7 @@ def test_every_error_of_operations_is_explained() -> None:
 
 
 def test_examples_are_understood(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Every example's command and options exist. Lines with words in capitals or brackets stand for something."""
+    """The commands in sentences and tables parse. Those with words in capitals or brackets stand for something."""
     for path, command in commands():
         if not isinstance(command, click.Group) or (path and command.invoke_without_command):  # `setup` is both
             monkeypatch.setattr(command, "callback", lambda *_, **__: 0)
@@ -119,7 +118,7 @@ def test_examples_are_understood(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("os.access", lambda *_, **__: True)  # this host may have an example's log, closed to this user
     pages = [ROOT / "README.md", *(page for page in (ROOT / "docs").rglob("*.md") if page.name != "troubleshooting.md")]
     text = "\n".join(page.read_text() for page in pages)
-    examples = [*EXAMPLES.findall(text), *INLINE.findall(text)]
+    examples = INLINE.findall(text)
     examples = [line for line in examples if " " in line and not re.search(r"[A-Z]{3,}| \[-|\.\.\.|\|", line)]
-    assert len(examples) > 150
-    assert [line for line in examples if run(shlex.split(re.split(r" <| {2,}", line)[0])) != 0] == []
+    assert len(examples) > 80
+    assert [line for line in examples if run(shlex.split(line.partition(" <")[0])) != 0] == []

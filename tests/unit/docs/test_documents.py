@@ -13,6 +13,7 @@ import pytest
 from plasmatui.base.pages import all_pages, find_page
 from plasmatui.cli.main import cli
 from plasmatui.cli.manual import DOCUMENTS
+from plasmatui.model.words import Lifecycle
 
 ROOT = Path(__file__).parents[3]
 PAGES = sorted([ROOT / "README.md", ROOT / "CHANGELOG.md", ROOT / "CONTRIBUTING.md", *(ROOT / "docs").rglob("*.md")])
@@ -20,7 +21,6 @@ NAMES = [str(page.relative_to(ROOT)) for page in PAGES]
 
 _LINK = re.compile(r"\[[^\]]*\]\(([^)\s]+)\)")
 _CODE = re.compile(r"`([^`\n]+)`")
-_BLOCK = re.compile(r"(?m)^ {4}plasmatui (.+?)(?: {2,}.*)?$")
 _SOURCE = re.compile(r"`((?:plasmatui/)?[a-z_]+(?:/[a-z_*]+)*\.(?:py|tcss)|plasmatui/[a-z_/]+)`")
 _OPTIONS = ("-i", "--inventory", "--theme")
 
@@ -60,12 +60,9 @@ def test_the_index_names_every_page() -> None:
 
 @pytest.mark.parametrize("name", [*NAMES, "docs/plasmatui.1"])
 def test_commands_exist(name: str) -> None:
-    """Every `plasmatui COMMAND SUBCOMMAND` that a page shows, in its text or as an example."""
+    """Every `plasmatui COMMAND SUBCOMMAND` that a page names in its text. test_blocks.py reads the blocks."""
     text = (ROOT / name).read_text()
-    for example in [
-        *_BLOCK.findall(text),
-        *(c.removeprefix("plasmatui ") for c in _CODE.findall(text) if c.startswith("plasmatui ")),
-    ]:
+    for example in (c.removeprefix("plasmatui ") for c in _CODE.findall(text) if c.startswith("plasmatui ")):
         words = list(_words(example.split()))
         command: click.Command | None = cli
         while words and isinstance(command, click.Group) and re.fullmatch(r"[a-z][a-z-]*", words[0]):
@@ -99,3 +96,8 @@ def test_modules_exist(name: str) -> None:
 @pytest.mark.parametrize("name", sorted(DOCUMENTS))
 def test_generated_pages_are_current(name: str) -> None:
     assert (ROOT / "docs" / name).read_text() == DOCUMENTS[name](), "run: python -m plasmatui.cli.manual"
+
+
+def test_every_lifecycle_is_explained() -> None:
+    text = find_page("how-it-works").section("The states of a node").text
+    assert [lifecycle for lifecycle in Lifecycle if f"`{lifecycle}`" not in text] == []

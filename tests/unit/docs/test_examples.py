@@ -40,6 +40,8 @@ def test_example_loads(place, tmp_path):
     file.write_text(text)
     if isinstance(data, list):
         assert msgspec.convert(data, list[Entry])
+    elif "findings" in data:
+        assert msgspec.convert(data["findings"], list[Entry])
     elif "scrape_configs" in data:
         assert all((ROOT / "docs/prometheus" / name).exists() for name in data["rule_files"])
     elif "colors" in data:

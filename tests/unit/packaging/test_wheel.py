@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import importlib.util
+import os
 import subprocess
 import sys
 import tarfile
@@ -46,7 +47,9 @@ def test_the_wheel_has_all_that_runs_and_nothing_of_the_tests(built: Path) -> No
     assert sources() - names == set()
     for directory in ("themes", "docs"):
         there = {
-            f"plasmatui/{path.relative_to(ROOT)}" for path in (ROOT / directory).glob("*.*") if path.suffix != ".py"
+            f"plasmatui/{path.relative_to(ROOT)}"
+            for path in (ROOT / directory).rglob("*.*")
+            if path.suffix not in (".py", ".pyc")
         }
         assert there - names == set()
     assert any(name.endswith(".data/data/share/man/man1/plasmatui.1") for name in names)
@@ -56,6 +59,17 @@ def test_the_wheel_has_all_that_runs_and_nothing_of_the_tests(built: Path) -> No
     assert (metadata["Name"], metadata["Version"]) == ("plasmatui", PROJECT["version"])
     assert (metadata["License-Expression"], metadata["Requires-Python"]) == ("Apache-2.0", PROJECT["requires-python"])
     assert str(metadata.get_payload()).startswith("# plasmatui")
+
+
+@pytest.mark.slow
+def test_every_pointer_into_the_manual_works_in_an_installed_wheel(built: Path, tmp_path: Path) -> None:
+    packages = tmp_path / "site-packages"
+    with zipfile.ZipFile(next(built.glob("*.whl"))) as wheel:
+        wheel.extractall(packages)
+    command = [sys.executable, str(ROOT / "tests/unit/docs/pointers.py")]
+    environment = os.environ | {"PYTHONPATH": str(packages)}
+    ran = subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, text=True, check=False)
+    assert ran.stdout.splitlines() == [str(packages / "plasmatui")], ran.stdout + ran.stderr
 
 
 def test_the_source_archive_can_be_built_tested_and_read(built: Path) -> None:

@@ -1,7 +1,6 @@
 """A site's own findings."""
 
 import re
-import textwrap
 from pathlib import Path
 
 import pytest
@@ -12,7 +11,7 @@ from plasmatui.watch.console.reader import ConsoleReader
 from plasmatui.watch.console.rulebook import Rulebook
 
 MANUAL = (Path(__file__).parents[4] / "docs/repair/boots.md").read_text()
-TOY = textwrap.dedent(re.search(r"^    findings:\n(?:    .*\n)+", MANUAL, re.M)[0])
+TOY = re.search(r"^findings:\n(?:  .*\n)+", MANUAL, re.M)[0]
 OTHER = "  - {id: other, severity: error, cause: A., remedy: B., console: [{text: wxyz, example: wxyz}]}\n"
 
 

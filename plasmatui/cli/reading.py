@@ -1,0 +1,125 @@
+"""`plasmatui help`: show, list and search the pages of the manual. `spellings` turns `help COMMAND` into `--help`."""
+
+from __future__ import annotations
+
+import shlex
+import shutil
+import sys
+import textwrap
+
+import click
+
+from plasmatui.base.pages import FOLDERS, Page, Section, all_pages, anchor_of, docs_dir, find_page, search
+from plasmatui.cli.commands import command_names
+from plasmatui.cli.failure import DONE, FAILED, USAGE, Failure
+from plasmatui.cli.output import painted, verbatim
+from plasmatui.cli.page_text import help_command, page_text, topic_of
+from plasmatui.cli.suggestions import similar_word
+
+_NARROWEST = 40
+_WIDEST = 120
+
+
+def _topics() -> list[str]:
+    return [*command_names(), *map(topic_of, all_pages())]
+
+
+def _complete(context: click.Context, _parameter: click.Parameter, typed: str) -> list[str]:
+    given = context.params.get("topic")
+    page = find_page(given[0]) if given else None
+    words = [section.anchor for section in page.sections()[1:]] if page else _topics()
+    return [word for word in words if word.startswith(typed)]
+
+
+@click.command("help")
+@click.argument("topic", metavar="[COMMAND | PAGE [HEADING]]", nargs=-1, shell_complete=_complete)
+@click.option("-l", "--list", "lists", is_flag=True, help="List the pages, or the headings of PAGE.")
+@click.option("-k", "--search", "searches", is_flag=True, help="Find the sections that have all the given words.")
+def help_(topic: tuple[str, ...], lists: bool, searches: bool) -> int:
+    """Show the options of a command, or a page of the manual.
+
+    HEADING shows only that section; a few of its words are enough. If a page has the name of a command, write its
+    folder too, as in tasks/update. In a terminal, a long text goes to $PAGER.
+    """
+    if find_page("index") is None:
+        raise Failure(FAILED, f"the manual is not installed in {docs_dir()}", "install plasmatui again")
+    if lists and searches:
+        raise click.UsageError("--list and --search exclude each other")
+    terminal = shutil.get_terminal_size()
+    width = max(_NARROWEST, min(terminal.columns, _WIDEST))
+    if searches:
+        text = _search_results(" ".join(topic), width)
+    elif not topic:
+        text = _page_list()
+    else:
+        name, _, anchor = topic[0].partition("#")
+        page = _page_named(name)
+        heading = " ".join((anchor, *topic[1:])).strip()
+        text = _heading_list(page) if lists else page_text(page, _text_under(page, heading), width)
+    if sys.stdout.isatty() and len(text.splitlines()) >= terminal.lines:
+        click.echo_via_pager(text)
+    else:
+        verbatim(text)
+    return DONE
+
+
+def _page_named(name: str) -> Page:
+    page = find_page(name)
+    if page is None:
+        similar = similar_word(name, _topics())
+        guess = f" Did you mean {similar!r}?" if similar else ""
+        hint = f"`plasmatui help --search {shlex.quote(name)}` searches the manual, and --list lists its pages"
+        raise Failure(USAGE, f"there is no command or page {name!r}.{guess}", hint)
+    return page
+
+
+def _text_under(page: Page, heading: str) -> str:
+    """Return the section with this heading, or else all sections whose headings have its words."""
+    if not heading:
+        return page.text()
+    exact = page.section(heading)
+    if exact is not None:
+        return exact.text
+    words = anchor_of(heading).split("-")
+    found: list[Section] = []
+    for section in page.sections()[1:]:
+        is_included = any(section.text in earlier.text for earlier in found)
+        if not is_included and all(word in section.anchor for word in words):
+            found.append(section)
+    if not found:
+        hint = f"`{help_command(page)} --list` lists its headings"
+        raise Failure(USAGE, f"the page {page.name} has no heading with {heading!r}", hint)
+    return "".join(section.text for section in found)
+
+
+def _page_list() -> str:
+    pages = all_pages()
+    name_width = max(len(topic_of(page)) for page in pages)
+    parts = ["`plasmatui help PAGE` shows a page. `plasmatui help index` finds one by task."]
+    for folder, title in {**FOLDERS, "": "Also"}.items():
+        rows = [f"  {topic_of(page):<{name_width}}  {page.title()}" for page in pages if page.folder == folder]
+        parts.append("\n".join((painted([(f"{title}:", "bold")]), *rows)))
+    return "\n\n".join(parts)
+
+
+def _heading_list(page: Page) -> str:
+    return "\n".join(map(_command_for, page.sections()))
+
+
+def _command_for(section: Section) -> str:
+    return help_command(section.page, section.anchor if section.level > 1 else "")
+
+
+def _search_results(query: str, width: int) -> str:
+    if not query.strip():
+        raise click.UsageError("--search needs at least one word")
+    hits = search(query)
+    if not hits:
+        raise Failure(FAILED, f"no section of the manual has all words of {query!r}", "try fewer or shorter words")
+    lines = []
+    for hit in hits:
+        lines.append(painted([(_command_for(hit.section), "bold")]))
+        lines += textwrap.wrap(
+            hit.line.strip("| "), width, initial_indent="    ", subsequent_indent="    ", max_lines=2
+        )
+    return "\n".join(lines)
