@@ -134,6 +134,12 @@ def search(query: str, pages: Sequence[Page] | None = None) -> list[Hit]:
     def words_in(text: str) -> int:
         return sum(1 for word in words if word.search(text))
 
+    def rank(hit: Hit) -> tuple[bool, int, int, int]:
+        heading = hit.section.heading
+        is_in_manual = bool(hit.section.page.folder)  # the changelog has every word, and explains little
+        whole_words = set(query.lower().split()) & set(re.findall(r"\w+", heading.lower()))
+        return is_in_manual, words_in(f"{heading} {hit.line}"), len(whole_words), words_in(heading)
+
     hits = []
     for page in all_pages() if pages is None else pages:
         for section in page.sections():
@@ -141,7 +147,7 @@ def search(query: str, pages: Sequence[Page] | None = None) -> list[Hit]:
             if words_in(text) == len(words):
                 lines = [line.strip() for line in text.splitlines()[1:] if line.strip()]
                 hits.append(Hit(section, max(lines, key=words_in, default="")))
-    return sorted(hits, key=lambda hit: (-words_in(hit.section.heading), -words_in(hit.line)))
+    return sorted(hits, key=rank, reverse=True)
 
 
 def anchor_of(heading: str) -> str:

@@ -49,6 +49,11 @@ def test_help_shows_what_was_asked_for(typed, line, beginning):
     assert typed(line).startswith(beginning)
 
 
+def test_the_changelog_is_found_after_the_manual():
+    names = [hit.section.page.name for hit in pages.search("added")]
+    assert names.index("changelog") > names.index("update")
+
+
 def test_a_section_has_its_subsections_and_ends_before_the_next(typed):
     text = typed("help tasks/update update")
     assert "### The health gate" in text
