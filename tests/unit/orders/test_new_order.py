@@ -24,7 +24,7 @@ from plasmatui.model.access import role_of_order
 from plasmatui.model.orders.blink import BlinkOrder
 from plasmatui.operations.runner.plans import command_line
 from plasmatui.ui.commands.actions import BY_ID
-from plasmatui.ui.commands.command_line import ORDER_WORDS
+from plasmatui.cli.screen import real_commands
 
 
 def test_seen():
@@ -33,7 +33,7 @@ def test_seen():
     assert command_line(order, ("n1",)) == "plasmatui blink n1 --times 5"
     assert role_of_order(order) == "operator"
     assert BY_ID["nodes.blink"].word == "blink SET"
-    assert "blink" in ORDER_WORDS
+    assert real_commands().call(["blink", "n1"], ()).has_dialog
     request = wire.StartOrder(order, ("n1",))
     assert msgspec.json.decode(msgspec.json.encode(request), type=wire.StartOrder) == request
 """
