@@ -19,6 +19,7 @@ from plasmatui.sim.bmc import sdr
 from tests.bench.commands import PROGRAM
 from tests.bench.used import own_directories
 from tests.lab.ipmi_sim_rig import ipmi_sim_rig
+from tests.support import manual
 from tests.support.watched import headlines
 
 pytestmark = [pytest.mark.lab, pytest.mark.real_time, pytest.mark.needs("ipmi_sim", "curl")]
@@ -100,7 +101,9 @@ async def test_the_heartbeat_ends_with_the_engine_and_a_failed_start_is_told(tmp
     async def shell(script):
         return await process.failure_of(["sh", "-ec", script], timeout=120)
 
-    *steps, crontab = re.findall(r"(?m)^ {7}(\S.*)", PAGE.partition("## Notice that the watch has stopped")[2])
+    recipe = ("hooks", "Notice that the watch has stopped")
+    steps = manual.commands(*recipe)
+    (crontab,) = manual.files(*recipe)
     from_cron = "PATH=/usr/bin:/bin; " + crontab.split(maxsplit=5)[5]
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.setenv("PATH", f"{Path(PROGRAM).parent}:{os.environ['PATH']}")

@@ -244,7 +244,9 @@ def test_a_new_machine_inherits_nothing(capfd):
 
 def test_the_manual_s_steps_move_what_the_inventory_could_not_prove(capfd):
     with Folder(capfd, WITH_ADDRESSES) as site:
-        (reload,) = {line.removeprefix("plasmatui ") for line in manual.commands("second-day.md", "Rename a node")}
+        (reload,) = {
+            line.removeprefix("plasmatui ") for line in manual.commands("second-day.md", "If nothing has moved")
+        }
         exchanged = {"b": WITH_ADDRESSES["a"], "a": WITH_ADDRESSES["b"]}
         for nodes in (exchanged, {"a": entry(1), "b": entry(2)}, {"b": entry(1), "a": entry(2)}):
             site.write(nodes)

@@ -52,11 +52,13 @@ def test_node_keeps_its_system_through_a_dead_disk_a_new_board_and_a_rescue(site
     system = machine.system
 
     site.rack.fault(machine.name, "mirror-degraded")
-    site.cli("health", "--systems")
-    assert DISK in site.type("nodes node07 --json").out
+    look, _shell, update, look_again = on_host(DISK)
+    assert site.cli(*look.split()).code == FAILED
+    assert "help repair replace-a-mirrors-disk" in site.type("nodes node07 --json").out
     replace_in(site.inventory, machine.disks[1].by_id, "/dev/disk/by-id/new")
     site.rack.clear(machine.name)
-    follow(site, on_host(DISK))
+    follow(site, [update])
+    site.type(look_again)
     assert "by-id/new" in (site.flake / "nodes/node07/disko.nix").read_text()
 
     change_board(site)

@@ -28,6 +28,7 @@ findings:
     cause: The machine is down, hangs, or is cut off from the network.
     remedy: >-
       Check its power cords, its PDU and its switch. If its BMC answers, look at it with `plasmatui console NODE`.
+    recipe: {page: repair, heading: Bring back a node that is down}
     seen: >-
       SSH has been silent for 2 minutes, and so is its BMC or each of its services; during a boot, for 5 minutes. Or
       the system has vanished 2 minutes ago without a shutdown. Nodes that fell silent at the same time are down, too.
@@ -55,6 +56,7 @@ findings:
     verdict: down
     cause: The installed system accepts no login over SSH.
     remedy: Look at it with `plasmatui console NODE`. If it is meant to be away, say so with `plasmatui drain NODE`.
+    recipe: {page: repair, heading: Bring back a node that is down}
     seen: It refuses our key, or has been silent for 5 minutes. While a boot is seen to run, it gets 15 minutes.
     example:
       - 'ssh to node07: no route to host'
@@ -67,6 +69,7 @@ findings:
     remedy: >-
       Run `plasmatui sensors NODE`, and check or replace the part. To silence a known fault, add the sensor's name to
       the node's `ignore_sensors`.
+    recipe: {page: repair, heading: Replace a power supply or a fan}
     seen: >-
       A sensor of a running machine is critical, a supply or drive has a warning, redundancy is lost, or a supply or fan
       that was there is gone. A bay that was always empty does not count.
@@ -113,6 +116,7 @@ findings:
     remedy: >-
       Run `plasmatui ssh NODE -- df -h`, or `df -i` for inodes. On the node, `nix-collect-garbage` frees the store. If it
       is meant to be full, add its mount point to the node's `ignore_sensors`.
+    recipe: {page: repair, heading: Free a full file system}
     seen: Less than 2 % of the bytes or inodes of a local, writable file system is free.
     example:
       - 0 B of 100 GB free on /
