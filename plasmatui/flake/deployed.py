@@ -13,7 +13,7 @@ from pathlib import Path
 
 from plasmatui.flake.console_password import HASH_FILE
 from plasmatui.flake.own_flake import FLEET, converted
-from plasmatui.flake.records import read_record
+from plasmatui.flake.records import Record, read_record
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.renames import Machine, identify, machines_of
 from plasmatui.pxe.render.quoting import GENERATED
@@ -32,6 +32,7 @@ _RELEASE = re.compile(r"(?m)^[^#\n]*?nixos-(\d\d\.\d\d)\b")
 STATE_VERSION = re.compile(r'(?<!# )\bsystem\.stateVersion = "(\d\d\.\d\d)"')
 _MAC = re.compile(r'"((?:[0-9a-f]{2}:){5}[0-9a-f]{2})"')
 _SOURCE = re.compile(rf"# {GENERATED} from ([^/\n]+)\. Do not edit")
+_YIELDS = re.compile(r"\bpreference\s*=\s*lib\.mkOverride\b")
 _HOST_ID = re.compile(r'\bnetworking\.hostId = "([0-9a-f]{8})"')
 
 
@@ -44,6 +45,8 @@ class Deployed:
         configurations: by node. layouts: the `disko.nix` of each installed node.
         imported: the files in `disko/` that these layouts import, by path.
         releases: the recorded `system.stateVersion` of each node. One that the user has put in its place wins.
+        strict: the nodes of 0.7.0 and earlier, whose preferences collide with those of other modules. They keep their
+            text: any rewritten file changes a system that contains its flake's revision.
     """
 
     flake: str = ""
@@ -52,6 +55,7 @@ class Deployed:
     imported: Mapping[str, str] = field(default_factory=dict)
     releases: Mapping[str, str] = field(default_factory=dict)
     password_hash: str = ""
+    strict: frozenset[str] = frozenset()
 
     def renames(self, inventory: Inventory) -> dict[str, str]:
         """Return the new names of the machines for which the folders were generated."""
@@ -83,8 +87,10 @@ def look(directory: Path | None) -> Deployed:
     nodes = sorted(directory.glob("nodes/*"))
     configurations = {each.name: text for each in nodes if (text := text_of(each / "configuration.nix"))}
     password_hash = text_of(directory / HASH_FILE).strip()
+    records = {each.name: read_record(each) for each in nodes}
+    strict = frozenset(name for name, record in records.items() if _is_strict(configurations.get(name, ""), record))
     if not was_rendered(directory):
-        return Deployed(configurations=configurations, password_hash=password_hash)
+        return Deployed(configurations=configurations, password_hash=password_hash, strict=strict)
     flake = text_of(directory / "flake.nix")
     if has_header(directory / "flake.nix") and FLEET not in flake:
         flake = converted(flake)
@@ -95,8 +101,13 @@ def look(directory: Path | None) -> Deployed:
         if (text := text_of(each / "disko.nix")) and (PLANNED not in text or text_of(each / "hardware.nix"))
     }
     imported = {path: text_of(directory / path) for path in imports_of(*layouts.values())}
-    releases = {each.name: read_record(each).state_version for each in nodes}
-    return Deployed(flake, configurations, layouts, imported, releases, password_hash)
+    releases = {name: record.state_version for name, record in records.items()}
+    return Deployed(flake, configurations, layouts, imported, releases, password_hash, strict)
+
+
+def _is_strict(configuration: str, record: Record) -> bool:
+    was_generated = bool(configuration or record.digests)
+    return was_generated and not record.yields and not _YIELDS.search(configuration)
 
 
 def machine_in(configuration: str) -> Machine:

@@ -18,11 +18,13 @@ from plasmatui.flake.edits import State, conflict_text, digest, is_recorded, is_
 from plasmatui.flake.git import GIT_TIMEOUT as GIT_TIMEOUT
 from plasmatui.flake.git import committed_files, tell_git
 from plasmatui.flake.git import tell_git_of_moves as tell_git_of_moves  # released under this module
-from plasmatui.flake.node_disks import layout_notes, wanted_layout
+from plasmatui.flake.node_disks import layout_notes, name_of_layout, wanted_layout
 from plasmatui.flake.own_flake import FLEET
+from plasmatui.flake.own_modules import module_notes
 from plasmatui.flake.records import RECORD, Record, read_record, write_record
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.renames import machines_of, new_names
+from plasmatui.model.node import Node
 from plasmatui.model.system import EditConflictError
 from plasmatui.pxe.render.earlier import find_kept
 from plasmatui.pxe.render.files import WriteError, rendered_in, write
@@ -111,12 +113,26 @@ def files_to_install(inventory: Inventory, nodes: Collection[str]) -> dict[str, 
     renewed = {
         node.name: ""
         for node in node_configs.nodes_of(inventory)
-        if node.name in installed
-        and not is_recorded(directory, f"nodes/{node.name}/disko.nix", wanted_layout(inventory, node))
+        if node.name in installed and _asks_for_another_layout(inventory, node)
     }
     draft = draft_of(inventory, renewed)
     draft.check_edits(nodes)
     return draft.changes
+
+
+def layout_to_install(inventory: Inventory, name: str) -> str:
+    """Return which of our layouts an installation gives a node, or "" for one that the user has written."""
+    directory = inventory.flake_directory
+    if directory is None or name in inventory.configurations or not was_rendered(directory):
+        return ""
+    node = inventory.nodes[name]
+    if is_generated(inventory) and os.access(directory, os.W_OK) and _asks_for_another_layout(inventory, node):
+        return name_of_layout(wanted_layout(inventory, node))
+    return name_of_layout(text_of(directory / "nodes" / name / "disko.nix"))
+
+
+def _asks_for_another_layout(inventory: Inventory, node: Node) -> bool:
+    return not is_recorded(place_of(inventory), f"nodes/{node.name}/disko.nix", wanted_layout(inventory, node))
 
 
 def generate_again(
@@ -162,6 +178,7 @@ def generate_again(
     if stray := _left_behind(inventory):
         notes.append(f"No node is built with {_some(stray)}. If its node was renamed, move it to the new folder.")
     notes += layout_notes(inventory, staying, look(directory))
+    notes += module_notes(directory)
     return notes + _stage(inventory, draft, has_new_records=lacks_records)
 
 
@@ -264,6 +281,7 @@ def _records(inventory: Inventory, folders: Collection[str]) -> dict[str, Record
         folder = f"nodes/{node.name}"
         if folder in records:
             records[folder].state_version = deployed.release_of(known_as[node.name])
+            records[folder].yields = known_as[node.name] not in deployed.strict
     return records
 
 

@@ -17,6 +17,7 @@ from plasmatui.inventory.inventory import Inventory, Links, SshEntry
 from plasmatui.inventory.machines import BootWay
 from plasmatui.inventory.sections.nodes import Places
 from plasmatui.pxe.addresses import provisioning_address, we_give_addresses
+from plasmatui.pxe.render.ipxe import RESCUE
 
 _OF_PROFILE: Final = frozenset(("disk_layout", "disk_unlock", "build"))
 _ENCRYPTS: Final = re.compile(
@@ -132,6 +133,13 @@ def _of_machine(inventory: Inventory, name: str, places: Places) -> Iterator[Ign
         yield Ignored("bios", "BIOS settings need a BMC with `driver: redfish`", of_profile=True)
 
 
+def _unused_profiles(inventory: Inventory, places: Places) -> list[str]:
+    """Return the profiles of the file that no node has. That of the rescue image needs none."""
+    used = {RESCUE, *(node.profile for node in inventory.nodes.values())}
+    written = [name for name in inventory.profiles if ("profiles", name) in places]
+    return [name for name in written if name not in used] if inventory.nodes else []
+
+
 def _report(inventory: Inventory, places: Places, problems: Problems) -> None:
     inventory, gathered = with_card(inventory), Gathered(problems, "warning")
     ignored = IgnoredKeys(inventory)
@@ -142,6 +150,9 @@ def _report(inventory: Inventory, places: Places, problems: Problems) -> None:
             of_site = key == "ssh" and not getattr(inventory.ssh_entries.get(name), part, None)
             gathered.add(place_of(places, key) if of_site else place_of(places, *owner, key), str(each), name)
     gathered.report()
+    for name in _unused_profiles(inventory, places):
+        text = f"The profile {name} has no effect, because no node has it. Add `profile: {name}` to its nodes."
+        problems.warning(place_of(places, "profiles", name), text)
 
 
 KEYS = Check("keys", "every key of the nodes and their profiles takes effect", _report)

@@ -156,12 +156,15 @@ def _configuration(
     defaults = defaults_of(inventory, node, kept)
     netdevs, networks = networkd(inventory, node, static_address(inventory, node, kept))
     services = {name: _has_module(inventory, name, kept) for name in _services(inventory, node)}
+    yields = known_as not in deployed.strict
     return fill(
         NIX,
         "configuration.nix.j2",
         _TEMPLATES,
         header=header(NIX, site.source, "nodes, profiles, networks and services"),
         node=node,
+        yields=yields,
+        preference=Quoted("preference" if yields else "lib.mkDefault"),
         domain=inventory.domain,
         netdevs=to_nix(netdevs, 6) if netdevs else "",
         networks=to_nix(networks, 6),

@@ -34,6 +34,7 @@ class Record(msgspec.Struct, omit_defaults=True):
         digests: of the texts that were generated, by path in the folder.
         token_digests: the same, without what a formatter changes. Version 0.7.0 wrote none.
         copies: of files that were replaced although they may have had edits, as paths from the inventory's folder.
+        yields: the node's preferences yield to other modules. An edited configuration may no longer show that.
     """
 
     network: BootNetwork | None = None
@@ -41,6 +42,7 @@ class Record(msgspec.Struct, omit_defaults=True):
     digests: dict[str, str] = {}
     token_digests: dict[str, str] = {}
     copies: list[str] = []
+    yields: bool = False
 
 
 def read_record(folder: Path, *, strict: bool = False) -> Record:

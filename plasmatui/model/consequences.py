@@ -89,6 +89,18 @@ class Change(msgspec.Struct, frozen=True):
     new: str = ""
 
 
+class DiskLayout(msgspec.Struct, frozen=True):
+    """What an installation makes of the disks.
+
+    Attributes:
+        name: a value of `disk_layout`, or "" for a layout that the user has written.
+        encrypted: None if the configuration was not evaluated in time.
+    """
+
+    name: str = ""
+    encrypted: bool | None = None
+
+
 class Consequences(msgspec.Struct, frozen=True, omit_defaults=True):
     """What will happen to a node. What is erased stands in `NodePlan.disks`.
 
@@ -102,6 +114,7 @@ class Consequences(msgspec.Struct, frozen=True, omit_defaults=True):
         wave: its turn, from 1, of `waves`; 0: the nodes do not take turns. canary: it goes first, and alone.
         phases: usual seconds of each phase at this site; 0 where none is known yet.
         unchanged: it runs the new system already, so it has no turn and nothing is done to it.
+        layout: None unless NixOS is installed.
     """
 
     reboots: Reboot = Reboot.NO
@@ -118,6 +131,7 @@ class Consequences(msgspec.Struct, frozen=True, omit_defaults=True):
     canary: bool = False
     phases: dict[str, float] = {}
     unchanged: bool = False
+    layout: DiskLayout | None = None
 
 
 class GuardName(StrEnum):

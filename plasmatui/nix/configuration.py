@@ -11,7 +11,7 @@ from typing import Annotated, Any, Final
 import msgspec
 
 from plasmatui.inventory.catalogue import SERVICES
-from plasmatui.nix import derivations, keyplaces
+from plasmatui.nix import derivations, hidden_networks, keyplaces
 from plasmatui.nix import networks as nix_networks
 from plasmatui.nix.disks import layout
 from plasmatui.nix.disks.diskscript import asks, keys_in
@@ -76,7 +76,7 @@ class Configuration(msgspec.Struct, frozen=True):
         modules: drivers of the initrd; none when not known.
         loader: "systemd-boot", "grub" for both kinds of firmware, "grub-efi", "grub-bios"; "" for others.
         kernel: the version of its Linux; "" when not known.
-        options: the values of `keyplaces.OPTIONS`.
+        options: the values of `keyplaces.OPTIONS` and `hidden_networks.OPTIONS`.
         networks: None if it may set up any network card.
         to_build, toplevel: the derivations of the system and of disko's script, and the system's path, if asked for.
     """
@@ -109,6 +109,11 @@ class Configuration(msgspec.Struct, frozen=True):
         return keys_in(f"{self.script}\n{built}")
 
     @property
+    def encrypts(self) -> bool:
+        """Whether the layout encrypts a disk, with LUKS or with a file system's own key."""
+        return self.layout.has_luks or bool(self.disk_keys())
+
+    @property
     def places(self) -> keyplaces.KeyPlaces:
         """Where the system reads its keys."""
         return keyplaces.read_places(self.options)
@@ -132,7 +137,7 @@ def configuration_argv(nix: str, at: Location, services: Iterable[str], *, syste
     With `system`, the whole system is evaluated too, so that its build needs no evaluation of its own."""
     names = " ".join(f'"{name}"' for name in services if name in SERVICES)
     apply = _APPLY.replace("LAYOUT", layout.APPLY).replace("NAMES", names)
-    apply = apply.replace("OPTIONS", options_function(keyplaces.OPTIONS))
+    apply = apply.replace("OPTIONS", options_function((*keyplaces.OPTIONS, *hidden_networks.OPTIONS)))
     apply = apply.replace("NETWORKS", nix_networks.APPLY)
     return (*apply_argv(nix, at, apply + _SYSTEM), *JSON_LOG) if system else apply_argv(nix, at, apply)
 

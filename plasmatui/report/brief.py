@@ -54,6 +54,7 @@ def brief_lines(glyph: Glyphs, plan: Plan, *, every_disk: bool = False, every_re
         *([_sentence(plan, taking)] if taking else []),
         *decision.refused_rows(glyph, plan),
         *_after("Erases ", decision.disk_rows(taking, alone=len(plan.nodes) == 1, whole=every_disk), "bold role-error"),
+        *decision.layout_rows(taking),
         *decision.danger_rows(plan, taking),
         *_after("Loses ", decision.loss_rows(taking, without=LossKind.VOTE), "role-warning"),
         *decision.interrupted_rows(glyph, taking),

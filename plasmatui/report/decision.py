@@ -58,6 +58,7 @@ def decision_lines(glyph: Glyphs, plan: Plan, now: Now | None = None, *, refusal
     }
     what: dict[str, list[Row]] = {
         "Erases": disk_rows(taking, alone=alone, whole=True),
+        "Layout": layout_rows(taking),
         "Data": danger_rows(plan, taking),
         "Reboots": reboot_rows(glyph, taking, whole=True),
         "Loses": _shared(
@@ -301,6 +302,19 @@ def disk_rows(taking: list[NodePlan], *, alone: bool, whole: bool) -> list[Row]:
     """Return the disks that are wiped. Many are only counted, unless the `whole` list is wanted."""
     disks = [_disk(node.node, disk, alone=alone, whole=whole) for node in taking for disk in node.disks]
     return disks if whole or alone or len(disks) <= LISTED else [_many_disks(taking)]
+
+
+def layout_rows(taking: list[NodePlan]) -> list[Row]:
+    """Return what an installation makes of the disks."""
+    return _sentences(_texts(taking, _layout), "", len(taking), whole=True)
+
+
+def _layout(known: Consequences) -> str:
+    if known.layout is None:
+        return ""
+    name = f"the disk layout {known.layout.name}" if known.layout.name else "the flake's own disk layout"
+    encryption = {True: ", with encryption", False: ", without encryption", None: ""}[known.layout.encrypted]
+    return f"gets {name}{encryption}."
 
 
 def _disk(node: str, disk: Disk, *, alone: bool, whole: bool) -> Row:

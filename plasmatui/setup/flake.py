@@ -16,6 +16,7 @@ from plasmatui.flake.console_password import HASH_FILE, hash_password, read_pass
 from plasmatui.flake.deployed import text_of, was_rendered
 from plasmatui.flake.generated import generate_again
 from plasmatui.flake.git import tell_git
+from plasmatui.flake.own_modules import FIRST_MODULE, write_first_module
 from plasmatui.inventory.secret_paths import console_password_file
 from plasmatui.inventory.secrets import SecretError
 from plasmatui.nix.disks.disks import LINKS_ARGV, LSBLK_ARGV, SMALLEST, lasting_name, parse_disks
@@ -79,6 +80,11 @@ def generate(files: Files, *, emergency_access: bool = False) -> list[str]:
         write_atomic(authorized, "".join(f"{key}\n" for key in keys).encode(), 0o644)
         with contextlib.suppress(OSError):  # the notes say so already
             tell_git(files.flake, [authorized.name])
+    if is_new:
+        write_first_module(files.flake)
+        with contextlib.suppress(OSError):
+            tell_git(files.flake, [FIRST_MODULE])
+        notes.append(f"Your own settings for all nodes go into {files.flake / FIRST_MODULE}.")
     return [*notes, *map(str, kept)]
 
 

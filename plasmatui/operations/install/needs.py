@@ -12,13 +12,16 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
+from plasmatui.flake.generated import layout_to_install
 from plasmatui.flake.ignored_keys import IgnoredKeys
 from plasmatui.inventory import initrd
 from plasmatui.model.command import CommandError
+from plasmatui.model.consequences import DiskLayout
 from plasmatui.model.operation import NodePlan
 from plasmatui.nix.configuration import Configuration
 from plasmatui.nix.disks.layout import Layout
 from plasmatui.nix.disks.room import shortage
+from plasmatui.nix.hidden_networks import hidden_warnings
 from plasmatui.operations.install.flake import read_configuration
 from plasmatui.operations.install.nix_calls import Nix, PlanProgress
 from plasmatui.operations.runner.endings import NodeFailedError
@@ -70,7 +73,8 @@ async def _with_needs(plan: NodePlan, nix: Nix, end: float, doubts: Doubts, boot
             sizes = {name: disk.size for disk in plan.disks for name in (disk.name, disk.path) if disk.size}
             check_room(plan.node, configuration.layout, sizes)
             plan = _spared(plan, configuration.layout)
-            plan = msgspec.structs.replace(plan, notes=(*plan.notes, *doubts(plan, configuration)))
+            notes = (*plan.notes, *doubts(plan, configuration), *hidden_warnings(configuration.options))
+            plan = msgspec.structs.replace(plan, notes=notes)
     except NodeFailedError as error:
         return NodePlan(plan.node, skipped=error.message, error=error.id)
     if configuration is not None and configuration.disk_keys():
@@ -80,7 +84,13 @@ async def _with_needs(plan: NodePlan, nix: Nix, end: float, doubts: Doubts, boot
         if initrd.HOST_KEY_PATH in configuration.places.initrd_host_keys:
             text = f"its disk is encrypted; the engine unlocks it over SSH, on port {initrd.PORT} of its initrd"
         plan = msgspec.structs.replace(plan, notes=(*plan.notes, text))
-    return plan
+    return await _with_layout(plan, site, configuration)
+
+
+async def _with_layout(plan: NodePlan, site: Site, configuration: Configuration | None) -> NodePlan:
+    name = await asyncio.to_thread(layout_to_install, site.inventory(), plan.node)
+    layout = DiskLayout(name, encrypted=configuration.encrypts if configuration is not None else None)
+    return msgspec.structs.replace(plan, consequences=msgspec.structs.replace(plan.consequences, layout=layout))
 
 
 def _spared(plan: NodePlan, layout: Layout) -> NodePlan:
@@ -124,7 +134,7 @@ async def check_login(node: str, site: Site, configuration: Configuration | None
         raise NodeFailedError(
             "install-failed", f"{node}: {text}. Name a file that contains it (passwordFile, or keylocation)"
         )
-    encrypted = configuration is None or configuration.layout.has_luks or configuration.disk_keys()
+    encrypted = configuration is None or configuration.encrypts
     if not encrypted and site.inventory().profile_of(node).disk_layout == "luks":
         text = "its profile has `disk_layout: luks`, but its configuration encrypts no disk"
         raise NodeFailedError("refused", f"{node}: {text}. Encrypt them in the flake, or remove that key.")

@@ -19,7 +19,8 @@ async def refresh_flake(
 ) -> tuple[bool, str]:
     """Bring a generated flake up to date; see `generate_again`. Return whether it is now, and what the user should
     know. For a read-only plan, only check that it could be. Raises EditConflictError."""
-    from plasmatui.flake.generated import draft_of, generate_again, is_generated
+    from plasmatui.flake.generated import draft_of, generate_again, is_generated, place_of
+    from plasmatui.flake.own_modules import module_notes
     from plasmatui.pxe.render.files import WriteError
     from plasmatui.pxe.render.quoting import RefusedError
     from plasmatui.pxe.render.site import SiteError
@@ -31,6 +32,7 @@ async def refresh_flake(
         try:
             if site.read_only:
                 notes = (await asyncio.to_thread(draft_of, inventory, installed or {})).check_edits(building)
+                notes += await asyncio.to_thread(module_notes, place_of(inventory))
             else:
                 notes = await asyncio.to_thread(
                     generate_again, inventory, installed, wiping, building=building, untouched=unsettled_nodes(site)

@@ -4,6 +4,7 @@ a reboot or a new SSH port needs from a person."""
 from __future__ import annotations
 
 import asyncio
+import contextlib
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
@@ -14,7 +15,7 @@ from plasmatui.model.consequences import Reboot, WayBack
 from plasmatui.model.operation import NodePlan, UpdateOrder
 from plasmatui.model.step import Effect
 from plasmatui.model.words import RebootRule
-from plasmatui.nix import unit_changes
+from plasmatui.nix import hidden_networks, unit_changes
 from plasmatui.operations.runner.contract import Contract
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.update.boot_state import NO_WAY_BACK, BootState, refusal
@@ -34,7 +35,10 @@ _CRYPTTAB, _CLEVIS = "boot.initrd.luks.devices.*.crypttabExtraOpts", "boot.initr
 _LIMIT: Final = "boot.loader.systemd-boot.configurationLimit"
 _AUTO_UPGRADE: Final = "system.autoUpgrade.enable"
 
-OPTIONS: Final = (_PORTS, _KEYS, _KEY_NAMES, _LUKS, _KEY_FILES, _CRYPTTAB, _CLEVIS, _LIMIT, _AUTO_UPGRADE)
+OPTIONS: Final = (
+    *(_PORTS, _KEYS, _KEY_NAMES, _LUKS, _KEY_FILES, _CRYPTTAB, _CLEVIS, _LIMIT, _AUTO_UPGRADE),
+    *hidden_networks.OPTIONS,
+)
 """The options of the new configuration that this module reads."""
 
 
@@ -111,6 +115,20 @@ def warnings(
     if reboots is not Reboot.NO:
         found += reboot_warnings(options, unlocks=unlocks)
     return tuple(clean_line(text, 300) for text in found)
+
+
+async def node_warnings(node: str, site: Site, options: Mapping[str, Any]) -> tuple[str, ...]:
+    """Return the warnings about a configuration for which the node may have to be asked."""
+    return await key_warnings(node, site, options) + await _network_warnings(node, site, options)
+
+
+async def _network_warnings(node: str, site: Site, options: Mapping[str, Any]) -> tuple[str, ...]:
+    links: tuple[hidden_networks.Link, ...] = ()
+    if any(each.macs for each in hidden_networks.overlaps(options)):
+        with contextlib.suppress(CommandError):  # the warning then names its condition
+            ran = await ask(site.hosts().system(node), hidden_networks.LINKS_ARGV, limit=LIMIT, sudo=False)
+            links = hidden_networks.parse_links(ran.out)
+    return hidden_networks.hidden_warnings(options, links)
 
 
 async def key_warnings(node: str, site: Site, options: Mapping[str, Any]) -> tuple[str, ...]:

@@ -31,7 +31,7 @@ from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
 from plasmatui.operations.update.boot_state import changes_argvs, parse_changes, read_boot_state
-from plasmatui.operations.update.consequences import OPTIONS, key_warnings, warnings, with_consequences, with_restarts
+from plasmatui.operations.update.consequences import OPTIONS, node_warnings, warnings, with_consequences, with_restarts
 from plasmatui.operations.update.method import Method
 from plasmatui.remote.asking import ask
 from plasmatui.remote.batch import ask_batch
@@ -77,7 +77,7 @@ async def see_changes(
         known = options if options is not None else await _read_options(work)
         unlocks = can_unlock(work.site.inventory(), work.node)
         warned = warnings(order, known, method.reboots(boot_changes), host.target.port, unlocks=unlocks)
-        if warned := warned + await key_warnings(work.node, work.site, known):
+        if warned := warned + await node_warnings(work.node, work.site, known):
             work.update(message="; ".join(warned))  # with -y nobody has read the plan
         return message
 
@@ -159,7 +159,7 @@ class _Preview:
             self._note(node, f"not compared: {_reason(error, node)}")
         unlocks = can_unlock(site.inventory(), node)
         warned = warnings(self._order, options, plan.consequences.reboots, host.target.port, unlocks=unlocks)
-        for text in warned + await key_warnings(node, site, options):
+        for text in warned + await node_warnings(node, site, options):
             self._note(node, text)
         return plan
 

@@ -1,4 +1,4 @@
-"""Every YAML example of the manual is read by the reader that it is meant for."""
+"""Every YAML example of the manual is read by the reader that it is meant for, and each of its keys takes effect."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ import msgspec
 import pytest
 import yaml
 
+from plasmatui.flake.ignored_keys import KEYS
 from plasmatui.inventory.loader import load
 from plasmatui.inventory.report import check
 from plasmatui.model.catalogue import Entry
@@ -57,4 +58,7 @@ def test_example_loads(place, tmp_path):
     else:
         file.write_text(text + "".join(f"{key}: {value}\n" for key, value in REST.items() if key not in data))
         assert load(file).nodes
-        assert "built-in-profiles" not in [result.id for result in check(file).results]
+        report = check(file, [KEYS])
+        assert "built-in-profiles" not in [result.id for result in report.results]
+        without_effect = re.compile("no effect|no node has")
+        assert [each.message for each in report.warnings if without_effect.search(each.message)] == []

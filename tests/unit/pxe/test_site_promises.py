@@ -27,7 +27,7 @@ GENERATED = {
     "deleted generations are collected": "nix.gc = { automatic = lib.mkDefault true;",
     "a new board boots without an entry in its firmware": "boot.loader.grub.efiInstallAsRemovable = true;",
     "the boot menu takes keys from the serial line": "terminal_input --append serial",
-    "the menu keeps the old system, and /boot has room": "boot.loader.grub.configurationLimit = lib.mkDefault 10;",
+    "the menu keeps the old system, and /boot has room": "boot.loader.grub.configurationLimit = preference 10;",
     "a mirror boots without one of its EFI partitions": '"nofail"',
 }
 

@@ -1,0 +1,97 @@
+"""What a user adds to a generated flake or to the profiles takes effect, or gets a warning."""
+
+import subprocess
+
+import pytest
+
+from plasmatui.certs.sshkeys import make_key
+from plasmatui.flake.generated import generate_again, layout_to_install
+from plasmatui.flake.ignored_keys import KEYS
+from plasmatui.flake.own_modules import FIRST_MODULE, unused_modules
+from plasmatui.inventory.loader import load
+from plasmatui.inventory.report import check
+from plasmatui.setup.files import Files
+from plasmatui.setup.flake import generate
+from tests.support.released_flakes import released_site, replace_in
+from tests.unit.pxe.test_site_promises import SITE
+
+WEB = "modules/web.nix"
+CONFIGURATION = "nodes/n1/configuration.nix"
+
+
+@pytest.fixture
+def files(tmp_path):
+    (tmp_path / "inventory.yaml").write_text(SITE)
+    generate_again(load(tmp_path / "inventory.yaml"))
+    return Files(tmp_path / "inventory.yaml")
+
+
+@pytest.mark.parametrize(
+    ("texts", "unused"),
+    [
+        ({}, [WEB]),
+        ({FIRST_MODULE: "[ ./web.nix ]", "modules/secrets.nix": "", "shell.nix": ""}, []),
+        ({FIRST_MODULE: "[\n# ./web.nix\n /* ./web.nix */ ] // { a = 4 / 2; }"}, [WEB]),
+        ({FIRST_MODULE: '{ colour = "#fff"; imports = [./web.nix]; }'}, []),
+        ({FIRST_MODULE: "[ ./a ]", "modules/a/default.nix": "[ ../web.nix ../. ]"}, []),
+        ({"modules/a.nix": "[ ./web.nix ]", WEB: "[ ./a.nix ]"}, ["modules/a.nix", WEB]),
+        ({"nodes/n1/local.nix": "[ ../../roles/a.nix ]", "roles/a.nix": "[ ../modules/web.nix ]"}, []),
+        ({"netboot/local.nix": '[ "${inputs.self}/modules/web.nix" ]'}, []),
+        ({FIRST_MODULE: "lib.filesystem.listFilesRecursive ./.", "local.nix": ""}, ["local.nix"]),
+        ({FIRST_MODULE: 'map (name: ./. + "/${name}.nix") [ "web" ]'}, []),
+        ({FIRST_MODULE: "[ ./${role}.nix ]", "nodes/n1/locals.nix": ""}, ["nodes/n1/locals.nix"]),
+    ],
+)
+def test_modules_that_nothing_imports(files, texts, unused):
+    for path, text in ({WEB: "{ }"} | texts).items():
+        (files.flake / path).parent.mkdir(parents=True, exist_ok=True)
+        (files.flake / path).write_text(text)
+    assert unused_modules(files.flake) == unused
+
+
+@pytest.mark.needs("git")
+def test_only_a_new_flake_gets_a_first_module(tmp_path):
+    (tmp_path / "inventory.yaml").write_text(SITE + "ssh: {key: key}\n")
+    make_key(str(tmp_path / "key"), "test")
+    subprocess.run(["git", "init", "--quiet", tmp_path], check=True)
+    files = Files(tmp_path / "inventory.yaml")
+    generate(files)
+    assert FIRST_MODULE in subprocess.check_output(["git", "ls-files"], cwd=files.flake, text=True).split()
+    (files.flake / FIRST_MODULE).unlink()
+    generate(files)
+    assert not (files.flake / FIRST_MODULE).exists()
+
+
+def test_earlier_node_keeps_its_priorities_and_its_edit(tmp_path):
+    inventory = released_site(tmp_path, "0.5.0")
+    generate_again(load(inventory))
+    file = inventory.parent / "flake" / CONFIGURATION
+    assert "preference" not in file.read_text()
+    replace_in(file, "grub.configurationLimit = lib.mkDefault 10", "grub.configurationLimit = 3")
+    assert "built with the edits" in " ".join(generate_again(load(inventory), building=["n1"]))
+
+
+def test_new_node_whose_file_was_rewritten_is_not_taken_for_an_earlier_one(files):
+    replace_in(files.flake / CONFIGURATION, "preference", "mine")
+    assert "built with the edits" in " ".join(generate_again(load(files.inventory), building=["n1"]))
+
+
+@pytest.mark.parametrize("profile", ["{disk_layout: zfs}", "{}", ""])
+def test_check_warns_of_a_profile_until_a_node_has_it(files, profile):
+    def lines():
+        return [each.place.line for each in check(files.inventory, [KEYS]).warnings if "no node has" in each.message]
+
+    assert lines() == []
+    files.inventory.write_text(f"profiles:\n  pool: {profile}\n{SITE}")
+    assert lines() == [2]
+    replace_in(files.inventory, "n1: {", "n1: {profile: pool, ")
+    assert lines() == []
+
+
+def test_layout_of_an_installation_follows_an_edit_until_the_inventory_asks_for_another(files):
+    generate_again(load(files.inventory), {"n1": ""})
+    assert layout_to_install(load(files.inventory), "n1") == "raid1"
+    (files.flake / "nodes/n1/disko.nix").write_text("{ disko.devices = { }; }")
+    assert layout_to_install(load(files.inventory), "n1") == ""
+    replace_in(files.inventory, ", /dev/disk/by-id/b", "")
+    assert layout_to_install(load(files.inventory), "n1") == "single"
