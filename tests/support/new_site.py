@@ -177,6 +177,8 @@ def read_flake(directory: Path) -> toyflake.Flake:
         disks = dict(zip(("main", "mirror"), found, strict=False))
         nodes[node] = toyflake.NodeConfiguration("", disks=disks, version=f"25.11.20251115.{digest[:7]}")
         text = (directory / f"nodes/{node}/configuration.nix").read_text()
+        if "disko/luks.nix" in (directory / f"nodes/{node}/disko.nix").read_text():
+            nodes[node].key = "/tmp/disk.key"
         cards = re.findall(r'PermanentMACAddress = "(.+?)"', text)
         nodes[node].cards = (*cards, "*") if "emergency.nix" in text else tuple(cards)
     return toyflake.Flake(nodes=nodes)

@@ -1,0 +1,234 @@
+"""Recipes of the manual, typed from their pages on a site that `setup` made. test_repair.py has those with a rescue."""
+
+import asyncio
+import os
+import re
+import shlex
+import subprocess
+
+import pytest
+import yaml
+
+from plasmatui.cli.failure import FAILED
+from plasmatui.sim.tools import evaluate
+from tests.sim.test_site_life import LOGIN, install
+from tests.support import manual
+from tests.support.new_site import NewSite, read_flake
+from tests.support.released_flakes import replace_in
+from tests.unit.nix.test_hidden_networks import options_of
+
+pytestmark = [pytest.mark.many, pytest.mark.needs("ssh")]
+
+ORDERS = ("accept", "boot", "drain", "power on", "power soft", "recover", "rollback", "undrain", "update")
+WIPES = ("decommission", "provision", "replace", "reprovision")
+
+
+@pytest.fixture
+def blank(capfd):
+    with NewSite(capfd, nodes=2) as made:
+        made.set_up(f"--machines {made.bmcs(1)} --names node07 {LOGIN}")
+        os.symlink("config", f"{made.env['HOME']}/.config")
+        yield made
+
+
+@pytest.fixture
+def site(blank):
+    install(blank, node07=blank.machines[0])
+    return blank
+
+
+def follow(site, *lines, code=0):
+    """Type commands, confirm their plans, and return what they have printed. Every example node is node07."""
+    start = len(site.said)
+    for line in lines:
+        words = re.sub(r"node0\d", "node07", line).removeprefix("plasmatui ")
+        if words.startswith(ORDERS):
+            site.order(f"{words} -y")
+        elif words.startswith(WIPES):
+            site.order(f"{words} --confirm node07")
+        elif words.startswith("ssh"):
+            done = site.cli(*shlex.split(words))
+            assert done.code == code, done
+            site.said.append(done.out)
+        else:
+            site.type(words, code)
+    return " ".join(" ".join(site.said[start:]).split())
+
+
+def shell(site, *lines):
+    script = re.sub(r"node0\d", "node07", "\n".join(lines))
+    return subprocess.check_output(["bash", "-ec", script], cwd=site.inventory.parent, text=True)
+
+
+def add_to_inventory(site, text):
+    whole = yaml.safe_load(site.inventory.read_text())
+    added = yaml.safe_load(text)
+    (entry,) = added.pop("nodes").values()
+    whole["nodes"]["node07"] |= entry
+    site.inventory.write_text(yaml.safe_dump(whole | added))
+
+
+def test_first_change_is_rolled_out_and_back(site):
+    recipe = ("real-rack", "Make a change of your own")
+    (module,) = manual.files(*recipe)
+    update, _look, rollback, update_all = manual.blocks(*recipe)
+    file = site.flake / "modules/default.nix"
+    assert all(f"# {line.strip()}" in file.read_text() for line in module.splitlines() if ";" in line)
+    system = site.machines[0].system
+    bare = system.current
+
+    file.write_text(module)
+    assert "generation 2" in follow(site, *update)
+    changed = system.current
+    assert "generation 2 -> generation 1" in follow(site, *rollback)
+    assert system.current == bare != changed
+    follow(site, *update_all)
+    assert system.current == changed
+
+
+def test_check_and_plans_warn_until_a_module_is_imported(site):
+    module, imports = manual.files("flake", "Add a module")
+    check, update = manual.commands("flake", "Add a module")
+    warning = "Nothing in the flake imports modules/time.nix"
+    (site.flake / "modules/time.nix").write_text(module)
+    for line in (check, "setup flake", "--read-only update @all --plan", update):
+        assert warning in follow(site, line)
+    (site.flake / "modules/default.nix").write_text(imports)
+    assert warning not in follow(site, check, update)
+
+
+def test_plans_warn_of_settings_that_our_network_hides(site, monkeypatch):
+    def with_settings(directory):
+        flake = read_flake(directory)
+        flake.nodes["node07"].options = options_of("eno9")
+        return flake
+
+    monkeypatch.setattr(evaluate, "load", with_settings)
+    (site.flake / "nodes/node07/local.nix").write_text("{ networking.interfaces.eno9.mtu = 9000; }")
+    for order in ("update", "reprovision"):
+        assert "the settings for eno9" in " ".join(site.type(f"{order} node07 --plan").out.split())
+    follow(site, "update node07")
+    assert "eno9" in site.said[-1], "with -y, only the result can say it"
+
+
+@pytest.mark.parametrize("heading", ["Use modules of others", "Change a network card", "Add a bridge"])
+def test_settings_for_one_node_are_rolled_out(site, heading):
+    """tests/lab/test_whole_nixpkgs_recipes.py looks at what they do."""
+    (site.flake / "nodes/node07/local.nix").write_text(manual.files("flake", heading)[-1])
+    follow(site, manual.commands("flake", heading)[0])
+    assert site.machines[0].system.default == 2
+
+
+@pytest.mark.needs("openssl")
+def test_recipe_for_encryption_encrypts(blank):
+    boot, generate = manual.commands("flake", "Generate the flake")
+    follow(blank, boot, f"{generate} --disk {blank.machines[0].identity.disk}")
+    assert "disk layout single, without encryption" in blank.type("provision node07 --plan").out
+
+    recipe = ("encryption", "Unlock over SSH")
+    keys, summary, _log = manual.files(*recipe)
+    passphrase, again, (provision,) = manual.blocks(*recipe)
+    add_to_inventory(blank, keys)
+    shell(blank, *passphrase)
+    with pytest.raises(subprocess.CalledProcessError):
+        shell(blank, *passphrase)
+    assert summary.strip() in follow(blank, *again, provision)
+    assert "disko/luks.nix" in (blank.flake / "nodes/node07/disko.nix").read_text()
+    assert "../../unlock" in (blank.flake / "nodes/node07/configuration.nix").read_text()
+
+
+@pytest.mark.needs("age", "openssl")
+def test_node_gets_the_key_for_which_its_secret_is_encrypted(blank, tmp_path):
+    own_key, (ask,), create, encrypt, read, update, _look = manual.blocks("secrets", "Add a secret with agenix")
+    (machine, _) = blank.machines
+    blank.type(f"setup flake --disk {machine.identity.disk}")
+    shell(blank, *own_key, *create, *encrypt)
+    secret = shell(blank, *read)
+    assert len(secret.strip()) == 32
+
+    install(blank, node07=machine)
+    command, file = ask.split(" > ")
+    assert follow(blank, command).split()[:2] == shell(blank, f"cat {file}").split()[:2]
+    (tmp_path / "key").write_text(blank.cli("ssh", "node07", "cat", "/etc/ssh/ssh_host_ed25519_key").out)
+    assert shell(blank, read[0].replace("passwords/age.key", shlex.quote(f"{tmp_path}/key"))) == secret
+    follow(blank, *update)
+
+
+def test_console_password_lies_where_the_page_says(blank):
+    blank.type(f"setup flake --disk {blank.machines[0].identity.disk}")
+    read, _console = manual.commands("repair", "Log in on the console")
+    assert re.fullmatch(r"[0-9a-f]{32}\n", shell(blank, read))
+
+
+def test_node_that_is_down_comes_back(site):
+    follow(site, "power soft node07")
+    assert "well after: power-on" in follow(site, *manual.commands("repair", "Bring back a node that is down"))
+    assert site.machines[0].disks[0].wipes == 1
+
+
+def test_failed_supply_is_silenced_and_replaced(site):
+    site.rack.fault(site.machines[0].name, "supply-failed")
+    site.do(asyncio.sleep(300))
+    silence = ("repair", "Silence a fault until its repair")
+    look, reload = manual.blocks(*silence)
+    assert "PSU2 Status" in follow(site, *look, code=FAILED)
+    before = site.inventory.read_text()
+    add_to_inventory(site, *manual.files(*silence))
+    assert "part-silenced" in follow(site, *reload, "nodes node07 --json")
+    site.inventory.write_text(before)
+    follow(site, reload[0])
+
+    sensors, drain, off, *rest = manual.commands("repair", "Replace a power supply or a fan")
+    assert re.search("critical.*PSU2 Status", site.cli(*sensors.split()[1:]).out)
+    follow(site, drain, off)
+    site.rack.clear(site.machines[0].name)
+    assert "part-failed" not in follow(site, *rest).rpartition("$ plasmatui")[2]
+
+
+def test_old_generations_are_deleted(site):
+    for number in range(2):
+        (site.flake / "nodes/node07/local.nix").write_text(f"{{ }} # {number}")
+        follow(site, "update node07")
+    follow(site, *(line.replace("NUMBERS", "2") for line in manual.commands("repair", "Free a full file system")))
+    system = site.machines[0].system
+    assert (list(system.generations), system.default) == ([1, 3], 3)
+
+
+def test_node_gets_a_new_release_and_a_new_name(site):
+    replace_in(site.flake / "flake.nix", "nixos-26.11", "nixos-27.05")
+    assert "generation 2" in follow(site, *manual.commands("second-day", "Go to the next NixOS release"))
+    replace_in(site.inventory, "node07", "db1")
+    output = follow(site, *manual.commands("second-day", "Rename a node")[:3])
+    assert re.search(r"secrets/node07 is now \S+/secrets/db1", output)
+    assert 'stateVersion = "26.11"' in (site.flake / "nodes/db1/configuration.nix").read_text()
+    assert site.machines[0].system.default == 3
+
+
+def add_a_machine(site):
+    (line,) = manual.commands("second-day", "Add machines")
+    options = line.removeprefix("plasmatui setup ").replace("10.0.10.55-56", site.bmcs(2))
+    site.set_up(f"{options} --names other {LOGIN}")
+
+
+def test_forgotten_machine_goes_on_running(site):
+    add_a_machine(site)
+    whole = yaml.safe_load(site.inventory.read_text())
+    del whole["nodes"]["node07"]
+    site.inventory.write_text(yaml.safe_dump(whole))
+    follow(site, *manual.commands("nodes", "Forget a machine"))
+    assert ("node07" in site.said[-1], "other" in site.said[-1]) == (False, True)
+    assert site.machines[0].system is not None
+    assert (site.flake / "nodes/node07").is_dir()
+    assert (site.inventory.parent / "secrets/node07").is_dir()
+
+
+def test_node_is_installed_again_replaced_and_removed(site):
+    reprovision, decommission = manual.commands("nodes", "Reprovision or decommission")
+    same, another = manual.commands("nodes", "Replace a dead node")
+    old, new = site.machines
+    follow(site, reprovision, "power soft node07", same, "power soft node07")
+    replace_in(site.inventory, old.identity.disk, new.identity.disk)
+    follow(site, another.replace("52:54:00:12:34:99", new.identity.macs[0]).replace("10.0.10.99", site.bmcs(2)))
+    follow(site, decommission)
+    assert (old.disks[0].wipes, new.disks[0].wipes) == (3, 1)
+    assert list(site.inventory.parent.glob("flake.retired/*"))
