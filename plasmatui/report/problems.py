@@ -5,6 +5,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from enum import Enum
+from functools import lru_cache
 
 import msgspec
 from msgspec.structs import replace
@@ -14,7 +15,7 @@ from plasmatui.model.failed import FailedOperation
 from plasmatui.model.health import GroupState
 from plasmatui.model.judgement import judge
 from plasmatui.model.messages import group_messages
-from plasmatui.model.node import Finding, NodeState
+from plasmatui.model.node import BmcState, ConsoleState, Finding, NodeState
 from plasmatui.model.operation import NodeRecord, OperationRecord
 from plasmatui.model.parts import Verdict
 from plasmatui.model.step import Phase
@@ -133,11 +134,18 @@ def _of_node(state: NodeState) -> Iterator[Problem]:
             yield problem(finding, words_of(finding.id), Verdict.WELL)
 
 
+@lru_cache(maxsize=8192)
+def _of_findings(name: str, findings: tuple[Finding, ...], bmc: str, console: str) -> tuple[Problem, ...]:
+    """The screen makes the list again after each change. To judge 1000 silent nodes each time would delay keys."""
+    state = NodeState(name, bmc=BmcState(finding=bmc), console=ConsoleState(finding=console), findings=findings)
+    return tuple(_of_node(state))
+
+
 def _of_nodes(states: Iterable[NodeState]) -> list[Problem]:
     """Equal findings on several nodes are one problem, with the evidence of all of them."""
     kinds: dict[tuple[object, ...], dict[str, Problem]] = {}
     for state in sorted((each for each in states if each.findings), key=lambda each: each.name):
-        for own in _of_node(state):
+        for own in _of_findings(state.name, state.findings, state.bmc.finding, state.console.finding):
             kind = (own.finding.id, own.finding.severity, own.verdict, own.state, own.serials)
             kinds.setdefault(kind, {})[state.name] = own
     found = []

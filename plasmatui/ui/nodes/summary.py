@@ -10,7 +10,7 @@ from rich.cells import cell_len
 from plasmatui import units
 from plasmatui.model.event import OF_FINDINGS
 from plasmatui.model.facts import SystemKind, WorkloadFacts, total_load
-from plasmatui.model.health import GroupState
+from plasmatui.model.health import PART_SILENCED, GroupState
 from plasmatui.model.judgement import judge
 from plasmatui.model.node import NodeState
 from plasmatui.model.parts import Verdict
@@ -76,7 +76,7 @@ def health_lines(context: Context, width: int, height: int) -> list[TextLine]:
 
 def _silenced(context: Context) -> list[TextLine]:
     """Return a line that reminds of the silenced faults, if there are any."""
-    states = [state for state in context.store.states.values() if state.findings and judge(state).silenced]
+    states = [state for state in context.store.states.values() if state.findings and state.finding(PART_SILENCED)]
     if not states:
         return []
     text = f"{states[0].name} {silenced_words(states[0])}" if len(states) == 1 else f"silenced on {len(states)} nodes"
