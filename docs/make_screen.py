@@ -11,8 +11,8 @@ import tempfile
 from pathlib import Path
 
 SIZE = (140, 42)
-FAULTS = {"node09": "kernel-missing"}
-KEYS = ("n",)
+FAULTS = {"node09": "kernel-missing", "node05": "supply-failed"}
+KEYS = ("end", "left", "left", "left")
 
 
 async def draw(keys: tuple[str, ...], size: tuple[int, int], theme: str, ascii_only: bool, update: bool) -> str:

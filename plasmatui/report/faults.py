@@ -175,8 +175,11 @@ def _readings(glyph: Glyphs, finding: Finding, now: float, *, whole: bool) -> li
 
 
 def _advice(finding: Finding, *, whole: bool) -> list[TextLine]:
-    """Return the remedy, and after it the gist of the log lines that `_readings` leaves out."""
-    lines = [text_line((f"   {TO_FIX}: ", "role-busy"), (finding.remedy, ""), hang=3)] if finding.remedy else []
+    """Return the remedy with the id that `explain` takes, and the gist of the log lines that `_readings` omits."""
+    remedy = text_line(
+        (f"   {TO_FIX}: ", "role-busy"), (finding.remedy, ""), (f" ({finding.id})", "role-muted"), hang=3
+    )
+    lines = [remedy] if finding.remedy else []
     if whole:
         lines.append(page_line(finding.id))
     elif not finding.subjects:

@@ -20,8 +20,8 @@ from tests.support.terminal import resident_mb
 
 pytestmark = pytest.mark.pty
 
-NONE_IS_OFF = r"(?m)^(?!.* off ).* T table"
-"""The line of counts above the grid."""
+NOTHING_RUNS = r"(?s)\A(?!.*[0-7]/8 done)"
+"""The line of the running operation has gone."""
 NODES = [f"node{number:02d}" for number in range(2, 10)]
 """The eight nodes that are switched on; node01 runs all the time."""
 
@@ -118,9 +118,9 @@ def test_killed_screen_and_stopped_screen(lab: Site) -> None:
     still_runs(lab)
     ended_well(lab)
     second.read(0.2)
-    assert not re.search(NONE_IS_OFF, second.text), "it was not stopped"
+    assert not re.search(NOTHING_RUNS, second.text), "it was not stopped"
     os.kill(second.pid, signal.SIGCONT)
-    second.see(NONE_IS_OFF)
+    second.see(NOTHING_RUNS)
     second.send(b"4")
     second.see(r"1 . done +power on node\[02-09\] .* 8/8 done")
     leave(second)
@@ -151,7 +151,7 @@ def test_stalled_terminal(lab: Site) -> None:
     assert screen.process.poll() is None
     assert resident_mb(screen.pid) - memory < 60, "what nobody reads piles up in the screen"
     # Read again: the present comes, not the past.
-    screen.see(NONE_IS_OFF)
+    screen.see(NOTHING_RUNS)
     screen.send(b"4")
     screen.see(r"1 . done +power on node\[02-09\] .* 8/8 done")
     leave(screen)

@@ -30,7 +30,7 @@ def shown(screen: Screen) -> Screen:
     """Wait until the grid and its last node are there."""
     screen.see("connected  ")
     screen.see("node12")
-    screen.see("12 off")
+    screen.see("12 off|3 locked .* 9 off")  # a test before may have locked some
     return screen
 
 

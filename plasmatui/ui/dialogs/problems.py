@@ -133,8 +133,6 @@ class ProblemsDialog(ListDialog[Jump]):
         elif problem.source is Source.GROUP:
             groups = [group for group in self.context.store.groups if group.name == problem.subject]
             lines += group_lines(glyph, groups, {}, members=False)[:2]
-        elif problem.source is Source.NODE:
-            lines.append(text_line((f"   plasmatui explain {problem.finding.id}", "role-muted")))
         if problem.nodes[1:]:
             lines.append(text_line((f"   {len(problem.nodes)} nodes: {fold(problem.nodes)}", "role-muted")))
         if problem.source is Source.FAILED:
