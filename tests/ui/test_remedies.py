@@ -14,7 +14,6 @@ from plasmatui.model.operation import BootOrder, NodeRecord, RebootOrder, Recove
 from plasmatui.model.orders import ORDERS
 from plasmatui.model.parts import Part, PartKind
 from plasmatui.model.words import BmcStatus, OperationState, Severity, Stage
-from plasmatui.ui.commands.recipes import names_of_disk
 from plasmatui.ui.nodes.remedies import RESCUE, command_of, way_out
 from plasmatui.ui.screens.docs import DocsScreen
 from tests.ui.fake import NOW, FakeWorld
@@ -174,12 +173,3 @@ async def test_the_manual_opens_at_a_page_and_is_searched(cockpit):
         assert ui.dialog is ui.main
         ui.main.do("docs [/] zzyzx")
         await ui.settle(lambda: "No section has" in ui.text())
-
-
-@pytest.mark.parametrize(
-    ("serials", "filled"),
-    [(["S1", "S1"], "S1"), (["S1", "S2"], None), (["S1", ""], None), (["S1; ls"], None), ([], None)],
-)
-def test_only_one_plain_serial_number_is_filled_in(serials, filled):
-    disks = [Part("sdb", PartKind.DISK, serial=serial) for serial in serials]
-    assert names_of_disk(disks).get("DEAD_SERIAL") == filled

@@ -2,21 +2,17 @@
 
 from __future__ import annotations
 
-import re
 from typing import Final
 
 from plasmatui.base.pages import find_page
 from plasmatui.model.findingkind import Recipe
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.judgement import judge
-from plasmatui.model.parts import Part, PartKind
 from plasmatui.report.lines import TextLine, text_line
 from plasmatui.ui.context import Context
 from plasmatui.ui.screens.docs import Place
 
 EXAMPLE_NODE: Final = "node07"
-
-_PLAIN_WORD: Final = re.compile(r"\w[\w.-]*", re.ASCII)
 
 
 def place_of(context: Context, recipe: Recipe, node: str) -> Place:
@@ -24,13 +20,10 @@ def place_of(context: Context, recipe: Recipe, node: str) -> Place:
     page = find_page(recipe.page)
     is_in_manual = page is not None and page.section(recipe.heading) is not None  # a site's own findings are not
     facts: list[TextLine] = []
-    disks: list[Part] = []
     for fault in judge(context.store.state(node)).faults:
         kind = FINDINGS.get(fault.finding.id)
         if kind is None or recipe not in (kind.recipe, kind.explanation):
             continue
-        if fault.part is not None and fault.part.kind is PartKind.DISK:
-            disks.append(fault.part)
         if fault.part is not None and fault.part.serial:
             facts.append(text_line((f"{node}: {fault.part.short_name}, serial number {fault.part.serial}", "bold")))
         facts.append(text_line((f"{node}: {fault.describe(context.clock())}", "role-warning")))
@@ -41,13 +34,4 @@ def place_of(context: Context, recipe: Recipe, node: str) -> Place:
         facts.append(text_line())
     # The list of findings quotes examples of evidence. With this node's name, they would pass for its own.
     placeholder = "NODE" if recipe.heading in FINDINGS else EXAMPLE_NODE
-    return Place(recipe.page, recipe.heading, facts=tuple(facts), names={placeholder: node} | names_of_disk(disks))
-
-
-def names_of_disk(disks: list[Part]) -> dict[str, str]:
-    """Return the serial number of the one dead disk. It comes from the node and may be pasted into a shell, so only a
-    plain word is taken. The device is never filled in: after the swap, its name may be that of the good disk."""
-    serials = {disk.serial for disk in disks}
-    if len(serials) != 1 or not _PLAIN_WORD.fullmatch(disks[0].serial):
-        return {}
-    return {"DEAD_SERIAL": disks[0].serial}
+    return Place(recipe.page, recipe.heading, facts=tuple(facts), names={placeholder: node})
