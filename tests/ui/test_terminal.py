@@ -117,7 +117,7 @@ def test_another_program_gets_the_terminal_and_the_screen_comes_back(inventory: 
         term.send(b"|")
         assert term.read(60, b"pager has ")
         term.send(b"\x03")
-        assert term.read(60, b"interrupted")
+        assert term.read(60, b"interrupted\r\n")
         seen = len(term.output)
         term.read(1.2)
         assert len(term.output) == seen
