@@ -137,7 +137,8 @@ def switch_network(container, units, how, shows):
     """Give networkd these files in place of the lab's, and wait for a login at which the script `shows` succeeds."""
     script = ["rm -f /etc/systemd/network/*"]
     for name, text in units.items():
-        usable = text.replace("PermanentMACAddress", "MACAddress")  # a veth has no permanent address
+        # Unlike a real card, a veth has a kind, and no permanent address.
+        usable = text.replace("PermanentMACAddress", "MACAddress").replace("Kind=!*", "Kind=veth")
         script.append(f"printf %s {shlex.quote(usable)} >/etc/systemd/network/{name}")
     container.ssh("\n".join([*script, f"systemd-run --on-active=1 --timer-property=AccuracySec=1ms {how}"]))
     container.lab.wait_for(lambda: container.succeeds(shows), shows)
