@@ -138,7 +138,7 @@ def switch_network(container, units, how, shows):
     script = ["rm -f /etc/systemd/network/*"]
     for name, text in units.items():
         # Unlike a real card, a veth has a kind, and no permanent address.
-        usable = text.replace("PermanentMACAddress", "MACAddress").replace("Kind=!*", "Kind=veth")
+        usable = text.replace("PermanentMACAddress", "Kind=veth\nMACAddress").replace("Kind=!*", "Kind=veth")
         script.append(f"printf %s {shlex.quote(usable)} >/etc/systemd/network/{name}")
     container.ssh("\n".join([*script, f"systemd-run --on-active=1 --timer-property=AccuracySec=1ms {how}"]))
     container.lab.wait_for(lambda: container.succeeds(shows), shows)
@@ -164,3 +164,7 @@ def test_real_networkd_follows_the_recipes_for_a_card_and_a_bridge(node, contain
     assert "master br0" in container.ssh(f"ip link show {name}")
     assert "dev br0" in container.ssh("ip route show default")
     assert container.succeeds("/usr/lib/systemd/systemd-networkd-wait-online --timeout=60")
+
+    switch_network(container, plain, restart, on_card)
+    assert f"dev {name}" in container.ssh("ip route get 192.0.2.1")
+    assert container.succeeds("ip link show br0"), "the page says that it stays"
