@@ -332,7 +332,7 @@ OPS_LINES = [
     ("ops retry 7", "still running"),
     ("ops resume 7", "is not held"),
     ("ops cancel 99", "there is no operation 99"),
-    ("ops cancel", "expected ops ["),
+    ("ops cancel", "plasmatui ops cancel"),  # the real command explains its arguments
 ]
 
 
