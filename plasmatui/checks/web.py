@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import email.utils
+import ssl
 import time
 from dataclasses import dataclass
+from functools import cache
 from typing import Final
 
 import httpx
@@ -52,10 +54,16 @@ class Part:
     ranged: bool
 
 
+@cache
+def _trust() -> ssl.SSLContext:
+    """Read this host's CAs once. That blocks the loop, while the time limits of the other requests run."""
+    return verified()
+
+
 def make_client() -> httpx.AsyncClient:
     """Return a client for one run. The caller must close it."""
     headers = {"User-Agent": "plasmatui", "Accept-Encoding": "identity"}
-    return httpx.AsyncClient(timeout=LIMIT, trust_env=False, headers=headers, verify=verified())
+    return httpx.AsyncClient(timeout=LIMIT, trust_env=False, headers=headers, verify=_trust())
 
 
 async def head(client: httpx.AsyncClient, url: str) -> Head:

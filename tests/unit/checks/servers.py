@@ -162,6 +162,7 @@ def serve_files(root: Path, host: str) -> http.server.ThreadingHTTPServer:
     handler = type("Files", (_Files,), {"root": root})
     server = http.server.ThreadingHTTPServer((host, 0), handler)
     server.daemon_threads = True
+    server.socket.listen(128)  # the checks connect all at once, and Python queues only five connections
     threading.Thread(target=server.serve_forever, args=(0.05,), name="files", daemon=True).start()
     return server
 
