@@ -44,7 +44,11 @@ async def running(*argv: str, port: int) -> AsyncIterator[None]:
     finally:
         with contextlib.suppress(ProcessLookupError):
             process.terminate()
-        await process.wait()
+        try:
+            await asyncio.wait_for(process.wait(), 5)
+        except TimeoutError:  # ser2net does not end if it has failed to open its port
+            process.kill()
+            await process.wait()
 
 
 @pytest.fixture

@@ -311,6 +311,16 @@ def test_activation_that_is_not_begun_rejects_nothing_and_leaves_no_cordon(rack,
     assert not Operator(rack).states()[node].flags
 
 
+def without_repeated_polls(commands):
+    """How often a wait polls depends on the moment, so it counts once. A poll of the gate has two commands."""
+    kept = []
+    for line, _ in itertools.groupby(commands):
+        kept.append(line)
+        if kept[-2:] == kept[-4:-2]:
+            del kept[-2:]
+    return kept
+
+
 @pytest.mark.slow
 def test_update_evaluates_once_and_needs_at_most_34_commands(rack, node, monkeypatch):
     evaluations, commands = [], []
@@ -336,8 +346,7 @@ def test_update_evaluates_once_and_needs_at_most_34_commands(rack, node, monkeyp
     record = run(rack, unread_plan(rack, UpdateOrder(), node))
     assert (record.state, step_of(record.nodes[0], "reboot").result) == (DONE, "done")
     assert len(evaluations) == 2
-    # How often a wait polls depends on the moment, so it counts once.
-    commands = [line for line, _ in itertools.groupby(line.split(" ", 2)[2] for line in commands)]
+    commands = without_repeated_polls(line.split(" ", 2)[2] for line in commands)
     assert len(commands) <= 34, "\n".join(repr(line[:160]) for line in commands)
     assert not [unit.name for unit in system_of(rack, node).units.all() if unit.name.startswith("plasmatui-")]
 
