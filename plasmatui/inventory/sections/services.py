@@ -36,7 +36,6 @@ def read_profiles(top: Section, source: Source) -> dict[str, Profile]:
     profiles: dict[str, Profile] = {}
     for name, value in source.named(top, "profiles"):
         entry = Section(value, f"profiles.{name}", source.problems, PROFILE_KEYS)
-        source.place(value, "profiles", name)
         for key in entry.entries:
             source.place(entry.at(key), "profiles", name, key)
         services = entry.each("services", fields.as_text(values.label))
