@@ -10,13 +10,14 @@ from typing import Final
 import click
 
 from plasmatui.cli.commands import command_names
-from plasmatui.cli.main import cli
+from plasmatui.cli.root import root_group
 from plasmatui.cli.sets import fold
 from plasmatui.cli.spellings import ALIASES
 from plasmatui.client.orders import SET, kind_named, parameters
 from plasmatui.model.orders import ORDERS
 from plasmatui.ui.commands.real import Call
 
+_ROOT: Final = root_group()
 _NODE_ARGUMENTS: Final = (SET, "node", "words")
 """Names of the arguments that take nodes."""
 _OTHER_RACK: Final = frozenset(("-i", "--inventory", "--sim"))
@@ -49,7 +50,7 @@ class _Line:
 
 def _read(words: Sequence[str]) -> _Line:
     """Unlike click's parser, this takes incomplete lines, and neither prints nor opens anything."""
-    line = _Line(cli)
+    line = _Line(_ROOT)
     rest = iter(enumerate(words, 1))
     for end, word in rest:
         if word == "--":
@@ -76,7 +77,7 @@ def _read(words: Sequence[str]) -> _Line:
 def _below(command: click.Command, word: str) -> click.Command | None:
     if not isinstance(command, click.Group):
         return None
-    return command.get_command(click.Context(command), ALIASES.get(word, word) if command is cli else word)
+    return command.get_command(click.Context(command), ALIASES.get(word, word) if command is _ROOT else word)
 
 
 def _runs_on_nodes(command: click.Command) -> bool:
@@ -101,7 +102,7 @@ class ScreenCommands:
 
     def following(self, words: Sequence[str], nodes: Sequence[str]) -> list[str]:
         line = _read(words)
-        if line.command is cli or (_runs_on_nodes(line.command) and line.arguments):
+        if line.command is _ROOT or (_runs_on_nodes(line.command) and line.arguments):
             return []
         if line.next_argument is not None and isinstance(line.next_argument.type, click.Choice):
             return [str(choice) for choice in line.next_argument.type.choices]

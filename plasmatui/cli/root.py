@@ -1,0 +1,80 @@
+"""The root of the command line: its global options, and its lazily imported commands."""
+
+from __future__ import annotations
+
+import importlib
+from collections.abc import Callable
+from functools import cache
+from pathlib import Path
+
+import click
+
+from plasmatui import __version__
+from plasmatui.cli import help as help_
+from plasmatui.cli import spellings
+from plasmatui.cli.commands import COMMANDS, command_names
+from plasmatui.cli.group import Group
+
+_PYTHONS_OWN = ("import", "help")
+
+
+class _Commands(Group):
+    """Imports a command's module on first use, so that `--version` stays fast."""
+
+    def list_commands(self, ctx: click.Context) -> list[str]:
+        return command_names()
+
+    def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
+        command = _declared_command(cmd_name) if cmd_name in COMMANDS else _order_named(cmd_name)
+        if command is not None:
+            command.epilog = help_.epilog(cmd_name)
+        return command
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        return super().parse_args(ctx, spellings.usual(self, ctx, args))
+
+    def get_help(self, ctx: click.Context) -> str:
+        return help_.text()
+
+
+def _declared_command(name: str) -> click.Command:
+    module = importlib.import_module(f"plasmatui.cli.{COMMANDS[name]}")
+    function = name.replace("-", "_")
+    command = getattr(module, f"{function}_" if name in _PYTHONS_OWN else function)
+    assert isinstance(command, click.Command)
+    return spellings.with_several_sets(command)
+
+
+@cache
+def _order_named(name: str) -> click.Command | None:
+    from plasmatui.cli.orders.command import order_command
+    from plasmatui.client.orders import kind_named
+
+    kind = kind_named([name])
+    return spellings.with_several_sets(order_command(kind)) if kind is not None else None
+
+
+def root_group(action: Callable[..., None] | None = None) -> click.Group:
+    """Return the group of all commands. `action` gets the global options; the screen only reads the declarations."""
+
+    @click.group(
+        cls=_Commands,
+        help=help_.ABOUT,
+        invoke_without_command=True,
+        subcommand_metavar="[COMMAND] [ARGS]...",  # older versions of click call it required
+        context_settings={"help_option_names": ["-h", "--help"]},
+    )
+    @click.option(
+        "-i", "--inventory", type=click.Path(path_type=Path), metavar="FILE", help=help_.OPTIONS["-i, --inventory FILE"]
+    )
+    @click.option("--sim", type=click.IntRange(1, 5000), metavar="[N]", help=help_.OPTIONS["--sim [N]"])
+    @click.option("--read-only", is_flag=True, help=help_.OPTIONS["--read-only"])
+    @click.option("--theme", metavar="NAME", help=help_.OPTIONS["--theme NAME"])
+    @click.option("--ascii", "ascii_only", is_flag=True, help=help_.OPTIONS["--ascii"])
+    @click.option("--no-mouse", is_flag=True, help=help_.OPTIONS["--no-mouse"])
+    @click.version_option(__version__, prog_name="plasmatui", message="%(prog)s %(version)s")
+    def cli(**options: object) -> None:
+        if action is not None:
+            action(**options)
+
+    return cli
