@@ -39,7 +39,8 @@ class Rounds:
         self._interval = interval
         self._wanted = wanted
         self._check = check
-        self._due = dict.fromkeys(store.nodes, time.monotonic() + min(first, FIRST))
+        self._started = time.monotonic()
+        self._due = dict.fromkeys(store.nodes, self._started + min(first, FIRST))
         self._running: set[str] = set()
 
     def within(self, node: str, seconds: float) -> None:
@@ -66,7 +67,7 @@ class Rounds:
                 due.append((self._due[node], place, node))
         taken = sorted(due)[:TOGETHER]
         for _, place, node in taken:
-            self._due[node] = now + interval - (now - interval * place / count) % interval
+            self._due[node] = now + interval - (now - self._started - interval * place / count) % interval
         return [node for _, _, node in taken]
 
     async def _guarded(self, node: str) -> None:
