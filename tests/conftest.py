@@ -88,7 +88,10 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     for item in items:
         if item.get_closest_marker("root") and os.geteuid() != 0 and not REQUIRE_LAB:
             item.add_marker(pytest.mark.skip(reason="needs root"))
-        missing = [name for marker in item.iter_markers("needs") for name in marker.args if not _is_there(name)]
+        needed = [name for marker in item.iter_markers("needs") for name in marker.args]
+        if any(name.startswith("ssh") for name in needed) and not environment.user_name() and not REQUIRE_LAB:
+            item.add_marker(pytest.mark.skip(reason="OpenSSH does not run for a user without a name"))
+        missing = [name for name in needed if not _is_there(name)]
         if missing and not REQUIRE_LAB:
             item.add_marker(pytest.mark.skip(reason=f"not installed: {', '.join(missing)}"))
 

@@ -29,11 +29,11 @@ def _is_kept(name: str) -> bool:
     return name in KEPT or name in switches or name.startswith(KEPT_PREFIXES)
 
 
-def _user_name() -> str:
+def user_name() -> str | None:
     try:
         return pwd.getpwuid(os.getuid()).pw_name
     except KeyError:
-        return str(os.getuid())
+        return None
 
 
 def reset() -> None:
@@ -51,6 +51,6 @@ def reset() -> None:
     home = tempfile.mkdtemp(prefix="pt-home-")
     atexit.register(shutil.rmtree, home, ignore_errors=True)
 
-    os.environ.update(kept, **FIXED, HOME=home, LOGNAME=_user_name(), XDG_CACHE_HOME=cache)
+    os.environ.update(kept, **FIXED, HOME=home, LOGNAME=user_name() or str(os.getuid()), XDG_CACHE_HOME=cache)
     time.tzset()
     locale.setlocale(locale.LC_CTYPE, FIXED["LANG"])

@@ -1,6 +1,6 @@
 """Which tests `tests/run` takes. A test is in the default run unless a mark or a path below leaves it out.
 
-The default run has four minutes on two processors for what protects machines: every order on the simulated rack, the
+The default run has five minutes on two processors for what protects machines: every order on the simulated rack, the
 guards, survival of a killed engine, the dialogs, and the code that sends something to a machine.
 """
 
