@@ -70,7 +70,8 @@ def make_network() -> None:
         "link set tap0 master br0 up",
         # Keeps the bridge's carrier up while the node is off.
         "link add keep0 up master br0 type veth peer name keep1",
-        "link set keep1 up",
+        # It would answer for the bridge's addresses too, and dnsmasq ignores the requests that then arrive on it.
+        "link set keep1 arp off up",
         *(f"address add 192.0.2.{host}/24 dev br0" for host in (2, 1, 12, 13)),
     ]
     subprocess.run(["ip", "-batch", "-"], input="\n".join(commands), text=True, check=True)
