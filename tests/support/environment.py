@@ -19,7 +19,7 @@ SWITCHES = """DISKO KILLS LIFECYCLE_SEEDS LUKS MIXED MONKEY MORE_BOOTS NIXOS_ANY
     SCREENS SWITCH_PROGRAM TRUSTED_BOOTS WALK"""
 """These variables choose tests, after the prefix `PLASMATUI_`. Those of the product have that prefix too, and go."""
 
-KEPT_PREFIXES = ("PYTEST_", "PLASMATUI_LAB_", "PLASMATUI_BENCH_")
+KEPT_PREFIXES = ("PYTEST_", "TEXTUAL_SNAPSHOT_", "PLASMATUI_LAB_", "PLASMATUI_BENCH_")
 
 FIXED = {"TZ": "UTC", "LANG": "C.UTF-8", "TERM": "xterm-256color", "SHELL": "/bin/sh", "GIT_CONFIG_NOSYSTEM": "1"}
 
