@@ -1,6 +1,6 @@
 # This file is yours. Its settings are for all nodes; those for one node go into nodes/NODE/local.nix.
 # After a change, run `plasmatui update @all`. `plasmatui help flake` has examples.
-{ inputs, lib, pkgs ? { }, ... }:
+{ config, inputs, lib, pkgs, ... }:
 {
   # Another file in this folder takes effect only if it is listed here.
   imports = [
