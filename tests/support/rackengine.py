@@ -233,9 +233,11 @@ class Bmcs:
         if node not in self._inventory.bmcs:
             return wire.NodeAnswer(node, wire.Problem("no-bmc", f"{node} has no BMC"))
         try:
-            return wire.NodeAnswer(node, power=await self.controller(node).power())
+            power = await self.controller(node).power()
         except BmcError as error:
             return wire.NodeAnswer(node, wire.Problem(error.id, error.message))
+        self._look()  # as the real fleet does: each reading reaches the engine, not only those of the polls
+        return wire.NodeAnswer(node, power=power)
 
     # Consoles
 
