@@ -12,6 +12,7 @@ from plasmatui.model.operation import DrainOrder, RecoverOrder, UpdateOrder
 from plasmatui.model.words import OperationState, PowerAction, RebootRule
 from plasmatui.nix.history import MARKS
 from plasmatui.sim.host.system import InstalledSystem, make_toplevel
+from plasmatui.sim.servers import boot_files
 from tests.support.operator import Operator, told
 from tests.support.quicksite import quick_site
 from tests.support.updates import has_begun, release
@@ -196,3 +197,35 @@ def test_cancel_says_that_the_default_is_still_broken_and_blames_no_generation(s
     node.reset()
     assert node.recover().state is DONE
     node.assert_keeps(2)
+
+
+KICKSTART = b"#!ipxe\n# once: chain /nixos/netboot.ipxe\nkernel vmlinuz inst.ks=http://192.0.2.1/ks.cfg\nboot\n"
+
+
+def test_script_never_boots_a_node_from_a_boot_server_that_may_wipe_it(site, monkeypatch):
+    monkeypatch.setattr(boot_files, "whole_script", lambda _: KICKSTART)
+    node = Node(site)
+    node.stop_booting()
+    assert any("you are asked before" in note for note in node.operator.plan(RecoverOrder(), node.name).nodes[0].notes)
+    started = node.operator.ask(wire.StartOrder(RecoverOrder(), (node.name,), unattended=True))
+    (row,) = node.operator.ended(started.operation.number, LONG).nodes
+    assert row.error == "not-recovered"
+    assert "a network boot wipes the node" in row.message
+    assert "set-boot" not in [step.id for step in row.steps]
+
+
+@pytest.mark.many
+@pytest.mark.parametrize("answer", ["boot", "stop"])
+def test_person_decides_about_a_boot_server_that_shows_no_script(site, monkeypatch, answer):
+    monkeypatch.setattr(boot_files, "whole_script", lambda _: None)
+    node = Node(site)
+    node.stop_booting()
+    number = node.operator.start(RecoverOrder(), node.name)
+    node.operator.wait(number, "a question", lambda record: record.nodes[0].question, LONG)
+    node.operator.ask(wire.ReleaseOperation(number, node.name, answer))
+    (row,) = node.operator.ended(number, LONG).nodes
+    if answer == "boot":
+        node.assert_keeps(2)
+    else:
+        assert "its data is untouched" in row.message
+        assert "set-boot" not in [step.id for step in row.steps]

@@ -30,7 +30,7 @@ from plasmatui.operations.power.boot_wait import POWER_CUT, wait_for_boot
 from plasmatui.operations.power.bootdev import READ_OVERRIDE, in_mode
 from plasmatui.operations.power.netboot import leave_to_disk
 from plasmatui.operations.power.power import restart, restart_from
-from plasmatui.operations.runner.endings import NodeFailedError, NodeLeftError
+from plasmatui.operations.runner.endings import LEAVE, STOP, NodeFailedError, NodeLeftError
 from plasmatui.operations.runner.limits import ASK_LIMIT, CYCLE_LIMIT
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import installer, system
@@ -42,6 +42,9 @@ from plasmatui.operations.update.method import NO_HELP, Target
 from plasmatui.operations.update.reboots import BACK_LIMIT
 
 FIRST_STEP: Final = "check-netboot"
+
+BOOT: Final = "boot"
+"""Answer that allows a network boot from a boot server that we do not know."""
 
 SETTLE: Final = 300
 """Seconds that the generation gets to become healthy, as in an update."""
@@ -104,6 +107,19 @@ async def netboot_obstacle(node: str, site: Site) -> str:
         return why
     (plan,), _ = await bootable(BootOrder(), (NodePlan(node),), site.inventory(), boots=True)
     return without_node(plan.skipped, node)
+
+
+async def netboot_doubt(site: Site) -> str:
+    """Return why a person must allow the network boot, or "". `recover` is ordered to keep the node's data."""
+    from plasmatui.operations.power.boot_check import starts_nixos_installer
+
+    inventory = site.inventory()
+    if await starts_nixos_installer(inventory):
+        return ""
+    return (
+        f"This host cannot see that the boot server {inventory.pxe.server} starts NixOS's installer. If it starts an "
+        "unattended installation, a network boot wipes the node"
+    )
 
 
 def _installer_steps(node: str, site: Site) -> tuple[Step, ...]:
@@ -269,6 +285,15 @@ async def _select(work: NodeWork) -> Choice:
 async def _require_netboot(work: NodeWork) -> None:
     if why := await netboot_obstacle(work.node, work.site):
         raise NodeFailedError(NO_HELP, f"{work.node} does not boot, and cannot start the installer either: {why}")
+    doubt = await netboot_doubt(work.site)
+    if not doubt:
+        return
+    text = f"{work.node} does not boot, and another generation can only be selected from the installer. {doubt}"
+    if work.unattended:
+        raise NodeFailedError(NO_HELP, f"{text}. To decide that yourself, run `recover` without --yes")
+    answers = {BOOT: "boot it from the network, which I know to be harmless", **LEAVE}
+    if await work.ask(text, answers, destroying=(BOOT,), undisturbed=True) == STOP:
+        raise NodeLeftError("stopped before the network boot")
 
 
 async def _boot_from_disk(work: NodeWork) -> None:

@@ -197,6 +197,8 @@ def _is_out_on_purpose(node: str, site: Site) -> bool:
 async def _about_last_good(node: str, site: Site) -> str:
     if why := await last_good.netboot_obstacle(node, site):
         return f"{node}: if its system does not boot, no other generation can be tried: {why}"
+    if doubt := await last_good.netboot_doubt(site):
+        return f"{node}: if its system does not boot, you are asked before it boots from the network. {doubt}"
     return (
         f"{node}: if its system does not boot, the installer selects its last good generation for one boot. That is "
         "kept if it is healthy. Nothing is formatted"

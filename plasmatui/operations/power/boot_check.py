@@ -4,6 +4,7 @@ only likely becomes a note."""
 from __future__ import annotations
 
 import asyncio
+import re
 from collections.abc import Callable, Sequence
 from ipaddress import IPv4Address
 from pathlib import Path
@@ -27,6 +28,9 @@ from plasmatui.pxe.render.site import SiteError, make_site
 TIMEOUT: Final = 3.0
 """Seconds for the request for the boot script."""
 MAX_SCRIPT_BYTES: Final = 8 << 20
+
+_NIXOS_NETBOOT: Final = re.compile(r"^[^#\n]*(?:\binit=/nix/store/|/netboot\.ipxe\b)", re.MULTILINE)
+"""How a script starts a netboot image of NixOS: by its init, or by the script that comes with it."""
 
 
 class _Health(msgspec.Struct):
@@ -68,6 +72,16 @@ async def bootable(
         return tuple(plan if plan.skipped else _refused(plan, why) for plan in plans), ()
     notes = (_out_of_reach(inventory),) if pending is None else ()
     return tuple(_from_own_servers(plan, inventory, pending) for plan in plans), tuple(filter(None, notes))
+
+
+async def starts_nixos_installer(inventory: Inventory) -> bool:
+    """Whether a network boot is seen to start NixOS's installer. Another tool's boot server may wipe unasked."""
+    if inventory.pxe.builtin:
+        return True
+    script = await _boot_script(inventory)
+    if pending_in(script) is not None or _NIXOS_NETBOOT.search(script):
+        return True
+    return await _own_service(inventory) is not None
 
 
 def _with_usable_image(plan: NodePlan, inventory: Inventory) -> NodePlan:
@@ -193,15 +207,21 @@ async def _boot_script(inventory: Inventory) -> str:
 
 async def _other_version(inventory: Inventory) -> Fault | None:
     """Ask the boot service for its version, if orders reach one on this host."""
+    service = await _own_service(inventory) if offers_of(inventory) is not None else None
+    return other_version(service.version) if service is not None and service.version != __version__ else None
+
+
+async def _own_service(inventory: Inventory) -> _Health | None:
+    """Return the answer of `plasmatui serve`, if that is the boot server and serves an inventory."""
     pxe = inventory.pxe
-    if offers_of(inventory) is None or not (pxe.boot_service or pxe.server):
+    if not (pxe.boot_service or pxe.server):
         return None
     try:
         answer = await _get(f"http://{pxe.boot_service or f'{pxe.server}:{pxe.http_port}'}/health")
         health = msgspec.json.decode(answer, type=_Health)
     except msgspec.DecodeError:
         return None
-    return other_version(health.version) if health.source == "inventory" and health.version != __version__ else None
+    return health if health.source == "inventory" else None
 
 
 async def _get(url: str) -> str:

@@ -780,6 +780,11 @@ class NodeWork:
         """Return the seconds that a planned step may take."""
         return self._steps[id_].limit
 
+    @property
+    def unattended(self) -> bool:
+        """Whether a script has given the order, so that nobody answers a question."""
+        return self._context.unattended
+
     def retry(self, id_: str, fault: str) -> bool:
         """Whether a step is tried again after a fault that may pass. If so, that is counted and logged."""
         allowed = self._steps[id_].retries
