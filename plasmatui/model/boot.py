@@ -10,6 +10,9 @@ from plasmatui.model.words import Severity, Stage
 WAITING_SCRIPT = "waiting.ipxe"
 """The name under which a machine asks the boot service again while an order decides about it. That is no loop."""
 
+OPERATION_SOURCE = "operation"
+"""`Evidence.file` of what an operation reports. The operation's number may follow after a space."""
+
 OTHER_SYSTEM = "other-system"
 """Id of the finding of a boot in which a disk has started another system than the node's."""
 
@@ -88,6 +91,10 @@ class Evidence(msgspec.Struct, frozen=True, gc=False):
     line: int
     text: str = ""
 
+    @property
+    def is_of_operation(self) -> bool:
+        return self.file.partition(" ")[0] == OPERATION_SOURCE
+
 
 class Signal(msgspec.Struct, frozen=True, kw_only=True, gc=False, omit_defaults=True):
     """One observation. Only fields that the line shows are set. Text has no control characters.
@@ -165,6 +172,8 @@ class BootTimeline(msgspec.Struct, frozen=True):
         programs_seen: the console has shown output of the initrd or the system, so it would show their prompts too.
         dead_end: it has stopped where no boot goes on by itself, and no other boot device is tried. This is never
             concluded from silence, or from an error that a system may overcome.
+        network_error: why the network boot has failed, after which the machine went on to its disk. It is none of the
+            `findings`, since that is the daily way of a machine that tries the network first.
         finished: in a replay, the program that installs or updates the machine reported its end, and nothing failed.
     """
 
@@ -181,6 +190,7 @@ class BootTimeline(msgspec.Struct, frozen=True):
     passphrase_prompt: str = ""
     programs_seen: bool = False
     dead_end: bool = False
+    network_error: Finding | None = None
 
     @property
     def error(self) -> Finding | None:

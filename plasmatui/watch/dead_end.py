@@ -52,7 +52,9 @@ def is_dead_end(case: Case, findings: tuple[Finding, ...]) -> bool:
     logins = [mark.last_order for mark in answers if is_login_to_own_system(mark.last)]
     if max([case.after(K.LOGIN, K.SSH_UP), *logins]) > case.after(K.PANIC, K.EMERGENCY):
         return False  # a system has come up, whatever went wrong before
-    if any(each.id in _NO_KERNEL_STARTS and each.severity is Severity.ERROR for each in findings):
+    passed = case.reading.network_error
+    standing = [each for each in findings if passed is None or each.cause != passed.cause]
+    if any(each.id in _NO_KERNEL_STARTS and each.severity is Severity.ERROR for each in standing):
         return True
     return is_halted(case) or nothing_boots(case) or _is_at_last_resort(case) or _has_fatal_line(case)
 

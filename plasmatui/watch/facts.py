@@ -13,6 +13,7 @@ from itertools import chain
 from operator import attrgetter
 
 from plasmatui.model.boot import Signal, SignalKind
+from plasmatui.model.node import Finding
 from plasmatui.model.words import Stage
 from plasmatui.watch.names import Role, name_of, role_of
 
@@ -235,6 +236,7 @@ class BootFacts:
         self.host_keys: set[str] = set()  # fingerprints that its console showed
         self.serial_ports: set[str] = set()  # the names that its console showed as its own
         self.expected: Signal | None = None  # the system that an order has named, until it has answered
+        self.error_before_loader: Finding | None = None  # the diagnosis at the first sign of a disk's boot loader
 
     def record(self, signal: Signal, now: float) -> bool:
         """Add a signal. Return whether it changes anything."""

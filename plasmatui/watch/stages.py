@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterable
 from functools import cached_property
 
 from plasmatui.model.boot import SignalKind, StageSpan
+from plasmatui.model.node import Finding
 from plasmatui.model.words import Stage
 from plasmatui.watch.console.phases import RUNS
 from plasmatui.watch.facts import BootFacts, Exchange, Mark, is_boot_client
@@ -111,6 +112,11 @@ class Reading:
         return -1 if self.reached is None else ORDER[self.reached]
 
     @property
+    def network_error(self) -> Finding | None:
+        """See `BootTimeline.network_error`."""
+        return self.facts.error_before_loader if self.disk else None
+
+    @property
     def restarting(self) -> bool:
         """Whether a running system restarts in order, as opposed to a boot that broke off: we ordered it, or its last
         line is all that was seen of the machine."""
@@ -170,7 +176,7 @@ class Reading:
                 SignalKind.IPXE_FETCH, SignalKind.IPXE_FETCHED, SignalKind.TFTP_REQUEST, SignalKind.TFTP_DONE
             )
         )
-        fetched = fetched or (facts.has(SignalKind.PXE_LOADED) and not self.ipxe)  # GRUB was loaded from the network
+        fetched = fetched or (self._has_run_download() and not self.ipxe)  # GRUB was loaded from the network
         network = (self.ipxe or self.loader_seen or facts.fetched > 0) and not self._only_tried_network()
         logins = facts.find(SignalKind.LOGIN)
         installer = any(m.first.code in _MAY_BE_INSTALLER for m in logins) or any(
@@ -190,6 +196,15 @@ class Reading:
         # A boot loader without a download may also have come from a stick or from virtual media.
         if not self._answers and any((m.first.code, m.first.text) == ("installer", RUNS) for m in logins):
             self.disk = False
+
+    def _has_run_download(self) -> bool:
+        """Whether the firmware has loaded a program from the network, and has not refused it for another loader."""
+        loaded = [mark.last_order for mark in self.facts.find(SignalKind.PXE_LOADED)]
+        if not loaded:
+            return False
+        next_loader = min((mark.first_order for mark in self.facts.find(SignalKind.DISK_LOADER)), default=0)
+        refusals = self.facts.find(SignalKind.BOOT_REFUSED)
+        return not any(max(loaded) < mark.last_order < next_loader for mark in refusals)
 
     def _only_tried_network(self) -> bool:
         """Whether a system came up although the machine got nothing from the network before."""

@@ -146,6 +146,8 @@ class Correlator:
             facts.skew, facts.skew_line = signal.wall - now, signal
         if self._learns and signal.kind is SignalKind.LOGIN and not facts.has(SignalKind.LOGIN, SignalKind.EMERGENCY):
             self.normal.add(line for _, line in facts.suspects)
+        if _leaves_network(facts, signal):
+            facts.error_before_loader = self._read(node, track, facts, now, at_end=False).error
         changed = facts.record(signal, now)
         self._quiet.discard(node)
         return frozenset((node,)) if changed else _NOBODY
@@ -267,9 +269,17 @@ class Correlator:
             findings=findings,
             nothing_boots=nothing_boots(case),
             passphrase_prompt=prompt,
+            network_error=reading.network_error,
             dead_end=not prompt and is_dead_end(case, findings),
             programs_seen=facts.has(SignalKind.INITRD, SignalKind.STAGE2, SignalKind.SYSTEMD),
         )
+
+
+def _leaves_network(facts: BootFacts, signal: Signal) -> bool:
+    """Whether a boot that has tried the network goes on to a boot loader. The rules then excuse what went before."""
+    if signal.kind is not SignalKind.DISK_LOADER or facts.has(SignalKind.DISK_LOADER):
+        return False
+    return facts.has(SignalKind.PXE_START, SignalKind.IPXE_START)
 
 
 def _passphrase_prompt(case: Case) -> str:

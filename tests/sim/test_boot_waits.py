@@ -3,11 +3,15 @@
 import pytest
 
 from plasmatui.model.operation import (
+    AddOrder,
     BootOrder,
+    DecommissionOrder,
     InstallOrder,
     PowerOrder,
     ProvisionOrder,
     RebootOrder,
+    RecoverOrder,
+    ReplaceOrder,
     ReprovisionOrder,
     RollbackOrder,
     UndrainOrder,
@@ -17,7 +21,8 @@ from plasmatui.model.words import OperationState, PowerAction, RebootRule, StepR
 from plasmatui.operations.power import boot_wait
 from plasmatui.sim.machine import boot_text, firmware
 from plasmatui.sim.machine.steps import Step, line
-from tests.support.boot_rig import NODE, QUICK, boot_rig
+from tests.sim.test_provision_answers import started
+from tests.support.boot_rig import NODE, QUICK, BootRig, boot_rig
 from tests.support.operator import step_of
 from tests.support.updates import release
 
@@ -49,9 +54,16 @@ def undrain(rig):
     return UndrainOrder()
 
 
+def replace(rig):
+    assert rig.run(PowerOrder(PowerAction.OFF)).state is DONE
+    return ReplaceOrder()
+
+
 TO_DISK = {
     "install": (install, "wait-system"),
     "provision": (lambda _: ProvisionOrder(), "wait-system"),
+    "add": (lambda _: AddOrder(), "wait-system"),
+    "replace": (replace, "wait-system"),
     "reprovision": (lambda _: ReprovisionOrder(), "wait-system"),
     "boot --disk": (lambda _: BootOrder(disk=True), "wait-login"),
     "reboot": (lambda _: RebootOrder(**QUICK), "wait-system"),
@@ -59,7 +71,15 @@ TO_DISK = {
     "rollback": (lambda _: RollbackOrder(**QUICK, reboot=True, confirm=3600), "wait-system"),
     "undrain": (undrain, "wait-ssh"),
 }
-TO_INSTALLER = {"boot": BootOrder(), "provision": ProvisionOrder()}
+TO_INSTALLER = {
+    "boot": lambda _: BootOrder(),
+    "provision": lambda _: ProvisionOrder(),
+    "add": lambda _: AddOrder(),
+    "reprovision": lambda _: ReprovisionOrder(),
+    "replace": replace,
+    "decommission --erase": lambda _: DecommissionOrder(erase=True),
+}
+ON_BLANK_MACHINES = ("boot", "install", "provision", "add")
 
 
 def matrix(orders, faults, *usual):
@@ -67,11 +87,15 @@ def matrix(orders, faults, *usual):
     return [pytest.param(*pair, marks=() if pair in usual else pytest.mark.many) for pair in pairs]
 
 
-def assert_ends_as_its_timeline(rig, row, step, seconds):
+def assert_ends_as_its_timeline(rig, row, step, seconds, error=""):
     wait = step_of(row, step)
-    finding = rig.boot_at_end_of[step].error
+    boot = rig.boot_at_end_of[step]
+    finding = boot.error
+    if step == "wait-installer" and boot.network_error is not None:
+        finding = boot.network_error
+        error = error or "wrong-boot"
     assert (row.state, wait.result) == (FAILED, StepResult.FAILED), row
-    assert row.error == finding.id
+    assert row.error == (error or finding.id)
     assert finding.cause.rstrip(".") in row.message
     assert row.remedy == finding.remedy.replace("NODE", NODE)
     assert set(row.evidence) & set(finding.evidence)
@@ -83,7 +107,7 @@ def assert_ends_as_its_timeline(rig, row, step, seconds):
 )
 def test_boot_from_disk_that_stops_ends_its_order_within_a_minute(order, fault):
     prepare, step = TO_DISK[order]
-    with boot_rig(blank=order in ("install", "provision")) as rig:
+    with boot_rig(blank=order in ON_BLANK_MACHINES) as rig:
         rig.during(step, fault)
         row = rig.run(prepare(rig))
         assert_ends_as_its_timeline(rig, row, step, 60)
@@ -95,10 +119,61 @@ def test_boot_from_disk_that_stops_ends_its_order_within_a_minute(order, fault):
 
 @pytest.mark.parametrize(("order", "fault"), matrix(TO_INSTALLER, OF_NETWORK_BOOTS.split(), ("boot", "port-blocks=2")))
 def test_network_boot_that_stops_ends_its_order_within_a_minute(order, fault):
-    with boot_rig(blank=True) as rig:
+    with boot_rig(blank=order in ON_BLANK_MACHINES) as rig:
         rig.site.rack.fault(NODE, fault)
-        row = rig.run(TO_INSTALLER[order])
+        row = rig.run(TO_INSTALLER[order](rig))
         assert_ends_as_its_timeline(rig, row, "wait-installer", 60)
+
+
+@pytest.mark.parametrize(
+    ("order", "fault"),
+    matrix([order for order in TO_DISK if order != "boot --disk"], ["install-loop"])
+    + matrix(["install", "provision", "replace"], ["rebooted-to-network"]),
+)
+def test_boot_that_ends_in_the_installer_ends_its_order_within_a_minute(order, fault):
+    prepare, step = TO_DISK[order]
+    with boot_rig(blank=order in ON_BLANK_MACHINES) as rig:
+        prepared = prepare(rig)
+        rig.site.rack.fault(NODE, f"{fault}=100000")
+        row = rig.run(prepared)
+        wait = step_of(row, step)
+        assert (row.state, row.error) == (FAILED, "rebooted-to-network"), row.message
+        assert "boot order" in row.message
+        assert wait.end - wait.begin < 60
+
+
+@pytest.mark.parametrize(
+    ("step", "fault"), matrix(["wait-installer"], OF_NETWORK_BOOTS.split()) + matrix(["wait-good"], OF_DISK_BOOTS)
+)
+def test_boot_of_a_recovery_that_stops_ends_it_within_a_minute(step, fault):
+    with boot_rig() as rig:
+        assert rig.run(PowerOrder(PowerAction.OFF)).state is DONE
+        rig.site.rack.fault(NODE, "generation-unbootable")
+        power_step = "power-up" if step == "wait-installer" else "boot-good"
+        rig.before[power_step] = lambda: rig.site.rack.rack.set_fault(NODE, fault)
+        assert_ends_as_its_timeline(rig, rig.run(RecoverOrder()), step, 60, error="not-recovered")
+
+
+@pytest.mark.parametrize(
+    ("step", "fault"),
+    matrix(["wait-request"], ["no-dhcp-answer", "wrong-arch-loader", "tftp-file-missing", "secure-boot-refused"])
+    + matrix(["wait-system"], OF_DISK_BOOTS[:3]),
+)
+def test_boot_around_an_answer_file_that_stops_ends_its_order_within_a_minute(monkeypatch, step, fault):
+    with started() as lab:
+        rig = BootRig(lab.site, monkeypatch)
+        rig.before["power-up" if step == "wait-request" else step] = lambda: rig.site.rack.rack.set_fault(NODE, fault)
+        assert_ends_as_its_timeline(rig, rig.run(ProvisionOrder()), step, 60)
+
+
+@pytest.mark.parametrize(("fault", "words"), [("secure-boot-refused", "Secure Boot"), ("tftp-file-missing", "TFTP")])
+def test_machine_that_goes_on_to_its_disk_tells_why_its_network_boot_failed(fault, words):
+    with boot_rig() as rig:
+        rig.site.rack.fault(NODE, fault)
+        row = rig.run(BootOrder())
+        boot = rig.boot_at_end_of["wait-installer"]
+        assert (row.error, boot.outcome, boot.network_error.id) == ("wrong-boot", "healthy", fault)
+        assert words in row.message
 
 
 def insert(patch, module, scene, *steps):

@@ -19,7 +19,7 @@ from plasmatui.engine.boots.unwritten import PENDING, Unwritten
 from plasmatui.engine.boots.usual import UsualTimes
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.boots import BootJournal, Recalled
-from plasmatui.model.boot import OTHER_SYSTEM, BootTimeline, Evidence, Signal, SignalKind
+from plasmatui.model.boot import OPERATION_SOURCE, OTHER_SYSTEM, BootTimeline, Evidence, Signal, SignalKind
 from plasmatui.model.catalogue import Entry
 from plasmatui.model.event import (
     BootDeviceSeen,
@@ -285,13 +285,13 @@ class BootWatch:
 
     def vouch(self, node: str, fingerprint: str, text: str) -> None:
         """Store that a user accepted this host key for the node's current boot."""
-        evidence = Evidence("operation", 0, text)
+        evidence = Evidence(OPERATION_SOURCE, 0, text)
         now = time.time()
         self.feed(Signal(kind=SignalKind.HOST_KEY, evidence=evidence, wall=now, node=node, text=fingerprint), now)
 
     def expect(self, node: str, toplevel: str, hostname: str) -> None:
         """See `operations.runner.ports.Boots`."""
-        evidence = Evidence("operation", 0, "an order waits for the node's system")
+        evidence = Evidence(OPERATION_SOURCE, 0, "an order waits for the node's system")
         signal = Signal(kind=SignalKind.EXPECTED, evidence=evidence, node=node, file=toplevel, host=hostname)
         self.feed(signal, time.time())
 
@@ -302,7 +302,7 @@ class BootWatch:
         self.on_power_off(node)
         if node in self._shown:
             now = time.time()
-            told = Evidence("operation", 0, text)
+            told = Evidence(OPERATION_SOURCE, 0, text)
             self.feed(Signal(kind=SignalKind.POWER_OFF, evidence=told, wall=now, node=node), now)
         self._touch(node)
 
@@ -323,7 +323,8 @@ class BootWatch:
         """Record a stage that one of our operations saw begin, end or fail."""
         now = time.time()
         self.feed(
-            Signal(kind=_STAGES[state], evidence=Evidence("operation", 0, text), wall=now, node=node, code=stage), now
+            Signal(kind=_STAGES[state], evidence=Evidence(OPERATION_SOURCE, 0, text), wall=now, node=node, code=stage),
+            now,
         )
 
     def boot_bytes(self, node: str) -> int:

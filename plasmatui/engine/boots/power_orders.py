@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 from plasmatui.engine.boots.power_events import PowerEvents
 from plasmatui.engine.state.store import Store
-from plasmatui.model.boot import Evidence
+from plasmatui.model.boot import OPERATION_SOURCE, Evidence
 from plasmatui.model.operation import NodeRecord, OperationRecord, PowerOrder
 from plasmatui.model.words import OperationState, Power, PowerAction
 
@@ -40,7 +40,7 @@ class PowerOrders:
         if (state := self._store.states.get(node)) is None:
             return
         runs = state.power.value is Power.ON
-        source = f"operation {record.number}"
+        source = f"{OPERATION_SOURCE} {record.number}"
         sent = any(step.effect.changes and step.result is None for step in row.steps)
         if sent and self._powered.get(node) != record.number:
             self._powered[node] = record.number

@@ -282,6 +282,8 @@ class _Request(FromNetwork):
         return boot_after(work, "power-up") is not None and offer.asked > (order.end or order.begin)
 
     def check(self, work: NodeWork, boot: BootTimeline) -> None:
+        if not self.obstacle:
+            super().check(work, boot)
         if boot.is_up_from_disk or boot.outcome == "installer-up":
             why = self.obstacle or (
                 "Check the boot order in its firmware. Also check that the DHCP server points iPXE to `plasmatui serve`"

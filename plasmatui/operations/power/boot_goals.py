@@ -7,6 +7,8 @@ import time
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Final
 
+from msgspec.structs import replace
+
 from plasmatui.inventory.machines import BootWay
 from plasmatui.model.boot import OTHER_SYSTEM, BootTimeline
 from plasmatui.model.command import CommandError
@@ -131,6 +133,11 @@ class FromNetwork(Goal):
 
     after_halt = SETTLED
 
+    def check(self, work: NodeWork, boot: BootTimeline) -> None:
+        if boot.network_error is not None and (boot.is_up_from_disk or boot.dead_end):
+            cause = f"The network boot failed, so it went on to its disk. {boot.network_error.cause}"
+            raise failure_of(work.node, replace(boot.network_error, id=WRONG_BOOT, cause=cause))
+
     def has_stopped(self, work: NodeWork, boot: BootTimeline) -> bool:
         return (boot.outcome == "stopped" or boot.dead_end) and not iso_still_tries(work, boot)
 
@@ -172,6 +179,7 @@ class Installer(FromNetwork):
         return boot.outcome == "installer-up" or (boot.is_up_from_disk and device_is_unknown)
 
     def check(self, work: NodeWork, boot: BootTimeline) -> None:
+        super().check(work, boot)
         if boot.is_up_from_disk:
             raise NodeFailedError(
                 WRONG_BOOT,

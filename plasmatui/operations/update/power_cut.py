@@ -40,7 +40,7 @@ def _is_left_alone(work: NodeWork, node: str, since: float) -> bool:
 
 def _is_ordered(boot: BootTimeline) -> bool:
     """Whether an operation is among the sources of a boot."""
-    return any(line.file.startswith("operation") for span in boot.stages for line in span.evidence)
+    return any(line.is_of_operation for span in boot.stages for line in span.evidence)
 
 
 def _was_seen_to_go_down(work: NodeWork, node: str, since: float) -> bool:
