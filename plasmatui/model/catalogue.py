@@ -52,6 +52,7 @@ class Entry(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         remedy: what to do, with the key or command.
         command: what the screen's key `F` runs, without `plasmatui`; NODE stands for the node.
         recipe: the steps that `F` opens if no order helps. Without it, `F` opens the finding's own section.
+        disk_recipe: the steps for a disk or an array, if the finding is also about other parts.
         seen: what raises the finding, for `explain`.
         example: lines of logs, consoles and programs that come with it.
         console: messages that raise it.
@@ -72,6 +73,7 @@ class Entry(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     machine: str = ""
     verdict: Verdict = Verdict.FAILED
     recipe: Recipe | None = None
+    disk_recipe: Recipe | None = None
 
     @property
     def lines(self) -> tuple[str, ...]:

@@ -2,7 +2,7 @@
 
 import msgspec
 
-from plasmatui.model.parts import Verdict
+from plasmatui.model.parts import Part, PartKind, Verdict
 from plasmatui.model.words import Severity
 
 
@@ -15,7 +15,7 @@ class Recipe(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 class FindingKind(msgspec.Struct, frozen=True):
     """An entry of the catalogue. `remedy` is a sentence that says what to do, with the key or command.
-    `command`, `machine`, `verdict`, `recipe`: see `catalogue.Entry`."""
+    `command`, `machine`, `verdict`, `recipe`, `disk_recipe`: see `catalogue.Entry`."""
 
     id: str
     severity: Severity
@@ -25,6 +25,14 @@ class FindingKind(msgspec.Struct, frozen=True):
     machine: str = ""
     verdict: Verdict = Verdict.FAILED
     recipe: Recipe | None = None
+    disk_recipe: Recipe | None = None
+
+    def recipe_for(self, part: Part | None) -> Recipe:
+        """Return the section of the manual that helps with this part."""
+        is_storage = part is not None and part.kind in (PartKind.DISK, PartKind.ARRAY)
+        if is_storage and self.disk_recipe is not None:
+            return self.disk_recipe
+        return self.recipe or self.explanation
 
     @property
     def explanation(self) -> Recipe:

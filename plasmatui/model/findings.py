@@ -9,7 +9,7 @@ from plasmatui.model.findingkind import FindingKind
 def _kinds(*, step_error: bool) -> dict[str, FindingKind]:
     chosen = (e for e in entries() if e.step_error is step_error)
     return {
-        e.id: FindingKind(e.id, e.severity, e.cause, e.remedy, e.command, e.machine, e.verdict, e.recipe)
+        e.id: FindingKind(e.id, e.severity, e.cause, e.remedy, e.command, e.machine, e.verdict, e.recipe, e.disk_recipe)
         for e in chosen
     }
 

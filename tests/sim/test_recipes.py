@@ -19,7 +19,7 @@ from tests.unit.nix.test_hidden_networks import options_of
 
 pytestmark = [pytest.mark.many, pytest.mark.needs("ssh")]
 
-ORDERS = ("accept", "boot", "drain", "power on", "power soft", "recover", "rollback", "undrain", "update")
+ORDERS = ("accept", "boot", "drain", "identify", "power on", "power soft", "recover", "rollback", "undrain", "update")
 WIPES = ("decommission", "provision", "replace", "reprovision")
 
 
@@ -183,6 +183,12 @@ def test_failed_supply_is_silenced_and_replaced(site):
     follow(site, drain, off)
     site.rack.clear(site.machines[0].name)
     assert "part-failed" not in follow(site, *rest).rpartition("$ plasmatui")[2]
+
+
+def test_node_is_in_service_again_after_the_swap_of_a_drive(site):
+    output = follow(site, *manual.commands("repair", "Replace a drive that the BMC reports"))
+    assert "Drive 0" in output
+    assert "drained" not in follow(site, "nodes node07")
 
 
 def test_old_generations_are_deleted(site):

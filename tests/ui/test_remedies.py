@@ -98,7 +98,8 @@ DEAD_DISK = found("mirror-degraded", evidence=("sdb2 failed",), subjects=(Part("
 
 
 def test_every_recipe_is_a_section_of_the_manual():
-    recipes = {RESCUE, *(kind.recipe or kind.explanation for kind in FINDINGS.values())}
+    parts = (None, Part("Drive 3", PartKind.DISK))
+    recipes = {RESCUE, *(kind.recipe_for(part) for kind in FINDINGS.values() for part in parts)}
     pages = {recipe.page for recipe in recipes}
     headings = {(page, section.heading) for page in pages for section in find_page(page).sections()}
     assert {(recipe.page, recipe.heading) for recipe in recipes} - headings == set()
@@ -141,6 +142,19 @@ async def test_the_remedy_follows_from_the_fault_and_from_what_has_failed(cockpi
             store.remember_operation(record)
             store.states["node01"] = replace(well, holds_system=True, **changes)
             assert way_out(ui.context, "node01") == expected, (order, changes)
+
+
+@pytest.mark.parametrize(
+    ("kind", "heading"), [(PartKind.DISK, "Replace a drive"), (PartKind.SUPPLY, "Replace a power supply")]
+)
+async def test_part_that_the_bmc_reports_opens_the_recipe_for_its_kind(cockpit, kind, heading):
+    failed = found("part-failed", evidence=("Bay 3: critical",), subjects=(Part("Bay 3", kind, serial="S64F"),))
+    async with cockpit() as ui:
+        ui.world.change("node01", findings=(failed,), holds_system=True)
+        await ui.settle(lambda: way_out(ui.context, "node01"))
+        await ui.press("F")
+        assert heading in ui.text()
+        assert "serial number S64F" in ui.text()
 
 
 async def test_a_dead_disk_opens_its_recipe_for_this_node_even_when_read_only(cockpit):

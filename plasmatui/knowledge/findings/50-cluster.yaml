@@ -70,6 +70,7 @@ findings:
       Run `plasmatui sensors NODE`, and check or replace the part. To silence a known fault, add the sensor's name to
       the node's `ignore_sensors`.
     recipe: {page: repair, heading: Replace a power supply or a fan}
+    disk_recipe: {page: repair, heading: Replace a drive that the BMC reports}
     seen: >-
       A sensor of a running machine is critical, a supply or drive has a warning, redundancy is lost, or a supply or fan
       that was there is gone. A bay that was always empty does not count.

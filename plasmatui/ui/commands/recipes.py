@@ -22,7 +22,7 @@ def place_of(context: Context, recipe: Recipe, node: str) -> Place:
     facts: list[TextLine] = []
     for fault in judge(context.store.state(node)).faults:
         kind = FINDINGS.get(fault.finding.id)
-        if kind is None or recipe not in (kind.recipe, kind.explanation):
+        if kind is None or recipe != kind.recipe_for(fault.part):
             continue
         if fault.part is not None and fault.part.serial:
             facts.append(text_line((f"{node}: {fault.part.short_name}, serial number {fault.part.serial}", "bold")))

@@ -8,7 +8,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from plasmatui.model.findingkind import FindingKind, Recipe
+from plasmatui.model.findingkind import Recipe
 from plasmatui.model.health import LOGIN_LOST, NODE_DOWN, kind_of, machine_findings
 from plasmatui.model.judgement import Fault, judge
 from plasmatui.model.node import Finding, NodeState
@@ -94,7 +94,7 @@ def remedy_of_finding(context: Context, finding: Finding, node: str) -> Remedy |
     if worst is not None and worst.finding.id == finding.id:
         return remedy_of(context, node)
     command = command_of(finding, node)
-    return Command(command) if command else _recipe_of(kind_of(finding.id))
+    return Command(command) if command else _recipe_of(finding)
 
 
 def way_out(context: Context, node: str) -> str:
@@ -132,11 +132,13 @@ def to_fix(context: Context, selected: str, targets: Sequence[str]) -> str:
 
 
 def _reading(fault: Fault | None) -> Read | None:
-    return None if fault is None else _recipe_of(kind_of(fault.finding.id))
+    return None if fault is None else _recipe_of(fault.finding)
 
 
-def _recipe_of(kind: FindingKind | None) -> Read | None:
-    return None if kind is None else Read(kind.recipe or kind.explanation)
+def _recipe_of(finding: Finding) -> Read | None:
+    kind = kind_of(finding.id)
+    worst_part = next(iter(finding.subjects), None)
+    return None if kind is None else Read(kind.recipe_for(worst_part))
 
 
 def _failed_work(context: Context, node: str) -> OperationRecord | None:
