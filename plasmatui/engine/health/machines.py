@@ -170,8 +170,8 @@ class Machines:
         return state.power.value is Power.OFF or not self.should_run(state, (LOGGED_IN, ANSWERED))
 
     def should_run(self, state: NodeState, signs: tuple[str, ...] = (LOGGED_IN,)) -> bool:
-        """Whether a node's installed system should be up. `signs`: the facts that show that it has one, if plasmatui
-        has not installed it."""
+        """Whether a node's installed system should be up. `signs`: the facts that show that it has been seen to run, if
+        plasmatui has not put it into service."""
         seen = any(self._memory.get(sign + state.name) for sign in signs)
         away = state.booted_installer or state.runs_installer or self._power_loss.is_ordered(state.name)
         return is_member(state, 0.0 if seen else None) and not away and not is_out(state, self._store.operations)

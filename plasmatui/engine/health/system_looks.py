@@ -22,6 +22,8 @@ from plasmatui.checks.usage import USAGE_ARGV, parse_usage, shortages
 from plasmatui.engine.health.machines import Machines
 from plasmatui.engine.health.part_faults import SENSORS, without_unnamed
 from plasmatui.engine.health.rounds import Rounds
+from plasmatui.engine.health.silences import REBOOT as REBOOT  # released under this module
+from plasmatui.engine.health.silences import SEEN_BOOT as SEEN_BOOT  # released under this module
 from plasmatui.engine.health.silences import Silences, other_silence
 from plasmatui.engine.ports import ProblemError
 from plasmatui.engine.server.session import Session
@@ -30,7 +32,7 @@ from plasmatui.inventory.inventory import Inventory
 from plasmatui.model import wire
 from plasmatui.model.command import CommandError, Completed
 from plasmatui.model.event import FactsSeen
-from plasmatui.model.facts import SystemFacts, SystemKind
+from plasmatui.model.facts import SystemFacts
 from plasmatui.model.health import MIRROR_DEGRADED, SOURCE_UNREADABLE, JoinSeen, NodeSystem
 from plasmatui.model.words import Health, Lifecycle, Power
 from plasmatui.remote.apart import ask_apart, output_of
@@ -129,7 +131,7 @@ class SystemLooks:
         await self._rounds.run(heard)
 
     def _is_wanted(self, node: str) -> bool:
-        return self._runs(node) and (self._is_installed(node) or self._may_be_installed(node))
+        return self._runs(node) and (self._expects_login(node) or self._may_be_installed(node))
 
     def _follow(self, node: str) -> bool:
         """At each tick of the rounds: check a node out of turn if it may have changed. Return whether it is wanted."""
@@ -138,7 +140,7 @@ class SystemLooks:
             self._release(node)
             return False
         state = self._store.states[node]
-        has_booted = self._has_booted(node, self._started) and self._is_installed(node)
+        has_booted = self._has_booted(node, self._started) and self._expects_login(node)
         if self._silences.becomes_suspect(state) or has_booted:
             self._rounds.within(node, 0.0)
         if node in self._connected and not self._connected[node].connected:
@@ -173,7 +175,7 @@ class SystemLooks:
         if not self._runs(node) or state.runs_installer:
             return ""
         system = self._store.systems.get(node)
-        if system is not None and self._is_installed(node):
+        if system is not None and self._expects_login(node):
             return system.problem or "; ".join(system.unreadable)
         return self._first_logins.get(node) or "it is not known to have a system; if it has one, give `ssh.address`"
 
@@ -187,22 +189,23 @@ class SystemLooks:
         state = self._store.states.get(name)
         return state is not None and state.power.value is not Power.OFF and not state.operation
 
-    def _is_installed(self, name: str) -> bool:
-        services = self._store.services.get(name)
-        answers = services is not None and any(each.status is not Health.UNKNOWN for each in services.services)
+    def _expects_login(self, name: str) -> bool:
+        """Whether a failed login is worth reporting."""
         state = self._store.states[name]
-        if answers or state.runs_installer:
-            return answers
-        seen = state.facts.system is not None and state.facts.system.kind is not SystemKind.INSTALLER
-        seen = seen or (state.lifecycle is Lifecycle.ENROLLED and self._is_taken_over(name))
-        return seen or state.holds_system or not self._machines.is_away(state)
+        if self._machines.services_answer(state):  # an image in memory may serve, and holds no system
+            return True
+        if state.runs_installer:
+            return False
+        if state.holds_system or not self._machines.is_away(state):
+            return True
+        return state.lifecycle is Lifecycle.ENROLLED and self._is_taken_over(name)
 
     def _is_taken_over(self, name: str) -> bool:
         """Whether the inventory describes a running system as `import` does: by its address, or by its name alone. One
         with services shows that by their answers."""
         inventory, node = self._inventory(), self._store.nodes[name]
-        ssh, profile = inventory.ssh_entries.get(name), inventory.profiles.get(node.profile)
-        if profile is not None and profile.services:
+        ssh = inventory.ssh_entries.get(name)
+        if self._machines.has_services(name):
             return False
         return bool(ssh and ssh.address) or not (node.macs or node.bmc_address or name in inventory.power)
 
@@ -271,7 +274,7 @@ class SystemLooks:
         look = await self._read(node, stay=stay and len(self._store.nodes) <= CONNECTED_NODES)
         if not self._runs(node):  # it was switched off meanwhile, or an operation has begun
             return
-        if look.system.problem and not self._is_installed(node):
+        if look.system.problem and not self._expects_login(node):
             self._first_logins[node] = look.system.problem
         else:
             await self._publish(look, declared=False)
