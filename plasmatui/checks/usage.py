@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Final
 from plasmatui import units
 from plasmatui.checks import filesystems
 from plasmatui.checks.context import Context
+from plasmatui.checks.filesystems import FULL_DISK as FULL_DISK  # released under this module
 from plasmatui.checks.found import OK, UNKNOWN, WARNING, Found, skipped, together
 from plasmatui.model.command import CommandError
 from plasmatui.model.health import DiskUsage, NodeUsage

@@ -43,7 +43,7 @@ def open_screen(settings: Settings) -> int:
     return start(
         TuiOptions(
             path,
-            real_commands,
+            real_commands=real_commands,
             read_only=settings.read_only,
             theme=settings.theme or "",
             ascii=settings.ascii or only_ascii(os.environ),

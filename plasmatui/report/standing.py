@@ -14,6 +14,7 @@ from plasmatui.model.words import BmcStatus, Health, Lifecycle, Power, Stage, wi
 from plasmatui.report import glyphs
 from plasmatui.report.conditions import MOVING, OF_VERDICT, Condition, Work, colour_of, condition_of
 from plasmatui.report.faults import fault_detail, fault_words, faults_to_show
+from plasmatui.report.faults import words_of as words_of  # released under this module
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import Cell
 from plasmatui.report.operation import activity, asks, question, reason, running_step, watches_boot

@@ -55,12 +55,19 @@ class Switch(Struct, frozen=True):
     inventory: Path
 
 
+def _installed_commands() -> RealCommands:
+    """Programs that open the screen themselves, as released, pass no commands. They get those of the command line."""
+    import pkgutil
+
+    commands: RealCommands = pkgutil.resolve_name("plasmatui.cli.screen:real_commands")()
+    return commands
+
+
 class TuiOptions(Struct, frozen=True):
     """Options of the screen.
 
     Attributes:
         inventory: the file whose engine is shown, or the address of one on another host (`remote`).
-        real_commands: loads the commands of the command line. The first frame does not need them.
         read_only: the screen and the engine refuse all changes.
         theme: name of a theme; "" is the default.
         ascii: draw only ASCII characters.
@@ -70,10 +77,10 @@ class TuiOptions(Struct, frozen=True):
         keep: file that stores the state of the screen for the next start, None for no file.
         tour: machines of a simulated rack that the introduction boots. The last one will fail.
         guide: name what this host lacks to boot and install nodes, and offer to supply it.
+        real_commands: loads the commands of the command line. The first frame does not need them.
     """
 
     inventory: Path
-    real_commands: Callable[[], RealCommands]
     read_only: bool = False
     theme: str = ""
     ascii: bool = False
@@ -83,6 +90,7 @@ class TuiOptions(Struct, frozen=True):
     keep: Path | None = None
     tour: tuple[str, ...] = ()
     guide: bool = False
+    real_commands: Callable[[], RealCommands] = _installed_commands
 
     @property
     def remote(self) -> Remote | None:

@@ -16,7 +16,6 @@ from textual.keys import _character_to_key
 from textual.pilot import Pilot
 
 from plasmatui.base.launch import own_command
-from plasmatui.cli.screen import real_commands
 from plasmatui.model.operation import OperationRecord
 from plasmatui.model.words import Role
 from plasmatui.ui.app import PlasmatuiApp
@@ -160,9 +159,7 @@ def cockpit(monkeypatch: pytest.MonkeyPatch) -> Callable[..., AbstractAsyncConte
             monkeypatch.setattr(Compositor, "render_update", quick.unseen)
         world = world or FakeWorld()
         if isinstance(world, RackWorld):
-            app = PlasmatuiApp(
-                TuiOptions(world.rack.inventory_path, real_commands, connect=world.connect, **options), clock=time.time
-            )
+            app = PlasmatuiApp(TuiOptions(world.rack.inventory_path, connect=world.connect, **options), clock=time.time)
         else:
             app = make_app(world, **options)
         async with app.run_test(size=size, notifications=True) as pilot:

@@ -11,10 +11,17 @@ from typing import Final
 from plasmatui.base import process
 from plasmatui.engine.health.machines import Machines
 from plasmatui.engine.process.last_hook import LastHook
+from plasmatui.engine.process.news import LONGEST_WAIT as LONGEST_WAIT  # released under this module
+from plasmatui.engine.process.news import NOTIFIED as NOTIFIED  # released under this module
+from plasmatui.engine.process.news import PATIENCE as PATIENCE  # released under this module
+from plasmatui.engine.process.news import QUIET as QUIET  # released under this module
+from plasmatui.engine.process.news import REMEMBERED as REMEMBERED  # released under this module
+from plasmatui.engine.process.news import STEADY as STEADY  # released under this module
 from plasmatui.engine.process.news import NewsDesk
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.journal.memory import Memory
+from plasmatui.report.message import MAX_EVIDENCE as MAX_EVIDENCE  # released under this module
 from plasmatui.report.message import ending_lines, message, problem_lines
 from plasmatui.text import clean_line
 

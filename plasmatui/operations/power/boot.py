@@ -20,6 +20,7 @@ from plasmatui.model.words import ConsoleStatus, Power, PowerAction, Stage, Step
 from plasmatui.operations.kind import does
 from plasmatui.operations.power import chosen_image, netboot, virtual_cd
 from plasmatui.operations.power.boot_after import boot_after, remember_boot
+from plasmatui.operations.power.boot_goals import PROBE as PROBE  # released under this module
 from plasmatui.operations.power.boot_goals import WRONG_BOOT, FromNetwork, Installer, LoginPrompt
 from plasmatui.operations.power.boot_goals import iso_still_tries as iso_still_tries  # released under this module
 from plasmatui.operations.power.boot_wait import PRESS, failure_of, is_by_hand, wait_for_boot
@@ -29,6 +30,10 @@ from plasmatui.operations.power.iso_check import ready_iso
 from plasmatui.operations.power.learning import Learner
 from plasmatui.operations.power.power import restart, restart_from, wait_on, wait_on_step
 from plasmatui.operations.power.serial_port import learn_serial_port
+from plasmatui.operations.power.standstill import DHCP_GRACE as DHCP_GRACE  # released under this module
+from plasmatui.operations.power.standstill import GRACE as GRACE  # released under this module
+from plasmatui.operations.power.standstill import LOOP_LIMIT as LOOP_LIMIT  # released under this module
+from plasmatui.operations.power.standstill import SETTLED as SETTLED  # released under this module
 from plasmatui.operations.power.standstill import Standstill as Standstill  # released under this module
 from plasmatui.operations.runner.endings import LEAVE, STOP, NodeFailedError, NodeLeftError
 from plasmatui.operations.runner.limits import ASK_LIMIT, CYCLE_LIMIT

@@ -15,6 +15,8 @@ from plasmatui.model.findings import FAILURES, FINDINGS
 from plasmatui.ui.commands.actions import ACTIONS
 from plasmatui.ui.commands.outside import inventory_place
 from plasmatui.ui.commands.real import Call
+from plasmatui.ui.commands.shown_commands import LOG_KINDS as LOG_KINDS  # released under this module
+from plasmatui.ui.commands.shown_commands import OPS as OPS  # released under this module
 from plasmatui.ui.commands.shown_commands import ShownCommands, nodes_of, nodes_view, one_node, require
 from plasmatui.ui.commands.synonyms import SYNONYMS
 from plasmatui.ui.context import app_of

@@ -12,6 +12,13 @@ from plasmatui.ui.context import context_of
 from plasmatui.ui.lines import wrapped
 from plasmatui.ui.nodes.fault_lines import fault_lines
 from plasmatui.ui.nodes.pane import NodeDetail
+from plasmatui.ui.nodes.room import DETAIL_LEAST as DETAIL_LEAST  # released under this module
+from plasmatui.ui.nodes.room import LEFT_LEAST as LEFT_LEAST  # released under this module
+from plasmatui.ui.nodes.room import LEFT_MOST as LEFT_MOST  # released under this module
+from plasmatui.ui.nodes.room import NARROWEST as NARROWEST  # released under this module
+from plasmatui.ui.nodes.room import STRIP_LEAST as STRIP_LEAST  # released under this module
+from plasmatui.ui.nodes.room import TAIL_LEAST as TAIL_LEAST  # released under this module
+from plasmatui.ui.nodes.room import WIDE as WIDE  # released under this module
 from plasmatui.ui.nodes.room import Room, divide, fault_width
 from plasmatui.ui.nodes.tail import Tail
 from plasmatui.ui.nodes.tiles import Tiles, shows_stopped_boot
