@@ -17,7 +17,7 @@ from plasmatui.report.lines import TextLine, text_line
 from plasmatui.text import clean_line
 
 _OF_SERVICES: Final = {"service-unhealthy": "unhealthy", "service-silent": "silent"}
-"""Findings whose lines of evidence begin with a service."""
+"""Findings whose subjects are services."""
 _SPELLED: Final = {
     word.lower(): word for word in ("BMC", "DHCP", "HTTP", "iPXE", "MAC", "NIC", "NixOS", "SOL", "SSH", "TFTP", "TLS")
 }
@@ -91,16 +91,16 @@ def fault_words(state: NodeState, faults: Sequence[Fault]) -> str:
         how = {DISK_FULL: "full", PART_SILENCED: "silenced"}.get(finding.id, "fault")
         more = f" +{len(others)}" if others else ""
         return f"{clean_line(name)} {how}{more}"
-    if finding.id in _OF_SERVICES and finding.evidence:
+    if finding.id in _OF_SERVICES and finding.subjects:
         return _service_words(state, finding)
     return words_of(finding.id)
 
 
 def _service_words(state: NodeState, finding: Finding) -> str:
     how = _OF_SERVICES[finding.id]
-    if len(finding.evidence) > 1:
-        return f"{len(finding.evidence)} services {how}"
-    service = clean_line(finding.evidence[0].partition(":")[0], 40)
+    if len(finding.subjects) > 1:
+        return f"{len(finding.subjects)} services {how}"
+    service = clean_line(finding.subjects[0].name, 40)
     facts = state.facts.workload(service)
     if facts is not None and facts.ready is False:
         return f"{service} not ready"

@@ -23,6 +23,7 @@ from plasmatui.model.operation import (
     StepRecord,
     UpdateOrder,
 )
+from plasmatui.model.parts import Part, PartKind
 from plasmatui.model.step import Effect
 from plasmatui.model.words import Health, Lifecycle, OperationState, Power, Severity, Stage
 from plasmatui.report.conditions import Condition, Work, condition_of, sign_of
@@ -302,7 +303,8 @@ async def test_a_drain_shows_what_it_waits_for(cockpit) -> None:
     ],
 )
 def test_a_card_names_a_finding_in_words(id_: str, evidence: tuple[str, ...], words: str) -> None:
-    finding = replace(MISSING, id=id_, evidence=evidence)
+    services = tuple(Part(line.partition(":")[0], PartKind.SERVICE) for line in evidence)
+    finding = replace(MISSING, id=id_, evidence=evidence, subjects=services)
     unready = NodeFacts(workloads=(WorkloadFacts("kubernetes", NOW, ready=False),))
     assert standing(NodeState("n1", ON, findings=(finding,), facts=unready), Glyphs(), NOW).word == words
 
