@@ -295,11 +295,8 @@ def reading(item: Json, name: str, kind: str, value: float | None = None, units:
     state = text(item, "Status", "State")
     health = _HEALTH.get(text(item, "Status", "Health"), "unknown")
     states = (state,) if state and state != "Enabled" else ()
-    if state == "Disabled" and kind not in (
-        "power supply",
-        "drive",
-        "volume",
-    ):  # what the BMC still reports is not measured
+    is_disabled_by_fault = kind in ("power supply", "drive", "volume")
+    if state == "Disabled" and not is_disabled_by_fault:  # what the BMC still reports is not measured
         value, health = None, "unknown"
     present = True if kind in ("power supply", "fan") and health != "unknown" else None
     return SensorReading(name or kind, kind, value, units, health, states, present, serial=text(item, "SerialNumber"))

@@ -476,7 +476,6 @@ def installed(store: Store, data: Path | None, machines: tuple[str, ...]) -> int
 
 
 def _say(store: Store, machines: tuple[str, ...], state: str) -> int:
-
     from plasmatui.pxe.service.once import StateFileError
 
     macs = list(dict.fromkeys(mac for machine in machines for mac in _macs(store, machine)))

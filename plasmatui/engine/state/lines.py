@@ -59,11 +59,8 @@ def describe(before: NodeState, event: Event) -> str:
         case FindingCleared():
             taken_over = payload.id == "quorum-at-risk"  # also cleared when an operation takes the missing voter
             known = any(each.id == payload.id for each in before.findings)
-            text = (
-                f"{payload.id} {'is no longer reported' if taken_over or not payload.repaired else 'resolved'}"
-                if known
-                else ""
-            )
+            ending = "resolved" if payload.repaired and not taken_over else "is no longer reported"
+            text = f"{payload.id} {ending}" if known else ""
         case OperationTouched():
             text = _operation(payload.number, payload.record)
         case LifecycleChanged():

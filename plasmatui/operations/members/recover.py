@@ -207,11 +207,8 @@ async def _about_last_good(node: str, site: Site) -> str:
 
 def _new_hardware(node: str, site: Site, now: Condition) -> str:
     """Return the way back for a silent node. From outside, a new card looks like any other dead network."""
-    return (
-        way_back(node, site)
-        if now.ssh and not (now.lives or now.boot_has_failed or now.in_rescue or now.disk_locked)
-        else ""
-    )
+    has_other_cause = now.lives or now.boot_has_failed or now.in_rescue or now.disk_locked
+    return "" if now.accepts_login or has_other_cause else way_back(node, site)
 
 
 def _left_out(node: str, site: Site) -> tuple[str, ...]:

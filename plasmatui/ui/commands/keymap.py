@@ -46,8 +46,9 @@ def long_name(key: str) -> str:
 
 
 _KEYS = frozenset(typed(key.value, None) for key in Keys)
-_SENT_AS = {"ctrl+i": "tab", "ctrl+m": "enter", "ctrl+h": "backspace"}
 """Keys that terminals send, besides characters."""
+
+_SENT_AS = {"ctrl+i": "tab", "ctrl+m": "enter", "ctrl+h": "backspace"}
 
 
 class Keymap:

@@ -120,9 +120,8 @@ class Tail(LinesPane, can_focus=False):
         from plasmatui.ui.logs.text import Look, line_parts
 
         width, height = self.size
-        events = _without_repeats(_without_start_up(sorted(self._events, key=lambda line: line.wall)))[
-            -max(1, height) :
-        ]
+        in_order = sorted(self._events, key=lambda line: line.wall)
+        events = _without_repeats(_without_start_up(in_order))[-max(1, height) :]
         name = max((len(line.node) or 1 for line, _ in events), default=1)
         look = Look(millis=False, narrow=True, width=width, name=name)
         lines = [
