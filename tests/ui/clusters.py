@@ -18,6 +18,7 @@ from plasmatui.model.health import (
     Trend,
 )
 from plasmatui.model.node import Finding, PowerState
+from plasmatui.model.parts import Part, PartKind
 from plasmatui.model.words import Health, Power, Severity
 from tests.ui.fake import NOW, FakeWorld, rack
 
@@ -27,7 +28,8 @@ UNASKED = "asked with `kubectl get nodes` on a control-plane node, not from here
 ENDS_SOON = Finding("certificate-ends-soon", Severity.WARNING, "The TLS certificate of a service ends soon.",
                     "Issue another one.", NOW - 65, ("prismnet: the certificate expires in 12 days",))  # fmt: skip
 SILENT = Finding("service-silent", Severity.ERROR, "A service of the cluster does not answer.",
-                 "Look at its journal.", NOW - 65, ("iam: no answer within 3 s",))  # fmt: skip
+                 "Look at its journal.", NOW - 65, ("iam: no answer within 3 s",),
+                 subjects=(Part("iam", PartKind.SERVICE),))  # fmt: skip
 
 
 def service(name: str, status: Health = Health.OK, message: str = "healthy", **more: Any) -> ServiceState:
