@@ -91,7 +91,7 @@ def usual(root: click.Group, context: click.Context, arguments: Sequence[str]) -
 
 def _is_for_manual(root: click.Group, context: click.Context, words: Sequence[str]) -> bool:
     """Whether these words after `help` ask for the manual, and not for the options of a command."""
-    if not _FOR_MANUAL.isdisjoint(words):
+    if not _FOR_MANUAL.isdisjoint(word.partition("=")[0] for word in words):
         return True
     name = ALIASES.get(words[0], words[0])
     return not name.startswith("-") and root.get_command(context, name) is None

@@ -67,6 +67,7 @@ def test_a_section_has_its_subsections_and_ends_before_the_next(typed):
         ("help sops", 2, "plasmatui help --search sops"),
         ("help ../../pyproject.toml", 2, "there is no command or page"),
         ("help glossary zebra", 2, "plasmatui help glossary --list"),
+        ("help --search=disk", 2, "does not take a value"),
         ("help --search", 2, "at least one word"),
         ("help --search (zebra[", 1, "no section of the manual"),
         ("help --search --list disk", 2, "exclude each other"),
