@@ -2,12 +2,23 @@
 
 from __future__ import annotations
 
+import msgspec
+
 from plasmatui import units
 from plasmatui.model import wire
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import TextLine, text_line
 
 _HEALTH = {"ok": "ok", "warning": "warning", "critical": "error", "failed": "error"}
+
+
+def faults_first(answer: wire.NodeAnswer) -> wire.NodeAnswer:
+    """Put failed sensors first, then those that warn. A server has more sensors than a screen has lines."""
+    if not answer.sensors:
+        return answer
+    ranks = {"error": 0, "warning": 1}
+    sensors = sorted(answer.sensors, key=lambda sensor: ranks.get(_HEALTH.get(sensor.health, ""), len(ranks)))
+    return msgspec.structs.replace(answer, sensors=tuple(sensors))
 
 
 def answer_lines(glyph: Glyphs, answer: wire.NodeAnswer) -> list[TextLine]:

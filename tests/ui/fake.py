@@ -218,7 +218,7 @@ class FakeEngine:
                 settings = {"Turbo": "Off" if name == "node04" else "On", "Shared": "[bold]"}
                 yield wire.NodeAnswer(name, bios=Bios("Maker M1", settings))
             elif body.what == "sensors":
-                yield wire.NodeAnswer(name, sensors=(SensorReading("CPU [/] Temp", "temperature", 41.0, "C", "ok"),))
+                yield wire.NodeAnswer(name, sensors=self.world.sensors)
             elif body.what == "refresh" and name == "node09":
                 yield wire.NodeAnswer(name, wire.Problem("bmc-unreachable", "no answer from 10.0.10.58"))
             else:
@@ -234,6 +234,7 @@ class FakeWorld:
     def __init__(self, nodes: tuple[Node, ...] | None = None, *, read_only: bool = False, cluster: str = "lab") -> None:
         self.nodes = rack() if nodes is None else nodes
         self.states = states(self.nodes)
+        self.sensors = (SensorReading("CPU [/] Temp", "temperature", 41.0, "C", "ok"),)
         self.cluster = cluster
         self.read_only = read_only
         self.asked: list[Any] = []

@@ -8,6 +8,7 @@ import msgspec
 import pytest
 
 from plasmatui.model import wire
+from plasmatui.model.bmc import SensorReading
 from plasmatui.model.event import EventLine
 from plasmatui.model.node import Node, NodeState, PowerState
 from plasmatui.model.operation import BootOrder, NodeRecord, OperationRecord, Pace
@@ -340,6 +341,19 @@ async def test_refresh_in_a_hardware_tab_asks_for_it_again(cockpit) -> None:
         await ui.press("ctrl+r")
         await ui.settle(lambda: len(ui.world.of(wire.Query)) == 2)
         assert {query.what for query in ui.world.of(wire.Query)} == {"sensors"}
+
+
+async def test_a_failed_sensor_is_in_sight_among_a_hundred(cockpit) -> None:
+    async with cockpit(size=(80, 24)) as ui:
+        ui.world.sensors = (
+            *(SensorReading(f"DIMM {number} Temp", "temperature", 35.0, "C", "ok") for number in range(100)),
+            SensorReading("Fan 3", "fan", 900.0, "RPM", "warning"),
+            SensorReading("PSU2 Status", "power supply", None, "", "critical"),
+        )
+        ui.main.spawn(ui.main.open_node("node03", "sensors"), "open")
+        await ui.settle(lambda: "DIMM 0 Temp" in ui.text())
+        shown = ui.text()
+        assert shown.index("PSU2 Status") < shown.index("Fan 3") < shown.index("DIMM 0 Temp")
 
 
 async def test_columns_follow_the_width(cockpit) -> None:

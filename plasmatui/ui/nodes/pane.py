@@ -11,7 +11,7 @@ from plasmatui import units
 from plasmatui.client import EngineError, EngineUnreachableError
 from plasmatui.model import wire
 from plasmatui.report.audit import audit_lines
-from plasmatui.report.hardware import answer_lines
+from plasmatui.report.hardware import answer_lines, faults_first
 from plasmatui.report.lines import Part, TextLine, text_line
 from plasmatui.ui.context import Context, context_of
 from plasmatui.ui.lines import Clicked, Line, LinesPane, wrapped
@@ -232,7 +232,7 @@ class NodeDetail(Vertical):
         lines: list[TextLine] = []
         try:
             async for answer in self.context.link.stream(wire.Query(what, (name,))):
-                lines += answer_lines(self.context.glyphs, answer)
+                lines += answer_lines(self.context.glyphs, faults_first(answer))
         except EngineError as error:
             lines = [text_line((error.problem.message, "role-error"))]
         except EngineUnreachableError as error:
