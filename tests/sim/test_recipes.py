@@ -103,11 +103,12 @@ def test_plans_warn_of_settings_that_our_network_hides(site, monkeypatch):
         flake.nodes["node07"].options = options_of("eno9")
         return flake
 
-    monkeypatch.setattr(evaluate, "load", with_settings)
     (site.flake / "nodes/node07/local.nix").write_text("{ networking.interfaces.eno9.mtu = 9000; }")
-    for order in ("update", "reprovision"):
-        assert "the settings for eno9" in " ".join(site.type(f"{order} node07 --plan").out.split())
-    follow(site, "update node07")
+    with monkeypatch.context() as patch:  # it must end before the site's own patch of this name
+        patch.setattr(evaluate, "load", with_settings)
+        for order in ("update", "reprovision"):
+            assert "the settings for eno9" in " ".join(site.type(f"{order} node07 --plan").out.split())
+        follow(site, "update node07")
     assert "eno9" in site.said[-1], "with -y, only the result can say it"
 
 

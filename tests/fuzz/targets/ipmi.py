@@ -11,6 +11,7 @@ from collections import deque
 from collections.abc import Callable
 from random import Random
 from typing import Any, Final
+from unittest import mock
 
 from plasmatui.bmc.controller import BmcError
 from plasmatui.bmc.ipmi import decoders as helper_module
@@ -355,11 +356,11 @@ class _Liar:
 
 def records(data: bytes) -> None:
     """SDR, SEL and FRU of a BMC that draws them by lot: what is clean, or one error; and an end."""
-    hostile.world().run(_records(Random(data)))
+    with mock.patch.object(helper_module, "COMMANDS", 400):
+        hostile.world().run(_records(Random(data)))
 
 
 async def _records(random: Random) -> None:
-    helper_module.COMMANDS = 400  # type: ignore[misc]
     liar = _Liar(random)
     helpers = Helpers(liar)
     read = random.choice((helpers.sensors, helpers.sel, helpers.inventory))
