@@ -32,6 +32,13 @@ def rack() -> Iterator[Site]:
         yield made
 
 
+@pytest.fixture(scope="module", autouse=True)
+def added(rack: Site):
+    """Every test needs the bare nodes in the cluster. The first one looks at the plan and the record of that."""
+    operator = Operator(rack)
+    return operator.plan(AddOrder(), "node01", "node05", "node06"), operator.run(AddOrder(), "node05", "node06")
+
+
 @pytest.fixture
 def operator(rack: Site) -> Operator:
     return Operator(rack)
@@ -93,15 +100,14 @@ def answer(operator: Operator, number: int, node: str, word: str) -> None:
     operator.ask(wire.ReleaseOperation(number, node, word))
 
 
-def test_nodes_are_added_to_the_cluster_that_lives(rack: Site, operator: Operator) -> None:
-    plan = operator.plan(AddOrder(), "node01", "node05", "node06")
+def test_nodes_are_added_to_the_cluster_that_lives(rack: Site, added) -> None:
+    plan, record = added
     taken, voter, worker = plan.nodes
     assert "it is in use" in taken.skipped
     assert "plasmatui reprovision node01" in taken.skipped
     assert any("node05 joins the cluster at https://node0" in note for note in voter.notes)
     assert [step.id for step in voter.steps][-4:] == ["start-join", "wait-first-boot", "see-health", "see-joined"]
     assert worker.steps[-1].id == "see-listed"
-    record = operator.run(AddOrder(), "node05", "node06")
     assert record.state is DONE, told(record)
     assert healthy_voters(rack) == [{f"node0{number}" for number in range(1, 6)}] * 2
     for group in rack.rack.rack.cluster.groups.values():
