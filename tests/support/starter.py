@@ -17,10 +17,8 @@ import contextlib
 import fcntl
 import functools
 import gc
-import importlib
 import marshal
 import os
-import pkgutil
 import runpy
 import select
 import shutil
@@ -38,6 +36,7 @@ from typing import Any, NoReturn
 
 import plasmatui
 from plasmatui.base.pidfd import open_process
+from tests.support.modules import import_all
 from tests.support.scripts import python_header
 
 ROOT = Path(plasmatui.__file__).parent.parent
@@ -234,9 +233,7 @@ def _import_screen() -> None:
 
 def _import_all(package: str, *left_out: str) -> None:
     gc.disable()
-    for module in pkgutil.walk_packages(importlib.import_module(package).__path__, f"{package}."):
-        if not module.name.startswith(left_out) and not module.name.endswith("__main__"):
-            importlib.import_module(module.name)
+    import_all(package, *left_out)
     gc.freeze()
     gc.enable()
 

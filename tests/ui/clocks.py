@@ -4,8 +4,6 @@ and no test waits."""
 from __future__ import annotations
 
 import asyncio
-import importlib
-import pkgutil
 import sys
 import time
 from typing import Any
@@ -14,10 +12,9 @@ import pytest
 from textual import _wait, pilot  # noqa: F401 - it imports a clock
 from textual.notifications import Notification
 
-import plasmatui.ui
+from tests.support.modules import import_all
 
-for _module in pkgutil.walk_packages(plasmatui.ui.__path__, "plasmatui.ui."):
-    importlib.import_module(_module.name)  # one that is loaded during a test would keep that test's clock
+import_all("plasmatui.ui")  # `_IMPORTED` must see them all
 
 
 async def _wait_for_idle(*_: object, **__: object) -> None:

@@ -1,0 +1,73 @@
+"""No file of tests decides the result of the next one in its worker."""
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+ROOT = Path(__file__).parents[2]
+
+FILES = {
+    "test_1_sets.py": """
+def test_command():
+    units.show_in(units.Zone.LOCAL)
+    hints.use(lambda: "--sim")
+    os.environ["SET_BY_A_COMMAND"] = "1"
+""",
+    "test_2_reads.py": """
+def test_new_process():
+    assert units.zone() is units.Zone.UTC
+    assert hints.pasteable("plasmatui nodes") == "plasmatui nodes"
+    assert "SET_BY_A_COMMAND" not in os.environ
+""",
+    "test_3_patches.py": """
+def test_patches_end_in_the_wrong_order(monkeypatch):
+    with pytest.MonkeyPatch.context() as site:
+        site.setattr(units, "size", str)
+        monkeypatch.setattr(units, "size", repr)
+""",
+    "test_4_imports.py": """
+def test_first_import_during_a_patch(monkeypatch):
+    from tests.support.environment import user_name as stand_in
+
+    monkeypatch.setattr("plasmatui.sim.toyflake.load", stand_in)
+    from plasmatui.sim.tools import evaluate
+
+    assert evaluate.load is not stand_in
+""",
+    "test_5_adds.py": """
+def test_new_method():
+    from tests.support.environment import user_name as stand_in
+
+    units.Zone.describe = stand_in
+""",
+}
+
+
+def test_settings_are_undone_and_a_stand_in_that_stays_fails_its_own_file(tmp_path):
+    for name, text in FILES.items():
+        (tmp_path / name).write_text(
+            f"import os, pytest\nfrom plasmatui import units\nfrom plasmatui.cli import hints\n{text}"
+        )
+    done = subprocess.run(
+        [
+            sys.executable,
+            "-m",
+            "pytest",
+            "-q",
+            "-p",
+            "tests.support.leaks",
+            "--rootdir",
+            tmp_path,
+            "-c",
+            os.devnull,
+            tmp_path,
+        ],
+        env=os.environ | {"PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "PYTEST_ADDOPTS": ""},
+        cwd=ROOT,
+        capture_output=True,
+        text=True,
+    )
+    assert "5 passed, 2 errors" in done.stdout, done.stdout + done.stderr
+    assert "test_3_patches.py leaves these changed: plasmatui.units.size\n" in done.stdout
+    assert "test_5_adds.py leaves these changed: plasmatui.units.Zone.describe\n" in done.stdout
