@@ -6,6 +6,7 @@ Chance decides which files share a worker. Without this check, a stand-in that s
 from __future__ import annotations
 
 import contextlib
+import functools
 import os
 import sys
 from collections.abc import Iterator
@@ -31,17 +32,20 @@ def pytest_collection_finish() -> None:
     import_all("plasmatui", "plasmatui._moved", "plasmatui.pxe.rpc")  # the last one needs an optional library
 
 
-def _namespaces() -> Namespaces:
-    """Return what the product's imported modules and their classes hold now."""
-    modules = {
-        name: vars(module).copy() for name, module in sys.modules.copy().items() if name.startswith("plasmatui.")
-    }
+@functools.cache
+def _owners() -> dict[str, object]:
+    """Return the product's modules and their classes. A moved module counts once, under its present name."""
+    modules = {module.__name__: module for name, module in sys.modules.copy().items() if name.startswith("plasmatui.")}
     return modules | {
-        f"{place}.{name}": vars(value).copy()
-        for place, namespace in modules.items()
-        for name, value in namespace.items()
+        f"{place}.{name}": value
+        for place, module in modules.items()
+        for name, value in vars(module).items()
         if isinstance(value, type) and value.__module__ == place
     }
+
+
+def _namespaces() -> Namespaces:
+    return {place: vars(owner).copy() for place, owner in _owners().items()}
 
 
 def _is_stand_in(value: object) -> bool:
@@ -51,7 +55,7 @@ def _is_stand_in(value: object) -> bool:
 def _replaced(before: Namespaces, after: Namespaces) -> Iterator[str]:
     """Name what has another value. A name that is new counts only if a test has defined its value."""
     for place, namespace in after.items():
-        old = before.get(place, {})
+        old = before[place]
         if namespace == old:
             continue
         yield from (f"{place}.{name}" for name in namespace.keys() & old.keys() if namespace[name] != old[name])

@@ -13,12 +13,19 @@ def test_command():
     units.show_in(units.Zone.LOCAL)
     hints.use(lambda: "--sim")
     os.environ["SET_BY_A_COMMAND"] = "1"
+    with pytest.deprecated_call():
+        import plasmatui.bmc.helpers
 """,
     "test_2_reads.py": """
 def test_new_process():
     assert units.zone() is units.Zone.UTC
     assert hints.pasteable("plasmatui nodes") == "plasmatui nodes"
     assert "SET_BY_A_COMMAND" not in os.environ
+
+def test_first_use_in_a_module_that_also_has_its_old_name():
+    from plasmatui.bmc.ipmi import decoders
+
+    decoders._threads()
 """,
     "test_3_patches.py": """
 def test_patches_end_in_the_wrong_order(monkeypatch):
@@ -49,25 +56,14 @@ def test_settings_are_undone_and_a_stand_in_that_stays_fails_its_own_file(tmp_pa
         (tmp_path / name).write_text(
             f"import os, pytest\nfrom plasmatui import units\nfrom plasmatui.cli import hints\n{text}"
         )
+    (tmp_path / "pytest.ini").touch()
     done = subprocess.run(
-        [
-            sys.executable,
-            "-m",
-            "pytest",
-            "-q",
-            "-p",
-            "tests.support.leaks",
-            "--rootdir",
-            tmp_path,
-            "-c",
-            os.devnull,
-            tmp_path,
-        ],
+        [sys.executable, "-m", "pytest", "-q", "-p", "tests.support.leaks", tmp_path],
         env=os.environ | {"PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "PYTEST_ADDOPTS": ""},
         cwd=ROOT,
         capture_output=True,
         text=True,
     )
-    assert "5 passed, 2 errors" in done.stdout, done.stdout + done.stderr
+    assert "6 passed, 2 errors" in done.stdout, done.stdout + done.stderr
     assert "test_3_patches.py leaves these changed: plasmatui.units.size\n" in done.stdout
     assert "test_5_adds.py leaves these changed: plasmatui.units.Zone.describe\n" in done.stdout
