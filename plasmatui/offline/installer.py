@@ -16,6 +16,7 @@ import socksio
 
 from plasmatui import units
 from plasmatui.inventory.catalogue import ARCHITECTURES
+from plasmatui.offline.proxy_transport import ProxyTransport
 from plasmatui.pxe.images.access import fitting_keys, grant_access, write_script
 from plasmatui.pxe.images.boot_files import CHUNK, LARGEST_INITRD, ImageError, read_initrd
 from plasmatui.pxe.images.contents import check_contents
@@ -108,7 +109,9 @@ def _chunks(source: str, name: str, max_bytes: int, progress: Progress) -> Itera
 def _client(on_request: Callable[[httpx.Request], None]) -> httpx.Client:
     """Return a client with the proxy and the certificates that the environment names."""
     try:
-        return httpx.Client(timeout=TIMEOUT, follow_redirects=True, event_hooks={"request": [on_request]})
+        return httpx.Client(
+            transport=ProxyTransport(), timeout=TIMEOUT, follow_redirects=True, event_hooks={"request": [on_request]}
+        )
     except (ValueError, httpx.InvalidURL):  # its message can quote the proxy's password
         raise FetchError(
             "the proxy settings cannot be used: check http_proxy, https_proxy, all_proxy and no_proxy. A proxy's "

@@ -7,6 +7,7 @@ import base64
 import contextlib
 import random
 import re
+import socket
 import subprocess
 import threading
 from http.server import BaseHTTPRequestHandler, HTTPServer
@@ -336,3 +337,15 @@ def test_unknown_kind_of_proxy_is_explained_without_its_password(site, server, m
     assert site.fetch(server[0]) == 1
     said = capsys.readouterr().err
     assert ("socks5h://" in said, "S3cret" in said) == (True, False)
+
+
+@pytest.mark.parametrize(
+    ("no_proxy", "code"),
+    [("fd00::/8,127.0.0.0/8", 0), ("example.org, 127.0.0.1", 0), ("*", 0), ("fd00::/8,10.0.0.0/8,::1", 1)],
+)
+def test_no_proxy_may_name_networks(site, server, monkeypatch, no_proxy, code):
+    with socket.socket() as dead_proxy:
+        dead_proxy.bind(("127.0.0.1", 0))
+        monkeypatch.setenv("http_proxy", f"127.0.0.1:{dead_proxy.getsockname()[1]}")
+        monkeypatch.setenv("no_proxy", no_proxy)
+        assert site.fetch(server[0]) == code

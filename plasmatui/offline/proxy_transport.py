@@ -1,0 +1,43 @@
+"""Sends each download through the proxy that the environment names, and reads `no_proxy` as curl does.
+
+httpx takes each entry of `no_proxy` for a URL. So it ignores `10.0.0.0/8`, and `fd00::/8` makes it fail.
+"""
+
+from __future__ import annotations
+
+from ipaddress import ip_address, ip_network
+from urllib.request import getproxies, proxy_bypass
+
+import httpx
+
+
+class ProxyTransport(httpx.BaseTransport):
+    """Raises ValueError or httpx.InvalidURL for a proxy that cannot be used, OSError for unreadable certificates."""
+
+    def __init__(self) -> None:
+        settings = getproxies()
+        self._exceptions = settings.get("no", "").replace(",", " ").split()
+        self._direct = httpx.HTTPTransport()
+        self._proxies: dict[str, httpx.HTTPTransport] = {}
+        for scheme in ("http", "https"):
+            address = settings.get(scheme) or settings.get("all")
+            if address and "*" not in self._exceptions:
+                url = address if "://" in address else f"http://{address}"
+                self._proxies[scheme] = httpx.HTTPTransport(proxy=url)
+
+    def handle_request(self, request: httpx.Request) -> httpx.Response:
+        url = request.url
+        if proxy_bypass(url.netloc.decode()) or any(_is_in(url.host, entry) for entry in self._exceptions):
+            return self._direct.handle_request(request)
+        return self._proxies.get(url.scheme, self._direct).handle_request(request)
+
+    def close(self) -> None:
+        for transport in (self._direct, *self._proxies.values()):
+            transport.close()
+
+
+def _is_in(host: str, network: str) -> bool:
+    try:
+        return ip_address(host) in ip_network(network, strict=False)
+    except ValueError:  # one of them is a name
+        return False
