@@ -118,6 +118,20 @@ def test_renewed_lock_is_written_only_when_a_node_runs_the_new_system(rack, monk
     assert json.loads(lock.read_text())["nodes"] == nodes
 
 
+def test_failed_renewal_names_its_remedy(rack, monkeypatch):
+    async def rate_limited(argv, env, listen, **options):
+        if "--refresh" not in argv:
+            return await run_local(argv, env, listen, **options)
+        listen(b"error: unable to download 'https://api.github.com/x': HTTP error 403\nAPI rate limit exceeded\n")
+        return programs.Ran(1, b"")
+
+    run_local = programs.run_local
+    with monkeypatch.context() as patch:
+        patch.setattr(programs, "run_local", rate_limited)
+        (refused,) = Operator(rack).plan(UpdateOrder(renew_lock=True), "node02").nodes
+    assert "access-tokens = github.com=TOKEN" in refused.skipped
+
+
 def test_installed_node_gets_another_layout_only_when_its_disks_are_wiped(rack):
     flake, operator = rack.rack.rack.provisioning.flake, Operator(rack)
     (flake / "flake.nix").unlink()

@@ -97,6 +97,19 @@ rules:
       of the files.
     example: 'error: repository path ''/srv/x'' is not owned by current user'
 
+  # nix 2.8 first runs `git diff`, which takes a repository of another user for a plain directory.
+  - id: build-failed
+    match:
+      - 'warning: Not a git repository\. Use --no-index'
+      - 'program ''git'' failed with exit code 129'
+    cause: git does not read the flake's repository, probably because it belongs to another user
+    remedy: >-
+      Run `git config --global --add safe.directory DIRECTORY` with the flake's directory, as the user who runs
+      plasmatui, or make that user the owner of the files.
+    example: |-
+      warning: Not a git repository. Use --no-index to compare two paths outside a working tree
+      error: program 'git' failed with exit code 129
+
   - id: build-failed
     match: ${GIT_FAILED}
     follow:

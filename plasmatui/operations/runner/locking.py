@@ -167,7 +167,8 @@ async def _metadata(reference: str, inventory: Inventory, *options: str) -> Lock
     messages = bytearray()
     ran = await programs.run_local(argv, nix_environment(inventory), messages.extend)
     if ran.code != 0:
-        raise ValueError(explain(ran.code, bytes(messages)).message)
+        failure = explain(ran.code, bytes(messages))
+        raise ValueError(f"{failure.message}. {failure.remedy}" if failure.remedy else failure.message)
     found = flake.parse_locked(ran.out)
     return msgspec.structs.replace(found, unlocked=await asyncio.to_thread(lockfile.unlocked, found, ran.out))
 
