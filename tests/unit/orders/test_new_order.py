@@ -51,8 +51,10 @@ def test_three_files_make_an_order(tmp_path: Path) -> None:
     found = FILES.findall((ROOT / "docs/develop/extending.md").read_text())
     assert [Path(name).parts[0] for name, _ in found] == ["plasmatui", "plasmatui", "tests"]
     for name, text in found:
-        assert not (tmp_path / name).exists()
-        (tmp_path / name).write_text(textwrap.dedent(text))
+        (tmp_path / name).write_text(textwrap.dedent(text))  # a reader may have typed the example into the clone
+    if ruff := shutil.which("ruff", path=Path(sys.executable).parent):
+        shutil.copy(ROOT / "pyproject.toml", tmp_path)
+        subprocess.run((ruff, "check", "--no-cache", *(name for name, _ in found)), cwd=tmp_path, check=True)
     (tmp_path / "tests/unit/orders/test_seen.py").write_text(SEEN)
     tests = ("engine/test_blink.py", "unit/orders/test_declarations.py", "unit/orders/test_seen.py")
     command = (sys.executable, "-m", "pytest", "-q", "-c", str(ROOT / "pyproject.toml"), "--rootdir=.",
