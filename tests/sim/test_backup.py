@@ -22,6 +22,7 @@ import pytest
 from plasmatui.model import wire
 from plasmatui.model.operation import BackupOrder, OperationRecord, Pace, RecoverClusterOrder, RestoreOrder
 from plasmatui.model.words import OperationState, StepResult
+from plasmatui.operations.backup import restore
 from tests.support.operator import Operator, node_of, step_of, told
 from tests.support.quicksite import quick_site
 from tests.support.site import Site
@@ -183,6 +184,37 @@ def test_data_that_is_a_mount_point_is_refused_before_its_service_stops(
     assert (part.state, part.error) == (FAILED, "restore-failed"), told(record)
     assert "/var/lib/chainfire is a mount point" in part.message
     assert step_of(part, "stop-chainfire") is None
+
+
+def test_restore_without_room_is_refused_before_its_service_stops(rack, operator, backup, monkeypatch) -> None:
+    monkeypatch.setattr("plasmatui.operations.backup.restore.MARGIN", 10**15)
+    part = node_of(operator.run(RestoreOrder(str(backup), ("chainfire",)), "node03"), "node03")
+    assert (part.error, step_of(part, "stop-chainfire")) == ("no-space", None)
+
+
+def test_backup_without_room_is_refused_before_its_service_stops(rack, operator, tmp_path, monkeypatch) -> None:
+    monkeypatch.setattr("plasmatui.backups.writer.free_bytes", lambda _: 1000)
+    part = node_of(operator.run(BackupOrder(str(tmp_path)), "node03"), "node03")
+    assert (part.error, step_of(part, "stop-chainfire")) == ("no-space", None)
+    assert part.message.endswith("kB free; nothing was stopped")
+
+
+@pytest.mark.parametrize(("damage", "error"), [("content", "differ from the backup"), ("mode", "another owner, mode")])
+def test_files_that_arrive_damaged_never_replace_the_data(rack, operator, backup, monkeypatch, damage, error) -> None:
+    files, compare = rack.rack.rack.nodes["node03"].machine.system.files, restore._compare
+
+    async def damage_then_compare(work, item):
+        path = next(f"{item.beside}/{each.path}" for each in item.contents.members if each.kind == "file")
+        if damage == "content":
+            files.write(path, b"damaged")
+        else:
+            files.chmod(path, 0o777)
+        await compare(work, item)
+
+    monkeypatch.setattr(restore, "_compare", damage_then_compare)
+    part = node_of(operator.run(RestoreOrder(str(backup), ("chainfire",)), "node03"), "node03")
+    assert (part.error, error in part.message, step_of(part, "place-chainfire")) == ("restore-failed", True, None)
+    assert active(rack, "node03", "chainfire")
 
 
 def test_a_configuration_behind_a_link_and_none_at_all(rack: Site, operator: Operator, tmp_path: Path) -> None:

@@ -8,6 +8,7 @@ from plasmatui.model import wire
 from plasmatui.model.operation import InstallOrder, ProvisionOrder
 from plasmatui.model.words import OperationState
 from plasmatui.operations.install import anywhere
+from plasmatui.remote.fence import fenced
 from plasmatui.sim import toyflake
 from plasmatui.sim.host.commands import erase
 from plasmatui.sim.host.disk import Partition
@@ -88,3 +89,28 @@ def test_disko_does_not_run_if_the_confirmed_disk_cannot_be_cleared(monkeypatch)
         disk = site.rack.rack.nodes["node01"].machine.disks[0]
         assert (cleared, disk.wipes) == ([disk.path], 0)
         assert "bcache0" in node_of(record, "node01").message
+
+
+def test_layout_must_fit_a_disk_whose_size_the_plan_did_not_know() -> None:
+    with quick_site(nodes=1, on=0) as site:
+        directory = site.inventory.parent / "flake"
+        flake = toyflake.load(directory)
+        flake.nodes["node01"].volumes = (("root", "64G"),)
+        toyflake.save(directory, flake)
+        disk = site.rack.rack.nodes["node01"].machine.disks[0]
+        disk.size = 40 * 10**9
+        site.engine()
+        site.consoles_open(1)
+        operator = Operator(site)
+        record = operator.ended(operator.start(ProvisionOrder(), "node01"))
+        assert (node_of(record, "node01").error, disk.wipes) == ("install-no-space", 0), told(record)
+
+
+def test_node_is_installed_with_the_fencing_tokens_of_a_shared_store(monkeypatch) -> None:
+    monkeypatch.setattr("plasmatui.operations.runner.work.fenced", lambda node, _: fenced(node, 7))
+    with quick_site(nodes=1, on=0) as site:
+        site.engine()
+        site.consoles_open(1)
+        operator = Operator(site)
+        record = operator.ended(operator.start(ProvisionOrder(), "node01"))
+        assert record.state is OperationState.DONE, told(record)

@@ -181,6 +181,19 @@ def test_services_that_do_not_use_the_nodes_files_are_not_called_done(rack: Site
     assert in_the_secrets(rack, "node02") == before
 
 
+def test_key_that_another_tool_has_linked_is_not_replaced(rack: Site, operator: Operator) -> None:
+    files, path = rack.rack.rack.nodes["node02"].machine.system.files, f"{SECRETS}/node02-key.pem"
+    before = in_the_secrets(rack, "node02")
+    files.rename(path, "/root/decrypted")
+    files.link(path, "/root/decrypted")
+    try:
+        assert "such as sops or agenix" in operator.plan(CertsRotateOrder(), "node02").nodes[0].skipped
+        assert (files.resolve(path), in_the_secrets(rack, "node02")) == ("/root/decrypted", before)
+    finally:
+        files.remove(path)
+        files.rename("/root/decrypted", path)
+
+
 def test_a_service_that_keeps_an_ended_certificate_is_not_called_done(rack: Site, operator: Operator) -> None:
     before = in_the_secrets(rack, "node02")
     rack.rack.fault("node02", "certificate-expired")

@@ -89,7 +89,7 @@ async def _room(work: NodeWork, order: BackupOrder, needed: int) -> None:
             f"{work.node}: the backup needs {units.size(needed)}, but {order.directory} on this host has only "
             f"{units.size(free)} free"
         )
-        raise NodeFailedError("no-space", f"{text} free; nothing was stopped")
+        raise NodeFailedError("no-space", f"{text}; nothing was stopped")
 
 
 async def _turn(work: NodeWork, order: BackupOrder) -> Path:

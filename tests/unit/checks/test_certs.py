@@ -365,3 +365,11 @@ def test_a_key_is_made_once_and_privately(tmp_path: Path) -> None:
         public_line(str(key))
     with pytest.raises(KeyFileError, match="No such file"):
         make_key(str(tmp_path / "nowhere/key"), "")
+
+
+def test_empty_passphrase_makes_no_unprotected_ca(inventory: Inventory, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("CA_PASSPHRASE", "")
+    plan = make_plan(inventory, inventory.nodes, renew=False)
+    with pytest.raises(IssueError, match="passphrase is empty"):
+        issue(inventory, plan, Secret(env="CA_PASSPHRASE"))
+    assert not list(plan.directory.rglob("*.pem"))

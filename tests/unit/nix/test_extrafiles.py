@@ -177,3 +177,13 @@ def test_what_the_configuration_reads_must_be_there(site: Inventory) -> None:
     inspect("node01", site, reads=["node01-cert.pem"])
     with pytest.raises(SecretsError, match=r"lacks ca-cert\.pem, .*: plasmatui certs issue node01"):
         inspect("node01", site, reads=["node01-cert.pem", "ca-cert.pem"])
+
+
+@pytest.mark.parametrize("mode", [0o640, 0o604])
+def test_disk_passphrase_that_others_can_read_is_refused(site: Inventory, tmp_path: Path, mode: int) -> None:
+    key = tmp_path / "secrets/node01/passphrase"  # a name that does not show it to be a key
+    put(key, "hunter2", mode)
+    with pytest.raises(SecretsError, match="passphrase is a key that others can read"):
+        inspect("node01", site, ("/tmp/passphrase",))
+    key.chmod(0o600)
+    assert inspect("node01", site, ("/tmp/passphrase",)).keys

@@ -8,8 +8,12 @@ from typing import Any
 import pytest
 
 from plasmatui.model.node import Node
+from plasmatui.nix.configuration import Configuration
 from plasmatui.nix.disks.disks import Disk
+from plasmatui.nix.disks.layout import Layout
 from plasmatui.operations.install import disks
+from plasmatui.operations.install.needs import check_login
+from plasmatui.operations.runner.endings import NodeFailedError
 
 SAMSUNG = "/dev/disk/by-id/nvme-SAMSUNG_MZ_S1"
 LINKS = ("/dev/disk/by-id/nvme-eui.002538", SAMSUNG, "/dev/disk/by-path/pci-1")
@@ -30,3 +34,9 @@ async def test_a_name_that_may_change_has_a_better_one(
     found, notes = await disks.installer_disks("n1", SimpleNamespace(inventory=lambda: inventory))  # type: ignore[arg-type]
     assert [disk.name for disk in found] == [named]
     assert [f"replace {named} by {better}" in note for note in notes] == [True] * bool(better)
+
+
+async def test_layout_that_asks_for_a_passphrase_is_refused() -> None:
+    configuration = Configuration(Layout(), script="zpool create -O keylocation=prompt rpool /dev/sda")
+    with pytest.raises(NodeFailedError, match="nobody can type one"):
+        await check_login("n1", None, configuration, boots=False)

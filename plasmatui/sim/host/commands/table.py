@@ -89,7 +89,8 @@ def shell_of(call: Call, user: str | None = None) -> Shell:
 
 async def _shell(call: Call) -> int:
     """`sh -c LINE`, or a script from the input."""
-    arguments = [word for word in call.arguments if word not in ("-l", "-e", "-u", "-x", "-eu", "-eux", "--", "-s")]
+    options = ("-l", "-e", "-u", "-x", "-eu", "-eux", "--", "-s")
+    arguments = list(itertools.dropwhile(options.__contains__, call.arguments))  # later words belong to the script
     shell = shell_of(call)
     if arguments[:1] in (["-c"], ["-lc"], ["-ec"]):
         script = arguments[1] if len(arguments) > 1 else ""
