@@ -11,6 +11,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+from plasmatui.base.proxies import proxy_hint
+
 MAX_BYTES: Final = 1 << 20
 """Bytes of each output that are kept, unless the caller names another limit."""
 
@@ -70,7 +72,7 @@ async def failure_of(argv: Sequence[str], *, timeout: float, stdin: bytes = b"")
         pipe.close()
         await asyncio.wait_for(program.exited.wait(), timeout)
     except TimeoutError:
-        return f"{argv[0]} did not end within {timeout:g} s"
+        return f"{argv[0]} did not end within {timeout:g} s{proxy_hint()}"
     finally:
         if not program.exited.is_set():
             await _stop(transport.get_pid(), program.exited.wait)
@@ -79,7 +81,7 @@ async def failure_of(argv: Sequence[str], *, timeout: float, stdin: bytes = b"")
     if transport.get_returncode() == 0:
         return ""
     last = program.tail.decode(errors="replace").strip().splitlines()[-1:]
-    return ": ".join((f"{argv[0]} ended with status {transport.get_returncode()}", *last))
+    return ": ".join((f"{argv[0]} ended with status {transport.get_returncode()}{proxy_hint()}", *last))
 
 
 async def run(

@@ -24,6 +24,21 @@ def direct_environment() -> dict[str, str]:
     return {name: value for name, value in os.environ.items() if name not in hidden}
 
 
+def proxy_hint() -> str:
+    """Return what to add to the error of a hook or password command, if it ran with a proxy that `setup` has copied.
+
+    Nobody has chosen that proxy for this command, so nobody would suspect it.
+    """
+    copied = os.environ.get(FROM_SETUP, "").split()
+    names = [name for name in PROXY_VARIABLES if name in copied and name.lower() != "no_proxy" and os.environ.get(name)]
+    if not names:
+        return ""
+    return (
+        f" (it ran with the proxy in {', '.join(names)}; list internal servers in no_proxy, or remove the proxy with "
+        "`plasmatui setup --no-http-proxy`)"
+    )
+
+
 def mask_proxy_passwords() -> None:
     """Mask them from now on: curl and git quote a proxy's address in some errors."""
     for name in PROXY_VARIABLES:

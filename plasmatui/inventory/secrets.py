@@ -10,6 +10,7 @@ from dataclasses import dataclass, fields, is_dataclass
 from pathlib import Path
 
 from plasmatui.base import masking
+from plasmatui.base.proxies import proxy_hint
 
 COMMAND_LIMIT = 10.0
 """Timeout in seconds for a secret's command."""
@@ -134,14 +135,14 @@ def _from_command(command: tuple[str, ...]) -> str:
             command, stdin=subprocess.DEVNULL, capture_output=True, timeout=COMMAND_LIMIT, check=False
         )
     except subprocess.TimeoutExpired:
-        raise SecretError(f"command {command[0]} took longer than {COMMAND_LIMIT:.0f} s") from None
+        raise SecretError(f"command {command[0]} took longer than {COMMAND_LIMIT:.0f} s{proxy_hint()}") from None
     except (OSError, ValueError) as error:
         raise SecretError(f"command {command[0]}: {error}") from None
     if done.returncode != 0:
-        raise SecretError(f"command {command[0]} ended with code {done.returncode}")
+        raise SecretError(f"command {command[0]} ended with code {done.returncode}{proxy_hint()}")
     origin = f"the output of command {command[0]}"
     if not (secret := _line(_text(done.stdout, origin), origin)):
-        raise SecretError(f"{origin} is empty, expected the secret in it")
+        raise SecretError(f"{origin} is empty, expected the secret in it{proxy_hint()}")
     return secret
 
 

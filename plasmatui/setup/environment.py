@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from pathlib import Path
 from typing import Final
 
@@ -47,6 +47,18 @@ class EnvironmentFile:
     def has_only_download_settings(self) -> bool:
         return self._written.keys() - self._from_setup == {FROM_SETUP}
 
+    @property
+    def has_proxy_from_setup(self) -> bool:
+        return not (self._from_setup & self._written.keys()).isdisjoint(PROXY_VARIABLES)
+
+    def remove_download_settings(self) -> list[str]:
+        """Remove the variables that `setup` has copied from a shell, and return their names."""
+        names = sorted(self._from_setup & self._written.keys())
+        if names:
+            # The empty list stays, so that the file is still known to hold no secret of the user.
+            self._save([*self._lines_without([*names, FROM_SETUP]), f'{FROM_SETUP}=""'])
+        return names
+
     def changes_for(self, settings: Mapping[str, str]) -> dict[str, str]:
         """Return the variables to write, so that the file has these settings. Those of the user win, in either case."""
         of_user = {name.lower() for name in self._written.keys() - self._from_setup}
@@ -60,9 +72,15 @@ class EnvironmentFile:
 
     def write(self, variables: Mapping[str, str]) -> None:
         """Add or replace variables. Only the owner can read the file afterwards."""
-        lines = self._text.removesuffix("\n").split("\n") if self._text else []
-        lines = [line for line in lines if line.partition("=")[0].strip() not in variables]
+        lines = self._lines_without(variables)
         lines += [f"{name}={_quoted(value)}" for name, value in variables.items()]
+        self._save(lines)
+
+    def _lines_without(self, names: Collection[str]) -> list[str]:
+        lines = self._text.removesuffix("\n").split("\n") if self._text else []
+        return [line for line in lines if line.partition("=")[0].strip() not in names]
+
+    def _save(self, lines: list[str]) -> None:
         write_atomic(self._path, os.fsencode("".join(f"{line}\n" for line in lines)))
 
 

@@ -63,7 +63,7 @@ async def read_candidates(ssh: Sequence[str]) -> list[Candidate]:
     ]
 
 
-def generate(files: Files, *, emergency_access: bool = False) -> list[str]:
+def generate(files: Files, *, emergency_access: bool = False, new_password: bool = False) -> list[str]:
     """Write the flake, or bring it up to date with the inventory. Return sentences for the user.
 
     Raises:
@@ -74,7 +74,9 @@ def generate(files: Files, *, emergency_access: bool = False) -> list[str]:
     kept = Request(prepared.inventory, prepared.site).replacing(files.flake).notices(("flake",))
     files.claim(files.flake, files.flake.parent / MANIFEST)
     is_new = not was_rendered(files.flake) and not is_there(files.flake / "flake.nix")
-    notes = [_write_console_password(files)] if is_new or emergency_access else []
+    notes = []
+    if is_new or emergency_access or new_password:
+        notes.append(_write_console_password(files, renew=new_password))
     notes += generate_again(prepared.inventory, replace_edits=True)
     if not is_there(authorized := files.flake / "authorized_keys"):
         write_atomic(authorized, "".join(f"{key}\n" for key in keys).encode(), 0o644)
@@ -88,19 +90,23 @@ def generate(files: Files, *, emergency_access: bool = False) -> list[str]:
     return [*notes, *map(str, kept)]
 
 
-def _write_console_password(files: Files) -> str:
+def _write_console_password(files: Files, *, renew: bool = False) -> str:
     """Create the password unless the site has one, and put its hash into the flake. Return a sentence for the user."""
     file = console_password_file(files.inventory)
     hashed = files.flake / HASH_FILE
     former = text_of(hashed).strip()
-    if not is_there(file):
-        if former:
-            return (
-                f"The nodes have a console password already, and it stays. This host lacks it: copy it to {file} from "
-                "the host that made it. To replace it, write a new one there, and run this command again."
-            )
+    if former and not renew and not is_there(file):
+        return (
+            f"warning: the nodes' console password was not changed. This host lacks it: copy it to {file} from the "
+            "host that made it. To replace it, run `plasmatui setup flake --new-console-password`."
+        )
+    if renew or not is_there(file):
         make_private(files.passwords)
         files.claim(file)
+        if is_there(file):  # each node accepts only that one until its next update
+            previous = file.with_name(f"{file.name}.{secrets.token_hex(4)}.old")
+            files.claim(previous)
+            write_atomic(previous, file.read_bytes())
         write_atomic(file, f"{secrets.token_hex(16)}\n".encode())
     try:
         new = hash_password(read_password(file), former)

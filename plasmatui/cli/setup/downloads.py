@@ -7,29 +7,63 @@ from pathlib import Path
 
 from plasmatui.base.proxies import PROXY_VARIABLES
 from plasmatui.cli.output import clean, note
+from plasmatui.cli.setup.questions import Questions
 from plasmatui.setup.environment import EnvironmentFile, download_settings
 from plasmatui.setup.files import Files
 
 
-def keep_download_settings(files: Files) -> bool:
-    """Return whether the engine's variables have changed, so that it needs a restart. Values are never printed."""
+def keep_download_settings(
+    files: Files, questions: Questions | None = None, wanted: bool | None = None, *, has_units: bool = False
+) -> bool:
+    """Return whether the engine's variables have changed, so that it needs a restart. Values are never printed.
+
+    Args:
+        wanted: the answer of --http-proxy or --no-http-proxy.
+        has_units: the site runs already. A proxy could break its hooks and password commands, so somebody must say yes.
+    """
+    if wanted is False:
+        return _remove_download_settings(files)
     settings = download_settings()
     if not settings:
+        if wanted:
+            note("warning: --http-proxy has no effect, because this shell has no variable such as https_proxy.")
         return False
     if _is_managed_elsewhere(files.environment):
         names = ", ".join(settings)
         note(clean(f"{files.environment} is left as it is. For downloads, the engine needs these in it: {names}"))
         return False
-    changes = EnvironmentFile(files.environment).changes_for(settings)
+    environment = EnvironmentFile(files.environment)
+    changes = environment.changes_for(settings)
     if not changes:
         return False
-    files.create_environment(changes)
     names = ", ".join(name for name in changes if name in settings)
+    has_proxy = not changes.keys().isdisjoint(PROXY_VARIABLES)
+    if wanted is None:
+        wanted = not has_units or environment.has_proxy_from_setup
+        if questions is not None and questions.interactive and (has_proxy or has_units):
+            note(f"This shell has {names}. The engine needs them if downloads work only with them.")
+            note("Hooks and password commands get them too. Internal servers must then be listed in no_proxy.")
+            wanted = questions.confirm("Give these variables to the engine?", default=wanted)
+    if not wanted:
+        note(f"The engine does not get {names} of this shell. To change that, run `plasmatui setup --http-proxy`.")
+        return False
+    files.create_environment(changes)
     note(clean(f"wrote {files.environment}, with {names} of this shell. The engine reads it when it starts."))
-    if not changes.keys().isdisjoint(PROXY_VARIABLES):
-        note("Downloads and hooks use that proxy. BMCs, nodes and services are reached directly.")
+    if has_proxy:
+        note("Downloads, hooks and password commands use that proxy. BMCs, nodes and services are reached directly.")
+        note("To remove it again, run `plasmatui setup --no-http-proxy`.")
         note("nix's daemon needs the proxy too: give it the same variables with `sudo systemctl edit nix-daemon`.")
     return True
+
+
+def _remove_download_settings(files: Files) -> bool:
+    if _is_managed_elsewhere(files.environment):
+        note(clean(f"{files.environment} is managed by another tool. Remove the proxy's variables there."))
+        return False
+    removed = EnvironmentFile(files.environment).remove_download_settings()
+    if removed:
+        note(clean(f"removed {', '.join(removed)} from {files.environment}. The engine reads it when it starts."))
+    return bool(removed)
 
 
 def _is_managed_elsewhere(path: Path) -> bool:

@@ -37,6 +37,7 @@ def set_up_flake(
     questions: Questions,
     *,
     emergency_access: bool = False,
+    new_password: bool = False,
 ) -> int:
     files = Files(settings.engine_inventory())
     inventory = refuse_wrong_inventory(files.inventory)
@@ -47,6 +48,10 @@ def set_up_flake(
     # A clone of a flake of 0.5.0 or earlier shows only by its files that it was generated.
     is_clone = inventory.flake_directory == place_of(inventory) and was_rendered(files.flake)
     generated = not flake or is_generated(inventory) or is_clone
+    if new_password and not generated:
+        raise Failure(
+            USAGE, "--new-console-password works only with a generated flake", "set the password in your flake"
+        )
     lacking = [name for name in nodes if not inventory.nodes[name].disks]
     if disks and (kept := [name for name in nodes if inventory.nodes[name].disks not in ((), tuple(disks))]):
         note(f"warning: --disk has no effect on {fold(kept)}. To choose other disks, edit `disks` in the inventory.")
@@ -59,7 +64,7 @@ def set_up_flake(
             editor.edit().apply()
         if generated:
             move_renamed_folders(settings, inventory)
-            _generate(files, emergency_access=emergency_access)
+            _generate(files, emergency_access=emergency_access, new_password=new_password)
         if not inventory.flake:
             files.add_settings({"flake": flake or f"./{files.flake.name}"})
     for name, own in chosen.items():
@@ -78,9 +83,9 @@ def _flake(text: str) -> str:
     return text
 
 
-def _generate(files: Files, *, emergency_access: bool) -> None:
+def _generate(files: Files, *, emergency_access: bool, new_password: bool) -> None:
     try:
-        for sentence in generate(files, emergency_access=emergency_access):
+        for sentence in generate(files, emergency_access=emergency_access, new_password=new_password):
             note(clean(sentence))
     except InventoryError as error:
         raise WrongInventoryError(error.diagnostics) from None

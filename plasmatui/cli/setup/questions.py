@@ -50,6 +50,7 @@ class Answers:
     addresses: str | None = None
     gateway: str | None = None
     dns: str | None = None
+    http_proxy: bool | None = None
 
 
 class Questions:

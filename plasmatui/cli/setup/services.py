@@ -35,7 +35,14 @@ class DeclinedError(Exception):
 
 
 def start_services(
-    settings: Settings, inventory: Inventory, files: Files, questions: Questions, packages: str, *, wanted: bool
+    settings: Settings,
+    inventory: Inventory,
+    files: Files,
+    questions: Questions,
+    packages: str,
+    *,
+    wanted: bool,
+    http_proxy: bool | None = None,
 ) -> bool:
     """Install and start the units unless they run, and report what the boot servers found. Return False if they were
     wanted and do not work. `packages`: more lines for root.
@@ -46,7 +53,7 @@ def start_services(
     pxe = inventory.pxe
     capabilities, opening = host.serve_capabilities(inventory), find_opening(inventory)
     if wanted and nixos.is_nixos():
-        keep_download_settings(files)
+        keep_download_settings(files, questions, http_proxy, has_units=(services.UNITS / services.ENGINE).exists())
         _refuse_taken_port(pxe, files)
         if read_status(pxe).error == NOT_RUNNING:
             _explain_module(inventory, files)
@@ -62,7 +69,7 @@ def start_services(
             raise Failure(REFUSED, f"{foreign[0]} belongs to another inventory or user; it is not replaced", hint)
         if services.SERVE not in units.orphaned():  # otherwise that unit has the port, until it is replaced
             _refuse_taken_port(pxe, files)
-        has_new_variables = keep_download_settings(files)
+        has_new_variables = keep_download_settings(files, questions, http_proxy, has_units=bool(units.installed()))
         # The engine gets them, and the group of nix's users, by a restart.
         if packages or has_new_variables or not units.are_current():
             try:
@@ -71,6 +78,8 @@ def start_services(
                 _explain_by_hand(capabilities, opening)
                 raise
     else:
+        if http_proxy is not None:  # a unit of the user's may read the same file
+            keep_download_settings(files, questions, http_proxy)
         if packages:
             _confirm(packages, questions)
             run_as_root(packages)

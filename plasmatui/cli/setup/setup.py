@@ -63,6 +63,11 @@ _yes = click.option(
     help="Whether to trust an installer's host key without checking it. Default: ask if a machine has no console.",
 )
 @click.option("--nix/--no-nix", default=None, help="Whether to install nix and nixos-anywhere. Default: ask.")
+@click.option(
+    "--http-proxy/--no-http-proxy",
+    default=None,
+    help="Give the engine this shell's proxy, or remove it. Default: ask; with -y, only a new site gets it.",
+)
 @click.option("--no-services", is_flag=True, help="Install no systemd units: you run `plasmatui serve` yourself.")
 @click.option("--no-screen", is_flag=True, help="Do not open the screen at the end.")
 @_yes
@@ -104,10 +109,17 @@ def setup(context: click.Context, /, no_screen: bool, yes: bool, **given: Any) -
 @click.option("--use", metavar="FLAKE", help="Use this flake instead of generating one.")
 @click.option("--disk", "disks", metavar="DISK", multiple=True, help="The disk for the system. Give two for a mirror.")
 @click.option("--emergency-access", is_flag=True, help="Add a console password and DHCP on new cards to an old flake.")
+@click.option("--new-console-password", is_flag=True, help="Replace root's console password by a new random one.")
 @_yes
 @click.pass_obj
 def flake(
-    settings: Settings, node_set: str, use: str | None, disks: tuple[str, ...], emergency_access: bool, yes: bool
+    settings: Settings,
+    node_set: str,
+    use: str | None,
+    disks: tuple[str, ...],
+    emergency_access: bool,
+    new_console_password: bool,
+    yes: bool,
 ) -> int:
     """Generate a flake, and choose the nodes' disks.
 
@@ -116,7 +128,15 @@ def flake(
     """
     from plasmatui.cli.setup.flake import set_up_flake
 
-    code = set_up_flake(settings, node_set, use, disks, Questions(yes=yes), emergency_access=emergency_access)
+    code = set_up_flake(
+        settings,
+        node_set,
+        use,
+        disks,
+        Questions(yes=yes),
+        emergency_access=emergency_access,
+        new_password=new_console_password,
+    )
     run_async(refresh_running_engine(settings))
     return code
 

@@ -72,7 +72,15 @@ def set_up(settings: Settings, answers: Answers, questions: Questions) -> tuple[
         nix = offer_nix(inventory, answers, questions)
         packages = nix.root_script() if nix else ""
         try:
-            complete &= start_services(settings, inventory, files, questions, packages, wanted=not answers.no_services)
+            complete &= start_services(
+                settings,
+                inventory,
+                files,
+                questions,
+                packages,
+                wanted=not answers.no_services,
+                http_proxy=answers.http_proxy,
+            )
         except DeclinedError:
             return settings, False
         complete &= finish_nix(nix, files, answers)

@@ -8,6 +8,7 @@ import shlex
 import msgspec
 
 from plasmatui.base import process
+from plasmatui.base.proxies import proxy_hint
 from plasmatui.inventory import placeholders
 from plasmatui.inventory.inventory import Inventory, OwnCommand
 from plasmatui.model.operation import NodePlan, Order, Step
@@ -132,7 +133,8 @@ class OwnJob:
             last = _last(self._job.tail())
             output = f": {last[-1]}" if last else ""
             ended = f"ended with status {code}" if code is not None else "ended with an unknown status"
-            raise NodeFailedError(self._failure, f"{self._work.node}: {self._words[0]} {ended}{output}", last)
+            text = f"{self._work.node}: {self._words[0]} {ended}{proxy_hint()}{output}"
+            raise NodeFailedError(self._failure, text, last)
 
 
 def _show(work: NodeWork, lines: list[bytes]) -> None:

@@ -1,6 +1,7 @@
 """A missing secret is not one that was never made, and the secrets that no inventory names are secrets, too."""
 
 import errno
+import pickle
 import shutil
 
 import pytest
@@ -10,6 +11,7 @@ from plasmatui.engine.bundle.redact import Redactor
 from plasmatui.inventory.loader import load
 from plasmatui.inventory.masked import mask_all
 from plasmatui.inventory.report import check
+from plasmatui.inventory.secrets import Secret, SecretError
 from plasmatui.nix.extrafiles import HOST_KEY, SecretsError, inspect, with_host_key
 from plasmatui.nix.keyplaces import KeyPlaces
 from plasmatui.offline.console_password import CONSOLE_PASSWORD
@@ -31,6 +33,14 @@ def test_a_clone_keeps_the_hash_of_the_console_password(site):
     assert "This host lacks it" in _write_console_password(site)
     assert (site.flake / "console.hash").read_text() == hashed
     assert not site.passwords.exists()
+
+
+def test_new_console_password_replaces_the_hash_and_keeps_the_password_that_the_nodes_still_have(site):
+    _write_console_password(site)
+    hashed, old = (site.flake / "console.hash").read_text(), (site.passwords / "console").read_text()
+    assert "replaces another one" in _write_console_password(site, renew=True)
+    assert (site.flake / "console.hash").read_text() != hashed
+    assert [(each.read_text(), each.stat().st_mode & 0o077) for each in site.passwords.glob("*.old")] == [(old, 0)]
 
 
 def test_check_compares_the_password_with_its_hash_however_an_editor_has_saved_it(site):
@@ -74,3 +84,13 @@ def test_a_full_disk_leaves_no_host_key_and_an_empty_one_is_named(site, monkeypa
     (folder / HOST_KEY).touch(0o600)
     with pytest.raises(SecretsError, match=f"secrets/a/{HOST_KEY} is empty"):
         inspect("a", load(site.inventory))
+
+
+def test_password_command_that_prints_nothing_gives_no_empty_password():
+    with pytest.raises(SecretError, match="is empty"):
+        Secret(command=("true",)).reveal()
+
+
+def test_secret_cannot_be_pickled():
+    with pytest.raises(TypeError, match="not pickled"):
+        pickle.dumps(Secret(literal="hunter2"))

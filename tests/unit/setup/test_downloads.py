@@ -2,12 +2,14 @@
 
 import os
 import subprocess
+from types import SimpleNamespace
 
 import pytest
 
-from plasmatui.base import proxies
+from plasmatui.base import process, proxies
 from plasmatui.cli.setup.downloads import keep_download_settings
 from plasmatui.inventory.inventory import Inventory
+from plasmatui.inventory.secrets import Secret, SecretError
 from plasmatui.nix.tools import nix_environment
 from plasmatui.setup.environment import EnvironmentFile
 from plasmatui.setup.files import Files
@@ -70,3 +72,45 @@ def test_nix_gets_the_proxy_with_its_password_masked_and_programs_for_services_d
     inventory = Inventory(path=files.inventory, cluster="c", domain="", environment="", nodes={}, bmcs={})
     assert nix_environment(inventory)["https_proxy"] == PROXY
     assert "S3$c" not in clean_line(f"Unsupported proxy syntax in '{PROXY.removeprefix('http://')}'")
+
+
+@pytest.mark.parametrize(
+    ("has_units", "option", "answer", "copied"),
+    [
+        (True, None, None, False),
+        (True, None, False, False),
+        (True, None, True, True),
+        (True, True, None, True),
+        (False, None, None, True),
+        (False, None, False, False),
+        (False, False, None, False),
+    ],
+)
+def test_running_site_gets_a_proxy_only_if_somebody_says_yes(files, has_units, option, answer, copied):
+    defaults = []
+    questions = SimpleNamespace(
+        interactive=answer is not None, confirm=lambda _, default: defaults.append(default) or answer
+    )
+    assert keep_download_settings(files, questions, option, has_units=has_units) is copied
+    assert files.environment.exists() is copied
+    assert defaults in ([], [not has_units])
+
+
+def test_proxy_is_removed_and_the_users_variables_stay(files):
+    files.create_environment({"HTTP_PROXY": "mine"})
+    keep_download_settings(files)
+    assert [keep_download_settings(files, wanted=False) for _ in range(2)] == [True, False]
+    found = variables_of_engine(files)
+    assert (found.get("https_proxy"), found["HTTP_PROXY"]) == (None, "mine")
+    assert not keep_download_settings(files, has_units=True), "the next upgrade does not bring it back"
+
+
+async def test_failed_hook_or_password_command_names_the_proxy_but_not_its_address(files, monkeypatch):
+    assert "proxy" not in await process.failure_of(["false"], timeout=60)
+    monkeypatch.setenv(proxies.FROM_SETUP, "https_proxy")
+    with pytest.raises(SecretError) as raised:
+        Secret(command=("false",)).reveal()
+    for error in (str(raised.value), await process.failure_of(["false"], timeout=60)):
+        assert "the proxy in https_proxy" in error
+        assert "--no-http-proxy" in error
+        assert "proxy.example" not in error

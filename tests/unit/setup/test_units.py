@@ -54,7 +54,7 @@ def test_what_root_runs_and_what_the_user_reads(tmp_path, monkeypatch, capsys, f
         (step.nixos, "module_lines", lambda *_: ""),
         (step, "find_opening", lambda _: facts.opening),
         (step, "read_status", lambda _: facts.status),
-        (step, "keep_download_settings", lambda _: hasattr(facts, "proxy")),
+        (step, "keep_download_settings", lambda *_, **__: hasattr(facts, "proxy")),
         (step, "run_as_root", scripts.append),
         (step, "stop_idle_engine", lambda _: None),
         (step, "time", SimpleNamespace(monotonic=lambda: 10 * len(slept), sleep=slept.append)),
