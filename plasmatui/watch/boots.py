@@ -19,7 +19,11 @@ APART = 5.0
 WHOLE = 1.0
 """Largest error, in seconds, of a log with whole seconds, or of a clock offset estimated from one."""
 
+UNSEEN_START = 60.0
+"""Seconds by which a kernel's time stamps may be ahead of a boot's first signal, which may have been read late."""
+
 K = SignalKind
+_UPTIME = re.compile(r"\s*\[\s*(\d{1,9}\.\d+)\]")
 _CONSOLE_STARTS = frozenset({K.FIRMWARE, K.PXE_START, K.IPXE_START, K.DISK_LOADER})
 _EARLY = frozenset({K.KERNEL, K.INITRD, K.PANIC, K.LOADER_ERROR, K.NO_BOOT_DEVICE})
 """What a system that shuts down does not print. A panic may be its own, but whoever ordered the reboot waits for the
@@ -68,6 +72,16 @@ def starts_boot(facts: BootFacts, signal: Signal) -> bool:
 def is_late(facts: BootFacts, signal: Signal) -> bool:
     """Whether a line belongs to the previous boot, because it is older than everything of this one."""
     return signal.wall is not None and facts.begin is not None and signal.wall < facts.begin - APART
+
+
+def is_old_panic(facts: BootFacts, signal: Signal) -> bool:
+    """Whether a panic during the self-test is that of an earlier boot, which a BMC repeats from its buffer. Its time
+    stamp then says that the kernel has run for longer than this boot has."""
+    if signal.kind is not K.PANIC or signal.wall is None or facts.begin is None:
+        return False
+    is_in_firmware = facts.has(K.FIRMWARE) and facts.console < 2
+    uptime = _UPTIME.match(signal.evidence.text)
+    return is_in_firmware and uptime is not None and float(uptime[1]) > signal.wall - facts.begin + UNSEEN_START
 
 
 def _console_starts(facts: BootFacts, signal: Signal) -> bool:

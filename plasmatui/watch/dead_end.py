@@ -43,7 +43,8 @@ def is_halted(case: Case) -> bool:
 
 def nothing_boots(case: Case) -> bool:
     """Whether the last sign of the boot is that the firmware found nothing to boot."""
-    return case.after(K.NO_BOOT_DEVICE) > case.after(*_GOES_ON)
+    attempts = [mark.last_order for mark in case.reading.facts.find(K.FIRMWARE) if mark.first.code == "next-device"]
+    return case.after(K.NO_BOOT_DEVICE) > max([case.after(*_GOES_ON), *attempts])
 
 
 def is_dead_end(case: Case, findings: tuple[Finding, ...]) -> bool:
@@ -54,9 +55,17 @@ def is_dead_end(case: Case, findings: tuple[Finding, ...]) -> bool:
         return False  # a system has come up, whatever went wrong before
     passed = case.reading.network_error
     standing = [each for each in findings if passed is None or each.cause != passed.cause]
-    if any(each.id in _NO_KERNEL_STARTS and each.severity is Severity.ERROR for each in standing):
+    no_kernel_starts = any(each.id in _NO_KERNEL_STARTS and each.severity is Severity.ERROR for each in standing)
+    if no_kernel_starts and not _may_try_next_device(case):
         return True
     return is_halted(case) or nothing_boots(case) or _is_at_last_resort(case) or _has_fatal_line(case)
+
+
+def _may_try_next_device(case: Case) -> bool:
+    """Whether the firmware may still go on from a failed network boot. That can take minutes, since it tries IPv6,
+    HTTP and its other ports before a disk."""
+    has_left_firmware = case.reading.facts.has(K.KERNEL, K.INITRD, K.PANIC, K.IPXE_SHELL)
+    return case.reading.network and not has_left_firmware
 
 
 def _has_fatal_line(case: Case) -> bool:

@@ -10,7 +10,7 @@ from itertools import takewhile
 from plasmatui.model.boot import BootTimeline, Signal, SignalKind, UnknownClient
 from plasmatui.model.facts import Identity as IdentityReading
 from plasmatui.model.words import Severity, Stage
-from plasmatui.watch.boots import is_late, starts_boot
+from plasmatui.watch.boots import is_late, is_old_panic, starts_boot
 from plasmatui.watch.console.rulebook import Rulebook, shipped_rules
 from plasmatui.watch.dead_end import is_dead_end, is_halted, nothing_boots
 from plasmatui.watch.facts import BootFacts
@@ -47,6 +47,8 @@ class _Ended:
         if not self.facts.beside_logs:
             return False  # servers' logs do not show a running installer
         reading = Reading(self.node, self.facts)
+        if reading.disk:
+            return False  # its firmware has only tried the network first
         installer = reading.reached is not None and ORDER[reading.reached] >= ORDER[Stage.INSTALLER_UP]
         return installer and any(
             ORDER[Stage.DHCP_LOADER] <= ORDER[stage] <= ORDER[Stage.HTTP_INITRD] for stage in reading.spans
@@ -138,6 +140,8 @@ class Correlator:
         if track is None:
             track = self._tracks[node] = _Track()
         facts = track.current
+        if is_old_panic(facts, signal):
+            return _NOBODY
         if starts_boot(facts, signal):
             facts = self._next_boot(node, track, signal)
         elif (previous := track.previous) is not None and is_late(facts, signal):

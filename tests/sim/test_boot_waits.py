@@ -37,6 +37,10 @@ OF_NETWORK_BOOTS = """
     emergency-shell secure-boot-refused
 """
 OF_DISK_BOOTS = ("kernel-panic", "out-of-memory", "emergency-shell", "other-system")
+FIRMWARE_GOES_ON = """
+    no-dhcp-answer no-boot-filename wrong-arch-loader pool-exhausted unknown-mac rogue-dhcp tftp-unreachable
+    tftp-file-missing http-unreachable boot-script-missing boot-script-error ipxe-unsupported secure-boot-refused
+"""
 
 
 def install(rig):
@@ -287,3 +291,52 @@ def test_system_without_its_disk_ends_a_reboot(fault):
     with boot_rig() as rig:
         rig.site.rack.fault(NODE, fault)
         assert_ends_as_its_timeline(rig, rig.run(RebootOrder(**QUICK)), "wait-system", 60)
+
+
+@pytest.mark.parametrize(
+    "beside",
+    [
+        pytest.param((), id="no boot file"),
+        *(pytest.param((fault,), id=fault, marks=pytest.mark.many) for fault in ("no-dhcp-answer", "console-silent")),
+    ],
+)
+def test_machine_that_tries_the_network_first_boots_any_number_of_times(beside):
+    with boot_rig() as rig:
+        for fault in ("network-first", *beside):
+            rig.site.rack.fault(NODE, fault)
+        for order in (RebootOrder(**QUICK), RebootOrder(**QUICK), RebootOrder(**QUICK), update(rig)):
+            row = rig.run(order)
+            assert row.state is DONE, row.message
+        assert rig.machine.counters.orders == 0, "the BMC has restarted a good boot"
+        assert rig.operator.boots(NODE)[0].findings == ()
+
+
+@pytest.mark.many
+@pytest.mark.parametrize("fault", FIRMWARE_GOES_ON.split())
+def test_failed_network_attempt_before_a_slow_disk_boot_ends_no_wait(monkeypatch, fault):
+    """UEFI firmware then tries IPv6, HTTP and its other ports, for a minute each."""
+    with boot_rig() as rig:
+        for each in ("install-loop", fault):  # the first puts the network first in the boot order
+            rig.site.rack.fault(NODE, each)
+        insert(monkeypatch, firmware, "disk_loader", THREE_MINUTES)
+        row = rig.run(RebootOrder(**QUICK))
+        assert row.state is DONE, row.message
+
+
+@pytest.mark.many
+@pytest.mark.parametrize("next_device", ["NIC", "Hard Drive (C:)"])
+def test_firmware_that_goes_on_to_its_next_device_ends_no_wait(monkeypatch, next_device):
+    with boot_rig() as rig:
+        lines = (line(0, "Non-System disk or disk error"), line(20, f"Attempting Boot From {next_device}"))
+        insert(monkeypatch, firmware, "disk_loader", *lines, THREE_MINUTES)
+        row = rig.run(RebootOrder(**QUICK))
+        assert row.state is DONE, row.message
+
+
+@pytest.mark.many
+def test_old_panic_that_the_console_repeats_during_the_self_test_ends_no_wait(monkeypatch):
+    with boot_rig() as rig:
+        panic = line(0, "[86211.104211] Kernel panic - not syncing: Fatal exception")
+        insert(monkeypatch, firmware, "disk_loader", panic, THREE_MINUTES)
+        row = rig.run(RebootOrder(**QUICK))
+        assert row.state is DONE, row.message

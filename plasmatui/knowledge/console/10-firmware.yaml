@@ -158,6 +158,13 @@ rules:
     phases: [before-kernel]
     example: Booting from ROM...
 
+  # ProLiant firmware names each device that it tries, also after "Non-System disk or disk error".
+  - signal: firmware
+    match: ^Attempting Boot From \w
+    code: next-device
+    phases: [before-kernel]
+    example: Attempting Boot From NIC
+
   # Vendors' banners. The first ones are unique; the others count only while no system runs.
   - signal: firmware
     match:

@@ -61,7 +61,7 @@ class _FromDisk(Goal):
                 f"{work.node} came up in the installer instead of the system on its disk. Run `plasmatui bootdev disk "
                 f"{work.node} --persistent`, or change the boot order in its firmware.",
             )
-        if boot.error is not None and boot.error.id in (OTHER_SYSTEM, "install-loop"):
+        if boot.error is not None and boot.error.id == OTHER_SYSTEM:
             raise failure_of(work.node, boot.error)
 
     def has_stopped(self, work: NodeWork, boot: BootTimeline) -> bool:

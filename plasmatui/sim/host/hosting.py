@@ -53,6 +53,8 @@ class Hosting(ABC):
     @property
     def system_disk(self) -> Disk | None:
         """The disk that firmware boots from: the first one with a system."""
+        if "system-disk-gone" in self.faults:
+            return None
         return next((disk for disk in self.disks if disk.system is not None), None)
 
     @property

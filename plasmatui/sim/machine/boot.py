@@ -37,6 +37,7 @@ class Boot:
         faults: checked whenever they may take effect.
         host: the operating system that is started; None until it is known.
         reached: called with the name of each unit that the operating system has started.
+        is_by_boot_order: the firmware's own boot order chose the device, and no override.
     """
 
     identity: Identity
@@ -47,6 +48,7 @@ class Boot:
     faults: NodeFaults
     host: Host | None = None
     reached: Callable[[str], None] = _nobody_listens
+    is_by_boot_order: bool = False
 
     def around(self, seconds: float) -> float:
         return seconds * self.numbers.uniform(0.85, 1.2)
@@ -66,10 +68,16 @@ class Boot:
         wrong = "wrong-arch-loader" in self.faults
         return UEFI_LOADER if self.identity.uefi is not wrong else BIOS_LOADER
 
+    @property
+    def gets_boot_file(self) -> bool:
+        """A site whose machines try the network first offers a boot file only to a machine that it means to boot."""
+        passes_by = self.is_by_boot_order and "network-first" in self.faults
+        return not passes_by and "no-boot-filename" not in self.faults
+
     def loader_query(self) -> Query:
         """The firmware's DHCP transaction."""
         name = self.loader[0]
-        known = "no-boot-filename" not in self.faults
+        known = self.gets_boot_file
         arch = "00007:UNDI:003000" if self.identity.uefi else "00000:UNDI:002001"
         kind = "efi64" if name == UEFI_LOADER[0] else "bios"
         return self._query(f"PXEClient:Arch:{arch}", kind if known else "", name if known else "", identified=False)

@@ -73,6 +73,16 @@ def init_killed(facts: Boot, seconds: float) -> Iterator[Step]:
     yield from _panic(facts, seconds, reason, _INIT_KILLED_TRACE, "init")
 
 
+def while_running(facts: Boot, seconds: float, pause: int) -> Iterator[Step]:
+    """Panic of a running system that restarts after `pause` seconds. It then prints no "end Kernel panic"
+    (kernel/panic.c)."""
+    *lines, _ = _panic(facts, seconds, "Fatal exception in interrupt", _INIT_KILLED_TRACE[:2], "swapper/0")
+    yield Step(0.0, b"\r\n")
+    yield from lines
+    yield line(0.001, f"[{seconds + 0.002:12.6f}] Rebooting in {pause} seconds..")
+    yield Step(pause)
+
+
 def out_of_memory(facts: Boot, seconds: float) -> Iterator[Step]:
     """The unpacked initial RAM disk does not fit into memory."""
     yield line(1.5, f"[{seconds + 1.5:12.6f}] Initramfs unpacking failed: write error")

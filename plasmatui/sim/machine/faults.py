@@ -73,6 +73,12 @@ CATALOGUE: dict[str, FaultKind] = {
         FaultKind("installer-no-network", "the installer gets no address"),
         FaultKind("rebooted-to-network", "the installer reboots once, from the network again; seconds", 20.0),
         FaultKind("install-loop", "the installer reboots to the network forever; seconds", 20.0),
+        FaultKind("network-first", "the firmware asks the network before its disk, and gets no boot file"),
+        FaultKind("system-disk-gone", "the firmware does not find the system's disk, and boots from the network"),
+        FaultKind(
+            "kernel-crashes", "the running kernel panics and restarts the machine; after how many seconds", 300.0
+        ),
+        FaultKind("kernel-hangs", "the running kernel freezes without a word, until the machine is reset"),
         FaultKind("other-system", "the firmware prefers another disk, which has an old system"),
         FaultKind("ssh-refused", "sshd does not listen"),
         FaultKind("ssh-denied", "sshd does not accept the rack's key"),

@@ -16,7 +16,7 @@ from plasmatui.sim.bmc.boot_flags import BootFlags
 from plasmatui.sim.bmc.fru import Fru
 from plasmatui.sim.bmc.sel import SENSOR_SPECIFIC, Event, Sel
 from plasmatui.sim.host.hosting import Hosting
-from plasmatui.sim.machine import background, boot_text, firmware, hostile, pxe_rom
+from plasmatui.sim.machine import background, boot_text, crashes, firmware, hostile, pxe_rom
 from plasmatui.sim.machine.boot import Boot
 from plasmatui.sim.machine.clock import Clock
 from plasmatui.sim.machine.console import Line
@@ -33,6 +33,7 @@ POWER_ON_DELAY = 0.3
 POWER_OFF_DELAY = 0.5
 CYCLE_PAUSE = 1.0
 RETRY_PAUSE = 30.0
+PANIC_PAUSE = 10
 _GRAIN = 0.02  # real seconds between bursts of numbered lines
 
 
@@ -153,6 +154,12 @@ class Machine(Hosting):
         """Lose or regain power. A machine that ran starts again, as with the power restore policy "previous"."""
         if new == "supply-failed":
             self.sel.log(sdr.POWER_SUPPLY, sdr.SECOND_SUPPLY, bytes([sdr.INPUT_LOST, 0xFF, 0xFF]))
+        if new == "kernel-hangs":
+            self.faults.clear(new)  # it strikes once, and a reset ends it
+            if self.system is not None:
+                self._run(self._freeze())
+        if new == "system-disk-gone" and self.system is not None:
+            self._run(self._crash())
         if "machine-down" in self.faults:
             if self._task is not None:
                 self._task.cancel()
@@ -206,6 +213,19 @@ class Machine(Hosting):
         await self._shut_down("Reboot")
         await self._reset()
 
+    async def _freeze(self) -> None:
+        self.end_host()
+        self._enter(Phase.STUCK)
+
+    async def _crash(self) -> None:
+        """Panic, and restart as with the kernel's argument `panic=10`."""
+        boot = self._boot
+        assert boot is not None
+        uptime = self._uptime() + 30
+        await self._freeze()
+        await Player(self.line, self.clock).play(crashes.while_running(boot, uptime, PANIC_PAUSE))
+        await self._reset()
+
     async def _kexec(self) -> None:
         """Start the installer from a running system, without firmware. It keeps the SSH host key."""
         key = self.host.host_key() if self.host is not None else None
@@ -252,10 +272,11 @@ class Machine(Hosting):
         self._enter(Phase.BOOTING)
         self.counters.boots += 1
         device = self._choose_device()
+        is_by_boot_order = self.installed and device is not self.flags.device
         self.flags = self.flags.consumed()
         self.booted = device
         self.sel.log(0x1D, 0, b"\x01\xff\xff")  # initiated by hard reset or power-on
-        self._boot = self._make_boot(device)
+        self._boot = replace(self._make_boot(device), is_by_boot_order=is_by_boot_order)
         if self.console_rate > 0:
             self._enter(Phase.UP)
             await self._numbered_lines()
@@ -275,7 +296,7 @@ class Machine(Hosting):
         device = self.flags.device
         if device in (Device.PXE, Device.DISK, Device.BIOS) or (device is Device.CD and self.medium):
             return device
-        from_network = self._sent_back or "install-loop" in self.faults
+        from_network = self._sent_back or "install-loop" in self.faults or "network-first" in self.faults
         return Device.DISK if self.installed and not from_network else Device.PXE
 
     def _make_boot(self, device: Device) -> Boot:
@@ -362,12 +383,18 @@ class Machine(Hosting):
         if boot.device is Device.PXE and not self._sent_back:
             await self._leave_installer()
         while True:
+            if self._is_time_to_crash():
+                self._run(self._crash())  # cancels this task at its next await
             if "hostile-console" in self.faults:
                 await self.clock.sleep(numbers.uniform(0.5, 2.0))
                 self.line.write(hostile.fragment(numbers))
                 continue
             await asyncio.sleep(numbers.uniform(*background.IDLE_PAUSE))
             shell.interrupt_line(f"[{self._uptime() + 30:12.6f}] {numbers.choice(background.IDLE_LINES)}")
+
+    def _is_time_to_crash(self) -> bool:
+        crashes_now_and_then = "kernel-crashes" in self.faults and self.system is not None
+        return crashes_now_and_then and self._uptime() >= self.faults.number("kernel-crashes")
 
     async def _leave_installer(self) -> None:
         """Apply the faults by which an installer ends: a reboot, or a wrong boot order."""

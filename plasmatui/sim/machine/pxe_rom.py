@@ -62,7 +62,7 @@ def _dhcp(facts: Boot) -> Scene[_Lease | str]:
     if any(fault in facts.faults for fault in ("no-dhcp-answer", "unknown-mac", "pool-exhausted")):
         yield from _asks_in_vain(facts)
         return "silence"
-    if "no-boot-filename" in facts.faults:
+    if not facts.gets_boot_file:
         for wait in _RETRIES[:3]:  # firmware that needs a file name ignores such an offer
             yield Step(wait, b"", facts.happens(dhcp.offered, query))
         yield Step(4.0)

@@ -154,8 +154,13 @@ def _card_without_firmware(case: Case) -> Hit | None:
     return Hit(cause, needed[:1], remedies.FIRMWARE_FILE, Severity.WARNING, Stage.INSTALLER_UP)
 
 
+def _loads_from_network(case: Case) -> bool:
+    """Whether this boot takes its system from the network. One that has only asked may still go on to its disk."""
+    return case.reading.network and (case.at_end or case.reading.position() >= ORDER[Stage.HTTP_KERNEL])
+
+
 def _install_loop(case: Case) -> Hit | None:
-    if not case.reading.network or (before := case.count_network_boots()) < 2:
+    if not _loads_from_network(case) or (before := case.count_network_boots()) < 2:
         return None
     times = before + 1
     lines = [s.first for s in case.reading.facts.find(K.PXE_START, K.TFTP_REQUEST, K.HTTP_REQUEST)][:2]
@@ -177,7 +182,7 @@ def _boot_loop(case: Case) -> Hit | None:
 
 
 def _to_network(case: Case) -> Hit | None:
-    if not case.reading.network or case.count_network_boots() != 1:
+    if not _loads_from_network(case) or case.count_network_boots() != 1:
         return None
     lines = [e.first for e in (case.reading.loader_asks or case.reading.ipxe_asks)[:1]]
     lines += [m.first for m in case.reading.facts.find(K.PXE_START, K.TFTP_REQUEST)][:1]
