@@ -162,7 +162,13 @@ async def _acknowledge(settings: Settings) -> int:
 
 
 async def _reload(settings: Settings) -> int:
-    async with await running_engine(settings) as client:
+    try:
+        running = await running_engine(settings)
+    except EngineUnreachableError as error:
+        if isinstance(error.__cause__, NOBODY):
+            note("plasmatui: To move the folders of renamed nodes, run `plasmatui engine start`, and reload again.")
+        raise
+    async with running as client:
         read = expect(await client.ask(wire.Reload()), wire.Snapshot)
         result(f"engine has read {_inventory(client)} again: {len(read.nodes)} nodes")
         for notice in (*read.files, *read.notices):

@@ -167,7 +167,12 @@ class Engine:
         self._systems = Systems(inventory, paths, self._runs_installer)
         self._belongings = Belongings(self._store, self._memory, self._systems.keys)
         self.files = NodeFiles(
-            self._store, self._memory, self._systems.keys, lambda: self._inventory.latest, self._inventory.reading
+            self._store,
+            self._memory,
+            self._systems.keys,
+            self._belongings.owners(),
+            lambda: self._inventory.latest,
+            self._inventory.reading,
         )
         self._known = KnownMachines(self._store, in_use, self._memory)
         self._survey = Survey(self._store, self._known, self._backend, self._systems)
@@ -500,6 +505,7 @@ class Engine:
         await self._systems.retarget(inventory)
         if await self._belongings.follow(self._inventory.latest, inventory):
             self._marks.recall()
+            self._guard.recall()
             self._known.retarget()
         self._installed.recall()
         self._health.machines.recall()

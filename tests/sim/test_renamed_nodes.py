@@ -74,6 +74,13 @@ class Folder(QuickSite):
             self.type(f"note {name} machine-{number}")
             self.type(f"lock {name} --reason machine-{number}")
 
+    def move(self, top, names):
+        """Rename folders, as a person does with `mv`."""
+        for old in names:
+            (self.top / top / old).rename(self.top / top / f"{old}.moving")
+        for old, new in names.items():
+            (self.top / top / f"{old}.moving").rename(self.top / top / new)
+
     def own_keys(self):
         return engine_paths(self.inventory).known_hosts
 
@@ -253,3 +260,84 @@ def test_the_manual_s_steps_move_what_the_inventory_could_not_prove(capfd):
             site.type(reload)
         assert [site.owners(name) for name in "ba"] == [all_of(1), all_of(2)]
         assert "does not prove" not in site.type(reload)
+
+
+# The nodes afterwards, the folders' new names, and the machine whose things each node has then.
+ARRIVALS = {
+    "exchange": (EDITS["exchanged"][1], {"a": "b", "b": "a"}, {"a": 2, "b": 1}),
+    "renumbering": ({"b": WITH_MACS["a"], "c": WITH_MACS["b"]}, {"a": "b", "b": "c"}, {"b": 1, "c": 2}),
+    "successor": ({"old": WITH_MACS["a"], "a": entry(9, disk=9), "b": WITH_MACS["b"]}, {"a": "old"}, {"old": 1}),
+}
+
+
+@pytest.mark.parametrize("moved", [("flake/nodes", "secrets"), ("flake/nodes",), ("secrets",)], ids="+".join)
+@pytest.mark.parametrize("arrival", ARRIVALS)
+def test_folders_that_arrive_with_their_rename_do_not_move_again(capfd, arrival, moved):
+    nodes, names, expected = ARRIVALS[arrival]
+    with Folder(capfd) as site:
+        for top in moved:
+            site.move(top, names)
+        successor_s_key = site.top / "secrets/a/disk.key"
+        if arrival == "successor" and "secrets" in moved:
+            successor_s_key.parent.mkdir()
+            successor_s_key.write_text("new")
+        site.write(nodes)
+        assert "may have been renamed" not in site.type("engine reload")
+        assert {name: site.owners(name) for name in expected} == {name: all_of(n) for name, n in expected.items()}
+        assert successor_s_key.exists() == (arrival == "successor" and "secrets" in moved)
+
+
+def test_folders_that_were_moved_long_before_the_edit_do_not_move_again(capfd):
+    nodes, names, _ = ARRIVALS["exchange"]
+    with Folder(capfd) as site:
+        site.move("secrets", names)
+        site.restart()
+        site.write(nodes)
+        site.type("engine reload")
+        assert [site.owners(name) for name in "ba"] == [all_of(1), all_of(2)]
+
+
+def test_secrets_that_a_pull_has_rewritten_stay_and_plans_warn_until_one_is_confirmed(capfd):
+    nodes, names, _ = ARRIVALS["exchange"]
+    with Folder(capfd) as site:
+        site.move("flake/nodes", names)
+        for name, machine in (("a", 2), ("b", 1)):
+            (site.top / "secrets" / name / "tls.key").write_text(f"machine-{machine}\n")
+        site.write(nodes)
+        assert "may have been renamed already" in site.type("engine reload")
+        assert [site.owners(name) for name in "ba"] == [all_of(1), all_of(2)]
+        assert "may have been renamed already" in site.type("update a --plan")
+        site.type("accept a -y")
+        assert "may have been renamed" not in site.type("update a --plan")
+
+
+def test_edited_secrets_follow_when_the_flake_shows_that_nothing_has_moved(capfd):
+    with Folder(capfd) as site:
+        for name in "ab":
+            (site.top / "secrets" / name / "disk.key").write_text("added")
+        site.write(ARRIVALS["exchange"][0])
+        site.type("engine reload")
+        assert [site.owners(name) for name in "ba"] == [all_of(1), all_of(2)]
+
+
+def test_what_operations_have_noted_of_a_machine_follows_it(capfd):
+    prefixes = ("virtual-cd:", "out:", "wiped:", "served:", "bmc-password-unproven/")
+    with Folder(capfd) as site:
+        memory = site._engines.engine._memory
+
+        async def note():
+            for prefix in prefixes:
+                memory.put(f"{prefix}a", b"7")
+
+        site.do(note())
+        site.write(EDITS["renamed"][1])
+        site.type("engine reload")
+        for prefix in prefixes:
+            assert memory.get(f"{prefix}a") is None
+            assert int(memory.get(f"{prefix}x")) >= 7  # `served:` counts on
+
+
+def test_a_reload_without_an_engine_says_how_the_folders_move(capfd):
+    with Folder(capfd) as site:
+        site.stop_engine()
+        assert "engine start`, and reload again" in site.type("engine reload")

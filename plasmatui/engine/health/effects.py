@@ -51,9 +51,11 @@ class Effects:
         return max(0.0, self._awaited[node].until - time.monotonic()) if node in self._awaited else 0.0
 
     def recall(self) -> None:
-        """Go on waiting for what the previous engine waited for."""
+        """Go on waiting for what the previous engine waited for, or for a voter under its new name."""
         now = time.monotonic()
         for node, until in self._memory.under(OUT).items():
+            if node in self._awaited:
+                continue
             if until.isdigit() and (left := min(int(until) - time.time(), TIMEOUT)) > 0:
                 self._awaited[node] = _Awaited(now, now + left)
 

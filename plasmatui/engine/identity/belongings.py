@@ -14,15 +14,21 @@ from typing import Final
 
 import msgspec
 
+from plasmatui.engine.health.effects import OUT
 from plasmatui.engine.health.machines import FOUND, LOGGED_IN, PARTS
 from plasmatui.engine.health.power_loss import OFF
-from plasmatui.engine.identity.folders import machines_of_other_entries, machines_that_left_the_flake
+from plasmatui.engine.identity.folders import (
+    Owners,
+    fingerprints,
+    machines_of_other_entries,
+    machines_that_left_the_flake,
+)
 from plasmatui.engine.identity.known import ACCEPTED
 from plasmatui.engine.operations.lifecycles import ADOPTED
 from plasmatui.engine.process.news import NOTIFIED
 from plasmatui.engine.process.previous_engine import LIFECYCLE
 from plasmatui.engine.state.installed import SYSTEM
-from plasmatui.engine.state.marks import LOCK, NOTES
+from plasmatui.engine.state.marks import LOCK, NOTES, UNSHARED
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.renames import HARDWARE, Machine, identify, machine_of, machines_of
@@ -31,13 +37,20 @@ from plasmatui.model.command import CommandError
 from plasmatui.model.event import LifecycleChanged, LockChanged, NotesChanged
 from plasmatui.model.health import ANSWERED
 from plasmatui.model.words import Lifecycle
+from plasmatui.operations.runner.contract import WIPED
 from plasmatui.operations.runner.due_moves import DUE_MOVES, due_moves, followed_by, names_in
+from plasmatui.operations.runner.node_keys import UNPROVEN_LOGIN, VIRTUAL_CD
+from plasmatui.operations.runner.usage import SERVED
 from plasmatui.operations.update.known_marks import GENERATIONS
 from plasmatui.remote.installed_keys import HostKeyFile
 
 MACHINE: Final = "machine:"
 DOUBT: Final = "machine-doubt:"
 """Journal key prefixes, before a node's name. For the second one, see `Identified.doubts`."""
+
+FOLDERS: Final = "folders:"
+FOLDER_DOUBT: Final = "folder-doubt:"
+"""The same for the fingerprints of its folders, and for the directories in which its folder may be another's."""
 
 _FOLLOWING: Final = (
     NOTES,
@@ -53,6 +66,14 @@ _FOLLOWING: Final = (
     NOTIFIED,
     SYSTEM,
     GENERATIONS,
+    UNSHARED,
+    OUT,
+    WIPED,
+    SERVED,
+    VIRTUAL_CD,
+    UNPROVEN_LOGIN,
+    FOLDERS,
+    FOLDER_DOUBT,
 )
 _MACHINES: Final = msgspec.msgpack.Decoder(Machine)
 _LIFECYCLES: Final = msgspec.msgpack.Decoder(LifecycleChanged)
@@ -100,7 +121,12 @@ class Belongings:
             self._memory.put(DOUBT + name, old.encode())
         returned = {name for name, machine in before.items() if machine.absent}
         self._reset_states(now.keys() & (names_in(moves) | returned))
+        await self._record_folders(inventory, now.keys() - waiting)
         return bool(moves)
+
+    def owners(self) -> Owners:
+        """Return what shows whose a folder is."""
+        return Owners(self.marks_of, self._keys.keys, self._fingerprints_of, lambda name: not is_set_aside(name))
 
     def marks_of(self, node: str) -> frozenset[str]:
         return self._machines.get(node, Machine()).of(*HARDWARE)
@@ -161,6 +187,19 @@ class Belongings:
         self._machines.update(now)
         for name, machine in self._machines.items():
             self._memory.put(MACHINE + name, msgspec.msgpack.encode(machine))
+
+    def _fingerprints_of(self, name: str) -> frozenset[str]:
+        return frozenset((self._memory.get(_key(FOLDERS, name)) or b"").decode(errors="replace").split())
+
+    async def _record_folders(self, inventory: Inventory, nodes: set[str]) -> None:
+        """Note the fingerprints of the folders that are where they belong."""
+        settled = nodes - names_in(due_moves(self._memory.get(DUE_MOVES)))
+        found = await asyncio.to_thread(fingerprints, inventory, settled)
+        owners = {each: name for name in self._memory.under(FOLDERS) for each in self._fingerprints_of(name)}
+        for name, prints in found.items():
+            # A person may move the folders first, and edit the inventory later.
+            if all(owners.get(each, name) == name for each in prints):
+                self._memory.put(FOLDERS + name, " ".join(sorted(prints)).encode())
 
     def _reset_states(self, nodes: set[str]) -> None:
         """Drop what the clients were told of the machines that had these names."""

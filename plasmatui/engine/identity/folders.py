@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import hashlib
 import os
 import re
 import tempfile
@@ -11,6 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from plasmatui import units
+from plasmatui.engine.identity.whereabouts import Directory, decide
 from plasmatui.flake.deployed import has_header, machine_in, text_of
 from plasmatui.flake.git import tell_git_of_moves
 from plasmatui.flake.records import RECORD
@@ -19,7 +21,23 @@ from plasmatui.inventory.renames import Machine, machine_of
 from plasmatui.inventory.secret_paths import node_secrets
 from plasmatui.paths import make_directory
 
-HostKeys = Callable[[str], tuple[str, ...]]
+
+@dataclass(frozen=True)
+class Owners:
+    """What is known of a machine, by the name that it has now. `has_name` is false if that only sets it aside."""
+
+    marks: Callable[[str], frozenset[str]]
+    host_keys: Callable[[str], tuple[str, ...]]
+    fingerprints: Callable[[str], frozenset[str]]
+    has_name: Callable[[str], bool]
+
+
+@dataclass(frozen=True)
+class Moved:
+    """`notes`: sentences for the user. `doubts`: the directories in which a node's folder may be another machine's."""
+
+    notes: list[str]
+    doubts: dict[str, list[Path]]
 
 
 @dataclass(frozen=True)
@@ -28,6 +46,7 @@ class _Place:
 
     top: Path
     moves: dict[str, str]
+    doubts: frozenset[str]
     aside: Path
     is_flake: bool = False
 
@@ -58,18 +77,59 @@ def machines_of_other_entries(inventory: Inventory, nodes: Collection[str]) -> d
     return found
 
 
-def waiting_folders(inventory: Inventory, moves: Mapping[str, str], host_keys: HostKeys) -> list[Path]:
+def fingerprints(inventory: Inventory, nodes: Collection[str]) -> dict[str, frozenset[str]]:
+    """Return the fingerprints of these nodes' folders, by which they are recognised after a rename."""
+    tops = node_secrets(inventory)
+    if inventory.flake_directory is not None:
+        tops.append(inventory.flake_directory / "nodes")
+    found: dict[str, set[str]] = {}
+    for top in tops:
+        with contextlib.suppress(OSError):
+            for name in _folders_in(top).intersection(nodes):
+                found.setdefault(name, set()).add(_fingerprint(top / name))
+    return {name: frozenset(each - {""}) for name, each in found.items()}
+
+
+def _fingerprint(folder: Path) -> str:
+    """Return a digest that `mv` keeps, and that any write changes. It is "" for a folder without files.
+
+    It covers no content, because the digest of a passphrase would let a reader of the journal test guesses.
+    """
+    files = []
+    for parent, _, names in os.walk(folder):
+        for name in names:
+            with contextlib.suppress(OSError):
+                status = os.lstat(os.path.join(parent, name))
+                files.append((name, status.st_ino, status.st_size, status.st_mtime_ns))
+    if not files:
+        return ""
+    return hashlib.sha256(ascii(sorted(files)).encode()).hexdigest()[:16]
+
+
+def _folders_in(top: Path) -> frozenset[str]:
+    try:
+        return frozenset(entry.name for entry in os.scandir(top) if entry.is_dir())
+    except (FileNotFoundError, NotADirectoryError):
+        return frozenset()
+
+
+def waiting_folders(inventory: Inventory, moves: Mapping[str, str], owners: Owners) -> list[Path]:
     """Return the folders that `move_folders` would move. Raises OSError."""
-    return [place.top / old for place in _places(inventory, moves, host_keys) for old in place.moves]
+    return [place.top / old for place in _places(inventory, moves, owners) for old in place.moves]
 
 
-def move_folders(inventory: Inventory, moves: Mapping[str, str], host_keys: HostKeys) -> list[str]:
-    """Give the folders their new names, or move them aside for "". Return sentences for the user.
+def move_folders(inventory: Inventory, moves: Mapping[str, str], owners: Owners) -> Moved:
+    """Give the folders the new names of their machines. That of a machine which has left the inventory goes aside.
 
     Raises:
         OSError: all files are back in their old places, so that the next try exchanges nothing twice.
     """
-    places = _places(inventory, moves, host_keys)
+    places = _places(inventory, moves, owners)
+    doubts: dict[str, list[Path]] = {}
+    for place in places:
+        for name in place.doubts:
+            doubts.setdefault(name, []).append(place.top)
+    places = [place for place in places if place.moves]
     notes = []
     with contextlib.ExitStack() as cleanup, contextlib.ExitStack() as undo:
         for place in places:
@@ -85,31 +145,43 @@ def move_folders(inventory: Inventory, moves: Mapping[str, str], host_keys: Host
                 tell_git_of_moves(place.top, place.moves)
             except OSError as error:
                 notes.append(f"nix sees only files that git tracks, so run `git add` in {place.top}: {error}")
-    return notes
+    return Moved(notes, doubts)
 
 
-def _places(inventory: Inventory, moves: Mapping[str, str], host_keys: HostKeys) -> list[_Place]:
-    """A folder stays if it fits the node that has its name now: the user or a colleague has moved it already."""
+def _places(inventory: Inventory, moves: Mapping[str, str], owners: Owners) -> list[_Place]:
     from plasmatui.flake.generated import is_generated, place_of  # too slow for every start of an engine
+
+    flake = place_of(inventory) / "nodes" if is_generated(inventory) else None
+    directories = {top: _secrets_directory(top, owners) for top in node_secrets(inventory)}
+    if flake is not None:
+        directories = {flake: _flake_directory(flake, owners), **directories}
+    places = []
+    for top, decision in zip(directories, decide(directories.values(), moves, inventory.nodes), strict=True):
+        due = {old: new if owners.has_name(new) else "" for old, new in decision.moves.items()}
+        aside = top.parent.with_name("flake.retired") if top == flake else top / "_retired"
+        places.append(_Place(top, due, decision.doubts, aside, is_flake=top == flake))
+    return places
+
+
+def _flake_directory(top: Path, owners: Owners) -> Directory:
+    def belongs_to(folder: str, machine: str) -> bool:
+        if _generated_for(top / folder).marks & owners.marks(machine):
+            return True
+        return _fingerprint(top / folder) in owners.fingerprints(machine)
+
+    return Directory(_folders_in(top), belongs_to)
+
+
+def _secrets_directory(top: Path, owners: Owners) -> Directory:
     from plasmatui.nix.extrafiles import HOST_KEY
     from plasmatui.nix.recipients import ssh_public
 
-    def has_its_mac(folder: Path) -> bool:
-        return bool(_generated_for(folder).marks & machine_of(folder.name, inventory).marks)
+    def belongs_to(folder: str, machine: str) -> bool:
+        if ssh_public(os.fsencode(text_of(top / folder / HOST_KEY))) in owners.host_keys(machine):
+            return True
+        return _fingerprint(top / folder) in owners.fingerprints(machine)
 
-    def has_its_host_key(folder: Path) -> bool:
-        return ssh_public(os.fsencode(text_of(folder / HOST_KEY))) in host_keys(folder.name)
-
-    def due_in(top: Path, fits: Callable[[Path], bool]) -> dict[str, str]:
-        moved = {name for name in moves if name in inventory.nodes and fits(top / name)}
-        return {old: new for old, new in moves.items() if old not in moved and (top / old).is_dir()}
-
-    places = []
-    if is_generated(inventory):
-        top = place_of(inventory) / "nodes"
-        places.append(_Place(top, due_in(top, has_its_mac), top.parent.with_name("flake.retired"), is_flake=True))
-    places += [_Place(top, due_in(top, has_its_host_key), top / "_retired") for top in node_secrets(inventory)]
-    return [place for place in places if place.moves]
+    return Directory(_folders_in(top), belongs_to)
 
 
 def _generated_for(folder: Path) -> Machine:

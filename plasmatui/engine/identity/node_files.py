@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Callable, Collection, Mapping
+import os
+from collections.abc import Callable, Collection
 from pathlib import Path
 
 import msgspec
 
-from plasmatui.engine.identity.belongings import DOUBT, is_set_aside
-from plasmatui.engine.identity.folders import move_folders, waiting_folders
+from plasmatui.engine.identity.belongings import DOUBT, FOLDER_DOUBT, is_set_aside
+from plasmatui.engine.identity.folders import Owners, move_folders, waiting_folders
 from plasmatui.engine.ports import ProblemError
 from plasmatui.engine.state.store import Store
 from plasmatui.flake.deployed import source_of
@@ -28,11 +29,18 @@ class NodeFiles:
     """See the module. `reading` is held while an inventory is applied, which may add moves."""
 
     def __init__(
-        self, store: Store, memory: Memory, keys: HostKeyFile, inventory: Callable[[], Inventory], reading: asyncio.Lock
+        self,
+        store: Store,
+        memory: Memory,
+        keys: HostKeyFile,
+        owners: Owners,
+        inventory: Callable[[], Inventory],
+        reading: asyncio.Lock,
     ) -> None:
         self._store = store
         self._memory = memory
         self._keys = keys
+        self._owners = owners
         self._inventory = inventory
         self._reading = reading
         self._obstacle = ""
@@ -56,7 +64,7 @@ class NodeFiles:
 
     async def warnings(self, nodes: Collection[str]) -> list[str]:
         """Return which folders of these nodes have not moved, and which of them may be another machine."""
-        return [*await self._unmoved(nodes), *self._doubts(nodes)]
+        return [*await self._unmoved(nodes), *self._doubts(nodes), *self._folder_doubts(nodes)]
 
     async def require_moved(self, nodes: Collection[str]) -> None:
         """Raise `ProblemError` if one of these nodes would be built without its files, or with another one's."""
@@ -66,8 +74,9 @@ class NodeFiles:
 
     def end_doubts(self, nodes: Collection[str]) -> None:
         """Call this when a plan that has named the doubts is confirmed."""
-        for name in self._memory.under(DOUBT).keys() & nodes:
-            self._memory.put(DOUBT + name, b"")
+        for prefix in (DOUBT, FOLDER_DOUBT):
+            for name in self._memory.under(prefix).keys() & nodes:
+                self._memory.put(prefix + name, b"")
 
     def _due(self) -> dict[str, str]:
         return due_moves(self._memory.get(DUE_MOVES))
@@ -79,26 +88,28 @@ class NodeFiles:
             due = self._due()
             chosen = {old: new for old, new in due.items() if not only or (old in only and is_set_aside(new))}
             try:
-                moved = await asyncio.to_thread(move_folders, self._inventory(), _targets(chosen), self._keys.keys)
+                moved = await asyncio.to_thread(move_folders, self._inventory(), chosen, self._owners)
             except (OSError, CommandError) as error:
                 self._obstacle = f"{error}. Mend that or move them yourself, and run `plasmatui engine reload`."
                 self._store.notice(DUE_MOVES, f"the files of {fold(chosen)} could not be moved: {self._obstacle}")
                 return []
             left = {old: new for old, new in due.items() if old not in chosen}
             self._memory.put(DUE_MOVES, msgspec.msgpack.encode(left))
+            for name, directories in moved.doubts.items():
+                self._memory.put(FOLDER_DOUBT + name, os.fsencode(" and ".join(map(str, directories))))
         self._obstacle = ""
         self._store.notice(DUE_MOVES, "")
-        for sentence in moved:
+        for sentence in moved.notes:
             self._store.note(sentence)
         await self.save_host_keys()
-        return moved
+        return moved.notes
 
     async def _unmoved(self, nodes: Collection[str]) -> list[str]:
         due = {old: new for old, new in self._due().items() if old in nodes or new in nodes}
         if not due:
             return []
         try:
-            folders = await asyncio.to_thread(waiting_folders, self._inventory(), _targets(due), self._keys.keys)
+            folders = await asyncio.to_thread(waiting_folders, self._inventory(), due, self._owners)
         except (OSError, CommandError) as error:
             return [f"The folders of {fold(due)} cannot follow their machines: {error}"]
         if not folders:
@@ -130,6 +141,14 @@ class NodeFiles:
             )
         return sentences
 
-
-def _targets(due: Mapping[str, str]) -> dict[str, str]:
-    return {old: "" if is_set_aside(new) else new for old, new in due.items()}
+    def _folder_doubts(self, nodes: Collection[str]) -> list[str]:
+        names_by_place: dict[bytes, list[str]] = {}
+        for name, place in self._memory.under(FOLDER_DOUBT).items():
+            if place and name in nodes:
+                names_by_place.setdefault(place, []).append(name)
+        return [
+            f"Nothing was moved for {fold(names)} in {place.decode(errors='replace')}, because those folders may have "
+            "been renamed already. Check that each folder holds the files of the machine that has its name now. See "
+            "`plasmatui help second-day if-the-folders-may-have-moved-already`."
+            for place, names in names_by_place.items()
+        ]

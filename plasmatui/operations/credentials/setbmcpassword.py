@@ -26,6 +26,7 @@ from plasmatui.operations.kind import does
 from plasmatui.operations.runner import canary
 from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.limits import ASK_LIMIT
+from plasmatui.operations.runner.node_keys import UNPROVEN_LOGIN
 from plasmatui.operations.runner.site import Change, Site
 from plasmatui.operations.runner.work import NodeWork
 from plasmatui.paths import UnsafeDirectoryError, make_private, portable
@@ -35,8 +36,6 @@ LENGTH = 16
 _KINDS = ("abcdefghijkmnopqrstuvwxyz", "ABCDEFGHJKLMNPQRSTUVWXYZ", "23456789", "-_")
 SETTLE = 2.0
 """Seconds that a BMC gets to take the old password back."""
-_UNPROVEN = "bmc-password-unproven/"
-"""With a node's name, the key under which the engine keeps the file of a password that its BMC may have."""
 
 
 def new_password() -> str:
@@ -146,7 +145,7 @@ async def _earlier_password(work: NodeWork, order: SetBmcPasswordOrder) -> str:
     Raises:
         BmcError, NodeFailedError: no login works, so nothing is sent.
     """
-    file = await asyncio.to_thread(_unproven, work, work.site.memory.get(_UNPROVEN + work.node), order)
+    file = await asyncio.to_thread(_unproven, work, work.site.memory.get(UNPROVEN_LOGIN + work.node), order)
     if file:
         refusal = await _refusal(work, Secret(file=file))
         if refusal is None:
@@ -192,7 +191,7 @@ async def _change(work: NodeWork, file: str) -> None:
 
     await work.check_plan()  # the last moment at which a cancel leaves no doubt about the password
     with work.uncancelled():
-        work.site.memory.put(_UNPROVEN + work.node, os.fsencode(file))
+        work.site.memory.put(UNPROVEN_LOGIN + work.node, os.fsencode(file))
         try:
             await work.act("set-password", send, seen=changed)
             await work.look("verify-password", lambda: _verify(work, session, new, answer, refusal))
@@ -206,7 +205,7 @@ async def _adopt(work: NodeWork, file: str) -> None:
         await amend(work, _naming(work.node, file, work.site))
     except NodeFailedError as error:
         raise NodeFailedError(error.id, f"{error.message}. The BMC has the password in {file}") from error
-    work.site.memory.put(_UNPROVEN + work.node, b"")
+    work.site.memory.put(UNPROVEN_LOGIN + work.node, b"")
     work.update(after=f"password in {file}")
 
 

@@ -15,10 +15,9 @@ from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.operation import OperationRecord
 from plasmatui.model.words import Stage
 from plasmatui.operations.power.boot_after import boot_after
+from plasmatui.operations.runner.node_keys import VIRTUAL_CD
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.work import NodeWork
-
-_KEY: Final = "virtual-cd:"
 
 _KERNEL_RUNS: Final = frozenset((Stage.KERNEL_START, Stage.INITRD_START, Stage.INSTALLER_UP))
 
@@ -33,7 +32,7 @@ class _Inserted(msgspec.Struct, frozen=True):
 
 def will_insert(work: NodeWork, url: str) -> None:
     """Note that the node's BMC is about to get an ISO."""
-    work.site.memory.put(_KEY + work.node, msgspec.json.encode(_Inserted(url, work.mark)))
+    work.site.memory.put(VIRTUAL_CD + work.node, msgspec.json.encode(_Inserted(url, work.mark)))
 
 
 async def set_boot_device(work: NodeWork, boot: BootDevice) -> None:
@@ -47,14 +46,14 @@ async def set_boot_device(work: NodeWork, boot: BootDevice) -> None:
         way = f"attach the file of `plasmatui images iso {work.node} -o {work.node}.iso` in the BMC's web console"
         if not isinstance(error, NoDriveError):
             raise BmcError(error.id, f"{error.message.removesuffix('.')}. If it takes no URL, {way} first.") from error
-        work.site.memory.put(_KEY + work.node, b"")
+        work.site.memory.put(VIRTUAL_CD + work.node, b"")
         work.log(f"The BMC lists no virtual CD, so only the boot device is set. If the machine finds no CD, {way}.")
         await work.controller().set_boot_device(msgspec.structs.replace(boot, image=None))
 
 
 def _inserted(site: Site, node: str, owner: str) -> _Inserted | None:
     with contextlib.suppress(msgspec.DecodeError):
-        found = msgspec.json.decode(site.memory.get(_KEY + node) or b"null", type=_Inserted | None)
+        found = msgspec.json.decode(site.memory.get(VIRTUAL_CD + node) or b"null", type=_Inserted | None)
         if found is not None and found.owner == owner:
             return found
     return None
@@ -80,10 +79,10 @@ async def eject(work: NodeWork) -> None:
     try:
         await work.controller().set_boot_device(_without(inserted))
     except BmcError as error:
-        work.site.memory.put(_KEY + work.node, msgspec.json.encode(msgspec.structs.replace(inserted, stuck=True)))
+        work.site.memory.put(VIRTUAL_CD + work.node, msgspec.json.encode(msgspec.structs.replace(inserted, stuck=True)))
         work.log(f"the ISO was not ejected. That is tried again at the end: {error.message}")
     else:
-        work.site.memory.put(_KEY + work.node, b"")
+        work.site.memory.put(VIRTUAL_CD + work.node, b"")
         work.audit("eject the virtual CD", before=inserted.url, after="empty")
         work.log("the ISO is ejected")
 
@@ -102,7 +101,7 @@ async def eject_at_end(site: Site, node: str, operation: OperationRecord) -> str
             f"{node} --eject`"
         )
     if _inserted(site, node, operation.mark) is not None:  # or the next operation has the node already
-        site.memory.put(_KEY + node, b"")
+        site.memory.put(VIRTUAL_CD + node, b"")
     site.ledger.audit(
         operation.by,
         node,
