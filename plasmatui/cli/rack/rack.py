@@ -14,7 +14,7 @@ from typing import IO
 from plasmatui.base.launch import own_command
 from plasmatui.cli.failure import FAILED, Failure
 from plasmatui.cli.output import note
-from plasmatui.paths import UnsafeDirectoryError, make_private, runtime_root
+from plasmatui.paths import EnginePaths, UnsafeDirectoryError, boot_states, engine_paths, make_private, runtime_root
 
 IDLE_EXIT = 900
 """Seconds without any BMC session after which such a rack stops. A running engine keeps its sessions open."""
@@ -49,6 +49,7 @@ def ensure_rack(nodes: int) -> Path:
         with _start_lock(directory):
             if not is_served(directory):
                 note(f"starting a simulated rack of {nodes} nodes")
+                _forget_earlier_rack(nodes, directory)
                 _start(nodes, directory)
     except (OSError, UnsafeDirectoryError) as error:
         raise Failure(FAILED, f"the simulated rack cannot be started: {error}") from error
@@ -86,6 +87,39 @@ def _start_lock(directory: Path) -> Iterator[None]:
     with open(directory / "start.lock", "wb") as file:
         fcntl.flock(file, fcntl.LOCK_EX)
         yield
+
+
+def _forget_earlier_rack(nodes: int, directory: Path) -> None:
+    """Remove all that is known of an earlier rack. Its machines ended with it, and new ones would look like faults."""
+    import shutil
+
+    paths = engine_paths(directory / "inventory.yaml")
+    _end_engine(nodes, paths)
+    locks = {"start.lock", "rack.lock"}
+    rack_files = [path for path in directory.iterdir() if path.name not in locks]
+    for path in (paths.state, paths.screen, boot_states(paths.inventory), *rack_files):
+        if path.is_dir() and not path.is_symlink():
+            shutil.rmtree(path)
+        else:
+            path.unlink(missing_ok=True)
+
+
+def _end_engine(nodes: int, paths: EnginePaths) -> None:
+    """End an engine that has outlived its rack."""
+    import subprocess
+
+    from plasmatui.paths.lock import holder
+
+    if holder(paths) is None:
+        return
+    command = own_command("plasmatui", "--sim", str(nodes), "engine", "stop", "--force")
+    stopped = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, check=False)
+    deadline = time.monotonic() + START_LIMIT
+    while holder(paths) is not None:
+        if stopped.returncode != 0 or time.monotonic() > deadline:
+            reason = stopped.stderr.decode(errors="replace").strip() or "it does not end"
+            raise Failure(FAILED, f"the engine of the earlier simulated rack cannot be stopped: {reason}")
+        time.sleep(0.05)
 
 
 def _start(nodes: int, directory: Path) -> None:

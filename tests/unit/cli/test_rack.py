@@ -29,12 +29,16 @@ def started(private_directories: Path) -> Iterator[Callable[[int], None]]:
         subprocess.run(
             command("--sim", str(size), "engine", "stop", "--force"), env=environment(), timeout=60, check=True
         )
-        directory = rack_directory(size)
-        os.kill(int((directory / "rack.lock").read_text()), signal.SIGTERM)
-        deadline = time.monotonic() + 20
-        while is_served(directory) and time.monotonic() < deadline:
-            time.sleep(0.02)
-        assert not is_served(directory)
+        end_rack(size)
+
+
+def end_rack(size: int) -> None:
+    directory = rack_directory(size)
+    os.kill(int((directory / "rack.lock").read_text()), signal.SIGTERM)
+    deadline = time.monotonic() + 20
+    while is_served(directory) and time.monotonic() < deadline:
+        time.sleep(0.02)
+    assert not is_served(directory)
 
 
 @pytest.mark.parametrize(
@@ -66,6 +70,21 @@ def test_second_command_finds_the_same_rack_and_engine(started: Callable[[int], 
     assert answers[1].stdout.splitlines()[-1].endswith(b": on")
     assert answers[1].stderr == b""
     assert b"2 up" in answers[2].stdout
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("engine_has_ended", [True, False])
+def test_new_rack_starts_without_the_state_of_the_earlier_one(started, engine_has_ended):
+    def simulated(*words):
+        return subprocess.check_output(command("--sim", "2", *words), env=environment(), timeout=90, text=True)
+
+    started(2)
+    simulated("power", "on", "node02", "--yes")
+    assert "node02" in simulated("audit")
+    if engine_has_ended:
+        simulated("engine", "stop", "--force")
+    end_rack(2)
+    assert "node02" not in simulated("audit")
 
 
 def test_looking_at_the_engine_starts_no_rack(private_directories: Path, capfd: pytest.CaptureFixture[str]) -> None:
