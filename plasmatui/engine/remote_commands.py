@@ -9,6 +9,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from plasmatui.engine.command_audit import MAX_COMMAND, CommandAudit, as_one_line
+from plasmatui.engine.command_input import SharedInput
 from plasmatui.engine.ports import ProblemError, known_nodes
 from plasmatui.engine.server.session import Session
 from plasmatui.engine.state.marks import MarkRequests
@@ -30,6 +31,19 @@ IN_LOGIN_SHELL: Final = 'test "${SHELL%/bash}" = "$SHELL" || exec "$SHELL" -c "$
 """Runs a line as ssh would, if the login shell is bash. Scripts have lines of sh, which fish and zsh would misread."""
 
 
+class _Turns(asyncio.Semaphore):
+    """Lets a command run on `AT_ONCE` nodes at a time."""
+
+    def __init__(self, nodes: int) -> None:
+        super().__init__(AT_ONCE)
+        self._held_back = max(0, nodes - AT_ONCE)
+
+    def admit_all(self) -> None:
+        for _ in range(self._held_back):
+            self.release()
+        self._held_back = 0
+
+
 class RemoteCommands:
     """Answers `RunCommand` and `CommandInput`."""
 
@@ -37,27 +51,32 @@ class RemoteCommands:
         self._store = store
         self._marks = marks
         self._hosts = hosts
-        self._inputs: dict[asyncio.Future[bytes], Session] = {}
+        self._inputs: dict[SharedInput, Session] = {}
 
     async def run(self, session: Session, number: int, body: wire.RunCommand) -> wire.ReplyBody:
-        piped: asyncio.Future[bytes] = asyncio.get_running_loop().create_future()
+        turns = _Turns(len(body.nodes))
+        # The input is not stored, so nodes that wait for their turn must begin before more of it can pass.
+        piped = SharedInput(body.nodes, on_full=turns.admit_all)
         if body.input is not None:
-            piped.set_result(body.input)
+            piped.add(body.input, is_last=True)
         self._inputs[piped] = session
         try:
-            await self._run_on_all(session, number, body, piped)
+            await self._run_on_all(session, number, body, piped, turns)
         finally:
             del self._inputs[piped]
+            piped.close()
         return wire.Done()
 
     async def pass_input(self, session: Session, _: int, body: wire.CommandInput) -> wire.ReplyBody:
-        for piped, owner in self._inputs.items():
-            if owner is session and not piped.done():
-                piped.set_result(body.data)
+        waiting = [piped for piped, owner in self._inputs.items() if owner is session]
+        for piped in waiting:
+            piped.add(body.data, is_last=not body.more)
+        for piped in waiting:
+            await piped.wait_for_demand()
         return wire.Done()
 
     async def _run_on_all(
-        self, session: Session, number: int, body: wire.RunCommand, piped: asyncio.Future[bytes]
+        self, session: Session, number: int, body: wire.RunCommand, piped: SharedInput, turns: _Turns
     ) -> None:
         nodes = known_nodes(body.nodes, self._store.nodes)
         if len(as_one_line(body.command)) > MAX_COMMAND:
@@ -65,11 +84,11 @@ class RemoteCommands:
         await self._marks.refresh()
         self._marks.refuse(session, nodes, break_lock=body.break_lock)
         await asyncio.to_thread(importlib.import_module, "plasmatui.remote.hosts")
-        turns = asyncio.Semaphore(AT_ONCE)
 
         async def answer(node: str) -> None:
             async with turns:
                 result = await self._run_on(node, session, number, body, piped)
+                piped.leave(node)
                 await session.outbound.room()
                 session.item(number, result)
 
@@ -78,9 +97,10 @@ class RemoteCommands:
                 group.create_task(answer(node), name=f"command on {node}")
 
     async def _run_on(
-        self, node: str, session: Session, number: int, body: wire.RunCommand, piped: asyncio.Future[bytes]
+        self, node: str, session: Session, number: int, body: wire.RunCommand, piped: SharedInput
     ) -> wire.CommandResult:
         from plasmatui.engine.command_output import CommandOutput
+        from plasmatui.remote.channel import Feed
 
         audit = CommandAudit(self._store, session, node, body.command)
         audit.ordered("with --break-lock" if body.break_lock else "")
@@ -88,7 +108,8 @@ class RemoteCommands:
         argv = ("sh", "-c", IN_LOGIN_SHELL, "sh", body.command)
         try:
             host = self._hosts().system(node)
-            ran = await host.stream(argv, output.add, limit=body.timeout, input=piped, sudo=False)
+            feed = Feed(piped.read(node), restarts_limit=body.input_restarts_timeout)
+            ran = await host.stream(argv, output.add, limit=body.timeout, input=feed, sudo=False)
         except CommandError as error:
             problem = _problem(error, node, body)
             audit.failed(problem.message)

@@ -1,6 +1,6 @@
 """Version and frame size of the protocol (`wire`). They stand apart for clients that load only a few messages."""
 
-PROTOCOL = 27
+PROTOCOL = 28
 """Increase this whenever a struct of `wire` changes in a way that an older side cannot read."""
 
 MAX_FRAME = 16 * 1024 * 1024
@@ -10,4 +10,4 @@ MAX_ANSWER = 1 << 30
 """The same for the engine's frames. The plan or the whole record of an update takes about 12 kB for each node."""
 
 MAX_COMMAND_INPUT = 8 * 1000 * 1000
-"""Most bytes of the input of a command on a set of nodes. It travels in one frame."""
+"""Most bytes of a command's input that the engine holds for the slowest node of a set."""

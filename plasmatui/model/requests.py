@@ -423,8 +423,9 @@ class RunCommand(msgspec.Struct, frozen=True, tag="run-command"):
     Items: a `CommandResult` for each node. Reply: `Done`; Problem "locked".
 
     Attributes:
-        input: the standard input for each node. With None it stays open, until a `CommandInput` brings it.
+        input: the standard input for each node. With None it stays open, and `CommandInput` brings it.
         progress: also send results of commands that still run, with their output so far.
+        input_restarts_timeout: the timeout counts from the last input that the node was sent.
     """
 
     nodes: tuple[str, ...]
@@ -433,12 +434,15 @@ class RunCommand(msgspec.Struct, frozen=True, tag="run-command"):
     break_lock: bool = False
     input: bytes | None = b""
     progress: bool = False
+    input_restarts_timeout: bool = False
 
 
 class CommandInput(msgspec.Struct, frozen=True, tag="command-input"):
-    """The whole input for this client's `RunCommand` that began without it. Reply: `Done`."""
+    """Input for this client's `RunCommand` that began without it. With `more`, this is not its end.
+    Reply: `Done`, once the nodes are ready for more."""
 
     data: bytes
+    more: bool = False
 
 
 class LookSystems(msgspec.Struct, frozen=True, tag="look-systems"):

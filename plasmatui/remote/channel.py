@@ -7,6 +7,7 @@ import contextlib
 import signal
 from collections import deque
 from collections.abc import AsyncIterator, Callable
+from dataclasses import dataclass
 from typing import Final
 
 import asyncssh
@@ -17,10 +18,17 @@ from plasmatui.text import clean_line
 Output = Callable[[bytes, bool], None]
 """Receives a program's untrusted output in the order in which it arrives. True for standard error."""
 
-_PIECE: Final = 64 * 1024
 CLOSE_LIMIT: Final = 2.0
 TAIL: Final = 8192
 """Bytes of output to keep for error messages."""
+
+
+@dataclass(frozen=True)
+class Feed:
+    """Input that arrives while a program runs. With `restarts_limit`, the time limit counts from the last piece."""
+
+    pieces: AsyncIterator[bytes]
+    restarts_limit: bool = False
 
 
 class Running(asyncssh.SSHClientSession[bytes]):
@@ -101,13 +109,13 @@ class Running(asyncssh.SSHClientSession[bytes]):
                 self.channel.write(data)
             self.channel.write_eof()
 
-    def feed_when_ready(self, future: asyncio.Future[bytes]) -> None:
-        """Keep the program's input open, and send it when it is known. Many programs can share one future."""
+    def feed_in_background(self, source: AsyncIterator[bytes], on_piece: Callable[[], None]) -> None:
+        """Send the program its input as it arrives. The program may end without having read it."""
 
         async def pieces() -> AsyncIterator[bytes]:
-            data = await asyncio.shield(future)
-            for start in range(0, len(data), _PIECE):
-                yield data[start : start + _PIECE]
+            async for data in source:
+                on_piece()
+                yield data
 
         feeder = asyncio.create_task(self.pour(pieces()), name=f"feed a program on {self._where}")
         self._over.add_done_callback(lambda _: feeder.cancel())

@@ -9,6 +9,7 @@ import re
 import secrets
 import shlex
 from collections.abc import AsyncIterator, Sequence
+from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -18,7 +19,7 @@ from plasmatui.base import sent
 from plasmatui.model.command import CommandError, CommandFailedError, Completed, ProgramTimeoutError, shown
 from plasmatui.remote import files
 from plasmatui.remote.answers import until_answered
-from plasmatui.remote.channel import Collected, Output, Running
+from plasmatui.remote.channel import Collected, Feed, Output, Running
 from plasmatui.remote.failures import ConnectError, Why
 from plasmatui.remote.fence import OLD, SAID, guarded
 from plasmatui.remote.link import Link
@@ -161,7 +162,7 @@ class Host:
         output: Output,
         *,
         limit: float,
-        input: bytes | asyncio.Future[bytes] = b"",  # noqa: A002
+        input: bytes | Feed = b"",  # noqa: A002
         sudo: bool | None = None,
         check: bool = False,
     ) -> Completed:
@@ -323,7 +324,7 @@ class Host:
         argv: Sequence[str],
         output: Output,
         limit: float,
-        data: bytes | asyncio.Future[bytes] | AsyncIterator[bytes],
+        data: bytes | Feed | AsyncIterator[bytes],
         sudo: bool | None,
     ) -> tuple[Running, int]:
         if sudo is None and self._has_sudo is None and self._declared.sudo and self._declared.sudo_optional:
@@ -344,7 +345,7 @@ class Host:
         argv: Sequence[str],
         output: Output,
         limit: float,
-        data: bytes | asyncio.Future[bytes] | AsyncIterator[bytes],
+        data: bytes | Feed | AsyncIterator[bytes],
         sudo: bool | None,
     ) -> tuple[Running, int]:
         mark = f"{MARK}={secrets.token_hex(8)}"
@@ -357,12 +358,12 @@ class Host:
             if isinstance(output, Taker):
                 output.begin(running)
             try:
-                async with asyncio.timeout(limit):
+                async with asyncio.timeout(limit) as deadline:
                     await self._start(link, running, shlex.join([*prefix, "env", mark, *asked]))
                     if isinstance(data, bytes):
                         running.feed(data)
-                    elif isinstance(data, asyncio.Future):
-                        running.feed_when_ready(data)
+                    elif isinstance(data, Feed):
+                        running.feed_in_background(data.pieces, partial(_after_piece, data, deadline, limit))
                     else:
                         await running.pour(data)
                     status = await running.ended()
@@ -474,3 +475,9 @@ class _NotStartedError(CommandError):
     def __init__(self, message: str, connection_gone: bool) -> None:
         super().__init__("ssh-lost", message)
         self.connection_gone = connection_gone
+
+
+def _after_piece(feed: Feed, deadline: asyncio.Timeout, limit: float) -> None:
+    if feed.restarts_limit:
+        with contextlib.suppress(RuntimeError):  # the program is being ended already
+            deadline.reschedule(asyncio.get_running_loop().time() + limit)

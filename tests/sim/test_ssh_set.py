@@ -1,16 +1,21 @@
 """`plasmatui ssh SET COMMAND` on a rack whose last node is off."""
 
 import asyncio
+import hashlib
 import os
 import shlex
 import signal
 import subprocess
+import threading
 from pathlib import Path
 
 import pytest
 
+from plasmatui.client import connect
 from plasmatui.engine import remote_commands
 from plasmatui.engine.state.marks import MarkRequests
+from plasmatui.model import wire
+from plasmatui.paths import engine_paths
 from tests.support.quicksite import quick_site
 
 RUNNING = "node[01-03]"
@@ -96,18 +101,62 @@ def test_input_of_a_slow_writer_reaches_the_command_that_waits(site, pipe, monke
     assert site.cli("ssh", "-y", RUNNING, "cat", stdin=reader).out == f"{RUNNING}: late\n"
 
 
-def test_input_that_never_ends_does_not_hold_a_command_and_is_named(site, pipe):
+def test_input_that_never_ends_does_not_hold_a_command_and_stays_in_its_pipe(site, pipe):
     reader, writer = pipe
     writer.write(b"half")
     done = site.cli("ssh", "-y", RUNNING, "true", stdin=reader)
-    assert (done.code, "the input did not end" in done.err) == (0, True)
+    assert (done.code, done.err, reader.read(9)) == (0, "", b"half")
 
 
-def test_too_much_input_reaches_no_node(site):
+def test_command_that_waits_for_input_in_vain_has_emptied_its_file_and_gets_advice(site, pipe):
+    assert site.cli("ssh", "-y", RUNNING, "echo old >/tmp/waited").code == 0
+    done = site.cli("ssh", "-y", "--timeout", "2", RUNNING, "cat >/tmp/waited", stdin=pipe[0])
+    assert (done.code, "</dev/null" in done.err) == (1, True)
+    assert site.cli("ssh", "-y", RUNNING, "cat /tmp/waited").out == f"{RUNNING}: (no output)\n"
+
+
+def test_long_input_that_arrives_after_the_start_reaches_every_node_whole(site, pipe, monkeypatch):
+    reader, writer = pipe
+    data = bytes(range(251)) * 36_000
+
+    def write():
+        with open(os.dup(writer.fileno()), "wb") as buffered:
+            writer.close()
+            buffered.write(data)
+
+    thread = threading.Thread(target=write, daemon=True)
+    with monkeypatch.context() as patch:
+        patch.setattr(MarkRequests, "against", lambda *_: thread.start() or "")
+        patch.setattr(remote_commands, "AT_ONCE", 1)
+        done = site.cli("ssh", "-y", "node[01-02]", "cat >/tmp/dump", stdin=reader)
+    assert done.code == 0, done.err
+    sums = site.cli("ssh", "-y", "node[01-02]", "sha256sum /tmp/dump").out
+    assert sums == f"node[01-02]: {hashlib.sha256(data).hexdigest()}  /tmp/dump\n"
+
+
+@pytest.mark.parametrize(("restarts", "problem"), [(True, None), (False, "ssh-timeout")])
+def test_default_timeout_does_not_cut_input_that_still_arrives(site, restarts, problem):
+    async def trickle(client):
+        for _ in range(8):
+            await client.ask(wire.CommandInput(b"x", more=True))
+            await asyncio.sleep(2)
+        await client.ask(wire.CommandInput(b""))
+
+    async def run():
+        async with await connect(engine_paths(site.inventory), kind="cli") as client:
+            sender = asyncio.create_task(trickle(client))
+            request = wire.RunCommand(("node01",), "cat", 10, input=None, input_restarts_timeout=restarts)
+            results = [result async for result in client.stream(request)]
+            await sender
+        return results[-1]
+
+    result = site.do(run())
+    assert (result.problem and result.problem.id) == problem
+
+
+def test_endless_input_does_not_fail_a_command_that_reads_nothing(site):
     with open("/dev/zero", "rb") as endless:
-        done = site.cli("ssh", "-y", RUNNING, "cat >/tmp/zeros", stdin=endless)
-    assert (done.code, "</dev/null" in done.err) == (2, True)
-    assert results_in_audit(site, "cat >/tmp/zeros") == []
+        assert site.cli("ssh", "-y", RUNNING, "true", stdin=endless).code == 0
 
 
 def test_answers_that_differ_only_in_what_is_left_out_stay_apart(site, monkeypatch):

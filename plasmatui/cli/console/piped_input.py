@@ -17,45 +17,49 @@ import sys
 import termios
 from typing import Final
 
-from plasmatui import units
-from plasmatui.cli.failure import USAGE, Failure
-from plasmatui.model.protocol import MAX_COMMAND_INPUT
+LEFT_IN_PIPE: Final = 1024 * 1024
+"""Bytes that a pipe of an ordinary user can hold (pipe(7), pipe-max-size)."""
 
-LEFT_IN_PIPE: Final = 64 * 1024
-"""Bytes that can stay in a pipe. Longer input is taken out of it, because its writer could not finish otherwise."""
-
-_PIPE_SIZE: Final = 4 * LEFT_IN_PIPE  # a pipe consists of pages, and a writer need not fill them
+_LEFT_IN_SOCKET: Final = 64 * 1024
+"""Bytes that a socket surely holds. Its reader can neither enlarge it nor see that it is full."""
 
 
 class PipedInput:
-    """The input at a file descriptor. Nothing here waits.
+    """The input at a file descriptor, piece by piece. Nothing here waits.
 
     Attributes:
-        taken: what was taken out of a pipe, so that no later reader gets it.
+        is_full: the writer cannot go on before `take` is called.
+        is_taken: input was taken out of a pipe, so that no later reader gets it.
     """
 
     def __init__(self, descriptor: int) -> None:
         self._descriptor = descriptor
-        self.taken = bytearray()
+        self._copied = 0
+        self.is_full = False
+        self.is_taken = False
 
-    def whole(self) -> bytes | None:
-        """Return the input, or None while its writer has not finished. A terminal gives no input.
-
-        Raises:
-            Failure: it is too long.
-        """
+    def read(self) -> bytes | None:
+        """Return the next piece, b"" at the end, or None if there is none yet. A terminal gives no input."""
         if not self._is_redirected():
             return b""
         mode = os.fstat(self._descriptor).st_mode
         if stat.S_ISREG(mode):
             return self._copy_file()
-        if stat.S_ISFIFO(mode) or stat.S_ISSOCK(mode):
+        if not self.is_taken and (stat.S_ISFIFO(mode) or stat.S_ISSOCK(mode)):
             return self._copy_stream(is_pipe=stat.S_ISFIFO(mode))
-        return self._take()
+        if not self._signals(select.POLLIN):
+            return None
+        return os.read(self._descriptor, LEFT_IN_PIPE)
 
-    def has_begun(self) -> bool:
-        """Whether a writer that has not finished has written something."""
-        return bool(self.taken or self._waiting_bytes())
+    def take(self) -> None:
+        """Remove from the pipe what was copied, and let `read` remove the rest."""
+        while self._copied > 0 and self._signals(select.POLLIN):
+            removed = os.read(self._descriptor, self._copied)
+            if not removed:
+                break
+            self._copied -= len(removed)
+        self.is_full = False
+        self.is_taken = True
 
     def _is_redirected(self) -> bool:
         if os.isatty(self._descriptor):
@@ -65,34 +69,28 @@ class PipedInput:
 
     def _copy_file(self) -> bytes:
         start = os.lseek(self._descriptor, 0, os.SEEK_CUR)
-        data = b""
-        while piece := os.pread(self._descriptor, MAX_COMMAND_INPUT, start + len(data)):
-            data += piece
-            _check_size(len(data))
-        return data
+        piece = os.pread(self._descriptor, LEFT_IN_PIPE, start + self._copied)
+        self._copied += len(piece)
+        return piece
 
     def _copy_stream(self, *, is_pipe: bool) -> bytes | None:
         has_ended = self._signals(select.POLLRDHUP)  # asked first, so that nothing arrives after the count
+        if is_pipe and self._copied == 0:
+            _enlarge(self._descriptor)
         size = self._waiting_bytes()
-        if self.taken or size > LEFT_IN_PIPE:
-            return self._take()
-        if not has_ended:
-            if is_pipe:
-                _enlarge(self._descriptor)
+        if size <= self._copied:
+            return b"" if has_ended else None
+        if is_pipe:
+            data, self.is_full = _peek_pipe(self._descriptor, size)
+        else:
+            data = _peek_socket(self._descriptor, size)
+            self.is_full = size > _LEFT_IN_SOCKET
+        piece = data[self._copied :]
+        if not piece:  # the rest cannot be copied
+            self.take()
             return None
-        if size == 0:
-            return b""
-        data = _peek_pipe(self._descriptor, size) if is_pipe else _peek_socket(self._descriptor, size)
-        return data if len(data) == size else self._take()
-
-    def _take(self) -> bytes | None:
-        while self._signals(select.POLLIN):
-            piece = os.read(self._descriptor, _PIPE_SIZE)
-            if not piece:
-                return bytes(self.taken)
-            self.taken += piece
-            _check_size(len(self.taken))
-        return None
+        self._copied = len(data)
+        return piece
 
     def _signals(self, event: int) -> bool:
         """Whether poll(2) reports this event, or that the writer has gone."""
@@ -101,33 +99,31 @@ class PipedInput:
         return bool(poll.poll(0))
 
     def _waiting_bytes(self) -> int:
-        try:
-            return int.from_bytes(fcntl.ioctl(self._descriptor, termios.FIONREAD, bytes(4)), sys.byteorder)
-        except OSError:  # a device
-            return 0
-
-
-def _check_size(size: int) -> None:
-    if size > MAX_COMMAND_INPUT:
-        raise Failure(
-            USAGE,
-            f"the input has more than {units.size(MAX_COMMAND_INPUT)}, which is the limit for a command on a set",
-            "`plasmatui ssh NODE COMMAND` passes any amount to one node. If the command needs no input, add </dev/null",
-        )
+        return int.from_bytes(fcntl.ioctl(self._descriptor, termios.FIONREAD, bytes(4)), sys.byteorder)
 
 
 def _enlarge(pipe: int) -> None:
-    with contextlib.suppress(OSError):  # the user's pipes have reached their limit, pipe(7)
-        fcntl.fcntl(pipe, fcntl.F_SETPIPE_SZ, _PIPE_SIZE)
+    # A pipe consists of pages, and a writer need not fill them. Only root may have the size that makes up for that.
+    for size in (2 * LEFT_IN_PIPE, LEFT_IN_PIPE):
+        with contextlib.suppress(OSError):
+            if fcntl.fcntl(pipe, fcntl.F_GETPIPE_SZ) < size:
+                fcntl.fcntl(pipe, fcntl.F_SETPIPE_SZ, size)
+            return
 
 
-def _peek_pipe(pipe: int, size: int) -> bytes:
-    """Return the content of a pipe without removing it, by tee(2). The result is shorter if that fails."""
+def _peek_pipe(pipe: int, size: int) -> tuple[bytes, bool]:
+    """Return the content of a pipe without removing it, by tee(2), and whether the pipe is full. The content is
+    shorter if that fails."""
     reader, writer = os.pipe()
     try:
-        _enlarge(writer)
+        with contextlib.suppress(OSError):  # the user's pipes have reached their limit, pipe(7)
+            fcntl.fcntl(writer, fcntl.F_SETPIPE_SZ, fcntl.fcntl(pipe, fcntl.F_GETPIPE_SZ))
         copied = ctypes.CDLL(None).tee(pipe, writer, ctypes.c_size_t(size), os.SPLICE_F_NONBLOCK)
-        return os.read(reader, size) if copied > 0 else b""
+        # tee copies page by page, so a copy of the same capacity is full if the original is.
+        poll = select.poll()
+        poll.register(writer, select.POLLOUT)
+        is_full = not poll.poll(0)
+        return os.read(reader, copied) if copied > 0 else b"", is_full
     finally:
         os.close(reader)
         os.close(writer)

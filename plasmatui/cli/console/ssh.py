@@ -11,7 +11,7 @@ import click
 from plasmatui.cli.completion import complete_node
 from plasmatui.cli.console.ssh_child import end_like, run_child
 from plasmatui.cli.console.ssh_set import run_on_set
-from plasmatui.cli.engine_link import engine, expect, run_async
+from plasmatui.cli.engine_link import engine, expect, run_async, running_engine
 from plasmatui.cli.failure import DONE, FAILED, Failure
 from plasmatui.cli.output import clean, note, verbatim
 from plasmatui.cli.sets import pick, pick_one
@@ -50,7 +50,10 @@ class _OptionsAfterSet(click.Command):
 @click.option("-y", "--yes", is_flag=True, help="Do not ask before COMMAND runs on a set.")
 @click.option("--json", "as_json", is_flag=True, help="Machine-readable output.")
 @click.option(
-    "--timeout", type=click.IntRange(1, 86400), metavar="SECONDS", help=f"End COMMAND after this time ({TIMEOUT})."
+    "--timeout",
+    type=click.IntRange(1, 86400),
+    metavar="SECONDS",
+    help=f"End COMMAND after this time (default: {TIMEOUT} after its last input).",
 )
 @click.option("--break-lock", is_flag=True, help="Run COMMAND although somebody else has locked a node.")
 @click.pass_obj
@@ -68,14 +71,16 @@ def ssh(
 
     User, key, port, jump host and host keys come from the inventory. For one node and no options, this runs ssh, and
     has its exit code. Otherwise it asks first, since no guard applies, and shows equal answers once. Options go before
-    COMMAND. Piped input reaches every node of a set, up to 8 MB.
+    COMMAND. Piped input reaches every node of a set.
+
+    COMMAND and its arguments go into the audit log, which every viewer can read. Pass secrets on standard input.
     """
     line = " ".join(command[1:] if command[:1] == ("--",) else command)
     as_set = yes or as_json or timeout or break_lock
     if line and not show:
         names = run_async(_pick(settings, node))
         if as_set or len(names) > 1:
-            request = wire.RunCommand(names, line, timeout or TIMEOUT, break_lock)
+            request = wire.RunCommand(names, line, timeout or TIMEOUT, break_lock, input_restarts_timeout=not timeout)
             return run_on_set(settings, request, yes=yes, as_json=as_json)
     elif as_set:
         raise click.UsageError("--yes, --json, --timeout and --break-lock need a COMMAND, and no --show")
@@ -111,9 +116,10 @@ async def _ask(settings: Settings, name: str, command: str) -> tuple[str, wire.S
 
 
 async def _report_end(settings: Settings, end: wire.ShellEnded) -> None:
-    """The command has run, so a failure here must not change the exit code."""
+    """The command has run, so a failure here must not change the exit code. An engine that was stopped
+    meanwhile stays stopped."""
     try:
-        async with engine(settings, notices=False) as client:
+        async with await running_engine(settings) as client:
             await client.ask(end)
     except (EngineError, EngineUnreachableError, Failure) as error:
         note(f"warning: the audit lacks the end of this command: {error}")

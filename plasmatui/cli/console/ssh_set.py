@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import sys
 import textwrap
 from typing import Any, Final
@@ -22,8 +21,8 @@ from plasmatui.client.errors import EngineUnreachableError
 from plasmatui.model import wire
 from plasmatui.model.words import without_node
 
-INPUT_GRACE: Final = 1.0
-"""Seconds for which the input's end is awaited before the command begins. Under ssh or in CI, it often never comes."""
+FULL_PIPE_GRACE: Final = 2.0
+"""Seconds for which a full pipe is left alone. A short command that reads nothing has ended by then."""
 
 INPUT_INTERVAL: Final = 0.01
 
@@ -66,38 +65,46 @@ class _Run:
         self.has_begun = False
 
     async def run(self) -> None:
-        data = None
-        with contextlib.suppress(TimeoutError):
-            data = await asyncio.wait_for(self._whole_input(), INPUT_GRACE)
-        request = msgspec.structs.replace(self._request, input=data, progress=True)
+        # If the input was closed at the start, its descriptor belongs to a file of our own by now.
+        first_piece = b"" if sys.__stdin__ is None else self._input.read()
+        self._input_has_ended = first_piece == b""
+        request = msgspec.structs.replace(self._request, input=b"" if self._input_has_ended else None, progress=True)
         async with engine(self._settings) as client:
             self.has_begun = True
             collector = asyncio.create_task(self._collect(client, request))
-            if data is None:
-                await self._pass_late_input(client, collector)
+            if not self._input_has_ended:
+                await self._stream_input(client, first_piece, collector)
             await collector
 
-    async def _whole_input(self) -> bytes:
-        # If the input was closed at the start, its descriptor belongs to a file of our own by now.
-        data = b"" if sys.__stdin__ is None else self._input.whole()
-        while data is None:
-            await asyncio.sleep(INPUT_INTERVAL)
-            data = self._input.whole()
-        self._input_has_ended = True
-        return data
-
-    async def _pass_late_input(self, client: EngineClient, collector: asyncio.Task[None]) -> None:
+    async def _stream_input(self, client: EngineClient, first: bytes | None, collector: asyncio.Task[None]) -> None:
         """A command that reads waits for its input meanwhile. Any other one ends without it."""
-        reader = asyncio.create_task(self._whole_input())
+        sender = asyncio.create_task(self._send_pieces(client, first))
         try:
-            await asyncio.wait((reader, collector), return_when=asyncio.FIRST_COMPLETED)
-            if reader.done():
-                await client.ask(wire.CommandInput(reader.result()))
+            await asyncio.wait((sender, collector), return_when=asyncio.FIRST_COMPLETED)
+            if sender.done():
+                sender.result()
         except BaseException:
             collector.cancel()
             raise
         finally:
-            reader.cancel()
+            sender.cancel()
+
+    async def _send_pieces(self, client: EngineClient, first: bytes | None) -> None:
+        piece = first or await self._next_piece()
+        while piece:
+            await client.ask(wire.CommandInput(piece, more=True))
+            piece = await self._next_piece()
+        self._input_has_ended = True
+        await client.ask(wire.CommandInput(b""))
+
+    async def _next_piece(self) -> bytes:
+        clock = asyncio.get_running_loop().time
+        waits_since = clock()
+        while (piece := self._input.read()) is None:
+            if self._input.is_full and clock() - waits_since > FULL_PIPE_GRACE:
+                self._input.take()
+            await asyncio.sleep(INPUT_INTERVAL)
+        return piece
 
     async def _collect(self, client: EngineClient, request: wire.RunCommand) -> None:
         progress = LiveLine()
@@ -119,11 +126,14 @@ class _Run:
         ]
 
     def explain_input(self) -> None:
-        if self._input.taken:
+        if self._input.is_taken:
             note("note: the input was too long to stay in its pipe, so a loop around this command gets no more of it")
         timed_out = any(each.problem and each.problem.id == "ssh-timeout" for each in self._results.values())
-        if not self._input_has_ended and (timed_out or self._input.has_begun()):
-            note("warning: the input did not end, so no node got it. If the command needs no input, add </dev/null")
+        if timed_out and not self._input_has_ended:
+            note(
+                "warning: the input had not ended at the timeout, so a file that the command writes is incomplete. "
+                "Give it more time with --timeout. If the command needs no input, add </dev/null"
+            )
 
 
 def _print_json(results: list[wire.CommandResult]) -> None:

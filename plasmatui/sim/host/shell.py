@@ -173,6 +173,7 @@ class Shell:
             self._variables |= assigned
         argv = [text for word in simple.words for text in await self._expand(word, complain)]
         kept: dict[str, bytearray] = {}
+        complain_of_shell = complain
         if simple.stdin is not None:
             path = await self._joined(simple.stdin, complain)
             try:
@@ -188,6 +189,9 @@ class Shell:
             complain = write
         if simple.out_errors:
             write = complain
+        # A shell empties the file before the command runs (POSIX, Shell Command Language, 2.7.2).
+        if not simple.append and self._keep(kept, complain_of_shell, append=False) != 0:
+            return 1
         code = 0
         if argv and (builtin := self._builtin(argv)) is not None:
             code = builtin

@@ -6,9 +6,7 @@ import subprocess
 
 import pytest
 
-from plasmatui.cli.console.piped_input import PipedInput
-from plasmatui.cli.failure import Failure
-from plasmatui.model.protocol import MAX_COMMAND_INPUT
+from plasmatui.cli.console.piped_input import LEFT_IN_PIPE, PipedInput
 from tests.support.processes import Program
 
 
@@ -16,22 +14,26 @@ def socket_pair():
     return [each.detach() for each in socket.socketpair()]
 
 
-def whole(piped):
-    data = None
-    while data is None:
-        data = piped.whole()
+def whole(piped, *, takes=True):
+    data = b""
+    while (piece := piped.read()) != b"":
+        if piece is None and piped.is_full and takes:
+            piped.take()
+        data += piece or b""
     return data
 
 
 @pytest.mark.parametrize("connect", [os.pipe, socket_pair])
-def test_input_is_given_when_it_has_ended_and_stays_for_a_loop(connect):
+def test_input_is_given_as_it_arrives_and_stays_for_a_loop(connect):
     reader, writer = connect()
     piped = PipedInput(reader)
-    assert (piped.whole(), piped.has_begun()) == (None, False)
-    os.write(writer, b"node02\nnode03\n")
-    assert (piped.whole(), piped.has_begun()) == (None, True)
+    assert piped.read() is None
+    os.write(writer, b"node02\n")
+    assert (piped.read(), piped.read(), piped.is_full) == (b"node02\n", None, False)
+    os.write(writer, b"node03\n")
     os.close(writer)
-    assert piped.whole() == os.read(reader, 99) == b"node02\nnode03\n"
+    assert (piped.read(), piped.read()) == (b"node03\n", b"")
+    assert os.read(reader, 99) == b"node02\nnode03\n"
     os.close(reader)
 
 
@@ -39,23 +41,24 @@ def test_file_is_read_from_its_position_which_stays(tmp_path):
     (tmp_path / "list").write_bytes(b"a\nb\n")
     with open(tmp_path / "list", "rb", buffering=0) as file:
         file.read(2)
-        assert PipedInput(file.fileno()).whole() == file.read() == b"b\n"
+        assert whole(PipedInput(file.fileno())) == file.read() == b"b\n"
 
 
-@pytest.mark.parametrize("size", [65536, 65537, MAX_COMMAND_INPUT])
-def test_input_that_fills_the_pipe_arrives_whole(size):
-    with Program(["head", "-c", str(size), "/dev/zero"], stdout=subprocess.PIPE) as writer:
+def test_a_mebibyte_stays_in_its_pipe():
+    with Program(["head", "-c", str(LEFT_IN_PIPE), "/dev/zero"], stdout=subprocess.PIPE) as writer:
+        assert whole(PipedInput(writer.stdout.fileno()), takes=False) == writer.stdout.read() == bytes(LEFT_IN_PIPE)
+
+
+@pytest.mark.parametrize("block", [2100, 65536], ids=["half-filled pages", "full pages"])
+def test_input_that_overfills_the_pipe_arrives_whole(tmp_path, block):
+    data = bytes(range(251)) * 12_000
+    (tmp_path / "data").write_bytes(data)
+    with Program(["dd", f"if={tmp_path}/data", f"bs={block}", "status=none"], stdout=subprocess.PIPE) as writer:
         piped = PipedInput(writer.stdout.fileno())
-        assert whole(piped) == bytes(size)
-        assert bool(piped.taken) == (size > 65536)
-
-
-def test_endless_input_is_refused():
-    with Program(["yes"], stdout=subprocess.PIPE) as writer, pytest.raises(Failure, match="more than 8 MB"):
-        whole(PipedInput(writer.stdout.fileno()))
+        assert (whole(piped) == data, piped.is_taken) == (True, True)
 
 
 @pytest.mark.parametrize("mode", ["rb", "wb"], ids=["redirected", "nohup"])
 def test_null_device_is_no_input(mode):
     with open(os.devnull, mode) as file:
-        assert PipedInput(file.fileno()).whole() == b""
+        assert PipedInput(file.fileno()).read() == b""

@@ -1,0 +1,91 @@
+"""The standard input of a command on a set of nodes, on its way from the client to each node."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from collections import deque
+from collections.abc import AsyncIterator, Callable, Iterable
+from typing import Final
+
+from plasmatui.model.protocol import MAX_COMMAND_INPUT
+
+PIECE: Final = 64 * 1024
+
+KEEPALIVE_INTERVAL: Final = 0.5
+"""Seconds between the empty pieces of a node that waits for a slower one. The shortest timeout is a second."""
+
+
+class SharedInput:
+    """Holds what the slowest node has not read yet, up to about `MAX_COMMAND_INPUT` bytes. Then the client waits.
+
+    Args:
+        on_full: called when a node wants more, and has to wait until the others have read their part.
+    """
+
+    def __init__(self, nodes: Iterable[str], on_full: Callable[[], None]) -> None:
+        self._unread: dict[str, deque[bytes]] = {node: deque() for node in nodes}
+        self._backlog = dict.fromkeys(self._unread, 0)
+        self._on_full = on_full
+        self._has_ended = False
+        self._arrived = asyncio.Event()
+        self._wanted = asyncio.Event()
+
+    def add(self, data: bytes, *, is_last: bool) -> None:
+        if self._has_ended:
+            return
+        pieces = [data[start : start + PIECE] for start in range(0, len(data), PIECE)]
+        for node, unread in self._unread.items():
+            unread.extend(pieces)
+            self._backlog[node] += len(data)
+        self._has_ended = is_last
+        self._wanted.clear()
+        self._arrived.set()
+        self._arrived = asyncio.Event()
+        self._check_demand()
+
+    async def wait_for_demand(self) -> None:
+        """Wait until a node has read everything and there is room for more, or until no more is needed."""
+        await self._wanted.wait()
+
+    def leave(self, node: str) -> None:
+        """Drop what a node has not read, because its command has ended."""
+        if node in self._unread:
+            self._unread.pop(node).clear()
+        self._backlog.pop(node, None)
+        self._check_demand()
+
+    def close(self) -> None:
+        for node in list(self._unread):
+            self.leave(node)
+
+    async def read(self, node: str) -> AsyncIterator[bytes]:
+        """Yield the node's input. An empty piece says that the input is only held up by a slower node."""
+        unread = self._unread[node]
+        while True:
+            if unread:
+                piece = unread.popleft()
+                self._backlog[node] -= len(piece)
+                if not unread or self._backlog[node] + len(piece) >= MAX_COMMAND_INPUT:
+                    self._check_demand()
+                yield piece
+            elif self._has_ended:
+                return
+            else:
+                with contextlib.suppress(TimeoutError):
+                    async with asyncio.timeout(KEEPALIVE_INTERVAL):
+                        await self._arrived.wait()
+                if not unread and self._is_full():
+                    yield b""
+
+    def _is_full(self) -> bool:
+        return max(self._backlog.values(), default=0) >= MAX_COMMAND_INPUT
+
+    def _check_demand(self) -> None:
+        if self._has_ended or not self._backlog:
+            self._wanted.set()
+        elif 0 in self._backlog.values():
+            if self._is_full():
+                self._on_full()
+            else:
+                self._wanted.set()
