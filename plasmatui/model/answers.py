@@ -45,6 +45,7 @@ class NodeAnswer(msgspec.Struct, frozen=True, tag="node-answer"):
     inventory: tuple[FruField, ...] | None = None
     generations: tuple[Generation, ...] | None = None
     bios: Bios | None = None
+    other_generations: tuple[Generation, ...] = ()  # of other profiles than the system's, whose numbers start again
 
 
 class ClientInfo(msgspec.Struct, frozen=True):

@@ -43,6 +43,8 @@ class Generation(msgspec.Struct, frozen=True):
         date: as the node reports it.
         current: the profile points to it. booted: the running system was booted from it.
         active: it is the running configuration.
+        profile: "" for the system profile, or the name of another, such as "comin".
+        overruled: it is `current`, but a generation of another profile boots next.
     """
 
     number: int
@@ -55,6 +57,8 @@ class Generation(msgspec.Struct, frozen=True):
     booted: bool = False
     active: bool = False
     mark: Mark = Mark.NONE
+    profile: str = ""
+    overruled: bool = False
 
 
 class Pin(msgspec.Struct, frozen=True):

@@ -14,9 +14,9 @@ import msgspec
 
 DIRECTORIES: Final = ("/boot/loader", "/boot/efi/loader", "/efi/loader")
 
-READ_ARGV: Final = ("grep", "-rHsE", "^(version|options|default|preferred)[[:space:]]", *DIRECTORIES)
-"""Print each entry's version and options, and the default of `loader.conf`; see `parse_files`. Fails if a directory is
-missing, but prints the rest."""
+READ_ARGV: Final = ("grep", "-rHsE", "^(title|version|options|default|preferred)[[:space:]]", *DIRECTORIES)
+"""Print each entry's title, version and options, and the default of `loader.conf`; see `parse_files`. Fails if a
+directory is missing, but prints the rest."""
 
 LIST_ARGV: Final = ("bootctl", "list", "--json=short")
 """List the entries that the boot loader sees, including unified kernel images; see `parse_list`."""
@@ -31,10 +31,16 @@ WRITE_ONCE_ARGV: Final = (
 """Store the input, a `once_variable`, and print it. This is for an installer: `bootctl set-oneshot` refuses in a system
 that systemd-boot has not started. efivarfs takes a variable in a single write, and makes its file immutable."""
 
-_LINE: Final = re.compile(r"(?:.*/)?(?P<file>[^/:]+\.conf):(?P<key>version|options|default|preferred)\s+(?P<value>.*)")
+_LINE: Final = re.compile(
+    r"(?:.*/)?(?P<file>[^/:]+\.conf):(?P<key>title|version|options|default|preferred)\s+(?P<value>.*)"
+)
 _COUNTERS: Final = re.compile(r"\+\d+(?:-\d+)?(?=\.\w+$)")
 _NUMBER: Final = re.compile(r"\bGeneration (\d+)")
 _NAMED: Final = re.compile(r"^nixos-generation-(\d+)\b")
+_PROFILE_IN_TITLE: Final = re.compile(r" \[([\w.-]{1,200})\]")
+_SPECIALISATION_IN_TITLE: Final = re.compile(r" \([^()]{1,200}\)$")
+"""A title is "NixOS [PROFILE] (SPECIALISATION)". From 26.05 on, nothing else tells these entries apart."""
+
 _INIT: Final = re.compile(r"(?:^|\s)init=(\S+)")
 
 
@@ -45,12 +51,16 @@ class BootEntry(msgspec.Struct, frozen=True):
         id: name in bootctl: the file's name without the boot counters.
         number: of the generation; 0: not known. init: path of its init program, "" when not known.
         default: it boots next.
+        profile: "" for the system profile, or the name of another. Each numbers its generations by itself.
+        is_specialisation: it is known to start a specialisation of its generation.
     """
 
     id: str
     number: int = 0
     init: str = ""
     default: bool = False
+    profile: str = ""
+    is_specialisation: bool = False
 
 
 def parse_files(output: str) -> tuple[BootEntry, ...]:
@@ -60,7 +70,10 @@ def parse_files(output: str) -> tuple[BootEntry, ...]:
         if match := _LINE.fullmatch(line):
             found.setdefault(match["file"], {})[match["key"]] = match["value"]
     settings = found.pop("loader.conf", {})
-    entries = [_entry(file, each.get("version", ""), each.get("options", "")) for file, each in found.items()]
+    entries = [
+        _entry(file, each.get("title", ""), each.get("version", ""), each.get("options", ""))
+        for file, each in found.items()
+    ]
     pattern = settings.get("preferred") or settings.get("default", "*")
     default = max(entries, key=lambda each: (_matches(each.id, pattern), each.number), default=None)
     return tuple(msgspec.structs.replace(each, default=each is default) for each in entries)
@@ -80,6 +93,7 @@ def parse_list(output: bytes) -> tuple[BootEntry, ...]:
     return tuple(
         _entry(
             str(each["id"]),
+            str(each.get("title") or ""),
             str(each.get("version") or ""),
             str(each.get("options") or ""),
             default=each.get("isDefault") is True,
@@ -116,7 +130,17 @@ def default_argv(id_: str) -> tuple[str, ...]:
     return ("bootctl", "set-default", id_)
 
 
-def _entry(file: str, version: str, options: str, *, default: bool = False) -> BootEntry:
+def _entry(file: str, title: str, version: str, options: str, *, default: bool = False) -> BootEntry:
     number = _NUMBER.search(version) or _NAMED.match(file)
     init = _INIT.search(options)
-    return BootEntry(_COUNTERS.sub("", file), int(number[1]) if number else 0, init[1] if init else "", default)
+    if not file.endswith(".conf"):
+        title = ""  # that of a unified kernel image has another form
+    profile = _PROFILE_IN_TITLE.search(title)
+    return BootEntry(
+        id=_COUNTERS.sub("", file),
+        number=int(number[1]) if number else 0,
+        init=init[1] if init else "",
+        default=default,
+        profile=profile[1] if profile else "",
+        is_specialisation="-specialisation-" in file or _SPECIALISATION_IN_TITLE.search(title) is not None,
+    )

@@ -1,8 +1,8 @@
-"""Choose the entry of a boot menu to fall back to, when its default no longer boots. Pure."""
+"""Choose the entries of a boot menu to fall back to, when its default no longer boots. Pure."""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 
 from plasmatui.model.system import Mark
 from plasmatui.nix.bootentries import BootEntry
@@ -14,41 +14,49 @@ def system_of_entry(entry: BootEntry) -> str:
     return entry.init.removesuffix("/init") or entry.id
 
 
-def last_good_entry(loader: Loader, marks: Mapping[str, Mark], tried: Collection[str]) -> BootEntry | None:
-    """Return the newest generation before the default that has neither failed nor been `tried`.
+def fallback_entries(loader: Loader, marks: Mapping[str, Mark], booted: Sequence[str]) -> list[BootEntry]:
+    """Return the entries that are worth a boot, the most promising one first. Each starts another system.
 
-    As for a rollback, a system without a mark counts as good: another tool has deployed it. A generation after the
-    default was left on purpose, so it comes last, and only if it is known to have run healthy.
+    Systems that have `booted` come first, and the last of these before the others: the fault may be many updates old.
+    Then come the generations before the default, from the newest. As for a rollback, a system without a mark counts as
+    good, since another tool has deployed it. A generation after the default was left on purpose, so it comes last,
+    and only if it is known to have run healthy.
     """
     if loader.default is None:
-        return None
+        return []
     broken = system_of_entry(loader.default)
     # GRUB's default has no number, but its system stands in the list of all generations, too.
-    numbers = [entry.number for entry in loader.entries if entry.number and system_of_entry(entry) == broken]
-    broken_number = max(numbers, default=0)
-    older: list[BootEntry] = []
-    newer: list[BootEntry] = []
-    for entry in _generations(loader, marks):
+    own_entries = [entry for entry in loader.entries if system_of_entry(entry) == broken]
+    default = max(own_entries, key=lambda entry: entry.number)
+    recency = {system: place for place, system in enumerate(booted, 1)}
+
+    def is_later(entry: BootEntry) -> bool:
+        return entry.profile == default.profile and entry.number >= default.number
+
+    def promise(entry: BootEntry) -> tuple[bool, int, bool, int]:
+        last_boot = recency.get(system_of_entry(entry), 0)
+        return not is_later(entry), last_boot, entry.profile == default.profile, entry.number
+
+    found: dict[str, BootEntry] = {}
+    for entry in sorted(_generations(loader, marks, booted), key=promise, reverse=True):
         system = system_of_entry(entry)
         mark = marks.get(system, Mark.NONE)
-        if system == broken or system in tried or mark in (Mark.REJECTED, Mark.UNTRIED):
-            continue
-        if entry.number < broken_number:
-            older.append(entry)
-        elif mark is Mark.GOOD:
-            newer.append(entry)
-    return max(older or newer, key=lambda entry: entry.number, default=None)
+        has_failed = system == broken or mark in (Mark.REJECTED, Mark.UNTRIED)
+        if not has_failed and (mark is Mark.GOOD or not is_later(entry)):
+            found.setdefault(system, entry)
+    return list(found.values())
 
 
-def _generations(loader: Loader, marks: Mapping[str, Mark]) -> list[BootEntry]:
-    """Return one entry for each generation. Its specialisations have the same number, but no mark. GRUB lists them
-    later, and systemd-boot may name them so."""
+def _generations(loader: Loader, marks: Mapping[str, Mark], booted: Collection[str]) -> list[BootEntry]:
+    """Return one entry for each generation. Its specialisations have the same number, and one of them is taken only if
+    the node has booted it. GRUB lists them after the generation's own entry."""
 
-    def is_secondary(entry: BootEntry) -> tuple[bool, bool]:
-        return system_of_entry(entry) not in marks, "specialisation" in entry.id
+    def preference(entry: BootEntry) -> tuple[bool, bool, bool]:
+        system = system_of_entry(entry)
+        return system in booted, system in marks, not entry.is_specialisation
 
-    by_number: dict[int, BootEntry] = {}
-    for entry in sorted(loader.entries, key=is_secondary):
+    generations: dict[tuple[str, int], list[BootEntry]] = {}
+    for entry in loader.entries:
         if entry.number:
-            by_number.setdefault(entry.number, entry)
-    return list(by_number.values())
+            generations.setdefault((entry.profile, entry.number), []).append(entry)
+    return [max(entries, key=preference) for entries in generations.values()]

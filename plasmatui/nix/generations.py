@@ -131,17 +131,22 @@ def parse_links(output: str) -> tuple[Generation, ...]:
             pointed = _LINK.fullmatch(target.rpartition("/")[2])
             current = int(pointed[1]) if pointed else -1
         elif link is not None and target:
-            named = re.search(r"-nixos-system-.+?-(\d+\.\d+\S*)$", target)
-            found.append((int(link[1]), _seconds(time), target, named[1] if named else ""))
+            found.append((int(link[1]), _seconds(time), target, version_in(target)))
     if not found:
         raise OutputError("links of the system profile", output)
     return _newest_first(
         Generation(
-            number=number, current=number == current, date=date, version=clean_line(version, 80),
+            number=number, current=number == current, date=date, version=version,
             path=clean_line(path, 300),
         )
         for number, date, path, version in found
     )  # fmt: skip
+
+
+def version_in(toplevel: str) -> str:
+    """Return the version of NixOS that a system's store path names, or ""."""
+    named = re.search(r"-nixos-system-.+?-(\d+\.\d+\S*)$", toplevel)
+    return clean_line(named[1], 80) if named else ""
 
 
 def set_profile_argv(toplevel: str) -> tuple[str, ...]:

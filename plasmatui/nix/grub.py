@@ -23,6 +23,9 @@ ENVIRONMENTS_ARGV: Final = ("sh", "-c", f"cat {ENVIRONMENT} {_MIRRORS}")
 """Print the environment of each disk of `mirroredBoots`; see `next_entries`. A GRUB reads and clears only its
 own, and the firmware may start any of them."""
 
+MENUS_ARGV: Final = ("sh", "-c", f"ls {MENU} {_MIRRORS.replace('grubenv', 'grub.cfg')}")
+"""Print the path of each disk's menu. It fails without mirrors, but prints the rest."""
+
 STORAGE_ARGV: Final = (
     "sh",
     "-c",
@@ -36,9 +39,16 @@ _BLOCK_BYTES: Final = 1024
 _MAX_DEPTH: Final = 16
 _UNWRITABLE: Final = {r"diskfilter|\w*raid\w*": "RAID", "lvm": "LVM", "btrfs": "Btrfs", "zfs": "ZFS"}
 _TOKEN: Final = re.compile(
-    r"""#.*|"(?P<double>(?:\\.|[^"\\\n]){0,999})"|'(?P<single>[^'\n]{0,999})'|(?:\$\{\w+\}|[^\s{};])+|[{};\n]"""
+    r"""#.*|"(?P<double>(?:\\.|[^"\\\n]){0,999})"|'(?P<single>[^'\n]{0,999})'|"""
+    r"""default="[^"\n]{0,999}"|(?:\$\{\w+\}|[^\s{};])+|[{};\n]"""
 )
 _GENERATION: Final = re.compile(r" - Configuration (\d{1,9})\b")
+_PROFILE: Final = re.compile(r" - Profile '([\w.-]{1,200})'>")
+_DEFAULT: Final = re.compile(r"""^[ \t]*set default=(?!.*next_entry).*$""", re.MULTILINE)
+_SPARE: Final = re.compile(
+    r"^[ \t]+(?:#.*\n|(?=(?:set|if|else|fi|insmod|linux|initrd|search|load_env|save_env)\b))", re.MULTILINE
+)
+"""Indented comments, and the indentation of commands."""
 
 
 @dataclass
@@ -91,7 +101,7 @@ def parse_menu(text: str, environment: Mapping[str, str]) -> Menu:
     boots = _resolve(top, environment.get("saved_entry", "") if "saved_entry" in default else default)
     systems = [item for item in items if item.init]
     return Menu(
-        tuple(BootEntry(item.path, _generation(item.title), item.init, item is boots) for item in systems),
+        tuple(_boot_entry(item, is_default=item is boots) for item in systems),
         frozenset(item.path for item in systems if has_password and not item.open_to_all),
     )
 
@@ -104,8 +114,10 @@ def _add(parent: _Item, title: str, unrestricted: bool, items: list[_Item]) -> _
     return item
 
 
-def _generation(title: str) -> int:
-    return int(found[1]) if (found := _GENERATION.search(title)) else 0
+def _boot_entry(item: _Item, *, is_default: bool) -> BootEntry:
+    number = _GENERATION.search(item.title)
+    profile = _PROFILE.search(item.path)
+    return BootEntry(item.path, int(number[1]) if number else 0, item.init, is_default, profile[1] if profile else "")
 
 
 def _resolve(menu: _Item, path: str) -> _Item:
@@ -140,12 +152,38 @@ def choose_argv(environment: Mapping[str, str], entry: str, *, mirrored: bool = 
     text = _HEADER + "".join(f"{name}={value}\n" for name, value in escaped.items())
     if (free := _BLOCK_BYTES - len(text.encode())) < 0:
         raise ValueError(f"{ENVIRONMENT} has no room for {NEXT_ENTRY}")
-    write = 'printf %s "$1" > {0}.new && mv {0}.new {0} && sync -f {0}'
+    # In place, as GRUB itself does it: a full file system has no room for a second file.
+    write = 'printf %s "$1" | dd of={0} conv=notrunc status=none && sync -f {0}'
     script = write.format(ENVIRONMENT)
     if mirrored:
         each = write.format('"$file"')
         script = f'for file in {ENVIRONMENT} {_MIRRORS}; do [ ! -e "$file" ] || {{ {each}; }} || exit; done'
     return ("sh", "-c", script, "sh", text + "#" * free)
+
+
+def with_default(menu: str, entry: str) -> str:
+    """Return `grub.cfg` with another default and the same size, so that it can be written to a full file system. The
+    room comes from its indentation and comments.
+
+    Raises:
+        ValueError: it sets no default, or has no such room.
+    """
+    settings = list(_DEFAULT.finditer(menu))
+    if not settings or re.search(r'["$\\\n]', entry):
+        raise ValueError(f"the default in {MENU} cannot be replaced")
+    begin, end = settings[-1].span()
+    changed = f'{menu[:begin]}set default="{entry}"{menu[end:]}'
+    size = len(menu.encode())
+    if len(changed.encode()) > size:
+        changed = _SPARE.sub("", changed)
+    if (free := size - len(changed.encode())) < 0:
+        raise ValueError(f"{MENU} has no room for another default")
+    return changed + "\n" * free
+
+
+def overwrite_argv(path: str) -> tuple[str, ...]:
+    """Store the input in the blocks that a file already has."""
+    return ("sh", "-c", 'dd of="$1" conv=notrunc status=none && sync -f "$1"', "sh", path)
 
 
 def unwritable(storage: str) -> str:

@@ -53,6 +53,14 @@ class Loader:
         """The entry that boots by default. systemd-boot names the one that is chosen for one boot in its place."""
         return next((each for each in self.entries if each.default), None)
 
+    @property
+    def progress(self) -> int:
+        """The sum of each profile's newest generation. Of two menus of a node, the later one has the larger sum."""
+        newest: dict[str, int] = {}
+        for entry in self.entries:
+            newest[entry.profile] = max(entry.number, newest.get(entry.profile, 0))
+        return sum(newest.values())
+
     def entry(self, system: str, number: int = 0) -> BootEntry | None:
         return find_entry(self.entries, number, system)
 
@@ -77,7 +85,7 @@ def _is_current(entry: BootEntry) -> bool:
 
 def parse_loader(outputs: Sequence[bytes], system: str) -> Loader:
     """Parse the outputs of `ARGVS`. Where the files of a former boot loader are left, the one counts that has an entry
-    for `system`."""
+    for `system`, and then the one that was written last."""
     files, mounts, text, block, storage = (each.decode(errors="replace") for each in outputs[1:])
     listed = tuple(entry for entry in bootentries.parse_list(outputs[0]) if entry.number)
     read_only = "its EFI variables are read-only" if re.search(r" efivarfs ro\b", mounts) else ""
@@ -92,13 +100,36 @@ def parse_loader(outputs: Sequence[bytes], system: str) -> Loader:
         Loader(Kind.SYSTEMD_BOOT, listed or bootentries.parse_files(files), read_only),
         Loader(Kind.GRUB, menu.entries, obstacle, environment, grub.next_entries(block)),
     )
-    return max((Loader(), *loaders), key=lambda each: (each.entry(system) is not None, bool(each.entries)))
+
+    def rank(each: Loader) -> tuple[bool, bool, int, bool]:
+        return each.entry(system) is not None, bool(each.entries), each.progress, each.boots(0, system)
+
+    return max((Loader(), *loaders), key=rank)
 
 
 def window(loader: Loader, history: Sequence[Entry]) -> int:
     """Return how many of the newest generations are known to get an entry. `configurationLimit` is that or more."""
-    numbers = {entry.number for entry in loader.entries}
+    numbers = {entry.number for entry in loader.entries if not entry.profile}
     return sum(1 for each in history if not each.profile and each.number in numbers)
+
+
+def loses_entry(loader: Loader, history: Sequence[Entry], system: str, limit: int | None, keep: int = 0) -> bool:
+    """Whether a system's boot entry is dropped when one more generation is added, and the menu is written again.
+
+    Args:
+        limit: the `configurationLimit` of the new system. keep: so many generations are kept beside it; 0: all.
+    """
+    numbers = [each.number for each in history if each.system == system and not each.profile]
+    entry = loader.entry(system, max(numbers, default=0))
+    if entry is None or not entry.number:
+        return False
+    generations = [each.number for each in history if each.profile == entry.profile]
+    if entry.number not in generations:  # it was deleted, as by `nix-collect-garbage -d`
+        return True
+    if entry.profile or not limit:
+        return False
+    newer = 1 + sum(number > entry.number for number in generations)
+    return min(newer, keep or newer) >= limit
 
 
 def must_be_added(loader: Loader, history: Sequence[Entry], old: str, new: str, *, is_new: bool) -> tuple[str, ...]:

@@ -45,6 +45,7 @@ class Kind:
         verb: used in the phrase that confirms level 3 on many nodes.
         absence: how the order takes nodes out of their raft groups.
         urgent: it may be an emergency, so it does not wait to learn which machine a silent node is.
+        revives: it disturbs a node only to bring it back, so no guard holds it up on a node that is seen to be down.
         vacant: it is refused for a node that is in use.
         replaces: the node may be new hardware.
         prepares: later orders may count on it, so it lends no node that waits for its turn.
@@ -77,6 +78,7 @@ class Kind:
     by_hand: Callable[[str, Site], bool] | None = None
     canary: bool = False
     varies: Callable[[Any], dict[str, Any]] | None = None
+    revives: bool = False
 
 
 KINDS: dict[type, Kind] = {}

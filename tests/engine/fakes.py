@@ -256,6 +256,9 @@ class FakeBoots:
     def current(self, node: str) -> BootTimeline | None:
         return self.boots.get(node)
 
+    async def timelines(self, node: str, limit: int) -> tuple[BootTimeline, ...]:
+        return (self.boots[node],) if node in self.boots else ()
+
     async def news(self, node: str, limit: float) -> None:
         await asyncio.sleep(min(limit, 0.01))
 

@@ -19,6 +19,9 @@ def test_way_back_is_the_system_of_comin_and_not_that_of_the_installation(contai
         {system}/bin/switch-to-configuration test
     """)
     container.wait_until_healthy()
+    assert container.plasmatui("generations", "node01") == 0
+    (boots_next,) = (line for line in container.output.splitlines() if "boots next" in line)
+    assert boots_next.split()[:2] == ["comin", "1"]
     container.lab.next_system(appHealthy="")
     assert container.update() == 1
     assert "healthy again" in container.output

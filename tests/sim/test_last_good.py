@@ -2,6 +2,7 @@
 
 import asyncio
 import dataclasses
+import re
 import signal
 
 import msgspec
@@ -11,6 +12,7 @@ from plasmatui.model import wire
 from plasmatui.model.operation import DrainOrder, RecoverOrder, UpdateOrder
 from plasmatui.model.words import OperationState, PowerAction, RebootRule
 from plasmatui.nix.history import MARKS
+from plasmatui.operations.update.known_marks import known_marks
 from plasmatui.sim.host.system import InstalledSystem, make_toplevel
 from plasmatui.sim.servers import boot_files
 from tests.support.operator import Operator, told
@@ -61,6 +63,15 @@ class Node:
         self.reset()
         assert self.machine.system is None
 
+    def update(self):
+        """Without a reboot."""
+        release(self.site, max(self.system.generations))
+        record = self.operator.run(UpdateOrder(reboot=RebootRule.NEVER, soak=1, drain=False), self.name)
+        assert record.state is DONE, told(record)
+
+    def run(self, line):
+        assert self.site.cli("ssh", self.name, "--", line).code == 0
+
     def recover(self):
         return self.operator.ended(self.operator.start(RecoverOrder(), self.name), LONG)
 
@@ -78,6 +89,10 @@ class Node:
         assert not any(disk.wipes for disk in self.machine.disks)
 
 
+def attempts(record, step="choose-good"):
+    return [each.id for each in record.nodes[0].steps].count(step)
+
+
 def test_node_with_systemd_boot_and_a_missing_mount_comes_back(site):
     node = Node(site)
     node.stop_booting()
@@ -88,18 +103,142 @@ def test_node_with_systemd_boot_and_a_missing_mount_comes_back(site):
     assert (node.mark(2), node.mark(3)) == ("good", "rejected")
 
 
-def test_grub_never_tries_a_generation_that_panicked_twice(site):
+def test_one_recover_goes_on_to_the_next_generation(site):
     node = Node(site, uefi=False)
     node.spoil(3)
     node.spoil(2)
     node.reset()
-    assert "generation 2 does not boot either" in node.recover().nodes[0].message
-    site.stop_engine()
-    site.engine()
     record = node.recover()
     assert record.state is DONE, told(record)
     node.assert_keeps(1)
     assert node.mark(2) == "rejected"
+
+
+@pytest.mark.many
+@pytest.mark.parametrize("uefi", [True, False])
+def test_generation_that_has_booted_comes_before_those_that_only_passed_the_gate(site, uefi):
+    node = Node(site, uefi=uefi)
+    for number in (4, 5, 6, 7):
+        node.update()
+        node.spoil(number)
+    node.reset()
+    site.stop_engine()
+    site.engine()
+    notes = " ".join(node.operator.plan(RecoverOrder(), node.name).nodes[0].notes)
+    assert "up to 3 in all. The first is generation 3, which is known to boot and is " in notes
+    record = node.recover()
+    assert record.state is DONE, told(record)
+    assert attempts(record) == 1
+    node.assert_keeps(3)
+
+
+@pytest.mark.many
+@pytest.mark.parametrize("uefi", [True, False])
+def test_booted_generation_is_added_again_after_garbage_collection(site, uefi):
+    node = Node(site, uefi=uefi)
+    booted = node.system.booted
+    node.update()
+    node.update()
+    node.run("nix-collect-garbage -d")
+    assert set(node.system.generations) == {5}
+    release(site, 9)
+    plan = site.cli("update", node.name, "--reboot", "never", "--plan")
+    assert "drops out of its boot menu" in " ".join((plan.out + plan.err).split())
+    node.spoil(5)
+    node.reset()
+    record = node.recover()
+    assert record.state is DONE, told(record)
+    assert "added as the newest generation" in record.nodes[0].message
+    assert node.system.booted is booted
+    node.assert_keeps(6)
+
+
+@pytest.mark.many
+@pytest.mark.parametrize("uefi", [True, False])
+def test_default_is_changed_although_boot_is_full(site, uefi):
+    node = Node(site, uefi=uefi)
+    site.rack.fault(node.name, "boot-full")
+    node.stop_booting()
+    record = node.recover()
+    assert record.state is DONE, told(record)
+    node.reset()
+    assert node.machine.system is node.system
+    assert node.system.booted is node.system.generations[2].build
+
+
+@pytest.mark.many
+def test_attempts_are_limited_and_a_second_recover_goes_on_after_them(site):
+    node = Node(site)
+    for _ in range(2):
+        node.update()
+    for number in (2, 3, 4, 5):
+        node.spoil(number)
+    node.reset()
+    record = node.recover()
+    assert attempts(record) == 3
+    assert "has booted generation 3 before, so suspect its disks" in record.nodes[0].message
+    assert f"run `plasmatui recover {node.name}` again" in record.nodes[0].message
+    record = node.recover()
+    assert (record.state, attempts(record)) == (DONE, 1), told(record)
+    node.assert_keeps(1)
+
+
+@pytest.mark.many
+@pytest.mark.parametrize("was_well", [True, False])
+def test_generations_that_failed_for_another_cause_are_tried_again(site, was_well):
+    node = Node(site)
+    site.rack.fault(node.name, "disk-behind-vmd")
+    node.reset()
+    assert "No generation can help" in node.recover().nodes[0].message
+    site.rack.clear(node.name)
+    if was_well:
+        assert node.recover().nodes[0].after == "well after: reboot"
+        assert not known_marks(node.name, site._engines.engine._memory).tried
+    node.stop_booting()
+    assert node.recover().state is DONE
+    node.assert_keeps(2)
+
+
+@pytest.mark.many
+def test_next_engine_finishes_the_second_attempt(site):
+    node = Node(site)
+    node.spoil(3)
+    node.spoil(2)
+    node.reset()
+    number = node.operator.start(RecoverOrder(), node.name)
+    node.operator.wait(number, "the second installer", lambda record: attempts(record, "wait-installer") == 2, LONG)
+    site.stop_engine(signal.SIGKILL)
+    site.engine()
+    record = node.operator.ended(number, LONG)
+    assert record.state is DONE, told(record)
+    node.assert_keeps(1)
+
+
+@pytest.mark.many
+@pytest.mark.parametrize("step", ["wait-good", "judge-good"])
+def test_second_recover_finishes_a_cancelled_one(site, step):
+    node = Node(site)
+    node.stop_booting()
+    number = node.operator.start(RecoverOrder(), node.name)
+    node.operator.wait(number, step, lambda record: has_begun(step, record), LONG)
+    node.operator.ask(wire.CancelOperation(number))
+    node.operator.ended(number)
+    site.do(asyncio.sleep(60))
+    record = node.recover()
+    assert record.state is DONE, told(record)
+    node.assert_keeps(2)
+    assert "nothing to recover" in node.operator.plan(RecoverOrder(), node.name).nodes[0].skipped
+
+
+@pytest.mark.many
+def test_site_without_a_boot_server_plans_no_network_boot(site):
+    node = Node(site)
+    site.inventory.write_text(re.sub(r"(?m)^(pxe|logs):.*\n(?: .*\n)*", "", site.inventory.read_text()))
+    node.operator.ask(wire.Reload())
+    node.stop_booting()
+    (plan,) = node.operator.plan(RecoverOrder(), node.name).nodes
+    assert "set-boot" not in [step.id for step in plan.steps]
+    assert "the inventory names no boot server" in node.recover().nodes[0].message
 
 
 @pytest.mark.many

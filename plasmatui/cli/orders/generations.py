@@ -36,7 +36,7 @@ def generations(settings: Settings, node_set: str, as_json: bool) -> int:
             note(f"{name}: {clean(answer.problem.id)}: {reason}")
             continue
         result(f"{name}:")
-        for line in _table(answer.generations or ()).splitlines():
+        for line in _table((*(answer.generations or ()), *answer.other_generations)).splitlines():
             result(f"  {line}")
     return code_of_results(failed, len(answers))
 
@@ -45,10 +45,14 @@ def _table(found: tuple[Generation, ...]) -> str:
     if not found:
         return "no generations"
     rows = [
-        (str(each.number), each.date or "-", each.version or "-", each.kernel or "-", each.revision or "-", _use(each))
+        (_name(each), each.date or "-", each.version or "-", each.kernel or "-", each.revision or "-", _use(each))
         for each in found
     ]
     return table(("NUMBER", "DATE (UTC)", "VERSION", "KERNEL", "REVISION", "USE"), rows)
+
+
+def _name(each: Generation) -> str:
+    return f"{each.profile} {each.number}" if each.profile else str(each.number)
 
 
 def _use(each: Generation) -> str:
@@ -58,7 +62,7 @@ def _use(each: Generation) -> str:
         words.append("runs")
     elif each.booted:
         words.append("was booted")
-    if each.current:
+    if each.current and not each.overruled:
         words.append("boots next")
     return ", ".join([*words, each.mark] if each.mark else words)
 
@@ -66,7 +70,13 @@ def _use(each: Generation) -> str:
 def _json(answer: wire.NodeAnswer) -> dict[str, Any]:
     problem = answer.problem
     if problem is not None:
-        return {"ok": False, "generations": None, "error": json_error(problem.id, problem.message)}
+        return {
+            "ok": False,
+            "generations": None,
+            "other_generations": None,
+            "error": json_error(problem.id, problem.message),
+        }
     import msgspec
 
-    return {"ok": True, "generations": msgspec.to_builtins(answer.generations or ()), "error": None}
+    own, others = msgspec.to_builtins((answer.generations or (), answer.other_generations))
+    return {"ok": True, "generations": own, "other_generations": others, "error": None}

@@ -66,9 +66,11 @@ class Systems:
 
         assert what == "generations"
         try:
-            return wire.NodeAnswer(node, generations=await read_generations(node, self.hosts.system(node)))
+            found = await read_generations(node, self.hosts.system(node))
         except (CommandError, NodeFailedError) as error:
             return wire.NodeAnswer(node, wire.Problem(error.id, clean_line(error.message)))
+        own = tuple(each for each in found if not each.profile)
+        return wire.NodeAnswer(node, generations=own, other_generations=tuple(each for each in found if each.profile))
 
     async def retarget(self, inventory: Inventory) -> None:
         """Switch to the nodes and addresses of `inventory`."""

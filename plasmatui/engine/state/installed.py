@@ -1,6 +1,7 @@
 """Keeps the fact that a machine holds a system, `NodeState.holds_system`.
 
-A login to the system, an answer of its services or an installation sets the fact. Only a wipe clears it.
+A login to the system, an answer of its services or an installation sets the fact. Only a wipe clears it. A login also
+shows which of its generations boots.
 """
 
 from __future__ import annotations
@@ -14,10 +15,12 @@ from plasmatui.engine.health.machines import LOGGED_IN
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.memory import Memory
 from plasmatui.model.event import SystemHeld
+from plasmatui.model.facts import SystemFacts
 from plasmatui.model.health import ANSWERED
 from plasmatui.model.node import NodeState
 from plasmatui.model.words import Lifecycle
 from plasmatui.operations.runner.usage import FOUND
+from plasmatui.operations.update.known_marks import note_login
 
 SYSTEM: Final = "system:"
 """Journal key prefix, before a node's name."""
@@ -41,6 +44,7 @@ class InstalledSystems:
         self._is_in_doubt = is_in_doubt
         self._share = share
         store.on_system_answer = self._system_answered
+        store.on_system_login = self._logged_in
         store.on_system_held = self._save
 
     def recall(self) -> None:
@@ -65,6 +69,10 @@ class InstalledSystems:
             return
         if not self._is_in_doubt(node):
             self._store.tell(node, "engine", SystemHeld(holds=True))
+
+    def _logged_in(self, node: str, facts: SystemFacts) -> None:
+        if not self._is_in_doubt(node):
+            note_login(node, self._memory, facts)
 
     def _save(self, node: str, fact: SystemHeld) -> None:
         value = msgspec.msgpack.encode(fact)

@@ -32,7 +32,7 @@ from plasmatui.model.event import (
     StageSeen,
     SystemHeld,
 )
-from plasmatui.model.facts import SystemKind
+from plasmatui.model.facts import SystemFacts, SystemKind
 from plasmatui.model.failed import FailedOperation
 from plasmatui.model.health import GroupState, HealthLook, NodeServices, NodeSystem, is_no_member
 from plasmatui.model.node import Finding, Node, NodeState, StageState
@@ -100,6 +100,7 @@ class Store:
         self.on_event: Callable[[NodeState, Event], None] = lambda _, __: None
         self.on_identity: Callable[[str], None] = lambda _: None
         self.on_system_answer: Callable[[str], None] = lambda _: None  # by SSH, or by one of its services
+        self.on_system_login: Callable[[str, SystemFacts], None] = lambda _, __: None
         self.on_system_held: Callable[[str, SystemHeld], None] = lambda _, __: None
         self.on_header: Callable[[OperationRecord], None] = lambda _: None
         self.on_row: list[Callable[[OperationRecord, NodeRecord], None]] = []
@@ -187,6 +188,7 @@ class Store:
             self.on_identity(node)
         if facts.system is not None and facts.system.kind is not SystemKind.INSTALLER:
             self.on_system_answer(node)
+            self.on_system_login(node, facts.system)
 
     def _note_raft_removal(self, node: str) -> None:
         state = self.states[node]

@@ -47,16 +47,15 @@ class Menu:
     def systems(self) -> frozenset[str]:
         return frozenset(map(system_of_entry, self.loader.entries))
 
-    @property
-    def newest(self) -> int:
-        return max(entry.number for entry in self.loader.entries)
 
-
-async def read_menus(host: Host, disk_names: Sequence[str], known_systems: Collection[str]) -> list[Menu]:
+async def read_menus(
+    host: Host, disk_names: Sequence[str], known_systems: Collection[str], expected: str = ""
+) -> list[Menu]:
     """Return the menus of the node's own installation, the most recent first. Another disk may hold an old one.
 
     Args:
         disk_names: the node's `disks` in the inventory. known_systems: those that the node is known to have had.
+        expected: the system that it was last known to boot next. The menu of a former boot loader lacks it.
 
     Raises:
         NodeFailedError: there is no such menu, or it is not clear which one is the node's.
@@ -69,30 +68,33 @@ async def read_menus(host: Host, disk_names: Sequence[str], known_systems: Colle
     def known(menus: list[Menu]) -> list[Menu]:
         return [menu for menu in menus if not menu.systems.isdisjoint(known_systems)]
 
-    menus = await _menus_on(host, own_disks, ("vfat",))
-    if not menus:
-        menus = await _menus_on(host, own_disks, _READ_ONLY.keys() - {"vfat"})
+    def current(menus: list[Menu]) -> list[Menu]:
+        return [menu for menu in menus if expected in menu.systems]
+
+    menus = await _menus_on(host, own_disks, ("vfat",), expected)
+    if not menus or (expected and not current(menus)):
+        menus += await _menus_on(host, own_disks, _READ_ONLY.keys() - {"vfat"}, expected)
     if not menus:
         other_disks = [disk for disk in disks if disk not in own_disks]
-        menus = known(await _menus_on(host, other_disks, ("vfat",)))
+        menus = known(await _menus_on(host, other_disks, ("vfat",), expected))
     if not menus:
         why = "its disks have no readable menu of GRUB or systemd-boot" if own_disks else "its disk is missing"
         raise _error(host, why)
-    menus = sorted(known(menus) or menus, key=lambda menu: menu.newest, reverse=True)
+    menus = sorted(current(menus) or known(menus) or menus, key=lambda menu: menu.loader.progress, reverse=True)
     if any(menu.systems.isdisjoint(menus[0].systems) for menu in menus):
         places = " and ".join(menu.place.path for menu in menus)
         raise _error(host, f"{places} belong to different installations. Name its `disks` by /dev/disk/by-id")
     return menus
 
 
-async def _menus_on(host: Host, disks: Iterable[Disk], kinds: Collection[str]) -> list[Menu]:
+async def _menus_on(host: Host, disks: Iterable[Disk], kinds: Collection[str], expected: str) -> list[Menu]:
     menus = []
     places = dict.fromkeys(place for disk in disks for place in disk.file_systems if place.kind in kinds)
     # On RAID, GRUB cannot clear its choice. That does no harm here, since the default does not boot anyway.
     programs = [("true",) if argv == grub.STORAGE_ARGV else argv for argv in loader.ARGVS]
     for place in places:
         results = await _while_mounted(host, place, _READ_ONLY[place.kind], programs)
-        found = loader.parse_loader([each.out for each in results], "") if results else Loader()
+        found = loader.parse_loader([each.out for each in results], expected) if results else Loader()
         if any(entry.number for entry in found.entries):
             menus.append(Menu(place, found))
     return menus
@@ -107,9 +109,14 @@ async def select_once(host: Host, menus: Sequence[Menu], entry_id: str) -> None:
         return
     # The firmware may start the GRUB of any disk of a mirror, and one of those disks may be failing.
     copies = [menu for menu in menus if any(entry.id == entry_id for entry in menu.loader.entries)]
-    written = [await _select_in_grub(host, menu, entry_id) for menu in copies]
-    if not any(written):
-        raise _error(host, f"GRUB's environment on {menus[0].place.path} cannot be written")
+    failures = []
+    for menu in copies:
+        try:
+            await _select_in_grub(host, menu, entry_id)
+        except NodeFailedError as error:
+            failures.append(error)
+    if len(failures) == len(copies):
+        raise failures[0]
 
 
 async def _select_in_firmware(host: Host, entry_id: str) -> None:
@@ -119,13 +126,18 @@ async def _select_in_firmware(host: Host, entry_id: str) -> None:
         raise _error(host, f"its EFI variables cannot be written ({' '.join(last_lines(ran.err))})")
 
 
-async def _select_in_grub(host: Host, menu: Menu, entry_id: str) -> bool:
+async def _select_in_grub(host: Host, menu: Menu, entry_id: str) -> None:
     try:
         choose = menu.loader.once_argv(entry_id)
     except ValueError as error:
         raise _error(host, str(error)) from error
     results = await _while_mounted(host, menu.place, "rw", (choose, grub.ENVIRONMENTS_ARGV))
-    return bool(results) and grub.next_entries(results[-1].out.decode(errors="replace")) == (entry_id,)
+    if not results:
+        raise _error(host, f"{menu.place.path} cannot be mounted for writing")
+    written, block = results
+    if grub.next_entries(block.out.decode(errors="replace")) != (entry_id,):
+        cause = " ".join(last_lines(written.err)) or "it does not keep what was written"
+        raise _error(host, f"GRUB's environment on {menu.place.path} cannot be written ({cause})")
 
 
 async def _while_mounted(

@@ -12,12 +12,22 @@ from plasmatui.bmc.controller import BmcError
 from plasmatui.inventory.inventory import NO_UNIT
 from plasmatui.model.command import CommandError
 from plasmatui.model.health import is_no_member
+from plasmatui.model.judgement import judge
+from plasmatui.model.parts import Verdict
 from plasmatui.model.words import Health, Power
+from plasmatui.nix import loader
+from plasmatui.nix.fallback import system_of_entry
 from plasmatui.operations.install.joining import groups_of, services_of
 from plasmatui.operations.members.membership import groups_now
-from plasmatui.operations.members.silence import SILENCE, Life, signs_of
+from plasmatui.operations.members.silence import Life, is_booting, signs_of
+from plasmatui.operations.runner.down import is_seen_down
+from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.site import Site
-from plasmatui.remote.units import read_units
+from plasmatui.operations.update.generations import nixos_facts
+from plasmatui.operations.update.known_marks import known_marks
+from plasmatui.remote.batch import ask_batch
+from plasmatui.remote.facts import FACTS_ARGV
+from plasmatui.remote.units import is_ignored, read_units
 from plasmatui.text import clean_line
 
 if TYPE_CHECKING:
@@ -53,6 +63,12 @@ class Repair(StrEnum):
     END_RESCUE = "end-rescue"
     """Somebody may be working on its disks, so a person must order the boot."""
 
+    RESCUE = "rescue"
+    """Its firmware finds nothing to boot on its disks, and goes on to the installer."""
+
+    OTHER_VOTERS = "other-voters"
+    """It runs, and waits for voters that are down."""
+
     PERSON = "person"
     """Nothing can be done remotely."""
 
@@ -72,6 +88,12 @@ class Condition:
         missed: raft groups in which it is not a healthy member, each with what they report.
         lost: a group that has a leader does not list the node at all.
         is_booting: a boot is under way. A system that resets after each panic is seen so most of the time.
+        in_installer: it runs an installer. in_rescue: a person has started that.
+        holds_system: see `NodeState`.
+        is_seen_working: a raft group or a workload's cluster says that it works.
+        default_is_broken: it runs another generation than its default, which was seen not to boot.
+        down_voters: other voters that are seen to be down, while a group of the node has no leader.
+        part_faults: what no restart mends, such as a dead disk.
     """
 
     power: Power = Power.UNKNOWN
@@ -87,6 +109,12 @@ class Condition:
     disk_locked: bool = False
     in_rescue: bool = False
     is_booting: bool = False
+    in_installer: bool = False
+    holds_system: bool = True
+    is_seen_working: bool = False
+    default_is_broken: bool = False
+    down_voters: tuple[str, ...] = ()
+    part_faults: tuple[str, ...] = ()
 
     @property
     def accepts_login(self) -> bool:
@@ -111,7 +139,8 @@ class Condition:
         return not self.ill and not self.missed
 
     @property
-    def well(self) -> bool:
+    def works(self) -> bool:
+        """Whether its system, units and services run. It may still need a part, or fail its next boot."""
         return self.serves and self.accepts_login and not self.units
 
     def lines(self) -> tuple[str, ...]:
@@ -124,19 +153,26 @@ class Condition:
         found.append(f"SSH: {self.ssh or 'answers'}")
         if self.units:
             found.append(f"units that do not run: {', '.join(self.units)}")
+        if self.default_is_broken:
+            found.append("default generation: it does not boot")
+        found += self.part_faults
         found += self.ill or ("services: all that can be queried are healthy",)
         found += self.missed or ("raft groups: nothing against it",)
         return tuple(found)
 
 
 def next_repair(now: Condition, tried: frozenset[Repair] = frozenset()) -> Repair | None:
-    """Return the smallest suitable action that was not tried yet, or None for a healthy node. Pure."""
-    if now.well:
+    """Return the smallest suitable action that was not tried yet, or None for a node that needs none. Pure."""
+    if now.works and now.default_is_broken and Repair.LAST_GOOD not in tried:
+        return Repair.LAST_GOOD
+    if now.works:
         return None
     if now.power is Power.OFF:
         return Repair.POWER_ON if Repair.POWER_ON not in tried else Repair.PERSON
     if now.in_rescue:
         return Repair.END_RESCUE
+    if now.in_installer:  # from its disk first, since a person may have repaired that meanwhile
+        return Repair.REBOOT if now.has_bmc and Repair.REBOOT not in tried else Repair.RESCUE
     if now.disk_locked:
         return Repair.UNLOCK if Repair.UNLOCK not in tried else Repair.PERSON
     if now.accepts_login:
@@ -151,6 +187,8 @@ def _repair_of_running(now: Condition, tried: frozenset[Repair]) -> Repair:
         return Repair.UNIT
     if now.was_removed_from_raft:
         return Repair.REPLACE  # no restart brings it back with its old data
+    if now.down_voters and not now.stopped:
+        return Repair.OTHER_VOTERS
     if Repair.REBOOT not in tried:
         return Repair.REBOOT
     if Repair.ROLLBACK not in tried:
@@ -159,9 +197,13 @@ def _repair_of_running(now: Condition, tried: frozenset[Repair]) -> Repair:
 
 
 def _repair_of_silent(now: Condition, tried: frozenset[Repair]) -> Repair:
-    may_be_working = now.lives or (now.serves and not now.boot_has_failed and not now.is_booting)
-    if may_be_working:
+    if now.lives:
         return Repair.PERSON  # a reboot would disturb its work, and would not mend a login
+    has_restarted = now.boot_has_failed or now.is_booting
+    if not has_restarted and now.is_seen_working:
+        return Repair.PERSON
+    if not has_restarted and now.serves and not now.holds_system:
+        return Repair.PERSON  # nothing of it has ever answered, so its silence says nothing
     if now.has_bmc and Repair.REBOOT not in tried:
         return Repair.REBOOT  # the cause may have passed, and then it keeps its newest system
     if not now.boot_has_failed:
@@ -178,8 +220,10 @@ async def observe(node: str, site: Site) -> Condition:
         _power(node, site), _units(node, site), _services(node, site), groups_now(site)
     )
     missed, lost = _missed(groups, node, groups_of(node, site))
-    if ssh and power is not Power.OFF and site.state(node).in_rescue:
-        return Condition(power, bmc, ssh="it runs the installer for a rescue", ill=ill, missed=missed, in_rescue=True)
+    state = site.state(node)
+    if ssh and power is not Power.OFF and state.holds_system and state.runs_installer:
+        runs = "it runs the installer for a rescue" if state.in_rescue else "it runs the installer"
+        return Condition(power, bmc, ssh=runs, ill=ill, missed=missed, in_installer=True, in_rescue=state.in_rescue)
     life = (await signs_of(node, site)).life if ssh else Life.ANSWERS
     lives, disk_locked = life in (Life.LOCKED, Life.RUNS), life is Life.PASSPHRASE
     return Condition(
@@ -194,8 +238,50 @@ async def observe(node: str, site: Site) -> Condition:
         stopped=stopped,
         lives=lives,
         disk_locked=disk_locked,
-        is_booting=_is_booting(node, site),
+        is_booting=is_booting(node, site),
+        holds_system=site.state(node).holds_system,
+        is_seen_working=_is_seen_working(node, site, groups),
+        default_is_broken=not ssh and await _default_is_broken(node, site),
+        down_voters=await down_voters(node, site, groups),
+        part_faults=_part_faults(node, site),
     )
+
+
+def _is_seen_working(node: str, site: Site, groups: tuple[RaftGroup, ...]) -> bool:
+    members = (group.member(node) for group in groups)
+    is_healthy_member = any(member is not None and member.healthy for member in members)
+    return is_healthy_member or any(each.ready for each in site.state(node).facts.workloads)
+
+
+async def down_voters(node: str, site: Site, groups: tuple[RaftGroup, ...]) -> tuple[str, ...]:
+    """Return the other voters that are seen to be down, if a raft group of the node has no leader."""
+    leaderless = {group.name for group in groups if not group.leader} & set(groups_of(node, site))
+    if not leaderless:
+        return ()
+    others = (name for name, each in site.inventory().nodes.items() if each.voter and name != node)
+    voters = [name for name in others if not leaderless.isdisjoint(groups_of(name, site))]
+    return tuple([name for name in voters if await is_seen_down(name, site)])
+
+
+def _part_faults(node: str, site: Site) -> tuple[str, ...]:
+    faults = (fault for fault in judge(site.state(node)).faults if fault.verdict is Verdict.NEEDS_PART)
+    return tuple(f"{fault.finding.id}: {fault.describe(time.time())}" for fault in faults)
+
+
+async def _default_is_broken(node: str, site: Site) -> bool:
+    """Whether an earlier `recover` has left the default as it was, and nobody has changed the system since."""
+    broken = known_marks(node, site.memory).broken
+    if not broken:
+        return False
+    try:
+        first, *results = await ask_batch(site.hosts().system(node), (FACTS_ARGV, *loader.ARGVS), limit=LOOK_LIMIT)
+        facts = nixos_facts(node, site, first)
+    except (CommandError, NodeFailedError):
+        return False
+    default = loader.parse_loader([each.out for each in results], broken).default
+    if default is None or system_of_entry(default) != broken:
+        return False
+    return facts.running == facts.booted and facts.booted != broken
 
 
 async def _power(node: str, site: Site) -> tuple[Power, str]:
@@ -203,11 +289,6 @@ async def _power(node: str, site: Site) -> tuple[Power, str]:
         return await site.machines.controller(node).power(), ""
     except BmcError as error:
         return Power.UNKNOWN, clean_line(error.message)
-
-
-def _is_booting(node: str, site: Site) -> bool:
-    boot = site.boots.current(node)
-    return boot is not None and boot.outcome == "running" and time.time() - (boot.begin or 0.0) < SILENCE
 
 
 def why_boot_stopped(node: str, site: Site) -> str:
@@ -230,7 +311,8 @@ async def _units(node: str, site: Site) -> tuple[str, tuple[str, ...], bool]:
         return clean_line(error.message), (), False
     states = {name: unit for name in own if (unit := units.get(name)) is not None}
     stopped = {name for name, unit in states.items() if unit.active in ("failed", "inactive") or unit.crashed}
-    return "", tuple(sorted({*units.failed, *stopped})), bool(stopped)
+    failed = {name for name in units.failed if not is_ignored(name, site.inventory().policy.ignore_units)}
+    return "", tuple(sorted(failed | stopped)), bool(stopped)
 
 
 async def _services(node: str, site: Site) -> tuple[str, ...]:

@@ -16,6 +16,7 @@ from plasmatui.model.operation import DrainOrder, NodePlan, Order, Step, Undrain
 from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import Lifecycle
 from plasmatui.operations.kind import Leaves, does
+from plasmatui.operations.members.silence import SILENCE, Life, is_booting, wait_for_life
 from plasmatui.operations.members.start_again import again_step, out_or_running
 from plasmatui.operations.members.workloads import VMS, cordon_steps, empty, put_back, uncordon_steps
 from plasmatui.operations.power import switch_on
@@ -95,6 +96,15 @@ def undrain_steps(order: UndrainOrder, node: str, site: Site) -> tuple[Step, ...
     starts = start_steps(services_of(node, site), site.inventory())
     found = [_service_step(step, node, "start", Effect.STARTS_SERVICE, Phase.UNDRAIN) for step in starts]
     return (*found, *uncordon_steps(node, site))
+
+
+def _steps_to_undrain(order: UndrainOrder, node: str, site: Site) -> tuple[Step, ...]:
+    """Add a step for a node whose system no other step would ask."""
+    found = undrain_steps(order, node, site)
+    is_asked = node in order.off or any(step.effect is Effect.STARTS_SERVICE for step in found)
+    if is_asked or not site.state(node).holds_system:
+        return found
+    return (Step("see-running", "Check that its system runs", f"ssh {node} true", SILENCE + LOOK_LIMIT), *found)
 
 
 def _service_step(step: ServiceStep, node: str, verb: str, effect: Effect, phase: Phase) -> Step:
@@ -234,17 +244,27 @@ async def stop_services(work: NodeWork, *, restores: bool = False) -> None:
         await work.act(f"stop-{step.service}", partial(_stop, work, step), restores=restores)
 
 
-@does(UndrainOrder, switch_on.first(undrain_steps), bmc=False, look=switch_on.look)
+@does(UndrainOrder, switch_on.first(_steps_to_undrain), bmc=False, look=switch_on.look)
 async def undrain(work: NodeWork, order: UndrainOrder) -> None:
     """Bring the node back into service."""
     from plasmatui.cluster.services import start_steps
 
     await switch_on.if_off(work, order)
+    if work.is_planned("see-running"):
+        await work.look("see-running", lambda: _require_running(work))
     for step in start_steps(services_of(work.node, work.site), work.site.inventory()):
         await work.act(f"start-{step.service}", partial(_start, work, step))
     await put_back(work, everywhere=True)
     work.update(after="active")
     work.tell(LifecycleChanged(Lifecycle.ACTIVE))
+
+
+async def _require_running(work: NodeWork) -> None:
+    node = work.node
+    signs = await wait_for_life(work, 0.0, SILENCE if is_booting(node, work.site) else LOOK_LIMIT)
+    if signs.life in (Life.SILENT, Life.DEAD):
+        text = f"{node} does not answer, so it stays out of service. Run `plasmatui recover {node}` first."
+        raise NodeFailedError("ssh-lost", text, (signs.text,))
 
 
 async def _stop(work: NodeWork, step: ServiceStep) -> None:

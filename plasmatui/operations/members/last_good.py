@@ -1,4 +1,4 @@
-"""Brings back a node that no longer boots: starts its last good generation once, checks it, and keeps it.
+"""Brings back a node that no longer boots: starts other generations once each, and keeps the first that is healthy.
 
 The choice is made from the network installer. Typing into the boot menu would need no boot server, but the menu may be
 hidden or on another port, and a key that serial over LAN drops would choose another entry.
@@ -6,21 +6,29 @@ hidden or on another port, and a key that serial over LAN drops would choose ano
 
 from __future__ import annotations
 
+import contextlib
+import time
+from collections.abc import Iterator
 from typing import Final
 
 import msgspec
 
+from plasmatui import units
 from plasmatui.model.bmc import BootDevice, Device
+from plasmatui.model.boot import OTHER_SYSTEM
 from plasmatui.model.command import CommandError
 from plasmatui.model.operation import BootOrder, NodePlan, Step
 from plasmatui.model.step import Effect, Phase
 from plasmatui.model.system import Mark
-from plasmatui.model.words import PowerAction, Stage, without_node
+from plasmatui.model.words import PowerAction, Stage, StepResult, without_node
 from plasmatui.nix import history, trials
-from plasmatui.nix.fallback import last_good_entry, system_of_entry
+from plasmatui.nix.fallback import fallback_entries, system_of_entry
+from plasmatui.nix.loader import Loader
 from plasmatui.operations.install.disks import check_installer
 from plasmatui.operations.members.boot_menus import TIMEOUT, Menu, read_menus, select_once
+from plasmatui.operations.members.condition import why_boot_stopped
 from plasmatui.operations.members.gate import gate_step, wait_healthy
+from plasmatui.operations.members.other_voters import wait_for_voters
 from plasmatui.operations.members.passphrase import DISK_LOCKED
 from plasmatui.operations.members.subject import Subject, require_subject
 from plasmatui.operations.members.verdict import NodeHealth
@@ -35,9 +43,15 @@ from plasmatui.operations.runner.limits import ASK_LIMIT, CYCLE_LIMIT
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import installer, system
 from plasmatui.operations.runner.work import NodeWork
-from plasmatui.operations.update.boot_entries import make_default
+from plasmatui.operations.update.boot_entries import force_default
 from plasmatui.operations.update.generations import LIMIT, mark, observe_nixos, read_history
-from plasmatui.operations.update.known_marks import known_marks, note_attempt, note_history
+from plasmatui.operations.update.known_marks import (
+    forget_attempts,
+    known_marks,
+    note_attempt,
+    note_broken_default,
+    note_history,
+)
 from plasmatui.operations.update.method import NO_HELP, Target
 from plasmatui.operations.update.reboots import BACK_LIMIT
 
@@ -52,16 +66,31 @@ SETTLE: Final = 300
 SOAK: Final = 15
 """Seconds that it must stay so. It has run before, so it needs less than a canary."""
 
+MAX_ATTEMPTS: Final = 3
+"""Generations that one operation tries. Each costs two self-tests."""
+
 _INSTALLER: Final = installer_device(None, "")
+
+_NOT_ITS_FAULT: Final = (DISK_LOCKED, TO_NETWORK, POWER_CUT, OTHER_SYSTEM)
+"""Errors of a boot that say nothing about the chosen generation."""
 
 
 class Choice(msgspec.Struct, frozen=True):
-    """The generation that is tried, and the `broken` system that is the boot loader's default."""
+    """The generation that is tried.
+
+    Attributes:
+        broken: the system that is the boot loader's default.
+        has_booted: the node is known to have booted it before.
+        others: number of the generations that are left to try after it.
+    """
 
     number: int
     entry_id: str
     system: str
     broken: str
+    profile: str = ""
+    has_booted: bool = False
+    others: int = 0
 
     @property
     def toplevel(self) -> str:
@@ -69,14 +98,32 @@ class Choice(msgspec.Struct, frozen=True):
         return "" if self.system == self.entry_id else self.system
 
     def __str__(self) -> str:
+        if not self.number:
+            return "the system of a deleted generation"
+        if self.profile:
+            return f"generation {self.number} of the profile {self.profile}"
         return f"generation {self.number}"
 
 
+class Attempt(msgspec.Struct, frozen=True):
+    """One boot of the installer and of a generation.
+
+    Attributes:
+        failed: the generations that did not boot in the earlier attempts of this operation.
+        is_allowed: a person has allowed the network boot.
+    """
+
+    failed: tuple[Choice, ...] = ()
+    is_allowed: bool = False
+
+
 class Booted(msgspec.Struct, frozen=True):
-    """The boot of the chosen generation. `system` is the generation's; `subject` may be a specialisation of it."""
+    """The boot of the chosen generation. `system` is the generation's; `subject` may be a specialisation of it.
+    `is_missing`: the system profile does not have it, since it was deleted or belongs to another profile."""
 
     system: str
     subject: Subject
+    is_missing: bool = False
 
 
 def by_hand(node: str) -> str:
@@ -85,6 +132,30 @@ def by_hand(node: str) -> str:
         f"restart it and choose an older generation in its boot menu on `plasmatui console {node}`, or repair its "
         f"system from a rescue with `plasmatui boot {node}` (see `plasmatui help repair`)"
     )
+
+
+def outlook(node: str, site: Site) -> str:
+    """Return for a plan which generations would be tried."""
+    known = known_marks(node, site.memory)
+    default = _expected_default(node, site)
+    failed = {system for system, each in known.marks.items() if each in (Mark.REJECTED, Mark.UNTRIED)}
+    booted = [boot for system, boot in known.booted.items() if system not in {default, *known.tried, *failed}]
+    first = "None of them is known to have booted, so the newest comes first"
+    if booted:
+        name = f"generation {booted[-1].number}" if booted[-1].number else "the generation"
+        first = f"The first is {name}, which is known to boot and is {units.age(time.time() - booted[-1].created)} old"
+    return (
+        f"the installer selects its last good generation for one boot, and up to {MAX_ATTEMPTS} in all. {first}. One "
+        "that is healthy is kept. Nothing is formatted"
+    )
+
+
+def _expected_default(node: str, site: Site) -> str:
+    """Return the system that the node was last known to boot next, or ""."""
+    facts = site.state(node).facts.system
+    if facts is not None and facts.next:
+        return facts.next
+    return known_marks(node, site.memory).broken
 
 
 def why_impossible(node: str, site: Site) -> str:
@@ -132,7 +203,7 @@ def _installer_steps(node: str, site: Site) -> tuple[Step, ...]:
         ),
         Step(
             "choose-good",
-            "Read its boot menu, and choose the last good generation that was not tried yet",
+            f"Read its boot menu, and choose a generation. Up to {MAX_ATTEMPTS} are tried",
             f"ssh {node} (installer) mount -o ro PARTITION /boot",
             4 * TIMEOUT,
         ),
@@ -187,15 +258,71 @@ async def boot_last_good(work: NodeWork) -> None:
         NodeFailedError, NodeLeftError: with the reason, where the node stands, and the way on.
     """
     work.update(before="does not boot")
+    attempt = Attempt()
+    if work.history.was_begun(FIRST_STEP):  # the steps of earlier attempts have the same ids
+        work.history.forget_before(work.history.begun(FIRST_STEP))
+        attempt = work.recall(FIRST_STEP, Attempt) or attempt
+    with _explained(work):
+        while (following := await _boot_next(work, attempt)) is not None:
+            attempt = following
+            work.history.forget_before(time.time())
+        choice = work.recall("choose-good", Choice)
+        assert choice is not None
+        await _judge_and_keep(work, choice)
+
+
+async def keep_running(work: NodeWork) -> None:
+    """Finish what an earlier operation has begun: the node runs another generation than its broken default.
+
+    Raises: as `boot_last_good`.
+    """
+
+    async def running() -> Choice:
+        facts = await observe_nixos(work.node, work.site)
+        entry = history.entry_of(await read_history(system(work)), facts.base)
+        broken = known_marks(work.node, work.site.memory).broken
+        if entry is None:
+            return Choice(0, "", facts.booted, broken)
+        return Choice(entry.number, "", facts.booted, broken, entry.profile)
+
+    work.update(before="its default does not boot")
+    with _explained(work):
+        await _judge_and_keep(work, await work.remember("choose-good", running, Choice))
+
+
+async def _boot_next(work: NodeWork, attempt: Attempt) -> Attempt | None:
+    """Boot the most promising generation. Return None if it is up, and the next attempt if its boot has stopped."""
+    choice = await _select(work, attempt)
+    await work.act("boot-good", lambda: _boot_from_disk(work), seen=lambda: _has_left_installer(work))
     try:
-        choice = await _select(work)
-        await work.act("boot-good", lambda: _boot_from_disk(work), seen=lambda: _has_left_installer(work))
         await work.look("wait-good", lambda: wait_for_boot(work, System(toplevel=choice.toplevel), "boot-good"))
-        booted = await work.remember("check-good", lambda: _check(work, choice), Booted)
-        await work.look("judge-good", lambda: _judge(work, booted.subject))
-        await work.act("keep-good", lambda: _keep(work, choice, booted))
     except NodeFailedError as error:
-        may_boot = error.id in (DISK_LOCKED, TO_NETWORK, POWER_CUT) or work.history.last("wait-good") is None
+        attempt = work.recall(FIRST_STEP, Attempt) or attempt
+        failed = (*attempt.failed, choice)
+        # After mere silence it may be running, so it is not restarted again.
+        has_stopped = error.id not in _NOT_ITS_FAULT and bool(why_boot_stopped(work.node, work.site))
+        if not has_stopped or not choice.others or len(failed) >= MAX_ATTEMPTS:
+            raise
+        _note_failure(work)
+        work.amend(StepResult.SKIPPED, f"{choice} does not boot, so the next generation is tried")
+        work.log(error.message)
+        return Attempt(failed, attempt.is_allowed)
+    return None
+
+
+async def _judge_and_keep(work: NodeWork, choice: Choice) -> None:
+    booted = await work.remember("check-good", lambda: _check(work, choice), Booted)
+    await work.look("judge-good", lambda: _judge(work, booted.subject))
+    await work.act("keep-good", lambda: _keep(work, choice, booted))
+
+
+@contextlib.contextmanager
+def _explained(work: NodeWork) -> Iterator[None]:
+    """Add to an error where the node stands and what to do, and remember a generation that has failed."""
+    try:
+        yield
+    except NodeFailedError as error:
+        may_boot = error.id in _NOT_ITS_FAULT or work.history.last("wait-good") is None
         if not may_boot:
             _note_failure(work)
         text = f"{error.message.removesuffix('.')}. {_way_on(work, may_boot=may_boot)}"
@@ -217,7 +344,12 @@ def outcome(work: NodeWork) -> str:
     choice = work.recall("choose-good", Choice)
     if choice is None:
         return ""
-    return f"It runs {choice}, which is now its default. Mend its configuration before the next update."
+    booted = work.recall("check-good", Booted)
+    sentences = [f"It runs {choice}, which is now its default."]
+    if booted is not None and booted.is_missing:
+        sentences.append("The system profile did not have it, so it was added as the newest generation.")
+    sentences += [work.record.message, "Fix its configuration before the next update."]
+    return " ".join(filter(None, sentences))
 
 
 def _way_on(work: NodeWork, *, may_boot: bool) -> str:
@@ -228,51 +360,62 @@ def _way_on(work: NodeWork, *, may_boot: bool) -> str:
     def has_reached(step: str) -> bool:
         return work.history.last(step) is not None
 
-    keep = f"`plasmatui rollback {node}` keeps it"
     if has_reached("judge-good"):
-        return f"It has booted {choice} for this once. If that will do, {keep}."
+        return (
+            f"It has booted {choice} for this once, and its default is unchanged. When it is healthy, `plasmatui "
+            f"recover {node}` keeps it. If it will do as it is, run `plasmatui rollback {node}`."
+        )
     if has_reached("check-good"):
         return f"Its default is unchanged. Choose one with `plasmatui generations {node}` and `rollback --to`."
     if has_reached("boot-good") and may_boot:
-        return f"For one boot from its disk, {choice} was selected. When that runs, {keep}."
-    if has_reached("wait-good"):
-        again = f"Run `plasmatui recover {node}` again to try the one before"
-        return f"So {choice} does not boot either. {again}. Or {by_hand(node)}."
+        return f"For one boot from its disk, {choice} was selected. To go on, run `plasmatui recover {node}`."
+    attempt = work.recall(FIRST_STEP, Attempt) or Attempt()
+    if choice is not None and has_reached("wait-good"):
+        return _after_failed_boots(node, (*attempt.failed, choice))
     if has_reached("check-installer"):
         return (
             f"Its data is untouched, and it stays in the installer for a rescue: `plasmatui ssh {node}`. For its boot "
             f"menu, open `plasmatui console {node}` and run `plasmatui boot {node} --disk`."
         )
-    return f"No other generation was tried, and its data is untouched. You can {by_hand(node)}."
+    tried = "No further" if attempt.failed else "No other"
+    return f"{tried} generation was tried, and its data is untouched. You can {by_hand(node)}."
 
 
-async def _select(work: NodeWork) -> Choice:
+def _after_failed_boots(node: str, failed: tuple[Choice, ...]) -> str:
+    sentences = [f"So {failed[-1]} does not boot either."]
+    if earlier := failed[:-1]:
+        sentences.append(f"Before it, {' and '.join(map(str, earlier))} failed.")
+    if proven := [choice for choice in failed if choice.has_booted]:
+        sentences.append(f"The node has booted {proven[0]} before, so suspect its disks and file systems.")
+    rescue = f"its system from a rescue with `plasmatui boot {node}` (see `plasmatui help repair`)."
+    if failed[-1].others:
+        sentences.append(f"To try further generations, run `plasmatui recover {node}` again. Or repair {rescue}")
+    else:
+        sentences.append(f"No generation can help. Its data is untouched. Repair {rescue}")
+    return " ".join(sentences)
+
+
+async def _select(work: NodeWork, attempt: Attempt) -> Choice:
     """Boot the installer, and select a generation there."""
     earlier = work.recall("choose-good", Choice)
     if earlier is not None and work.history.was_done("select-good"):
         for step in _installer_steps(work.node, work.site):
             work.done_before(step.id)
         return earlier
-    await work.look(FIRST_STEP, lambda: _require_netboot(work))
+    is_allowed = await work.look(FIRST_STEP, lambda: _require_netboot(work, is_allowed=attempt.is_allowed))
+    work.keep(FIRST_STEP, Attempt(attempt.failed, is_allowed))
     await to_installer(work, _INSTALLER)
     await work.look("check-installer", lambda: check_installer(work))
     work.check_identity()
-    known = known_marks(work.node, work.site.memory)
     menus: list[Menu] = []
 
     async def read_once() -> list[Menu]:
         if not menus:
-            disks = work.site.inventory().nodes[work.node].disks
-            menus.extend(await read_menus(installer(work), disks, known.marks))
+            menus.extend(await _read_menus(work))
         return menus
 
     async def choose() -> Choice:
-        loader = (await read_once())[0].loader
-        entry = last_good_entry(loader, known.marks, known.tried)
-        if entry is None or loader.default is None:
-            text = f"{work.node}: its boot menu has no earlier generation that has not failed already"
-            raise NodeFailedError(NO_HELP, text)
-        return Choice(entry.number, entry.id, system_of_entry(entry), system_of_entry(loader.default))
+        return _choose(work, (await read_once())[0].loader, attempt)
 
     async def select() -> None:
         await select_once(installer(work), await read_once(), choice.entry_id)
@@ -282,18 +425,44 @@ async def _select(work: NodeWork) -> Choice:
     return choice
 
 
-async def _require_netboot(work: NodeWork) -> None:
+async def _read_menus(work: NodeWork) -> list[Menu]:
+    known = known_marks(work.node, work.site.memory)
+    disks = work.site.inventory().nodes[work.node].disks
+    expected = _expected_default(work.node, work.site)
+    return await read_menus(installer(work), disks, {*known.marks, *known.booted}, expected)
+
+
+def _choose(work: NodeWork, loader: Loader, attempt: Attempt) -> Choice:
+    node, memory = work.node, work.site.memory
+    known = known_marks(node, memory)
+    entries = fallback_entries(loader, known.marks, tuple(known.booted))
+    untried = [entry for entry in entries if system_of_entry(entry) not in known.tried]
+    if not untried and not attempt.failed:  # what stopped all of them may have been repaired since
+        forget_attempts(node, memory)
+        untried = entries
+    if not untried or loader.default is None:
+        text = f"{node}: its boot menu has no earlier generation that has not failed already. No generation can help"
+        raise NodeFailedError(NO_HELP, text)
+    entry, broken = untried[0], system_of_entry(loader.default)
+    note_broken_default(node, memory, broken)
+    chosen = system_of_entry(entry)
+    return Choice(entry.number, entry.id, chosen, broken, entry.profile, chosen in known.booted, len(untried) - 1)
+
+
+async def _require_netboot(work: NodeWork, *, is_allowed: bool) -> bool:
+    """Return whether a person has allowed the network boot, now or for an earlier attempt."""
     if why := await netboot_obstacle(work.node, work.site):
         raise NodeFailedError(NO_HELP, f"{work.node} does not boot, and cannot start the installer either: {why}")
     doubt = await netboot_doubt(work.site)
-    if not doubt:
-        return
+    if not doubt or is_allowed:
+        return is_allowed
     text = f"{work.node} does not boot, and another generation can only be selected from the installer. {doubt}"
     if work.unattended:
         raise NodeFailedError(NO_HELP, f"{text}. To decide that yourself, run `recover` without --yes")
     answers = {BOOT: "boot it from the network, which I know to be harmless", **LEAVE}
     if await work.ask(text, answers, destroying=(BOOT,), undisturbed=True) == STOP:
         raise NodeLeftError("stopped before the network boot")
+    return True
 
 
 async def _boot_from_disk(work: NodeWork) -> None:
@@ -323,22 +492,31 @@ async def _check(work: NodeWork, choice: Choice) -> Booted:
     generations = await read_history(system(work))
     note_history(work.node, work.site.memory, generations)
     entry = history.entry_of(generations, facts.base, choice.number)
-    if entry is None or entry.profile or entry.number != choice.number:
+    if choice.toplevel:
+        is_chosen = choice.toplevel in (facts.booted, facts.base)
+    else:
+        is_chosen = entry is not None and (entry.profile, entry.number) == (choice.profile, choice.number)
+    if not is_chosen:
         raise NodeFailedError(NO_HELP, f"{work.node} is up, but runs {entry or facts.base} instead of {choice}")
-    if entry.mark in (Mark.REJECTED, Mark.UNTRIED):  # by an engine on another host, or by an earlier version
+    # An engine on another host may have set the mark, or an earlier version.
+    if entry is not None and entry.mark in (Mark.REJECTED, Mark.UNTRIED):
         raise NodeFailedError(NO_HELP, f"{work.node} is up with {choice}, but that has failed in an earlier update")
-    return Booted(entry.system, Subject.of(facts))
+    is_missing = entry is None or bool(entry.profile) or entry.number != choice.number
+    return Booted(facts.base, Subject.of(facts), is_missing)
 
 
 async def _judge(work: NodeWork, subject: Subject) -> None:
     """Nothing is known of its health before, so every service and the site's own checks must pass."""
+    await wait_for_voters(work)
     expected = NodeHealth(checks=("passed",), ignored=work.site.inventory().policy.ignore_units)
     work.log(await wait_healthy(work, subject, expected, SETTLE, SOAK))
 
 
 async def _keep(work: NodeWork, choice: Choice, booted: Booted) -> None:
     await require_subject(work, booted.subject)
-    await make_default(work, Target(booted.system, choice.number), booted.subject.system)
     known = known_marks(work.node, work.site.memory)
+    target = Target(booted.system, 0 if booted.is_missing else choice.number)
+    await force_default(work, target, booted.subject.system)
     failed = {path: Mark.REJECTED for path in (choice.broken, *known.unbootable) if path in known.marks}
     await mark(work, {**failed, booted.system: Mark.GOOD})
+    note_broken_default(work.node, work.site.memory, "")

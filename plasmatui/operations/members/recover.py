@@ -11,15 +11,19 @@ import msgspec
 
 from plasmatui.bmc.controller import BmcError
 from plasmatui.cluster.calls import members_calls
+from plasmatui.inventory.nodesets import fold
+from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.command import CommandError
+from plasmatui.model.health import LOGIN_LOST, NODE_DOWN
 from plasmatui.model.operation import NodePlan, Order, RecoverOrder, Step
 from plasmatui.model.step import Effect, Phase
-from plasmatui.model.words import Lifecycle, PowerAction, RebootRule
+from plasmatui.model.words import Lifecycle, Power, PowerAction, RebootRule
 from plasmatui.operations.install.provision import with_note
 from plasmatui.operations.kind import does
 from plasmatui.operations.members import last_good
 from plasmatui.operations.members.accept import way_back
 from plasmatui.operations.members.condition import LOOK_LIMIT, Condition, Repair, next_repair, observe, why_boot_stopped
+from plasmatui.operations.members.other_voters import wait_for_voters
 from plasmatui.operations.members.silence import (
     RESTART_TIMEOUT,
     SILENCE,
@@ -33,6 +37,9 @@ from plasmatui.operations.members.unlock import can_unlock
 from plasmatui.operations.power.boot_after import remember_boot
 from plasmatui.operations.power.boot_goals import System
 from plasmatui.operations.power.boot_wait import wait_for_boot
+from plasmatui.operations.power.bootdev import in_mode
+from plasmatui.operations.power.netboot import leave_to_disk
+from plasmatui.operations.power.power import restart_from
 from plasmatui.operations.runner.endings import NodeFailedError, NodeLeftError
 from plasmatui.operations.runner.limits import ASK_LIMIT
 from plasmatui.operations.runner.plans import is_off
@@ -40,6 +47,7 @@ from plasmatui.operations.runner.polling import Polls
 from plasmatui.operations.runner.rolling import LeftOutError, in_maintenance, out_steps, was_drained
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import system
+from plasmatui.operations.runner.usage import note_host_keys
 from plasmatui.operations.runner.work import NodeWork
 from plasmatui.operations.update.change import change_steps, change_system, pin_step, pinned
 from plasmatui.operations.update.method import Method, Purpose
@@ -174,20 +182,40 @@ async def look(order: RecoverOrder, plans: tuple[NodePlan, ...], site: Site) -> 
 async def _look(plan: NodePlan, site: Site) -> NodePlan:
     node = plan.node
     now = await observe(node, site)
-    if _is_out_on_purpose(node, site) and not now.boot_has_failed:
+    hangs = now.power is not Power.OFF and not now.accepts_login and not now.lives and not now.in_rescue
+    if _is_out_on_purpose(node, site) and not (hangs or now.boot_has_failed or now.default_is_broken):
         return NodePlan(
             node, skipped=f"{node} is out of service on purpose. To bring it back, run `plasmatui undrain {node}`."
         )
+    if _seems_blank(node, site, now):
+        text = f"{node}: no installed system is known on it, so there is nothing to recover. {_if_blank(node)}"
+        return NodePlan(node, skipped=f"{text} If it has a system, run `plasmatui power on {node}`.")
     repair = next_repair(now)
     if repair is None:
-        return NodePlan(
-            node, skipped=" ".join((f"{node}: it is healthy, so there is nothing to recover.", *_left_out(node, site)))
-        )
+        text = f"{node}: it is healthy, so there is nothing to recover."
+        if now.part_faults:
+            text = f"{node}: its system and services run. {_needs_part(node, now)}"
+        return NodePlan(node, skipped=" ".join((text, *_left_out(node, site))))
     for line in (*now.lines(), f"suggested: {_words(repair, node, now)}"):
         plan = with_note(plan, f"{node}: {line}")
     if repair in (Repair.POWER_ON, Repair.REBOOT) and not now.accepts_login:
         plan = with_note(plan, await _about_last_good(node, site))
     return with_note(plan, _new_hardware(node, site, now))
+
+
+def _seems_blank(node: str, site: Site, now: Condition) -> bool:
+    """Whether a machine is off, and nothing has ever shown a system on it. Switched on, it might boot an installer."""
+    note_host_keys((node,), site)
+    return now.power is Power.OFF and not site.state(node).holds_system
+
+
+def _if_blank(node: str) -> str:
+    return f"If its disks are blank, install it with `plasmatui provision {node}`."
+
+
+def _needs_part(node: str, now: Condition) -> str:
+    faults = "; ".join(now.part_faults)
+    return f"It has a fault that no restart fixes: {faults}. `plasmatui health {node}` says what to do."
 
 
 def _is_out_on_purpose(node: str, site: Site) -> bool:
@@ -199,15 +227,12 @@ async def _about_last_good(node: str, site: Site) -> str:
         return f"{node}: if its system does not boot, no other generation can be tried: {why}"
     if doubt := await last_good.netboot_doubt(site):
         return f"{node}: if its system does not boot, you are asked before it boots from the network. {doubt}"
-    return (
-        f"{node}: if its system does not boot, the installer selects its last good generation for one boot. That is "
-        "kept if it is healthy. Nothing is formatted"
-    )
+    return f"{node}: if its system does not boot, {last_good.outlook(node, site)}"
 
 
 def _new_hardware(node: str, site: Site, now: Condition) -> str:
     """Return the way back for a silent node. From outside, a new card looks like any other dead network."""
-    has_other_cause = now.lives or now.boot_has_failed or now.in_rescue or now.disk_locked
+    has_other_cause = now.lives or now.boot_has_failed or now.in_installer or now.disk_locked
     return "" if now.accepts_login or has_other_cause else way_back(node, site)
 
 
@@ -219,6 +244,8 @@ def _left_out(node: str, site: Site) -> tuple[str, ...]:
 
 
 def _words(repair: Repair, node: str, now: Condition) -> str:
+    if repair is Repair.LAST_GOOD and now.default_is_broken:
+        return "making the generation that it runs its default"
     return {
         Repair.POWER_ON: "switching it on",
         Repair.UNLOCK: f"entering its disk's passphrase, from the secrets or on `plasmatui console {node}`",
@@ -226,6 +253,11 @@ def _words(repair: Repair, node: str, now: Condition) -> str:
         Repair.REBOOT: "a boot",
         Repair.ROLLBACK: "a rollback to its previous generation",
         Repair.LAST_GOOD: "a boot of its last good generation",
+        Repair.RESCUE: (
+            f"it starts the installer instead of the system on its disk. Check its disks and boot order, or repair its "
+            f"boot loader from `plasmatui ssh {node}` (see `plasmatui help repair`)"
+        ),
+        Repair.OTHER_VOTERS: f"bring back the other voters with `plasmatui recover {fold(now.down_voters)}`",
         Repair.BOOT_MENU: last_good.by_hand(node),
         Repair.JOURNAL: f"log in with `plasmatui ssh {node}`, and read in its journal why its services fail",
         Repair.REPLACE: f"plasmatui replace {node}, which wipes its disks",
@@ -238,7 +270,7 @@ def _words(repair: Repair, node: str, now: Condition) -> str:
     }[repair]
 
 
-@does(RecoverOrder, steps, bmc=False, look=look)
+@does(RecoverOrder, steps, bmc=False, look=look, revives=True)
 async def recover(work: NodeWork, order: RecoverOrder) -> None:
     """Repair the node.
 
@@ -258,11 +290,10 @@ async def recover(work: NodeWork, order: RecoverOrder) -> None:
             tried.add(repair)
             now = await _repaired(work, repair, now)
         else:
-            _skip(work, repair, "it is healthy" if now.well else "it would not help")
+            _skip(work, repair, "it is healthy" if now.works else "it would not help")
     after, done = next_repair(now, frozenset(tried)), ", ".join(each for each in _REPAIRS if each in tried)
     if after is None:
-        remarks = filter(None, (last_good.outcome(work), *_left_out(work.node, work.site)))
-        work.update(after=f"well after: {done}" if done else "well", message=" ".join(remarks))
+        _succeed(work, now, done)
         return
     if after is Repair.LAST_GOOD and not work.is_planned("see-last-good"):
         why = last_good.why_impossible(work.node, work.site) or "its boot device cannot be set"
@@ -276,7 +307,18 @@ async def recover(work: NodeWork, order: RecoverOrder) -> None:
         text += f". To do that, run `plasmatui recover {work.node}` again"
     if way := _new_hardware(work.node, work.site, now):
         text += f". {way}"
+    if not work.site.state(work.node).holds_system:
+        text = f"{text.removesuffix('.')}. No installed system is known on it. {_if_blank(work.node)}"
     raise NodeFailedError("not-recovered", text, now.lines())
+
+
+def _succeed(work: NodeWork, now: Condition, done: str) -> None:
+    state = "well"
+    remarks = [last_good.outcome(work), *_left_out(work.node, work.site)]
+    if now.part_faults:
+        state = "running"
+        remarks.append(_needs_part(work.node, now))
+    work.update(after=f"{state} after: {done}" if done else state, message=" ".join(filter(None, remarks)))
 
 
 def _halfway(work: NodeWork, repair: Repair) -> bool:
@@ -295,6 +337,8 @@ async def _repaired(work: NodeWork, repair: Repair, now: Condition) -> Condition
         await work.act("power-on", lambda: _power_on(work))
     elif repair is Repair.RESTART:
         await work.act("restart-units", lambda: _restart(work, now.units))
+    elif repair is Repair.LAST_GOOD and now.default_is_broken and not _halfway(work, repair):
+        await last_good.keep_running(work)
     elif repair is Repair.LAST_GOOD:
         await last_good.boot_last_good(work)
     else:
@@ -316,7 +360,10 @@ async def _power_on(work: NodeWork) -> None:
 async def _reboot(work: NodeWork, now: Condition) -> Condition:
     """Reboot the node in the gentlest way that works."""
     resumed = work.history.was_begun("reboot")
-    if now.ssh and not (resumed and work.history.was_done("read-boot")):
+    if now.in_installer and not resumed:
+        await work.act("reboot", lambda: _leave_installer(work))
+        return await _see_result(work, Repair.REBOOT, "")
+    if not now.accepts_login and not (resumed and work.history.was_done("read-boot")):
         if not resumed:
             signs = await _wait_out_silence(work)
             if signs.life in (Life.ANSWERS, Life.RUNS):  # it was only booting
@@ -331,6 +378,12 @@ async def _reboot(work: NodeWork, now: Condition) -> Condition:
         now = await _see_result(work, Repair.REBOOT, boot)
     work.uncommit()
     return now
+
+
+async def _leave_installer(work: NodeWork) -> None:
+    await leave_to_disk(work)
+    disk = in_mode(BootDevice(Device.DISK), work.node, work.site)
+    await restart_from(work, await work.controller().power(), disk)
 
 
 async def _wait_out_silence(work: NodeWork) -> Signs:
@@ -357,9 +410,9 @@ async def _wait_out_silence(work: NodeWork) -> Signs:
 
 
 def _silent_for(work: NodeWork) -> float:
-    """Return for how many seconds the engine has seen no service of the node answer, and no boot begin."""
+    """Return for how many seconds the engine has seen nothing of the node answer, and no boot begin."""
     state = work.site.state(work.node)
-    since = [each.since for each in state.findings if each.id == "service-silent"]
+    since = [each.since for each in state.findings if each.id in ("service-silent", LOGIN_LOST, NODE_DOWN)]
     if not since:
         return 0.0
     return max(0.0, time.time() - max(*since, state.power.since, state.stage.since if state.stage else 0.0))
@@ -403,11 +456,12 @@ async def _settled(work: NodeWork, repair: Repair, former_boot: str | None) -> C
             stopped = why_boot_stopped(work.node, work.site)  # after a panic, the next boot may begin at any moment
             now = await observe(work.node, work.site)
             return dataclasses.replace(now, boot=now.boot or stopped)
+    await wait_for_voters(work)
     same, before = 0, Condition()
     async for poll in Polls(PACE, SETTLE):
         now = await observe(work.node, work.site)
         same = same + 1 if now.units and now.units == before.units else 0
-        if now.well or same >= ENOUGH or poll.last:
+        if now.works or same >= ENOUGH or poll.last:
             break
         if work.left:
             raise NodeLeftError(f"{work.left}; {now.lines()[-1]}")

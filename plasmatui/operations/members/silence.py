@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import time
 from dataclasses import dataclass
 from enum import Enum
 from typing import Final
@@ -82,6 +83,12 @@ async def signs_of(node: str, site: Site) -> Signs:
     if boot is not None and boot.dead_end and boot.findings:
         return Signs(Life.DEAD, (boot.error or boot.findings[0]).cause)
     return Signs(Life.SILENT, "neither SSH nor a service answers")
+
+
+def is_booting(node: str, site: Site) -> bool:
+    """Whether a boot is under way that has not outlasted a long self-test."""
+    boot = site.boots.current(node)
+    return boot is not None and boot.outcome == "running" and time.time() - (boot.begin or 0.0) < SILENCE
 
 
 async def _power(node: str, site: Site) -> Power:

@@ -20,6 +20,7 @@ class OperationContext:
         word: the kind of operation ("install").
         override: a person overrode the guard by typing the cluster's name. overridden: only that of these workloads.
         absence: how the operation takes its nodes out of their raft groups.
+        revives: see `Kind`.
         keep: saves the node's record in the operation's record. show: the same, for changes that need not be saved.
         peers: all nodes of the operation. again: it retries nodes that failed in another operation.
         origin: where the order came from. break_lock: an admin ignores the locks that the plan named.
@@ -52,3 +53,4 @@ class OperationContext:
     unattended: bool
     overridden: frozenset[str]
     break_lock: bool
+    revives: bool = False

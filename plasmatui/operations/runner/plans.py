@@ -20,6 +20,7 @@ from plasmatui.operations.kind import Kind, Leaves
 from plasmatui.operations.kinds import kind_of, level_of, word_of
 from plasmatui.operations.runner.claims import Access, Claim
 from plasmatui.operations.runner.contract import Contract, entry_is_outdated
+from plasmatui.operations.runner.down import is_seen_down
 from plasmatui.operations.runner.locking import building_from, locked, with_flake
 from plasmatui.operations.runner.outlook import Outlook, with_larger_batch
 from plasmatui.operations.runner.ports import Absence, Judgement
@@ -141,6 +142,8 @@ async def _ask_guards(order: Order, plans: tuple[NodePlan, ...], disturbed: tupl
     kind = kind_of(order)
     if kind.judge is not None:
         return await kind.judge(disturbed, site)
+    if kind.revives:
+        disturbed = tuple([node for node in disturbed if not await is_seen_down(node, site)])
     if not disturbed:
         return Judgement()
     free = [node for node in disturbed if not site.state(node).operation]  # the others are checked at their turn

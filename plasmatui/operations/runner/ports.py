@@ -125,6 +125,9 @@ class Boots(Protocol):
     def current(self, node: str) -> BootTimeline | None:
         """Return the running boot, or else the last one."""
 
+    async def timelines(self, node: str, limit: int) -> tuple[BootTimeline, ...]:
+        """Return the last `limit` boots, the newest first."""
+
     async def news(self, node: str, limit: float) -> None:
         """Wait until the node's timeline changes, for at most `limit` seconds."""
 

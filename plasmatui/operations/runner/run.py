@@ -453,6 +453,7 @@ class Run:
             unattended=record.unattended,
             overridden=frozenset(record.overridden),
             break_lock=record.break_lock,
+            revives=self._kind.revives,
         )
         return NodeWork(node, steps, self._site, context, disturbed=node.node in self._disturbed)
 

@@ -83,7 +83,7 @@ async def observe_use(nodes: Collection[str], site: Site) -> dict[str, Use]:
     services = {node: () if _is_off(node, site) else _answered(node, site) for node in nodes}
     members: list[tuple[str, str, bool]] = []
     groups_answer = False
-    _note_host_keys(nodes, site)
+    note_host_keys(nodes, site)
 
     async def ask(node: str) -> None:
         services[node] = await answering(site.cluster(), node)
@@ -111,7 +111,7 @@ async def observe_use(nodes: Collection[str], site: Site) -> dict[str, Use]:
     return {node: replace(_use(node, services[node], members, site), groups_answer=groups_answer) for node in nodes}
 
 
-def _note_host_keys(nodes: Collection[str], site: Site) -> None:
+def note_host_keys(nodes: Collection[str], site: Site) -> None:
     """A colleague's installation arrives as a host key in the site's folder, also while the engine runs."""
     for node in nodes:
         if _is_unknown(site.state(node)) and _can_read_host_keys(node, site) and site.hosts().keys.keys(node):

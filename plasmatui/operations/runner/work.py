@@ -26,6 +26,7 @@ from plasmatui.model.system import flake_of
 from plasmatui.model.words import OperationState, StepResult
 from plasmatui.operations.runner.checked_bmc import CheckedBmc
 from plasmatui.operations.runner.context import OperationContext
+from plasmatui.operations.runner.down import is_seen_down
 from plasmatui.operations.runner.endings import (
     AGAIN,
     DONE,
@@ -551,6 +552,8 @@ class NodeWork:
             NodeLeftError: the operation was cancelled.
         """
         with self._cancellable():
+            if self._context.revives and await is_seen_down(self.node, self.site):
+                restores = True
             refusal = await self._guard.ask(self._patience(), restores=restores, step=step)
         if refusal:
             self._audit(step, f"refused: {refusal}")

@@ -113,6 +113,51 @@ async def make_default(work: NodeWork, target: Target, runs: str) -> None:
     await ask(system(work), release_argv(unit_of(work, target.system, "boot")), limit=LIMIT)
 
 
+async def force_default(work: NodeWork, target: Target, runs: str) -> None:
+    """Do the same as `make_default` for a system that has an entry already. If its boot loader cannot be written, as
+    with a full /boot, only the default is changed, which needs no room. The record then says so.
+
+    Raises: as `make_default`.
+    """
+    failure = NodeFailedError("bootloader-failed", f"{work.node}: its boot loader has kept its former default")
+    try:
+        await make_default(work, target, runs)
+    except NodeFailedError as error:
+        failure = error
+
+    def is_default(found: Loader) -> bool:
+        return found.kind is Kind.OTHER or found.boots(target.number or _newest(found), target.system, runs)
+
+    found = await read_loader(work, target.system)
+    if is_default(found):
+        return
+    entry = found.entry(runs) or found.entry(target.system, target.number)
+    if entry is None:
+        raise failure
+    work.log(failure.message)
+    remark = "Its boot menu could not be written again, so only its default was changed. Check whether /boot is full."
+    if found.kind is Kind.GRUB:
+        await _overwrite_grub_default(work, entry.id)
+    else:
+        await ask(system(work), bootentries.default_argv(entry.id), limit=LIMIT)
+        remark += ' Before another tool updates the node, run `bootctl set-default ""` there.'
+    if not is_default(await read_loader(work, target.system)):
+        raise failure
+    work.update(message=remark)
+
+
+async def _overwrite_grub_default(work: NodeWork, entry_id: str) -> None:
+    """The next system that writes the menu makes itself the default again."""
+    host = system(work)
+    listed = await ask(host, grub.MENUS_ARGV, limit=LIMIT)
+    for path in listed.out.decode(errors="replace").split():
+        try:
+            changed = grub.with_default((await host.get(path, limit=LIMIT)).decode(), entry_id)
+        except ValueError as error:
+            raise NodeFailedError("bootloader-failed", f"{work.node}: /boot may be full, and {error}") from error
+        await ask(host, grub.overwrite_argv(path), input=changed.encode(), limit=LIMIT, check=True)
+
+
 async def verify_default(work: NodeWork, found: Loader, target: Target, runs: str) -> None:
     """Make sure that a system, or its specialisation `runs`, boots next. `found`: the loader that it has just written.
 

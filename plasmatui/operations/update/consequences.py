@@ -16,6 +16,7 @@ from plasmatui.model.operation import NodePlan, UpdateOrder
 from plasmatui.model.step import Effect
 from plasmatui.model.words import RebootRule
 from plasmatui.nix import hidden_networks, unit_changes
+from plasmatui.nix.loader import Kind, loses_entry
 from plasmatui.operations.runner.contract import Contract
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.update.boot_state import NO_WAY_BACK, BootState, refusal
@@ -33,10 +34,11 @@ _KEYS, _KEY_NAMES = "deployment.keys.*.destDir", "deployment.keys.*.name"
 _LUKS, _KEY_FILES = "boot.initrd.luks.devices.*.device", "boot.initrd.luks.devices.*.keyFile"
 _CRYPTTAB, _CLEVIS = "boot.initrd.luks.devices.*.crypttabExtraOpts", "boot.initrd.clevis.enable"
 _LIMIT: Final = "boot.loader.systemd-boot.configurationLimit"
+_GRUB_LIMIT: Final = "boot.loader.grub.configurationLimit"
 _AUTO_UPGRADE: Final = "system.autoUpgrade.enable"
 
 OPTIONS: Final = (
-    *(_PORTS, _KEYS, _KEY_NAMES, _LUKS, _KEY_FILES, _CRYPTTAB, _CLEVIS, _LIMIT, _AUTO_UPGRADE),
+    *(_PORTS, _KEYS, _KEY_NAMES, _LUKS, _KEY_FILES, _CRYPTTAB, _CLEVIS, _LIMIT, _GRUB_LIMIT, _AUTO_UPGRADE),
     *hidden_networks.OPTIONS,
 )
 """The options of the new configuration that this module reads."""
@@ -80,6 +82,19 @@ def with_consequences(
 def entry_limit(options: Mapping[str, Any]) -> int | None:
     """Return systemd-boot's `configurationLimit`, if a configuration has one."""
     return limit if isinstance(limit := options.get(_LIMIT), int) else None
+
+
+def fallback_warning(state: BootState, options: Mapping[str, Any], keep: int) -> str | None:
+    """Return a warning if an update without a reboot drops the booted generation from the boot menu."""
+    limit = options.get(_GRUB_LIMIT if state.loader.kind is Kind.GRUB else _LIMIT)
+    if not loses_entry(
+        state.loader, state.history, state.facts.booted, limit if isinstance(limit, int) else None, keep
+    ):
+        return None
+    return (
+        "the generation that it has booted drops out of its boot menu, so `recover` can no longer fall back to it. To "
+        "prove that the new one boots, add --reboot always"
+    )
 
 
 async def with_restarts(plan: NodePlan, method: Method, toplevel: str, site: Site) -> NodePlan:

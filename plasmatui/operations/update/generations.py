@@ -6,6 +6,8 @@ import time
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
+from msgspec.structs import replace
+
 from plasmatui.model.command import CommandError, Completed
 from plasmatui.model.event import FactsSeen
 from plasmatui.model.facts import SystemFacts, SystemKind
@@ -92,7 +94,7 @@ async def mark(work: NodeWork, marks: Mapping[str, Mark], before: Sequence[Seque
 
 
 async def read_generations(node: str, host: Host) -> tuple[Generation, ...]:
-    """Return the generations of the system profile, newest first.
+    """Return the generations of the system profile, newest first, and then those of other profiles.
 
     Raises:
         CommandError: the node cannot be queried.
@@ -111,7 +113,19 @@ async def read_generations(node: str, host: Host) -> tuple[Generation, ...]:
     known = await read_history(host)
     own = {each.number: each for each in known if not each.profile}
     running, booted = (history.entry_of(known, path, facts.generation) for path in (facts.base, facts.booted))
-    return tuple(_generation(each, own.get(each.number), running, booted) for each in found)
+    upcoming = history.entry_of(known, facts.next, facts.generation)
+    is_overruled = upcoming is not None and bool(upcoming.profile)
+    result = []
+    for each in found:
+        generation = _generation(each, own.get(each.number), running, booted)
+        result.append(replace(generation, overruled=each.current and is_overruled))
+    for entry in reversed(known):
+        if entry.profile:
+            other = generations.Generation(
+                entry.number, entry == upcoming, version=generations.version_in(entry.system)
+            )
+            result.append(replace(_generation(other, entry, running, booted), profile=entry.profile))
+    return tuple(result)
 
 
 def _generation(

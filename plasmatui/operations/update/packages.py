@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from plasmatui.inventory.nodesets import fold
 from plasmatui.model.command import CommandError
+from plasmatui.model.consequences import Reboot
 from plasmatui.model.health import machine_word
 from plasmatui.model.judgement import describe, judge
 from plasmatui.model.operation import NodePlan, Step, UpdateOrder
@@ -31,7 +32,14 @@ from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
 from plasmatui.operations.update.boot_state import changes_argvs, parse_changes, read_boot_state
-from plasmatui.operations.update.consequences import OPTIONS, node_warnings, warnings, with_consequences, with_restarts
+from plasmatui.operations.update.consequences import (
+    OPTIONS,
+    fallback_warning,
+    node_warnings,
+    warnings,
+    with_consequences,
+    with_restarts,
+)
 from plasmatui.operations.update.method import Method
 from plasmatui.remote.asking import ask
 from plasmatui.remote.batch import ask_batch
@@ -173,6 +181,10 @@ class _Preview:
             return replace(plan, consequences=replace(plan.consequences, restarts=(), packages=0, unchanged=True))
         if state.new_mark is Mark.REJECTED:
             self._note(plan.node, REJECTED_BEFORE)
+        if plan.consequences.reboots is Reboot.NO and not plan.skipped and new != state.facts.booted:
+            keep = self._site.inventory().policy.keep_generations
+            if warning := fallback_warning(state, options, keep):
+                self._note(plan.node, warning)
         return plan
 
     async def _with_packages(self, plan: NodePlan, new: str) -> NodePlan:

@@ -16,12 +16,34 @@ from plasmatui.sim.host.builds import Toplevel, codename, kernel_path, release
 
 HASHED_SINCE = (26, 5)
 GRUB_ENVIRONMENT = "/boot/grub/grubenv"
+GRUB_MENU = "/boot/grub/grub.cfg"
 GRUB_SUBMENU = "NixOS - All configurations"
 
 
 def grub_title(number: int, date: float, build: Toplevel) -> str:
     """Return the title of a generation in GRUB's submenu."""
     return f"NixOS - Configuration {number} ({time.strftime('%Y-%m-%d', time.gmtime(date))} - {build.version})"
+
+
+def grub_header(default: str) -> str:
+    """Return the beginning of `grub.cfg`, as nixpkgs' `install-grub.pl` indents it. `default`: a path of titles."""
+    quoted = f'"{default}"' if default else "0"
+    lines = (
+        "if [ -s $prefix/grubenv ]; then",
+        "  load_env",
+        "fi",
+        "# A choice for one boot is cleared when it is used.",
+        'if [ "${next_entry}" ]; then',
+        '  set default="${next_entry}"',
+        "  set next_entry=",
+        "  save_env next_entry",
+        "  set timeout=1",
+        "else",
+        f"  set default={quoted}",
+        "  set timeout=5",
+        "fi",
+    )
+    return "".join(f"    {line}\n" for line in lines)
 
 
 def grub_entry(title: str, build: Toplevel) -> str:
@@ -46,14 +68,17 @@ class BootMenu:
     Attributes:
         entries: generations by the id of their entry, which is its file's name.
         default: a pattern of ids, from `loader.conf`. chosen, once: ids from EFI variables; "" if they are not set.
+        grub_default: the path of titles that somebody has put into `grub.cfg`; "" for its first entry.
     """
 
     def __init__(self) -> None:
         self.entries: dict[str, int] = {}
         self.default = self.chosen = self.once = ""
+        self.grub_default = ""
 
     def write(self, texts: Mapping[int, str], default: int, builder: Toplevel, *, uefi: bool) -> None:
         """Write entries for the generations of `texts`, like the builder of a system."""
+        self.grub_default = ""
         hashed = uefi and release(builder.version) >= HASHED_SINCE
         if default not in texts:  # beyond the configurationLimit
             ids = {number: f"nixos-generation-{number}.conf" for number in texts}

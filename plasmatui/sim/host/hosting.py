@@ -107,7 +107,10 @@ class Hosting(ABC):
             number = system.chosen if "grub-on-raid" in self.faults else system.next_boot()
             unbootable = int(self.faults.number("generation-unbootable")) or max(system.generations)
             self.host.broken = "generation-unbootable" in self.faults and number == unbootable
-            if "disk-behind-vmd" in self.faults and "vmd" not in system.generations[number].build.drivers:
+            build = system.listed[number].build
+            if "disk-behind-vmd" in self.faults and "vmd" not in build.drivers:
+                self.host.broken = True
+            if number in system.deleted and build.path not in system.store:  # the garbage collector has removed it
                 self.host.broken = True
             system.boot(number, self.host.boot_id)
             if "first-boot-timeout" in self.faults and system.boots == 1 and system.booted is not None:

@@ -201,7 +201,6 @@ def boot_menu_files(system: InstalledSystem, *, uefi: bool) -> Iterator[tuple[st
         yield "/boot/grub/grub.cfg", _text(system.grub_menu(), 0o644)
         return
     for id_, number in system.menu.entries.items():
-        if number in system.generations:
-            generation = system.generations[number]
+        if generation := system.listed.get(number):
             yield f"/boot/loader/entries/{id_}", _text(entry_text(number, generation.date, generation.build), 0o644)
     yield "/boot/loader/loader.conf", _text(f"timeout 5\ndefault {system.menu.default}\n", 0o644)

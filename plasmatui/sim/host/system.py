@@ -7,7 +7,15 @@ import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
-from plasmatui.sim.host.boot_menu import GRUB_ENVIRONMENT, GRUB_SUBMENU, BootMenu, entry_text, grub_entry, grub_title
+from plasmatui.sim.host.boot_menu import (
+    GRUB_ENVIRONMENT,
+    GRUB_SUBMENU,
+    BootMenu,
+    entry_text,
+    grub_entry,
+    grub_header,
+    grub_title,
+)
 from plasmatui.sim.host.builds import Toplevel, store_hash, store_path
 from plasmatui.sim.host.file_tree import FileTree
 from plasmatui.sim.host.journal import Journal
@@ -73,6 +81,7 @@ class InstalledSystem:
 
     Attributes:
         generations: by number.
+        deleted: former generations that keep their boot entries until the menu is written again (nixpkgs issue 51834).
         profile: the number that `/nix/var/nix/profiles/system` points to.
         menu: of the boot loader.
         booted, current: the builds that were booted and that are active now; None before the first boot.
@@ -89,6 +98,7 @@ class InstalledSystem:
         self._seed = seed
         self._files: FileTree | None = None
         self.generations = {1: Generation(1, wall(), build)}
+        self.deleted: dict[int, Generation] = {}
         self.profile = 1
         self.menu = BootMenu()
         self.booted: Toplevel | None = None
@@ -164,6 +174,14 @@ class InstalledSystem:
             self.generations[self.profile] = Generation(self.profile, self._wall(), build)
         return self.profile
 
+    def delete_generation(self, number: int) -> None:
+        self.deleted[number] = self.generations.pop(number)
+
+    @property
+    def listed(self) -> dict[int, Generation]:
+        """The generations that a boot entry may name, by number."""
+        return self.generations | self.deleted
+
     def set_boot_default(self, path: str, *, uefi: bool = True, limit: int = 0) -> bool:
         """Let the system at `path` write boot entries for all generations, or for the newest `limit`, with itself as
         the default. Return False if no generation has that path."""
@@ -173,17 +191,19 @@ class InstalledSystem:
         kept = [self.generations[number] for number in sorted(self.generations)[-limit:]]
         texts = {each.number: entry_text(each.number, each.date, each.build) for each in kept}
         default = self.profile if self.profile in found and self.profile in texts else max(found)
+        self.deleted.clear()
         self.menu.write(texts, default, self.generations[default].build, uefi=uefi)
         return True
 
     def grub_menu(self) -> str:
         """Return `grub.cfg`."""
-        entries = "".join(grub_entry(title, self.generations[number].build) for title, number in self._titles().items())
-        default = self.generations.get(self.default, self.generations[self.profile])
-        return f'{grub_entry("NixOS", default.build)}submenu "{GRUB_SUBMENU}" --class submenu {{\n{entries}}}\n'
+        entries = "".join(grub_entry(title, self.listed[number].build) for title, number in self._titles().items())
+        writer = self.listed.get(self.menu.starts(once=False) or 0, self.generations[self.profile])
+        submenu = f'submenu "{GRUB_SUBMENU}" --class submenu {{\n{entries}}}\n'
+        return grub_header(self.menu.grub_default) + grub_entry("NixOS", writer.build) + submenu
 
     def _titles(self) -> dict[str, int]:
-        known = (self.generations[number] for number in sorted(self.bootable, reverse=True))
+        known = (self.listed[number] for number in sorted(self.bootable, reverse=True))
         return {grub_title(each.number, each.date, each.build): each.number for each in known}
 
     def _next_entry(self) -> int | None:
@@ -196,13 +216,18 @@ class InstalledSystem:
 
     @property
     def bootable(self) -> set[int]:
-        """Return the generations that have an entry and were not deleted."""
-        return set(self.menu.entries.values()) & set(self.generations)
+        """Return the generations that have an entry. The system of a deleted one may be gone from the store."""
+        return set(self.menu.entries.values()) & set(self.listed)
 
     @property
     def default(self) -> int:
         """The generation that boots unless another one is chosen for the next boot only."""
-        return self.menu.starts(once=False) or self.profile
+        return self._grub_default() or self.menu.starts(once=False) or self.profile
+
+    def _grub_default(self) -> int | None:
+        if not self.menu.grub_default:
+            return None
+        return self._titles().get(self.menu.grub_default.removeprefix(f"{GRUB_SUBMENU}>"))
 
     @property
     def oneshot(self) -> int | None:
@@ -216,7 +241,7 @@ class InstalledSystem:
     @property
     def chosen(self) -> int:
         """The generation that boots next."""
-        number = self._next_entry() or self.menu.starts()
+        number = self._next_entry() or self._grub_default() or self.menu.starts()
         return number if number is not None and number in self.bootable else self.profile
 
     def next_boot(self) -> int:
@@ -230,7 +255,7 @@ class InstalledSystem:
     def boot(self, generation: int, boot_id: str) -> None:
         """Start a run with a new set of units, all inactive."""
         self.boots += 1
-        self.booted = self.current = self.generations[generation].build
+        self.booted = self.current = self.listed[generation].build
         self.journal.boot_id = boot_id
         self.units = Units(self.journal, self._wall)
         for name, description in BASE_UNITS:

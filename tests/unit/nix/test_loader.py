@@ -149,5 +149,6 @@ def test_choice_is_written_to_and_cleared_on_each_disk_of_a_mirror(tmp_path):
     assert read().next_entries == ("", "a>b")
     assert run(read().once_argv("")).returncode == 0
     assert read().next_entries == ("", "")
-    (tmp_path / "boot/grub/grubenv.new").mkdir()
+    (tmp_path / "boot/grub/grubenv").unlink()
+    (tmp_path / "boot/grub/grubenv").mkdir()
     assert run(read().once_argv("a>b")).returncode != 0

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from plasmatui.sim.host.boot_menu import GRUB_ENVIRONMENT
+import re
+
+from plasmatui.sim.host.boot_menu import GRUB_ENVIRONMENT, GRUB_MENU
 from plasmatui.sim.host.commands.arguments import Options
 from plasmatui.sim.host.disk import Disk, Partition
 from plasmatui.sim.host.host import Host
@@ -49,8 +51,21 @@ def write_back(host: Host) -> None:
         host.files.remove("/boot", recursive=True)
 
 
+def _overwrite(host: Host, path: str, data: bytes) -> None:
+    if path == GRUB_ENVIRONMENT:
+        host.files.put(path, data)
+    elif host.system is not None:
+        default = re.search(r'set default="([^$"]+)"', data.decode())
+        host.system.menu.grub_default = default[1] if default else ""
+
+
 async def _dd(call: Call) -> int:
-    """`dd of=VARIABLE`. A file of efivarfs is four bytes of attributes and the value (Linux's efivarfs.rst)."""
+    """`dd of=FILE`, for GRUB's files and an EFI variable. A file of efivarfs is four bytes of attributes and the value
+    (Linux's efivarfs.rst)."""
+    for path in (GRUB_ENVIRONMENT, GRUB_MENU):
+        if f"of={path}" in call.arguments:
+            _overwrite(call.host, path, await call.input())
+            return 0
     if f"of={_ONE_SHOT}" not in call.arguments or not call.host.identity.uefi:
         return call.fail("dd: failed to open the output: No such file or directory")
     data = await call.input()

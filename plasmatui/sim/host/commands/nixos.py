@@ -81,7 +81,7 @@ async def _nix_env(call: Call) -> int:
     if "delete-generations" in options:
         for text in (*options["delete-generations"].split(), *options.rest):
             if text.isdigit() and int(text) in system.generations and int(text) != system.profile:
-                del system.generations[int(text)]
+                system.delete_generation(int(text))
                 call.complain(f"removing profile version {text}\n".encode())
         return 0
     if "rollback" in options:
@@ -103,9 +103,13 @@ def _to_generation(call: Call, system: InstalledSystem, number: int | None) -> i
 
 
 async def _collect_garbage(call: Call) -> int:
-    """`nix-collect-garbage`: delete the systems that no generation, running system or root names."""
+    """`nix-collect-garbage [-d]`: delete the systems that no generation, running system or root names. With -d, all
+    generations but the current one are deleted first. The boot menu stays as it is."""
     system, files = call.host.system, call.files
     assert system is not None
+    if {"-d", "--delete-old"} & set(call.arguments):
+        for number in set(system.generations) - {system.profile}:
+            system.delete_generation(number)
     roots = "/nix/var/nix/gcroots"
     kept = {files.resolve(f"{roots}/{name}") for name in files.names(roots)} if files.find(roots) else set()
     kept |= {each.path for each in (system.booted, system.current) if each is not None}

@@ -397,10 +397,10 @@ async def _bootctl(call: Call) -> int:
     default = next((id_ for id_ in (menu.once, menu.chosen) if id_ in menu.entries), menu.id_of(system.default))
     entries = [
         {"type": "type1", "id": id_, "path": f"/boot/loader/entries/{id_}", "title": "NixOS", "version":
-         f"Generation {number} NixOS {system.generations[number].build.version}",
-         "options": f"init={system.generations[number].build.path}/init", "isDefault": id_ == default,
-         "isSelected": system.booted is not None and system.generations[number].build.path == system.booted.path}
-        for id_, number in menu.entries.items() if number in system.generations
+         f"Generation {number} NixOS {system.listed[number].build.version}",
+         "options": f"init={system.listed[number].build.path}/init", "isDefault": id_ == default,
+         "isSelected": system.booted is not None and system.listed[number].build.path == system.booted.path}
+        for id_, number in menu.entries.items() if number in system.listed
     ]  # fmt: skip
     if "json" in options:
         call.say(json.dumps(entries))
