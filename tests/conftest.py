@@ -88,6 +88,10 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     for item in items:
         if item.get_closest_marker("root") and os.geteuid() != 0 and not REQUIRE_LAB:
             item.add_marker(pytest.mark.skip(reason="needs root"))
+        for marker in item.iter_markers("on_request"):
+            (variable,) = marker.args
+            if not os.environ.get(variable):
+                item.add_marker(pytest.mark.skip(reason=f"on request: {variable} is not set"))
         needed = [name for marker in item.iter_markers("needs") for name in marker.args]
         if any(name.startswith("ssh") for name in needed) and not environment.user_name() and not REQUIRE_LAB:
             item.add_marker(pytest.mark.skip(reason="OpenSSH does not run for a user without a name"))

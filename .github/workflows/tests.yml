@@ -3,6 +3,7 @@ name: tests
 on:
   push:
   pull_request:
+  workflow_dispatch:
 
 permissions:
   contents: read
@@ -26,6 +27,18 @@ jobs:
       - if: matrix.stage == 'rest' || matrix.stage == 'newest'
         uses: mamba-org/setup-micromamba@v2
       - run: .ci/run ${{ matrix.stage }}
+
+  more:
+    if: github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-latest
+    timeout-minutes: 300
+    container:
+      image: buildpack-deps:bookworm
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@v5
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: .ci/run more
 
   nixos:
     runs-on: ubuntu-latest

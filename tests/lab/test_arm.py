@@ -24,7 +24,7 @@ from tests.support.serving import serve
 
 pytestmark = [
     pytest.mark.lab,
-    pytest.mark.skipif("PLASMATUI_LAB_ARM" not in os.environ, reason="on request: PLASMATUI_LAB_ARM is not set"),
+    pytest.mark.on_request("PLASMATUI_LAB_ARM"),
     pytest.mark.needs("qemu-system-aarch64", "ipmi_sim", "dnsmasq"),
     pytest.mark.timeout(LIMIT + 400),
 ]

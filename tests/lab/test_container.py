@@ -22,7 +22,7 @@ from tests.support.site import wait_for
 
 pytestmark = [
     pytest.mark.lab,
-    pytest.mark.skipif("PLASMATUI_LAB_CONTAINER" not in os.environ, reason="on request: PLASMATUI_LAB_CONTAINER"),
+    pytest.mark.on_request("PLASMATUI_LAB_CONTAINER"),
     pytest.mark.needs("buildah", "mmdebstrap", "unshare", "ip"),
     pytest.mark.timeout(1800),
 ]

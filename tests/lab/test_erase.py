@@ -36,7 +36,7 @@ VARIABLE = "PLASMATUI_LAB_ERASE"
 pytestmark = [
     pytest.mark.lab,
     pytest.mark.timeout(1200),
-    pytest.mark.skipif(VARIABLE not in os.environ, reason=f"on request: {VARIABLE} is not set"),
+    pytest.mark.on_request(VARIABLE),
 ]
 
 DRIVERS = "virtio_pci virtio_net 9pnet_virtio 9p crc32c_generic crct10dif_generic crc64_rocksoft_generic sd_mod"

@@ -7,7 +7,6 @@ The awkward rack is tried by default. PLASMATUI_LAB_ALL_RACKS=1 tries them all. 
 from __future__ import annotations
 
 import json
-import os
 import re
 import time
 from collections.abc import Iterator
@@ -33,19 +32,18 @@ from tests.lab.jump.lab import (
     missing,
 )
 from tests.lab.node.lab import LabError
-from tests.lab.node.marks import REAL_NODE
+from tests.lab.node.marks import REAL_NODE, first_by_default
 
 pytestmark = [*REAL_NODE, pytest.mark.vm]
 
 PROGRAM = "~/.local/bin/plasmatui"
-RACKS = {"awkward": {}}
-if os.environ.get("PLASMATUI_LAB_ALL_RACKS"):
-    RACKS |= {
-        "router": {"router": True},
-        "bios": {"uefi": False, "old_system": False},
-        "easy": EASY,
-        "easy-bios-router": EASY | {"uefi": False, "router": True},
-    }
+RACKS = {
+    "awkward": {},
+    "router": {"router": True},
+    "bios": {"uefi": False, "old_system": False},
+    "easy": EASY,
+    "easy-bios-router": EASY | {"uefi": False, "router": True},
+}
 
 
 def manual(page: str) -> tuple[list[str], str]:
@@ -55,7 +53,7 @@ def manual(page: str) -> tuple[list[str], str]:
     return [line.strip() for line in block.splitlines()], text
 
 
-@pytest.fixture(params=RACKS)
+@pytest.fixture(params=first_by_default(RACKS))
 def lab(request, tmp_path) -> Iterator[JumpLab]:
     if reason := missing():
         if REQUIRE_LAB:

@@ -3,7 +3,6 @@ PLASMATUI_LAB_INSTALLER=1."""
 
 from __future__ import annotations
 
-import os
 import subprocess
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -23,10 +22,7 @@ pytestmark = [
     pytest.mark.lab,
     pytest.mark.timeout(660),
     pytest.mark.needs("qemu-system-x86_64"),
-    pytest.mark.skipif(
-        not os.environ.get("PLASMATUI_LAB_INSTALLER"),
-        reason="on request: PLASMATUI_LAB_INSTALLER=1, with debian-installer-12-netboot-amd64",
-    ),
+    pytest.mark.on_request("PLASMATUI_LAB_INSTALLER"),
 ]
 HOST = "10.0.2.2"
 """QEMU's name for this host's loopback."""

@@ -8,7 +8,6 @@ them. Otherwise `installer/lab-install` stands in for them, and a warning names 
 from __future__ import annotations
 
 import hashlib
-import os
 import re
 import shutil
 import subprocess
@@ -32,10 +31,7 @@ pytestmark = [
     pytest.mark.lab,
     pytest.mark.timeout(18 * TIMEOUT),
     pytest.mark.vm(blank=True),
-    pytest.mark.skipif(
-        not os.environ.get("PLASMATUI_LAB_INSTALLER"),
-        reason="on request: PLASMATUI_LAB_INSTALLER=1, with debian-installer-12-netboot-amd64 and mmdebstrap",
-    ),
+    pytest.mark.on_request("PLASMATUI_LAB_INSTALLER"),
 ]
 
 PROFILE = """\

@@ -1,11 +1,10 @@
 """The README's "Try it on a VM", typed on the lab's Debian 12 with ufw: real libvirt, up to the installer's login.
 
-It runs on request, since it downloads libvirt's packages and takes about ten minutes: PLASMATUI_LAB_LIBVIRT=1.
+It downloads libvirt's packages from this machine's Debian mirror.
 """
 
 from __future__ import annotations
 
-import os
 import re
 import shlex
 import subprocess
@@ -14,7 +13,9 @@ from pathlib import Path
 import pytest
 import yaml
 
+from tests.conftest import REQUIRE_LAB
 from tests.lab.jump.lab import SOURCES, SSH, SUDO_PASSWORD, JumpLab, Rack, missing
+from tests.lab.node.lab import LabError
 from tests.lab.node.marks import REAL_NODE
 
 PROGRAM = "~/.local/bin/plasmatui"
@@ -57,19 +58,22 @@ def provide_packages(lab: JumpLab, packages: list[str]) -> None:
     lab.run("sh", "-c", f"tar c packages | {shlex.join((*SSH, unpack))}").check_returncode()
 
 
-if os.environ.get("PLASMATUI_LAB_LIBVIRT"):
+@pytest.fixture
+def lab(tmp_path):
+    if reason := missing():
+        if REQUIRE_LAB:
+            raise LabError(reason)
+        pytest.skip(reason)
+    lab = JumpLab(tmp_path / "lab")
+    try:
+        lab.start(Rack(redfish=False))
+        yield lab
+    finally:
+        lab.stop()
+        print(lab.logs())  # noqa: T201 - shown if the test failed
 
-    def test_the_readme_s_lines_lead_to_the_installer_on_a_virtual_machine(tmp_path) -> None:
-        assert not missing(), missing()
-        lab = JumpLab(tmp_path / "lab")
-        try:
-            lab.start(Rack(redfish=False))
-            walk(lab)
-        finally:
-            lab.stop()
 
-
-def walk(lab: JumpLab) -> None:
+def test_the_readme_s_lines_lead_to_the_installer_on_a_virtual_machine(lab: JumpLab) -> None:
     commands = readme_commands()
     terminal = lab.log_in()
     provide_packages(lab, commands[0].partition("apt install")[2].split())

@@ -5,15 +5,14 @@ import subprocess
 import pytest
 
 from tests.lab.node.lab import ADDRESS, PLASMATUI
-from tests.lab.node.marks import REAL_NODE
-from tests.lab.test_node_vm import ON_REQUEST
+from tests.lab.node.marks import MORE_BOOTS, REAL_NODE
 from tests.support import manual
 from tests.support.processes import Program
 
 pytestmark = REAL_NODE
 
 
-@ON_REQUEST
+@MORE_BOOTS
 @pytest.mark.vm(builtin=True)
 def test_node_comes_back_at_its_address_after_serve_was_stopped(vm):
     lab = vm.lab

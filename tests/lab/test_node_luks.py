@@ -1,6 +1,5 @@
 """A virtual machine with a real LUKS disk, and systemd-cryptsetup, systemd-networkd and sshd in its initrd."""
 
-import os
 import shlex
 from pathlib import Path
 
@@ -9,11 +8,12 @@ import pytest
 from tests.lab.node import luks
 from tests.lab.node.lab import PLASMATUI, Lab, Setup
 from tests.lab.node.marks import REAL_NODE
-from tests.lab.node.node import SSH, Node
+from tests.lab.node.node import FIRST, SSH, Node
+from tests.lab.test_node_recover import MISSING_MOUNT, assert_is_back, update
 from tests.lab.test_node_vm import SETTLE
 from tests.support import manual
 
-pytestmark = [*REAL_NODE, pytest.mark.skipif("PLASMATUI_LUKS" not in os.environ, reason="on request: PLASMATUI_LUKS")]
+pytestmark = [*REAL_NODE, pytest.mark.on_request("PLASMATUI_LUKS")]
 
 PROMPT = b"Please enter passphrase for disk"
 BY_HAND = (
@@ -26,7 +26,8 @@ BY_HAND = (
 def node(tmp_path, request):
     made = Node(Lab(tmp_path / "lab"))
     try:
-        made.lab.start(Setup(qemu=True, builtin=True, luks=str(luks.build_initrd()), **getattr(request, "param", {})))
+        parts = {"builtin": True} | getattr(request, "param", {})
+        made.lab.start(Setup(qemu=True, luks=str(luks.build_initrd()), **parts))
         yield made
     finally:
         made.lab.stop()
@@ -92,3 +93,17 @@ def test_tpm_opens_the_disk_until_its_pcr_changes_and_then_the_engine_does(node)
         assert node.plasmatui("ops", "log", operation, "node01") == 0
         assert ("sending disk.key to its initrd" in node.output) == asks
     assert lab.bmc.orders() == []
+
+
+@pytest.mark.parametrize("node", [{"builtin": False, "installer": True}], ids=["pxe"], indirect=True)
+def test_one_recover_brings_back_an_encrypted_node_that_no_longer_boots(node):
+    lab = node.lab
+    lab.wait_for(lambda: lab.run("sh", "-c", f"{BY_HAND} --asks").returncode == 0, "the initrd's sshd")
+    assert node.order("recover") == 0
+    node.wait_until_healthy()
+    update(node, f"{luks.SETTINGS['kernelParams']} {MISSING_MOUNT[0]}")
+    checksum = node.ssh("head -c 1M /dev/urandom > /var/lib/precious; sync; sha256sum /var/lib/precious")
+    assert node.order("reboot", "--settle", str(SETTLE)) == 1
+    assert node.order("recover") == 0
+    assert_is_back(node, checksum)
+    assert node.default() == FIRST

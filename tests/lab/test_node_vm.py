@@ -2,19 +2,13 @@
 
 from __future__ import annotations
 
-import os
-
 import pytest
 
 from tests.lab.node.machine import BOOT_DISKS
-from tests.lab.node.marks import REAL_NODE
+from tests.lab.node.marks import MORE_BOOTS, REAL_NODE
 from tests.lab.node.node import FIRST, Node
 
 pytestmark = REAL_NODE
-
-ON_REQUEST = pytest.mark.skipif(
-    "PLASMATUI_MORE_BOOTS" not in os.environ, reason="on request: PLASMATUI_MORE_BOOTS is not set"
-)
 
 SETTLE = 60
 """An emulated processor needs some of this time to start etcd."""
@@ -41,7 +35,7 @@ def test_systemd_boot_starts_a_new_system_once_and_keeps_only_a_good_one(vm: Nod
     assert vm.ssh("ls /sys/firmware/efi/efivars | grep -cE '^LoaderEntry(OneShot|Default)' || true") == "0"
 
 
-@ON_REQUEST
+@MORE_BOOTS
 @pytest.mark.parametrize(
     "_", [pytest.param(each, marks=pytest.mark.vm(loader=each, entry_limit=2)) for each in ("grub", "systemd-boot")]
 )
@@ -59,7 +53,7 @@ def test_kernel_that_panics_ends_on_the_old_system_under_nested_menus_and_an_ent
     vm.assert_runs(FIRST)
 
 
-@ON_REQUEST
+@MORE_BOOTS
 @pytest.mark.vm
 def test_kernel_that_panics_after_sshd_has_started_is_not_kept(vm: Node) -> None:
     """It panics a while after the first login, and resets by itself, as a generated system does."""
@@ -73,7 +67,7 @@ def test_kernel_that_panics_after_sshd_has_started_is_not_kept(vm: Node) -> None
     vm.assert_runs(FIRST)
 
 
-@ON_REQUEST
+@MORE_BOOTS
 @pytest.mark.vm(loader="grub", mirror=True)
 def test_mirror_goes_back_from_a_bad_kernel_and_boots_without_its_first_disk(vm: Node) -> None:
     """The firmware prefers the disk of /boot-1, whose GRUB must find the choice, and leaves the one in /boot."""
@@ -92,7 +86,7 @@ def test_mirror_goes_back_from_a_bad_kernel_and_boots_without_its_first_disk(vm:
     assert vm.ssh("findmnt --noheadings --types vfat --output TARGET") == "/boot-1"
 
 
-@ON_REQUEST
+@MORE_BOOTS
 @pytest.mark.vm(blank=True, installer=True)
 def test_blank_machine_boots_the_installer_by_pxe(vm: Node) -> None:
     """The image was built and deployed before the first engine started, as on a new host. `test_image_build.py`,
@@ -105,6 +99,7 @@ def test_blank_machine_boots_the_installer_by_pxe(vm: Node) -> None:
     assert vm.ssh("lsblk --noheadings --output NAME /dev/disk/by-id/virtio-LAB1") == "vda"
 
 
+@MORE_BOOTS
 @pytest.mark.vm(loader="grub")
 def test_new_initrd_is_activated_live_then_booted_once_by_grub_and_no_next_entry_is_left(vm: Node) -> None:
     """A generation with a specialisation is a submenu within the submenu of all generations."""

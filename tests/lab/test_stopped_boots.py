@@ -9,13 +9,13 @@ import pytest
 
 from tests.lab.cd.lab import IPXE
 from tests.lab.node.lab import PLASMATUI
-from tests.lab.node.marks import REAL_NODE
+from tests.lab.node.marks import MORE_BOOTS, REAL_NODE
 from tests.support.processes import Program
 
 pytestmark = [
     *REAL_NODE,
     pytest.mark.vm(blank=True, installer=True),
-    pytest.mark.skipif("PLASMATUI_MORE_BOOTS" not in os.environ, reason="on request: PLASMATUI_MORE_BOOTS is not set"),
+    MORE_BOOTS,
 ]
 
 
@@ -32,15 +32,14 @@ def wait_for_console(vm, text, order):
 
 @pytest.fixture
 def nixos_anywhere(tmp_path_factory, monkeypatch):
-    checkout = os.environ.get("PLASMATUI_NIXOS_ANYWHERE")
-    if not checkout:
-        pytest.skip("on request: PLASMATUI_NIXOS_ANYWHERE is not set")
+    checkout = os.environ["PLASMATUI_NIXOS_ANYWHERE"]
     program = tmp_path_factory.mktemp("bin") / "nixos-anywhere"
     program.write_text(f'#!/bin/sh\nexec bash "{os.path.abspath(checkout)}/src/nixos-anywhere.sh" "$@"\n')
     program.chmod(0o755)
     monkeypatch.setenv("PATH", str(program.parent), prepend=os.pathsep)
 
 
+@pytest.mark.on_request("PLASMATUI_NIXOS_ANYWHERE")
 def test_first_boot_without_its_root_disk_ends_the_installation_with_that_cause(nixos_anywhere, vm):
     wait_for_election(vm)
     vm.lab.next_system(kernelParams="root=/dev/vdb9")

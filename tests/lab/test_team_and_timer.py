@@ -1,21 +1,18 @@
 """The manual's steps for nightly updates and for a shared engine, typed on a jump host that `setup` has prepared."""
 
-import os
 import shlex
 import textwrap
 
 import pytest
 
 from tests.lab.jump.lab import BMC_ADDRESS, BMC_PASSWORD, BMC_USER, SUDO_PASSWORD
-from tests.lab.node.marks import REAL_NODE
+from tests.lab.node.marks import ALL_RACKS, REAL_NODE
 from tests.lab.test_first_hour import PROGRAM, lab  # noqa: F401 - a fixture
 from tests.support import manual
 
 pytestmark = [
     *REAL_NODE,
-    pytest.mark.skipif(
-        "PLASMATUI_LAB_ALL_RACKS" not in os.environ, reason="on request: PLASMATUI_LAB_ALL_RACKS is not set"
-    ),
+    ALL_RACKS,
 ]
 
 ANSWERS = {r"\[sudo\] password": SUDO_PASSWORD, r"Install them here\?": "n", r"as root\?": ""}

@@ -20,9 +20,7 @@ from tests.support import manual
 
 pytestmark = [
     pytest.mark.lab,
-    pytest.mark.skipif(
-        "PLASMATUI_TRUSTED_BOOTS" not in os.environ, reason="on request: PLASMATUI_TRUSTED_BOOTS is not set"
-    ),
+    pytest.mark.on_request("PLASMATUI_TRUSTED_BOOTS"),
     pytest.mark.needs("qemu-system-x86_64", "ipmi_sim", "dnsmasq", "dropbear", "sbsign", "openssl"),
     pytest.mark.timeout(LIMIT + 400),
 ]

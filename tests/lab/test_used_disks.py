@@ -9,7 +9,6 @@ what lsblk and pvs printed in rows.jsonl of its directory; tests/unit/nix/captur
 """
 
 import json
-import os
 import re
 
 import pytest
@@ -23,7 +22,7 @@ VARIABLE = "PLASMATUI_LAB_DISKS"
 pytestmark = [
     pytest.mark.lab,
     pytest.mark.timeout(3600),
-    pytest.mark.skipif(VARIABLE not in os.environ, reason=f"on request: {VARIABLE} is not set"),
+    pytest.mark.on_request(VARIABLE),
 ]
 
 ONE, TWO = '[ "/dev/vda" ]', '[ "/dev/vda" "/dev/vdc" ]'

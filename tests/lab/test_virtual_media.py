@@ -5,7 +5,6 @@ One server is tried by default. PLASMATUI_LAB_ALL_RACKS=1 adds BIOS, USB sticks 
 
 from __future__ import annotations
 
-import os
 import re
 from collections.abc import Iterator
 
@@ -14,21 +13,20 @@ import pytest
 from tests.conftest import REQUIRE_LAB
 from tests.lab.cd.lab import ADDRESS, BMC, GATEWAY, MACS, SERVER_FOR_BMCS, CdLab, Server, missing
 from tests.lab.node.lab import PLASMATUI, LabError
-from tests.lab.node.marks import REAL_NODE
+from tests.lab.node.marks import REAL_NODE, first_by_default
 
 pytestmark = [*REAL_NODE, pytest.mark.vm]
 
-SERVERS = {"uefi-cd": Server()}
-if os.environ.get("PLASMATUI_LAB_ALL_RACKS"):
-    SERVERS |= {
-        "bios-cd": Server(uefi=False),
-        "bios-stick": Server(uefi=False, stick=True, networkd=True),
-        "uefi-stick": Server(stick=True),
-    }
+SERVERS = {
+    "uefi-cd": Server(),
+    "bios-cd": Server(uefi=False),
+    "bios-stick": Server(uefi=False, stick=True, networkd=True),
+    "uefi-stick": Server(stick=True),
+}
 SSH = "ssh -F none -i key -o BatchMode=yes -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null"
 
 
-@pytest.fixture(params=SERVERS)
+@pytest.fixture(params=first_by_default(SERVERS))
 def lab(request, tmp_path) -> Iterator[CdLab]:
     if reason := missing():
         if REQUIRE_LAB:

@@ -39,7 +39,7 @@ from tests.support.pxe_clients import INVENTORY
 pytestmark = [
     pytest.mark.lab,
     pytest.mark.timeout(900),
-    pytest.mark.skipif("PLASMATUI_NIXPKGS" not in os.environ, reason="on request: PLASMATUI_NIXPKGS is not set"),
+    pytest.mark.on_request("PLASMATUI_NIXPKGS"),
 ]
 
 ROOT = Path(__file__).parents[2]

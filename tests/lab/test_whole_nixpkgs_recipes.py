@@ -35,7 +35,7 @@ nodes:
   node07: {{mac: "{MAC}", provisioning_ip: {ADDRESS}, serial_port: ttyS1, disks: [/dev/disk/by-id/a]}}
 """
 INPUTS = os.environ.get("PLASMATUI_LAB_INPUTS", "")
-NEEDS_INPUTS = pytest.mark.skipif(not INPUTS, reason="on request: PLASMATUI_LAB_INPUTS is not set")
+NEEDS_INPUTS = pytest.mark.on_request("PLASMATUI_LAB_INPUTS")
 NODE = f"""let
   inputs = {{
     inherit nixpkgs disko;

@@ -101,6 +101,7 @@ LEFT_OUT = (
 )
 
 LONGEST = (
+    *_files("lab", "libvirt node_vm node_recover first_hour"),
     *_files("sim", "unanswered disturbed_trial"),
     *_files("lab", "cluster_ceph cluster_kubernetes cluster_slurm node_update node_rollback node_drain pxe_boots"),
     *_files("sim", "engine_killed_anywhere mistakes bad_days two_engines new_rack engine_killed change_system"),

@@ -8,6 +8,7 @@ import shlex
 import shutil
 import subprocess
 from collections.abc import Callable, Mapping
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -36,10 +37,16 @@ SSH = (*_SSH.split(), f"admin@{JUMP_ADDRESS}")
 
 
 def build() -> None:
-    debian.build()
-    debian.build(JUMP_HOST, HERE / "build.sh", "trixie")
-    debian.build(OLD_JUMP_HOST, HERE / "build.sh", "bookworm")
-    debian.build(NETWORK_MANAGER, HERE / "network-manager.sh")
+    """Side by side, since each build uses one processor at most, and often waits for the mirror."""
+    with ThreadPoolExecutor(4) as pool:
+        builds = (
+            pool.submit(debian.build),
+            pool.submit(debian.build, JUMP_HOST, HERE / "build.sh", "trixie"),
+            pool.submit(debian.build, OLD_JUMP_HOST, HERE / "build.sh", "bookworm"),
+            pool.submit(debian.build, NETWORK_MANAGER, HERE / "network-manager.sh"),
+        )
+    for each in builds:
+        each.result()
 
 
 def missing() -> str:
