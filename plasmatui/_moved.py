@@ -245,6 +245,7 @@ _ELSEWHERE = {
     "plasmatui.watch.lines.literals": "plasmatui.knowledge.literals",
     "plasmatui.watch.console.words": "plasmatui.knowledge.words",
     "plasmatui.engine.process.running": "plasmatui.engine.process.main",
+    "plasmatui.engine.health.power_loss": "plasmatui.engine.health.expected",
     "plasmatui.engine.assembly": "plasmatui.engine.engine",
     "plasmatui.operations.runner.cancelling": "plasmatui.operations.runner.work",
     "plasmatui.operations.runner.recorder": "plasmatui.operations.runner.work",

@@ -20,7 +20,10 @@ from plasmatui.paths import EnginePaths, engine_paths
 
 if TYPE_CHECKING:
     from plasmatui.client import EngineClient
+    from plasmatui.model.failed import FailedOperation
+    from plasmatui.model.health import GroupState
     from plasmatui.offline.records import StoredRecords
+    from plasmatui.report.next_steps import Situation
 
 T = TypeVar("T")
 Reply = TypeVar("Reply")
@@ -225,6 +228,8 @@ class Watcher:
         self.client = client
         self.states: dict[str, NodeState] = {}
         self.operations: dict[int, OperationRecord] = {}
+        self.groups: tuple[GroupState, ...] = ()
+        self.failed: tuple[FailedOperation, ...] = ()
         self.changed = asyncio.Event()
         self.on_events: Callable[[wire.Changes], None] | None = None
 
@@ -238,7 +243,16 @@ class Watcher:
         for operation in snapshot.operations:
             if not operation.state.ended:
                 self.operations.setdefault(operation.number, operation)
+        self.groups = snapshot.groups
+        self.failed = snapshot.failed
         return snapshot
+
+    def situation(self) -> Situation:
+        """Return the whole site as it is now, from which the next steps follow."""
+        from plasmatui.report.next_steps import Situation
+
+        running = {number: record for number, record in self.operations.items() if not record.state.ended}
+        return Situation(self.states, self.groups, running, self.failed, time.time())
 
     async def wait(self, limit: float | None = None) -> None:
         """Wait for the next change, at most `limit` seconds.
@@ -258,6 +272,10 @@ class Watcher:
     def _apply(self, changes: wire.Changes) -> None:
         self.states.update((state.name, state) for state in changes.states)
         self.operations.update((operation.number, operation) for operation in changes.operations)
+        if changes.groups is not None:
+            self.groups = changes.groups
+        if changes.failed is not None:
+            self.failed = changes.failed
         if self.on_events is not None:
             self.on_events(changes)
         self.changed.set()

@@ -253,6 +253,7 @@ class Engine:
         self._metrics = MetricsPort(self._store, self.status, started)
         self._forwarder = LogForwarder(self._store, journal, self._memory, in_use)
         machines = self._health.machines
+        machines.restarts.console_until = self._consoles.until
         self._notifier = Notifier(self._store, self._memory, in_use, machines, LastHook(paths))
         self._hardware = HardwareWatch(self._store, in_use, machines, self._backend.query)
         self._looks = SystemLooks(self._store, in_use, lambda: self._systems.hosts, machines, self._hardware.check)

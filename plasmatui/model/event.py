@@ -5,7 +5,7 @@ import msgspec
 from plasmatui.model.bmc import BootDevice
 from plasmatui.model.facts import Identity, SystemFacts, WorkloadFacts
 from plasmatui.model.health import GroupState, NodeServices
-from plasmatui.model.node import BmcState, ConsoleState, Finding, NodeLock, NodeNote, NodeState, StageState
+from plasmatui.model.node import Attempt, BmcState, ConsoleState, Finding, NodeLock, NodeNote, NodeState, StageState
 from plasmatui.model.operation import NodeRecord
 from plasmatui.model.words import Health, Lifecycle, OperationState, Power
 
@@ -83,6 +83,12 @@ class RaftRemovalSeen(msgspec.Struct, frozen=True, tag="raft-removal"):
     """A raft group no longer lists a voter, or all of them list it again."""
 
     removed: bool
+
+
+class AttemptsChanged(msgspec.Struct, frozen=True, tag="attempts"):
+    """See `NodeState.attempts`."""
+
+    attempts: tuple[Attempt, ...]
 
 
 class StageSeen(msgspec.Struct, frozen=True, tag="stage"):
@@ -170,6 +176,7 @@ Payload = (
     | FactsSeen
     | SystemHeld
     | RaftRemovalSeen
+    | AttemptsChanged
 )
 
 

@@ -23,6 +23,7 @@ class FailedOperation(msgspec.Struct, frozen=True):
         kind: the tag of its order. words: the order in a few words. end: Unix seconds.
         nodes: the rows of the failed nodes, without their steps. went_back: those that returned to their old system.
         not_begun: the nodes that were left unchanged because of the failure.
+        is_retry: it was itself a retry.
     """
 
     number: int
@@ -32,6 +33,12 @@ class FailedOperation(msgspec.Struct, frozen=True):
     nodes: tuple[NodeRecord, ...]
     went_back: tuple[str, ...] = ()
     not_begun: tuple[str, ...] = ()
+    is_retry: bool = False
+
+    @property
+    def wipes(self) -> bool:
+        """Whether a retry may wipe disks."""
+        return self.kind in _INSTALLS or self.kind in ("restore", "recover-cluster")
 
     def is_superseded_by(self, kind: str, words: str, *, succeeded: bool) -> bool:
         """Return whether a later operation on the same node takes its place. One that failed only replaces its like."""

@@ -334,6 +334,9 @@ DISK_FULL: Final = "disk-full"
 FILE_SYSTEM_FAILED: Final = "file-system-failed"
 SOURCE_UNREADABLE: Final = "source-unreadable"
 PART_SILENCED: Final = "part-silenced"
+IN_INSTALLER: Final = "in-installer"
+RESTARTED: Final = "restarted"
+KEEPS_RESTARTING: Final = "keeps-restarting"
 
 LOGIN_REFUSED: Final = 1
 LOGIN_SILENT: Final = 2

@@ -9,7 +9,7 @@ from plasmatui import units
 from plasmatui.model.health import LOGIN_LOST, LOGIN_REFUSED, NODE_DOWN, PART_SILENCED, kind_of
 from plasmatui.model.node import Finding, NodeState
 from plasmatui.model.parts import Part, PartKind, Verdict
-from plasmatui.model.words import Severity
+from plasmatui.model.words import Power, Severity
 
 FRESH: Final = 120.0
 """Seconds for which a reading is shown without its age. A watched fault is read again within that time."""
@@ -82,6 +82,13 @@ def judge(state: NodeState) -> Judgement:
     counted = tuple(fault for fault in faults if fault.verdict is not Verdict.WELL)
     silenced = tuple(fault for fault in faults if fault.finding.id == PART_SILENCED)
     return Judgement(counted, silenced)
+
+
+def is_up(state: NodeState) -> bool:
+    """Whether nothing speaks against it that a node runs the system on its disks."""
+    has_booted = state.stage is None or state.stage.outcome == "healthy"
+    is_on = state.power.value is not Power.OFF and not state.runs_installer
+    return is_on and has_booted and judge(state).verdict is not Verdict.DOWN
 
 
 def describe(finding: Finding, now: float) -> str:

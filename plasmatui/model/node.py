@@ -10,6 +10,8 @@ from plasmatui.model.words import INSTALLED, BmcStatus, ConsoleStatus, Health, L
 WITH_SYSTEM = INSTALLED | {Lifecycle.JOINING, Lifecycle.INSTALLED}
 """The lifecycles that only a machine with a system reaches."""
 
+_NETWORK_ATTEMPT = (Stage.DHCP_LOADER, Stage.TFTP_LOADER, Stage.DHCP_IPXE, Stage.IPXE_SCRIPT)
+
 
 class Node(msgspec.Struct, frozen=True):
     """A machine's inventory entry without secrets. Safe to show: text has no control characters."""
@@ -164,6 +166,14 @@ class NodeNote(msgspec.Struct, frozen=True):
     text: str
 
 
+class Attempt(msgspec.Struct, frozen=True):
+    """An operation that has ended on a node. `words`: such as "power on". `end`: Unix seconds."""
+
+    words: str
+    end: float
+    succeeded: bool
+
+
 class NodeState(msgspec.Struct, frozen=True):
     """The complete current state of a machine. The reducer replaces it as a whole and never changes it in place."""
 
@@ -188,6 +198,7 @@ class NodeState(msgspec.Struct, frozen=True):
     last_event_kind: str = ""  # `Event.kind` of `last_event`
     holds_system: bool = False  # a login or an installation sets it, and only a wipe clears it
     removed_from_raft: bool = False  # a voter with a system, which a group that has a leader does not list
+    attempts: tuple[Attempt, ...] = ()  # the last of each kind since it was last well
 
     def __post_init__(self) -> None:
         # States that versions up to 0.7.0 have stored, or that a program makes, name only the lifecycle.
@@ -226,6 +237,11 @@ class NodeState(msgspec.Struct, frozen=True):
     def in_rescue(self) -> bool:
         """Whether it runs an installer, although its disks hold a system."""
         return self.holds_system and self.runs_installer
+
+    @property
+    def may_go_on_to_disk(self) -> bool:
+        """Whether it holds a system, and its firmware tries the network. Many do that before each boot of a disk."""
+        return self.holds_system and self.stage is not None and self.stage.stage in _NETWORK_ATTEMPT
 
     @property
     def needs_reboot(self) -> bool:

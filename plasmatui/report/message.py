@@ -14,10 +14,14 @@ from plasmatui import units
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.judgement import Fault
 from plasmatui.model.messages import group_messages
+from plasmatui.model.next_step import NextStep
 from plasmatui.model.parts import Verdict
+from plasmatui.report.advice import step_text
+from plasmatui.report.next_steps import Situation, merged
 from plasmatui.text import clean_line
 
 MAX_EVIDENCE: Final = 10
+MAX_STEPS: Final = 3
 MAX_LINE: Final = 900
 """Bytes. A line of a mail has at most 998 (RFC 5322, section 2.1.1)."""
 
@@ -39,6 +43,8 @@ class Ending(Enum):
     PART_REMOVED = ("REMOVED", "It was not seen to be well again. It is no longer there, or no longer watched.")
     NODE_REMOVED = ("REMOVED", "The node is no longer in the inventory.")
     OUT_OF_SERVICE = ("CLOSED", "It was not seen to be well again. The node is now off, or out of service.")
+    OVER = ("", "")
+    """The end of an event, or of a problem with an operation that a person has dealt with. It needs no message."""
 
 
 def message(cluster: str, now: float, lines: Iterable[str]) -> bytes:
@@ -54,8 +60,8 @@ def _wrapped(line: str) -> str:
     return textwrap.fill(line, width, subsequent_indent="    ", break_on_hyphens=False)
 
 
-def problem_lines(faults: Mapping[Subject, Fault], now: float) -> Iterator[str]:
-    """Yield a paragraph for each kind of fault, the worst first."""
+def problem_lines(faults: Mapping[Subject, Fault], now: float, situation: Situation | None = None) -> Iterator[str]:
+    """Yield a paragraph for each kind of fault, the worst first. With a `situation`, each has its next step."""
     alike: dict[tuple[int, str, int, str], list[Subject]] = {}
     for subject, fault in faults.items():
         urgency = tuple(Verdict).index(fault.verdict)
@@ -73,7 +79,16 @@ def problem_lines(faults: Mapping[Subject, Fault], now: float) -> Iterator[str]:
         if len(groups) > MAX_EVIDENCE:
             yield f"  And {len(groups) - MAX_EVIDENCE} more."
         yield f"  {remedy.replace('NODE', nodes)}"
+        if situation is not None:
+            yield from (f"  Next: {step_text(step)}" for step in _next_steps(subjects, situation)[:MAX_STEPS])
         yield f"  More: `plasmatui ops show {operation}`" if operation else f"  More: `plasmatui explain {id_}`"
+
+
+def _next_steps(subjects: list[Subject], situation: Situation) -> list[NextStep]:
+    if subjects[0].operation:
+        return merged((situation.step_after(subjects[0].operation),))
+    nodes = dict.fromkeys(subject.node for subject in subjects)
+    return merged(situation.next_step(node, subjects[0].id) for node in nodes)
 
 
 def _evidence(fault: Fault, now: float) -> tuple[str, ...]:
@@ -81,10 +96,10 @@ def _evidence(fault: Fault, now: float) -> tuple[str, ...]:
 
 
 def ending_lines(endings: Mapping[Subject, Ending]) -> Iterator[str]:
-    """Yield a paragraph for each fault that has ended. Whoever has dealt with an operation needs none."""
+    """Yield a paragraph for each fault that has ended."""
     alike: dict[tuple[str, str, tuple[str, str]], set[str]] = {}
     for subject, ending in endings.items():
-        if not subject.operation:
+        if ending is not Ending.OVER:
             alike.setdefault((subject.id, subject.part, ending.value), set()).add(subject.node)
     for (id_, part, (word, explanation)), nodes in sorted(alike.items()):
         yield ""

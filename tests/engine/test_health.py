@@ -7,6 +7,7 @@ import json
 from collections import Counter
 from collections.abc import Mapping
 from pathlib import Path
+from unittest.mock import Mock
 
 import msgspec
 import pytest
@@ -16,9 +17,9 @@ from plasmatui.cluster.errors import ServiceError
 from plasmatui.cluster.raft import Member, RaftGroup
 from plasmatui.cluster.result import ServiceHealth
 from plasmatui.engine.health import health
+from plasmatui.engine.health.expected import Expectations
 from plasmatui.engine.health.facts import (
     group_state,
-    is_out,
     quorum_findings,
     service_findings,
     services_of,
@@ -29,8 +30,10 @@ from plasmatui.engine.health.systems import Systems
 from plasmatui.engine.health.trends import KEPT, Trends
 from plasmatui.inventory import catalogue
 from plasmatui.inventory.inventory import Inventory, Profile, Service
+from plasmatui.journal.memory import Memory
 from plasmatui.model import wire
 from plasmatui.model.event import PowerSeen
+from plasmatui.model.health import ANSWERED
 from plasmatui.model.node import NodeState, PowerState, StageState
 from plasmatui.model.operation import DrainOrder, NodeRecord, OperationRecord, Pace, StepRecord
 from plasmatui.model.rows import Rows
@@ -279,6 +282,13 @@ def test_pace(facts: dict[str, object], pace: float, monkeypatch: pytest.MonkeyP
     assert pace_of(**facts) == pytest.approx(pace)  # type: ignore[arg-type]
 
 
+def expected_of(state, record=None, *, seen=True):
+    memory = Memory(Mock())
+    if seen:
+        memory.put(ANSWERED + state.name, b"1")
+    return Expectations(Mock(operations=Rows([record] if record else [])), memory).of(state)
+
+
 @pytest.mark.parametrize(
     ("state", "answered", "wrong"),
     [
@@ -287,14 +297,14 @@ def test_pace(facts: dict[str, object], pace: float, monkeypatch: pytest.MonkeyP
         (NodeState("n", lifecycle=Lifecycle.ACTIVE), None, True),
         (NodeState("n", lifecycle=Lifecycle.DRAINED), 5.0, False),
         (NodeState("n", power=PowerState(Power.OFF)), 5.0, False),
-        (NodeState("n", operation=3), 5.0, False),
+        (NodeState("n", operation=3), 5.0, True),
         (NodeState("n", stage=StageState(Stage.HTTP_KERNEL, 9.0)), 5.0, False),
         (NodeState("n", stage=StageState(Stage.INSTALLER_UP, 9.0, outcome="installer-up")), 12.0, True),
         (NodeState("n", stage=StageState(Stage.HEALTHY, 9.0, outcome="healthy")), 5.0, True),
     ],
 )
 def test_whose_silence_is_wrong(state: NodeState, answered: float | None, wrong: bool) -> None:
-    assert silence_is_wrong(state, answered) is wrong
+    assert silence_is_wrong(state, expected_of(state, seen=answered is not None), answered) is wrong
 
 
 @pytest.mark.parametrize(
@@ -302,7 +312,7 @@ def test_whose_silence_is_wrong(state: NodeState, answered: float | None, wrong:
     [
         (Lifecycle.ACTIVE, None, False),
         (Lifecycle.DRAINED, None, True),
-        (Lifecycle.DRAINING, None, False),
+        (Lifecycle.DRAINING, (Effect.LOOKS,), False),
         (Lifecycle.ACTIVE, (Effect.LOOKS, Effect.HARMLESS, Effect.QUEUES), False),
         (Lifecycle.ACTIVE, (Effect.LOOKS, Effect.STOPS_SERVICE), True),
     ],
@@ -317,7 +327,7 @@ def test_what_is_out_on_purpose_is_no_finding(
         )
         record = OperationRecord(1, DrainOrder(), "anna", "cli", 1.0, OperationState.RUNNING, (node,), Pace())
     state = NodeState("n1", lifecycle=lifecycle, operation=int(record is not None))
-    assert is_out(state, Rows([record] if record else [])) is out
+    assert expected_of(state, record).is_out_of_service is out
     found = (ServiceHealth("n1", "iam", Health.DEGRADED, "chainfire disconnected"),)
     assert bool(service_findings(found, 5.0, silence_wrong=False, out=out)) is not out
 

@@ -22,10 +22,10 @@ from plasmatui.cli.settings import Settings
 from plasmatui.client.errors import EngineError, EngineUnreachableError
 from plasmatui.model import wire
 from plasmatui.model.access import role_of_order
-from plasmatui.model.node import NodeState
 from plasmatui.model.operation import OperationRecord, Order, Plan, RollbackOrder, UpdateOrder
 from plasmatui.model.starting import start_request, taken_back
 from plasmatui.model.words import Role
+from plasmatui.report.next_steps import Situation
 from plasmatui.report.plan import refusal
 
 if TYPE_CHECKING:
@@ -254,21 +254,21 @@ async def _start(
                 note(text)
             return _print_detached(record, options.as_json)
         try:
-            record, states = await follow_on(settings, watcher, record, unattended=options.unattended)
+            record, situation = await follow_on(settings, watcher, record, unattended=options.unattended)
         finally:
             started.append(watcher.operations.get(record.number, record))
-    return print_outcome(record, plan, states, node_json, options.as_json)
+    return print_outcome(record, plan, situation, node_json, options.as_json)
 
 
 async def follow_on(
     settings: Settings, watcher: Watcher, record: OperationRecord, *, unattended: bool = False
-) -> tuple[OperationRecord, dict[str, NodeState]]:
-    """As `follow`, with the nodes' states. If the engine stops, wait for the next one, which continues the
+) -> tuple[OperationRecord, Situation]:
+    """As `follow`, with the site's situation. If the engine stops, wait for the next one, which continues the
     operation. After a crash, start it."""
     async with contextlib.AsyncExitStack() as stack:
         for ends in itertools.count(1):
             try:
-                return await follow(watcher, record, unattended=unattended), watcher.states
+                return await follow(watcher, record, unattended=unattended), watcher.situation()
             except EngineUnreachableError as lost:
                 if ends > MOST_ENDS:
                     raise

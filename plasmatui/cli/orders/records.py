@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection
 from typing import Any
 
 from plasmatui import units
 from plasmatui.cli.failure import REFUSED, code_of_results
 from plasmatui.cli.output import clean, collated, coloured, json_error, note, print_json, result
+from plasmatui.cli.show.next_steps import print_next_steps, with_next_steps
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import NodeRecord, OperationRecord, Plan, StepRecord
 from plasmatui.model.retries import failed_nodes
@@ -18,6 +19,7 @@ from plasmatui.report import operation as report
 from plasmatui.report import pipeline
 from plasmatui.report.glyphs import PLAIN
 from plasmatui.report.lines import TextLine, text_line
+from plasmatui.report.next_steps import Situation
 from plasmatui.report.plan import pace_text
 
 SKIPPED = "skipped"
@@ -36,7 +38,7 @@ NodeJson = Callable[[NodeRecord, "NodeState | None"], dict[str, Any]]
 def print_outcome(
     record: OperationRecord,
     plan: Plan | None,
-    states: Mapping[str, NodeState],
+    situation: Situation,
     node_json: NodeJson,
     as_json: bool,
 ) -> int:
@@ -56,12 +58,12 @@ def print_outcome(
         nodes = {
             name: {
                 "ok": node.state is OperationState.DONE,
-                **node_json(node, states.get(name)),
+                **node_json(node, situation.states.get(name)),
                 "error": error_json(node),
             }
             for name, node in records.items()
         }
-        print_json({"operation": record.number, "nodes": nodes})
+        print_json(with_next_steps({"operation": record.number, "nodes": nodes}, situation))
     else:
         if any(node.phases[1:] for node in record.nodes):
             note(coloured(phase_lines(record)))
@@ -72,6 +74,8 @@ def print_outcome(
         if failed:
             many = f"{_missed(records.values())}; details" if len(records) > 1 else "details"
             note(f"{many}: plasmatui ops show {record.number}")
+            missed = (node.node for node in records.values() if node.state is not OperationState.DONE)
+            print_next_steps(situation, missed)
     if failed == len(records) and all(node.error in REFUSALS for node in records.values()):
         return REFUSED
     return code_of_results(failed, len(records))

@@ -140,8 +140,8 @@ async def _follow(settings: Settings, number: int, as_json: bool) -> int:
     async with engine(settings, read_only=True) as client:
         watcher = Watcher(client)
         await watcher.begin()
-        record, states = await follow_on(settings, watcher, await one_operation(client, number))
-    return print_outcome(record, None, states, outcome_json, as_json)
+        record, situation = await follow_on(settings, watcher, await one_operation(client, number))
+    return print_outcome(record, None, situation, outcome_json, as_json)
 
 
 for _command in (log, cancel, hold, release, resume, retry):

@@ -10,11 +10,11 @@ from msgspec.structs import replace
 from plasmatui import units
 from plasmatui.cluster.raft import NOT_LISTED, RaftGroup
 from plasmatui.cluster.result import ServiceHealth
+from plasmatui.engine.health.expected import Expected
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.health import GroupState, MemberState, NodeServices, ServiceState
 from plasmatui.model.node import Finding, NodeState
 from plasmatui.model.parts import Part, PartKind
-from plasmatui.model.rows import Rows
 from plasmatui.model.words import Health, Lifecycle, Power, Severity
 from plasmatui.text import clean_line
 
@@ -53,16 +53,6 @@ FIRST_START: Final = 300.0
 FOUND_ON: Final = 25.0
 """The same for a node that was found running: it is asked three times."""
 
-_IN_SERVICE: Final = frozenset((Lifecycle.ACTIVE, Lifecycle.INSTALLED, Lifecycle.MAINTENANCE))
-_AWAY: Final = frozenset(Lifecycle) - _IN_SERVICE - {Lifecycle.ENROLLED, Lifecycle.VERIFIED, Lifecycle.DISCOVERED}
-"""Lifecycles in which a node's services are expected to be down."""
-
-
-def is_out(state: NodeState, operations: Rows) -> bool:
-    """Return whether a node's services are down on purpose: it was drained, or an operation has begun to disturb it."""
-    row = operations.row(state.operation, state.name)
-    return state.lifecycle is Lifecycle.DRAINED or (row is not None and row.disturbed)
-
 
 def has_come_up(state: NodeState, health: Health) -> bool:
     """Return whether a node that an installation has left behind is now in service. An installer may run services."""
@@ -70,26 +60,20 @@ def has_come_up(state: NodeState, health: Health) -> bool:
     return waits and health is Health.OK and not state.booted_installer
 
 
-def silence_is_wrong(state: NodeState, answered: float | None, now: float = 0.0) -> bool:
-    """Return whether a node's services should answer. They need not if the machine is off, boots, is being changed,
-    is out of service, or never was in the cluster.
+def silence_is_wrong(state: NodeState, expected: Expected, answered: float | None, now: float = 0.0) -> bool:
+    """Return whether silent services are a finding. They are none while the machine is off or boots, which has its own.
 
     Args:
         answered: Unix seconds of the last answer of a service, 0 if before this engine started, None for never.
     """
-    if state.power.value is Power.OFF or state.operation or state.lifecycle in _AWAY:
+    if state.power.value is Power.OFF or expected.is_out_of_service:
         return False
     stage = state.stage
     if state.lifecycle is Lifecycle.INSTALLED:
         return stage is None or (not state.booted_installer and now - stage.since >= FIRST_START)
     if stage is not None and stage.outcome != "healthy" and (answered or 0.0) <= stage.since:
         return False
-    return is_member(state, answered)
-
-
-def is_member(state: NodeState, answered: float | None) -> bool:
-    """Return whether a node was in the cluster and was not taken out. `answered`: as in `silence_is_wrong`."""
-    return state.lifecycle not in _AWAY and (answered is not None or state.lifecycle is Lifecycle.ACTIVE)
+    return expected is Expected.SERVING and (answered is not None or state.lifecycle is Lifecycle.ACTIVE)
 
 
 def services_of(node: str, found: Collection[ServiceHealth], before: NodeServices | None, off: bool) -> NodeServices:
@@ -152,7 +136,7 @@ def reason(found: Iterable[ServiceHealth]) -> str:
 def service_findings(
     found: Collection[ServiceHealth], now: float, *, silence_wrong: bool, out: bool = False
 ) -> dict[str, Finding]:
-    """Return the findings of one node by id, with its services as evidence. `out`: see `is_out`."""
+    """Return the findings of one node by id, with its services as evidence. `out`: they were stopped on purpose."""
     lines: dict[str, list[ServiceHealth]] = {}
     for each in found:
         if each.status in (Health.FAILED, Health.DEGRADED):
@@ -191,9 +175,9 @@ def unseen_findings(state: NodeState, found: Collection[ServiceHealth], now: flo
     return {}
 
 
-def drain_findings(state: NodeState, running: Collection[str], now: float) -> dict[str, Finding]:
+def drain_findings(expected: Expected, running: Collection[str], now: float) -> dict[str, Finding]:
     """Return a finding if services that a drain stops answer on a drained node: a boot or an activation starts them."""
-    if state.lifecycle is not Lifecycle.DRAINED or state.operation or not running:
+    if expected is not Expected.DRAINED or not running:
         return {}
     return {"drain-ended": _finding("drain-ended", now, [f"these services run: {', '.join(running)}"])}
 

@@ -9,6 +9,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from plasmatui.engine.health.expected import Expected
 from plasmatui.engine.health.machines import Machines
 from plasmatui.engine.health.part_faults import SENSORS
 from plasmatui.engine.health.rounds import Rounds
@@ -70,14 +71,19 @@ class HardwareWatch:
 
     async def check(self, node: str) -> None:
         """Read a node's power and sensors now."""
-        if await self._is_on(node):
+        if not self._is_disrupted(node) and await self._is_on(node):
             await self._read(node, "sensors")
 
     def _is_steady(self, node: str) -> bool:
         state = self._store.states[node]
         stage = state.stage
         starts = stage is not None and stage.outcome == "running" and 0 <= time.time() - stage.begin < SPIN_UP
-        return state.power.value is Power.ON and not state.operation and not starts
+        return state.power.value is Power.ON and not starts and not self._is_disrupted(node)
+
+    def _is_disrupted(self, node: str) -> bool:
+        state = self._store.states[node]
+        expectations = self._machines.expectations
+        return expectations.of(state) is Expected.DISRUPTED or expectations.is_bmc_disrupted(state)
 
     async def _is_on(self, node: str) -> bool:
         return (await self._query(node, "power")).power is Power.ON
@@ -98,7 +104,7 @@ class HardwareWatch:
             reading = _without(reading, sensors.doubtful(reading) - doubtful)
         # The machine may have gone off since the last poll of its power.
         is_valid = not (reading.faults or reading.problem) or await self._is_on(node)
-        if is_valid and node in self._store.nodes and not self._store.states[node].operation:
+        if is_valid and node in self._store.nodes and not self._is_disrupted(node):
             self._problems[node] = reading.problem
             self._take(node, reading, sensors.expected)
             self._machines.judge(node)

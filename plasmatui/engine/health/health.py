@@ -15,7 +15,6 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
 from plasmatui.cluster.asking_again import StoodStill, ask_until_sure
-from plasmatui.engine.health.facts import is_out
 from plasmatui.engine.health.guard import SEEN
 from plasmatui.engine.health.machines import Machines
 from plasmatui.engine.health.raised import Raised
@@ -356,8 +355,9 @@ class HealthWatch:
         if before is not None and _statuses(before) != _statuses(after):
             self._changed[node] = time.monotonic()
         self._store.node_services(after)
-        wrong = silence_is_wrong(state, self._last_answer(node), now)
-        out = self._is_out(node)
+        expected = self.machines.expectations.of(state)
+        wrong = silence_is_wrong(state, expected, self._last_answer(node), now)
+        out = expected.is_out_of_service
         health = node_health(found)
         if out and health is not Health.OK:
             health = Health.UNKNOWN
@@ -370,7 +370,7 @@ class HealthWatch:
             if each.askable and each.status is not Health.UNKNOWN and each.service not in down
         )
         running = [step.service for step in stop_steps(answering, self._inventory())] if out else []
-        findings = service_findings(found, now, silence_wrong=wrong, out=out) | drain_findings(state, running, now)
+        findings = service_findings(found, now, silence_wrong=wrong, out=out) | drain_findings(expected, running, now)
         if self._answered and self._last_answer(node) is None:
             findings |= unseen_findings(state, found, now)
         self._raised.settle(node, SERVICE_FINDINGS, findings)
@@ -382,12 +382,6 @@ class HealthWatch:
 
     def _is_off(self, node: str) -> bool:
         return node in self._store.states and self._store.states[node].power.value is Power.OFF
-
-    def _is_out(self, node: str) -> bool:
-        from plasmatui.engine.health.facts import is_out
-
-        state = self._store.states[node]
-        return is_out(state, self._store.operations)
 
     def _note_silence(self, node: str, state: NodeState, found: tuple[ServiceHealth, ...], now: float) -> None:
         if any(each.status is not Health.UNKNOWN for each in found):
@@ -438,7 +432,8 @@ class HealthWatch:
             self._groups.pop(name, None)
             self._read.pop(name, None)
         self._store.raft_groups(tuple(self._groups.values()))
-        out = {name for name, state in self._store.states.items() if is_out(state, self._store.operations)}
+        expected_of = self.machines.expectations.of
+        out = {name for name, state in self._store.states.items() if expected_of(state).is_out_of_service}
         joining = {
             node for node in out if self._store.states[node].lifecycle in (Lifecycle.DEPLOYING, Lifecycle.JOINING)
         }

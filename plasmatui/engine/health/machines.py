@@ -13,16 +13,19 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from plasmatui.engine.health.facts import is_member, is_out
+from plasmatui.engine.health.attempts import Attempts
+from plasmatui.engine.health.expected import LOGGED_IN as LOGGED_IN  # released under this module
+from plasmatui.engine.health.expected import Expectations
 from plasmatui.engine.health.part_faults import NodeParts, findings_of, from_earlier_version, with_reading
-from plasmatui.engine.health.power_loss import PowerLoss
+from plasmatui.engine.health.restarts import Restarts
 from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.journal.memory import Memory
 from plasmatui.model.event import FindingCleared, FindingRaised, HealthSeen
+from plasmatui.model.facts import SystemKind
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.health import (
-    ANSWERED,
+    IN_INSTALLER,
     LOGIN_LOST,
     NODE_DOWN,
     POWER_LOST,
@@ -31,13 +34,13 @@ from plasmatui.model.health import (
     machine_findings,
 )
 from plasmatui.model.node import Finding, NodeState
+from plasmatui.model.operation import NodeRecord, OperationRecord
 from plasmatui.model.parts import Part, PartFault, PartKind, Reading
-from plasmatui.model.words import Health, Power, Severity
+from plasmatui.model.words import INSTALLED, Health, Power, Severity
 from plasmatui.text import clean_line
 
 FOUND: Final = "findings:"
-LOGGED_IN: Final = "logged-in:"
-"""Journal key prefixes, before a node's name: its errors, and that its installed system has accepted a login."""
+"""Journal key prefix, before a node's name: its errors."""
 
 PARTS: Final = "parts:"
 """The same for its `NodeParts`."""
@@ -72,11 +75,15 @@ class Machines:
         self._store = store
         self._inventory = inventory
         self._memory = memory
-        self._power_loss = PowerLoss(store, memory)
+        self.expectations = Expectations(store, memory)
+        self.restarts = Restarts(store, memory)
+        self._attempts = Attempts(store, memory)
+        store.on_row.append(self._on_row)
         self._failures: dict[tuple[str, str], _Failures] = {}
 
     def recall(self) -> None:
         """Show the stored findings without announcing them again: at the start, and after a rename."""
+        self._attempts.recall()
         stored = self._memory.read(FOUND, _DECODER, ())
         for node, state in self._store.states.items():
             errors = stored.get(node, ())
@@ -151,6 +158,7 @@ class Machines:
 
     def logged_in(self, node: str) -> None:
         self._memory.put(LOGGED_IN + node, b"1")
+        self.expectations.system_seen(node)
         for id_ in (LOGIN_LOST, NODE_DOWN, POWER_LOST):  # its BMC may be gone for good
             self.report(node, id_, ())
 
@@ -166,15 +174,26 @@ class Machines:
         return any(each.status is not Health.UNKNOWN and each.service not in missed for each in services)
 
     def is_away(self, state: NodeState) -> bool:
-        """Whether no answer is expected of a node: it is off, out of service, or has never been seen to run."""
-        return state.power.value is Power.OFF or not self.should_run(state, (LOGGED_IN, ANSWERED))
+        """Whether no answer is expected of a node's system, or its silence has a finding that says more."""
+        has_other_finding = state.power.value is Power.OFF or state.runs_installer
+        return has_other_finding or not self.expectations.of(state).runs_system
 
-    def should_run(self, state: NodeState, signs: tuple[str, ...] = (LOGGED_IN,)) -> bool:
-        """Whether a node's installed system should be up. `signs`: the facts that show that it has been seen to run, if
-        plasmatui has not put it into service."""
-        seen = any(self._memory.get(sign + state.name) for sign in signs)
-        away = state.booted_installer or state.runs_installer or self._power_loss.is_ordered(state.name)
-        return is_member(state, 0.0 if seen else None) and not away and not is_out(state, self._store.operations)
+    def expects_login(self, state: NodeState) -> bool:
+        """Whether a failed login is a fault. Of a node that was found running, only the services may be known."""
+        has_logged_in = state.lifecycle in INSTALLED or bool(self._memory.get(LOGGED_IN + state.name))
+        return has_logged_in and not self.is_away(state)
+
+    def _on_row(self, _: OperationRecord, row: NodeRecord) -> None:
+        """An operation that has ended excuses nothing, and its own logins count as readings."""
+        state = self._store.states.get(row.node)
+        if state is None or not row.state.ended:
+            return
+        system = state.facts.system
+        if system is not None and system.kind is not SystemKind.INSTALLER:
+            for finding in filter(None, map(state.finding, (LOGIN_LOST, NODE_DOWN))):
+                if system.at > max([finding.since, *(part.read for part in finding.subjects)]):
+                    self.report(row.node, finding.id, ())
+        self.judge(row.node)
 
     def judge_all(self) -> None:
         for node in self._store.nodes:
@@ -183,23 +202,36 @@ class Machines:
     def judge(self, node: str) -> None:
         """Draw the conclusions from what is known of a node. Nothing is asked."""
         state = self._store.states[node]
+        self.expectations.observe(state)
+        if not self.expectations.of(state).is_changing:  # its faults stay until the operation has ended
+            self._compare(state)
+        for id_, evidence in self.restarts.findings(node).items():
+            self.report(node, id_, evidence)
+        self._attempts.observe(self._store.states[node])
+        if not self.has_services(node) and (health := self._health(self._store.states[node])) is not state.health:
+            self._store.tell(node, SOURCE, HealthSeen(health))
+
+    def _compare(self, state: NodeState) -> None:
+        """Compare a node's power and boot with what is expected of it."""
+        node = state.name
         power = state.power.value
-        has_services = self.has_services(node)
-        answers = has_services and state.health is not Health.UNKNOWN
-        self._power_loss.observe(state)
-        if power is Power.ON or answers or not self.should_run(state, (LOGGED_IN, ANSWERED)):
+        should_run = self.expectations.of(state).runs_system
+        is_serving = self.has_services(node) and state.health is not Health.UNKNOWN
+        if power is Power.ON or is_serving or not should_run:
             self.report(node, POWER_LOST, ())
-        elif power is Power.OFF and not state.operation:
+        elif power is Power.OFF:
             self.report(node, POWER_LOST, ("it is off, and no order of this engine switched it off",))
-        if state.finding(LOGIN_LOST) and (power is Power.OFF or not self.should_run(state)):
+        if should_run and state.in_rescue and not self.services_answer(state):
+            self.report(node, IN_INSTALLER, ("its last boot has ended in an installer",))
+        else:
+            self.report(node, IN_INSTALLER, ())
+        if state.finding(LOGIN_LOST) and not self.expects_login(state):
             self.report(node, LOGIN_LOST, ())
         if state.finding(NODE_DOWN) and (self.is_away(state) or self.services_answer(state)):
             self.report(node, NODE_DOWN, ())
-        if not has_services and (health := self._health(self._store.states[node])) is not state.health:
-            self._store.tell(node, SOURCE, HealthSeen(health))
 
     def _health(self, state: NodeState) -> Health:
-        if state.power.value is Power.OFF or not self.should_run(state):
+        if not self.expects_login(state):
             return Health.UNKNOWN
         system = self._store.systems.get(state.name)
         oldest = max(time.time() - OUTDATED, state.stage.begin if state.stage else 0.0)

@@ -107,7 +107,7 @@ class Silences:
         boots = state.stage is not None and state.stage.outcome == "running"
         is_alive = silence.refused or self._machines.services_answer(state)
         patience = SEEN_BOOT if boots else 0.0 if silence.refused else REBOOT
-        if silent_for >= patience and self._machines.should_run(state):
+        if silent_for >= patience and self._machines.expects_login(state):
             login = Part("", PartKind.LOGIN, LOGIN_REFUSED if is_alive else LOGIN_SILENT, "login", read=silence.read)
             self._machines.report(state.name, LOGIN_LOST, (silence.problem,), login)
         if is_alive:

@@ -32,7 +32,7 @@ from plasmatui.inventory.inventory import Inventory
 from plasmatui.model import wire
 from plasmatui.model.command import CommandError, Completed
 from plasmatui.model.event import FactsSeen
-from plasmatui.model.facts import SystemFacts
+from plasmatui.model.facts import SystemFacts, SystemKind
 from plasmatui.model.health import MIRROR_DEGRADED, SOURCE_UNREADABLE, JoinSeen, NodeSystem
 from plasmatui.model.words import Health, Lifecycle, Power
 from plasmatui.remote.apart import ask_apart, output_of
@@ -135,11 +135,12 @@ class SystemLooks:
 
     def _follow(self, node: str) -> bool:
         """At each tick of the rounds: check a node out of turn if it may have changed. Return whether it is wanted."""
+        state = self._store.states[node]
+        self._machines.restarts.observe(state)
         if not self._is_wanted(node):
             self._silences.forget(node)
             self._release(node)
             return False
-        state = self._store.states[node]
         has_booted = self._has_booted(node, self._started) and self._expects_login(node)
         if self._silences.becomes_suspect(state) or has_booted:
             self._rounds.within(node, 0.0)
@@ -154,10 +155,14 @@ class SystemLooks:
         return True
 
     def _release(self, node: str) -> None:
-        """Close the connection that was left open after the last check, unless an operation may need it to go back."""
-        host = self._connected.pop(node, None)
-        state = self._store.states.get(node)
-        if host is not None and not (state and state.operation):
+        """Close the connection that was left open after the last check."""
+        if (host := self._connected.pop(node, None)) is not None:
+            self._disconnect(host)
+
+    def _disconnect(self, host: Host) -> None:
+        """An operation shares the connection, and may need it to roll back."""
+        state = self._store.states.get(host.node)
+        if state is None or not state.operation:
             host.disconnect()
 
     def _may_be_installed(self, name: str) -> bool:
@@ -165,7 +170,7 @@ class SystemLooks:
         state = self._store.states[name]
         node = self._store.nodes[name]
         is_unknown = state.lifecycle is Lifecycle.ENROLLED and not self._machines.has_services(name)
-        is_idle = state.stage is None or state.stage.outcome == "healthy"
+        is_idle = not state.operation and (state.stage is None or state.stage.outcome == "healthy")
         has_address = bool(node.production_ip or node.provisioning_ip)
         return is_unknown and is_idle and has_address and state.power.value is Power.ON and not state.runs_installer
 
@@ -187,7 +192,9 @@ class SystemLooks:
 
     def _runs(self, name: str) -> bool:
         state = self._store.states.get(name)
-        return state is not None and state.power.value is not Power.OFF and not state.operation
+        if state is None or state.power.value is Power.OFF:
+            return False
+        return not self._machines.expectations.of(state).is_changing
 
     def _expects_login(self, name: str) -> bool:
         """Whether a failed login is worth reporting."""
@@ -222,7 +229,7 @@ class SystemLooks:
         """Read the hardware and the system of these nodes now, or of all. See `wire.LookSystems`."""
 
         async def check(node: str) -> None:
-            if node in self._store.states and not self._store.states[node].operation:
+            if node in self._store.states:
                 async with self._bmcs:
                     await self._hardware(node)
             if nodes and not running:
@@ -365,7 +372,7 @@ class SystemLooks:
             return look
         finally:
             if not of_others and node not in self._connected:
-                host.disconnect()
+                self._disconnect(host)
 
     async def _ask_host(self, node: str, host: Host) -> _Look:
         from plasmatui.engine.health.storage import FIRST_QUESTIONS, read_storage
@@ -374,9 +381,13 @@ class SystemLooks:
             identity, state = await read_facts(host)
         login = time.monotonic()
         self._store.tell(node, "ssh", FactsSeen(identity, state))
+        if self._runs(node) and state.kind is not SystemKind.INSTALLER:
+            should_run = self._machines.expectations.of(self._store.states[node]).runs_system
+            await self._machines.restarts.logged_in(host, state.boot_id, should_run=should_run)
         inventory = self._inventory()
         voters = (self._store.states.get(name) for name, each in inventory.nodes.items() if each.voter)
-        serving = {each.name for each in voters if each is not None and each.health is Health.OK and not each.operation}
+        healthy = (each for each in voters if each is not None and each.health is Health.OK)
+        serving = {each.name for each in healthy if not self._machines.expectations.of(each).is_out_of_service}
         ports = needed_ports(inventory, node, voters_of(inventory, serving)) if node in inventory.nodes else []
         groups = self._groups_of(node)
         programs = (FAILED_ARGV, USAGE_ARGV, probe_argv(ports), _joins_argv(groups), *FIRST_QUESTIONS)

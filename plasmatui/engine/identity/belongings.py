@@ -14,9 +14,11 @@ from typing import Final
 
 import msgspec
 
+from plasmatui.engine.health.attempts import ATTEMPTS
 from plasmatui.engine.health.effects import OUT
-from plasmatui.engine.health.machines import FOUND, LOGGED_IN, PARTS
-from plasmatui.engine.health.power_loss import OFF
+from plasmatui.engine.health.expected import LOGGED_IN, OFF, RESCUE
+from plasmatui.engine.health.machines import FOUND, PARTS
+from plasmatui.engine.health.restarts import RESTARTS
 from plasmatui.engine.identity.folders import (
     Owners,
     fingerprints,
@@ -60,6 +62,9 @@ _FOLLOWING: Final = (
     ADOPTED,
     ANSWERED,
     OFF,
+    RESCUE,
+    RESTARTS,
+    ATTEMPTS,
     FOUND,
     PARTS,
     LOGGED_IN,

@@ -71,6 +71,7 @@ def _failure_of(record: OperationRecord) -> FailedOperation:
         tuple(replace(row, steps=(), phases=(), basis=None) for row in failed),
         tuple(row.node for row in failed if _went_back(row)),
         tuple(row.node for row in record.nodes if row.state is OperationState.CANCELLED and not row.disturbed),
+        is_retry=bool(record.retry_of),
     )
 
 

@@ -10,15 +10,17 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
+from plasmatui.engine.health.expected import Expected
 from plasmatui.engine.health.machines import Machines
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.memory import Memory
-from plasmatui.model.health import LOGIN_LOST, NODE_DOWN, POWER_LOST
-from plasmatui.model.judgement import Fault, judge
+from plasmatui.model.health import IN_INSTALLER, LOGIN_LOST, NODE_DOWN, POWER_LOST, RESTARTED, machine_word
+from plasmatui.model.judgement import Fault, is_up, judge
 from plasmatui.model.node import NodeState
 from plasmatui.model.parts import Verdict
 from plasmatui.model.words import BmcStatus, Health, Severity
 from plasmatui.report.message import Ending, Subject
+from plasmatui.report.next_steps import NETWORK_ATTEMPT
 from plasmatui.report.problems import Source, problems
 
 NOTIFIED: Final = "notified:"
@@ -37,11 +39,12 @@ REMEMBERED: Final = 86400.0
 _SILENCES: Final = ("bmc-unreachable", "service-silent", "peer-unreachable")
 _OF_BMC: Final = ("bmc-unreachable", "bmc-auth", "bmc-login", "bmc-unusable", "bmc-old-tls")
 _OF_SERVICES: Final = ("service-silent", "service-unhealthy")
-_OF_RUNNING_NODES: Final = (NODE_DOWN, POWER_LOST, LOGIN_LOST, *_OF_SERVICES)
 _OUTAGES: Final = (*_SILENCES, NODE_DOWN, LOGIN_LOST)
 _EXPLAINS: Final = {
     NODE_DOWN: ("bmc-unreachable", LOGIN_LOST, *_OF_SERVICES),
     POWER_LOST: _OF_SERVICES,
+    IN_INSTALLER: _OF_SERVICES,
+    "quorum-lost": ("service-unhealthy",),
 }
 """The lesser faults that follow from a worse one. They are told only if they outlast it."""
 
@@ -117,6 +120,8 @@ class NewsDesk:
             for fault in judge(state).faults:
                 if fault.finding.severity is Severity.ERROR:
                     yield Subject(node, fault.finding.id, fault.part.name if fault.part else ""), fault
+                elif fault.finding.id == RESTARTED:
+                    yield Subject(node, RESTARTED), fault
 
     def _of_operations(self, hook_since: float) -> Iterator[tuple[Subject, Fault]]:
         operations = self._store.operations
@@ -152,21 +157,39 @@ class NewsDesk:
     def _patience(self, subject: Subject) -> float:
         if subject.id in _SILENCES:
             return PATIENCE
-        # Kubernetes misses a node before we know that its machine is down.
-        is_cut_off = subject.id in _OF_SERVICES and self._store.states[subject.node].bmc.finding in _SILENCES
-        return PATIENCE if is_cut_off else 0.0
+        state = self._store.states.get(subject.node)
+        if state is None or subject.operation:
+            return 0.0
+        if subject.id in _OF_SERVICES:
+            # Kubernetes misses a node before we know that its machine is down.
+            is_cut_off = state.bmc.finding in _SILENCES
+            return PATIENCE if is_cut_off or self._may_elect_leader(subject.node) else 0.0
+        is_of_boot = not subject.part and not machine_word(subject.id) and subject.id not in _OF_BMC
+        return NETWORK_ATTEMPT if is_of_boot and state.may_go_on_to_disk else 0.0
+
+    def _may_elect_leader(self, node: str) -> bool:
+        """Whether another voter is gone, so that this one's service may only lack a leader for a moment."""
+        members = (member for group in self._store.groups for member in group.members)
+        is_other_gone = any(member.voter and not member.healthy and member.node != node for member in members)
+        return self._store.nodes[node].voter and is_other_gone
 
     def _is_explained(self, subject: Subject) -> bool:
         state = self._store.states.get(subject.node)
         return state is not None and any(subject.id in _EXPLAINS.get(each.id, ()) for each in state.findings)
 
     def _is_certain(self, subject: Subject) -> bool:
-        """An operation causes and hides findings of its nodes, and a BMC that was not asked yet has none."""
+        """An operation causes and hides findings of what it disrupts, and a BMC that was not asked yet has none."""
         state = self._store.states.get(subject.node)
         if state is None or subject.operation:
             return True
-        unasked = state.bmc.status is BmcStatus.CONNECTING and not state.bmc.finding
-        return not state.operation and not unasked
+        if state.bmc.status is BmcStatus.CONNECTING and not state.bmc.finding:
+            return False
+        expectations = self._machines.expectations
+        if subject.id in _OF_BMC and expectations.is_bmc_disrupted(state):
+            return False
+        expected = expectations.of(state)
+        is_of_hardware = bool(subject.part) or subject.id in _OF_BMC
+        return not expected.is_changing or (expected is Expected.HELD and is_of_hardware)
 
     def _ripe_endings(
         self, faults: Mapping[Subject, Fault], standing: Mapping[Subject, _Notified]
@@ -194,10 +217,17 @@ class NewsDesk:
     def _ending(self, subject: Subject) -> Ending | None:
         """Return why a fault is no longer reported. None: nothing has shown yet that it is over."""
         state = self._store.states.get(subject.node)
+        if subject.operation or subject.id == RESTARTED:
+            return Ending.OVER
         if state is None:
             return Ending.NODE_REMOVED
-        if subject.id in _OF_RUNNING_NODES and self._machines.is_away(state):
+        expected = self._machines.expectations.of(state)
+        is_meant_to_be_away = not expected.runs_system
+        if subject.id in (NODE_DOWN, POWER_LOST, LOGIN_LOST, IN_INSTALLER, *_OF_SERVICES) and is_meant_to_be_away:
             return Ending.OUT_OF_SERVICE
+        needs_system = state.holds_system and not subject.part and subject.id not in (*_OF_BMC, "quorum-lost")
+        if needs_system and not is_up(state):  # its fault has only made way for another, or for a boot
+            return Ending.OUT_OF_SERVICE if is_meant_to_be_away else None
         if subject.id in _OF_SERVICES:
             return self._ending_of_service(subject)
         if subject.id == "quorum-lost" and not all(group.readable for group in self._store.groups):

@@ -23,6 +23,7 @@ from plasmatui.inventory.inventory import Inventory
 from plasmatui.journal.memory import Memory
 from plasmatui.report.message import MAX_EVIDENCE as MAX_EVIDENCE  # released under this module
 from plasmatui.report.message import ending_lines, message, problem_lines
+from plasmatui.report.next_steps import Situation
 from plasmatui.text import clean_line
 
 UNSENT: Final = "unsent-message"
@@ -64,7 +65,13 @@ class Notifier:
             hook_since = self._memory.get(HOOK_SINCE)
             news = self._desk.take(float(hook_since)) if hook_since else None
             if news is not None:
-                self._queue((*problem_lines(news.faults, time.time()), *ending_lines(news.endings)))
+                problems = problem_lines(news.faults, time.time(), self._situation())
+                self._queue((*problems, *ending_lines(news.endings)))
+
+    def _situation(self) -> Situation:
+        store, operations = self._store, self._store.operations
+        running = {number: operations[number] for number in operations if not operations.header(number).state.ended}
+        return Situation(store.states, store.groups, running, store.failed, time.time())
 
     async def deliver(self) -> None:
         """Run the hook until cancelled."""

@@ -11,7 +11,7 @@ from typing import Final
 
 import msgspec
 
-from plasmatui.engine.health.machines import LOGGED_IN
+from plasmatui.engine.health.expected import LOGGED_IN
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.memory import Memory
 from plasmatui.model.event import SystemHeld

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.event import (
+    AttemptsChanged,
     BmcChanged,
     BootDeviceSeen,
     BootProgressSeen,
@@ -83,7 +84,7 @@ def describe(before: NodeState, event: Event) -> str:
             text = payload.text
         case FactsSeen():
             text = "; ".join(filter(None, (_cordon(before, each) for each in payload.workloads or ())))
-        case NodesKnown() | ServicesSeen() | GroupsSeen() | SystemHeld() | RaftRemovalSeen():
+        case NodesKnown() | ServicesSeen() | GroupsSeen() | SystemHeld() | AttemptsChanged() | RaftRemovalSeen():
             text = ""  # for the journal alone
     return clean_line(text, own=True)
 

@@ -7,6 +7,7 @@ import msgspec
 from plasmatui.engine.state.lines import describe
 from plasmatui.model.event import (
     OF_FINDINGS,
+    AttemptsChanged,
     BmcChanged,
     BootDeviceSeen,
     ConsoleChanged,
@@ -120,6 +121,8 @@ def _apply(state: NodeState, event: Event) -> NodeState:
             return _different(state, holds_system=payload.holds or state.lifecycle in WITH_SYSTEM)
         case RaftRemovalSeen():
             return _different(state, removed_from_raft=payload.removed)
+        case AttemptsChanged():
+            return _different(state, attempts=payload.attempts)
         case LockChanged():
             others = tuple(flag for flag in state.flags if flag != LOCKED)
             flags = (*others, LOCKED) if payload.lock is not None else others

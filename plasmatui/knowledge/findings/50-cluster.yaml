@@ -61,6 +61,46 @@ findings:
     example:
       - 'ssh to node07: no route to host'
 
+  - id: in-installer
+    severity: error
+    machine: boot
+    verdict: down
+    cause: The node runs an installer instead of its own system, and nobody has asked for a rescue.
+    remedy: >-
+      Its firmware may prefer the network, or may no longer find its disk. Check the boot order, and look for the disk
+      in the installer with `lsblk`.
+    recipe: {page: repair, heading: Bring back a node that is in the installer}
+    seen: >-
+      A node that holds a system has booted an installer. Only `plasmatui boot NODE` begins a rescue; an operation that
+      has failed or was cancelled there does not.
+    example:
+      - its last boot has ended in an installer
+
+  - id: restarted
+    severity: warning
+    cause: The node has restarted without a shutdown. It is up again.
+    remedy: >-
+      Read `plasmatui sel NODE`, and the end of the boot before with `journalctl -b -1 -e` on the node. Usual causes are
+      a power cut, a kernel panic and a watchdog.
+    recipe: {page: repair, heading: Find out why a node restarts}
+    seen: >-
+      It has a new boot id, no operation has restarted it, and its journal shows no shutdown. This warning raises one
+      alert, and ends after an hour. Without a persistent journal, only a panic on the console shows such a restart.
+    example:
+      - its journal ends without a shutdown
+
+  - id: keeps-restarting
+    severity: error
+    machine: boot
+    cause: The node restarts again and again without a shutdown.
+    remedy: >-
+      Read `plasmatui sel NODE` and `plasmatui timeline NODE`. If the restarts began with an update, suspect its kernel.
+      Otherwise check the node's power, cooling and memory.
+    recipe: {page: repair, heading: Find out why a node restarts}
+    seen: It has restarted twice within an hour, as in `restarted`. The fault ends when it has run for an hour.
+    example:
+      - 3 restarts within 10m
+
   - id: part-failed
     severity: error
     machine: part

@@ -16,6 +16,7 @@ from plasmatui.sim.bmc.boot_flags import BootFlags
 from plasmatui.sim.bmc.fru import Fru
 from plasmatui.sim.bmc.sel import SENSOR_SPECIFIC, Event, Sel
 from plasmatui.sim.host.hosting import Hosting
+from plasmatui.sim.host.journal import SYSTEMD
 from plasmatui.sim.machine import background, boot_text, crashes, firmware, hostile, pxe_rom
 from plasmatui.sim.machine.boot import Boot
 from plasmatui.sim.machine.clock import Clock
@@ -360,6 +361,8 @@ class Machine(Hosting):
         if running and self._boot is not None:
             if verb == "Reboot" and "reboot-hangs" in self.faults:  # it never ends, and sshd keeps running
                 await Player(self.line, self.clock).play(boot_text.stop_job())
+            if self.host is not None:
+                self.host.journal.write("shutdown.target", "Reached target System Shutdown.", identifier=SYSTEMD)
             self.end_host()
             await Player(self.line, self.clock).play(boot_text.shutdown(self._boot, verb))
         else:

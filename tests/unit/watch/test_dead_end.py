@@ -9,6 +9,10 @@ from plasmatui.watch.identity import NodeIdentity
 from plasmatui.watch.timeline import Correlator
 
 START = "GNU GRUB  version 2.06\n[    0.000000] Linux version 6.12.1\n"
+IPXE_FAILS = (
+    "iPXE 1.21.1 -- Open Source Network Boot Firmware -- https://ipxe.org\n"
+    "http://10.0.0.1/boot/bzImage... No such file or directory (https://ipxe.org/2d0c613b)\n"
+)
 BUILT = "/nix/store/0a1b-nixos-system-web-1-25.11.1"
 
 
@@ -39,6 +43,8 @@ def boot_of(console, *, before=(), after=(), hostname="", login_at=500.0, second
         ("GRUB loading.\ngrub rescue> ", True),
         ("GRUB loading.\ngrub> \n[    0.000000] Linux version 6.12.1\n", False),
         (">>Start PXE over IPv4.\nPXE-E18: Server response timeout.\n", False),
+        (IPXE_FAILS, False),
+        (IPXE_FAILS + "iPXE> ", True),
         ("No bootable device.\n", True),
         ("Press F1 to continue\n", False),
     ],

@@ -27,6 +27,8 @@ async def _journalctl(call: Call) -> int:
     def wanted(entry: JournalEntry) -> bool:
         if (units and entry.unit not in units) or entry.priority > priority or entry.wall < since:
             return False
+        if not _matches(entry.fields(call.host.hostname), options.rest):
+            return False
         if "b" in options and entry.boot_id != call.host.journal.boot_id:
             return False
         return after is None or entry.number > int(after[1], 16)
@@ -49,6 +51,13 @@ async def _journalctl(call: Call) -> int:
         finally:
             stop()
     return 0
+
+
+def _matches(fields: dict[str, str], words: list[str]) -> bool:
+    """Whether an entry has all `FIELD=VALUE` of one of the groups that `+` separates."""
+    groups = (group.split() for group in " ".join(word for word in words if word == "+" or "=" in word).split("+"))
+    pairs = {f"{name}={value}" for name, value in fields.items()}
+    return any(pairs.issuperset(group) for group in groups)
 
 
 def _moment(text: str, now: float) -> float | None:

@@ -1,0 +1,137 @@
+"""Notice that a node has restarted although nobody meant it, also if it is up again by now."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Awaitable, Callable
+from typing import TYPE_CHECKING, Final
+
+import msgspec
+from msgspec.structs import replace
+
+from plasmatui import units
+from plasmatui.engine.health.expected import disrupts_machine
+from plasmatui.engine.state.store import Store
+from plasmatui.journal.memory import Memory
+from plasmatui.model.health import KEEPS_RESTARTING, RESTARTED
+from plasmatui.model.judgement import judge
+from plasmatui.model.node import NodeState
+from plasmatui.model.operation import NodeRecord, OperationRecord
+from plasmatui.model.parts import Verdict
+from plasmatui.remote.shutdowns import Shutdown, ask_shutdown
+from plasmatui.text import clean_line, last_lines
+
+if TYPE_CHECKING:
+    from plasmatui.remote.host import Host
+
+RESTARTS: Final = "restarts:"
+"""Journal key prefix, before a node's name."""
+
+STEADY: Final = 3600.0
+"""Seconds for which a node must run after an unplanned restart. Another one within that time is a repeat."""
+
+REPORTED_OUTAGE: Final = 90.0
+"""Seconds after which an outage has had an alert of its own, so that the restart at its end is no news."""
+
+CONSOLE_BYTES: Final = 2048
+CONSOLE_LINES: Final = 4
+
+
+class _Record(msgspec.Struct, frozen=True):
+    """What is known of a node's restarts.
+
+    Attributes:
+        boot_id: at the last login. is_explained: an operation or a reported outage has come since then.
+        count: unplanned restarts in a row, each within `STEADY` of the one before. first, last: their Unix seconds.
+        evidence: of the last one.
+    """
+
+    boot_id: str = ""
+    is_explained: bool = False
+    count: int = 0
+    first: float = 0.0
+    last: float = 0.0
+    evidence: tuple[str, ...] = ()
+
+
+_DECODER: Final = msgspec.msgpack.Decoder(_Record)
+
+
+async def _no_console(node: str, wall: float, limit: int) -> tuple[int, bytes]:
+    return 0, b""
+
+
+class Restarts:
+    """Compares the boot id at each login with the one before. `console_until`: see `Consoles.until`."""
+
+    def __init__(self, store: Store, memory: Memory) -> None:
+        self._store = store
+        self._memory = memory
+        self._panics: dict[str, str] = {}
+        self.console_until: Callable[[str, float, int], Awaitable[tuple[int, bytes]]] = _no_console
+        store.on_row.append(self._on_row)
+
+    def _record(self, node: str) -> _Record:
+        return self._memory.read_one(RESTARTS + node, _DECODER.decode, _Record()) or _Record()
+
+    def _save(self, node: str, record: _Record) -> None:
+        self._memory.put(RESTARTS + node, msgspec.msgpack.encode(record))
+
+    def _explain(self, node: str) -> None:
+        self._save(node, replace(self._record(node), is_explained=True))
+
+    def _on_row(self, _: OperationRecord, row: NodeRecord) -> None:
+        if disrupts_machine(row):
+            self._explain(row.node)
+
+    def observe(self, state: NodeState) -> None:
+        """Note what a node shows between two logins."""
+        for fault in judge(state).faults:
+            if fault.finding.id == "kernel-panic":
+                self._panics[state.name] = fault.finding.cause
+            has_stopped = state.stage is not None and state.stage.outcome == "stopped"
+            is_outage = fault.verdict is Verdict.DOWN or (has_stopped and fault.verdict is Verdict.FAILED)
+            is_reported = time.time() - fault.finding.since >= REPORTED_OUTAGE
+            if is_outage and is_reported and fault.finding.id != KEEPS_RESTARTING:
+                self._explain(state.name)
+
+    async def logged_in(self, host: Host, boot_id: str, *, should_run: bool) -> None:
+        """Find out how the boot before has ended, if this is another one."""
+        node = host.node
+        record = self._record(node)
+        panic = self._panics.pop(node, "")
+        has_restarted = record.boot_id not in ("", boot_id)
+        if has_restarted and should_run and not record.is_explained:
+            shutdown = await ask_shutdown(host, record.boot_id)
+            if shutdown is Shutdown.MISSING or (shutdown is Shutdown.UNKNOWN and panic):
+                record = _with_restart(record, await self._evidence(node, panic))
+        is_explained_meanwhile = self._record(node).is_explained and not record.is_explained
+        self._save(node, replace(record, boot_id=boot_id, is_explained=is_explained_meanwhile))
+
+    async def _evidence(self, node: str, panic: str) -> tuple[str, ...]:
+        evidence = [clean_line(panic, 300) or "its journal ends without a shutdown"]
+        state = self._store.states.get(node)
+        if state is not None and state.stage is not None and state.stage.begin:
+            _, output = await self.console_until(node, state.stage.begin, CONSOLE_BYTES)
+            evidence += [f"console: {line}" for line in last_lines(output.replace(b"\r", b"\n"), CONSOLE_LINES)]
+        return tuple(evidence)
+
+    def findings(self, node: str) -> dict[str, tuple[str, ...]]:
+        """Return the evidence for each of its findings. It is empty for one that does not hold."""
+        record = self._record(node)
+        found: dict[str, tuple[str, ...]] = {RESTARTED: (), KEEPS_RESTARTING: ()}
+        if not record.count or time.time() - record.last >= STEADY:
+            return found
+        if record.count == 1:
+            found[RESTARTED] = record.evidence
+        else:
+            within = units.age(record.last - record.first)
+            found[KEEPS_RESTARTING] = (f"{record.count} restarts within {within}", *record.evidence)
+        return found
+
+
+def _with_restart(record: _Record, evidence: tuple[str, ...]) -> _Record:
+    now = time.time()
+    if record.count and now - record.last < STEADY:
+        return replace(record, count=record.count + 1, last=now, evidence=evidence)
+    return replace(record, count=1, first=now, last=now, evidence=evidence)

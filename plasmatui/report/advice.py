@@ -1,0 +1,50 @@
+"""A next step in words and as JSON, for commands and alerts."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any
+
+from plasmatui import units
+from plasmatui.base.pages import anchor_of
+from plasmatui.model.findingkind import Recipe
+from plasmatui.model.next_step import NextStep, Run, Wait
+
+
+def command_of(step: Run) -> str:
+    return f"plasmatui {step.line}"
+
+
+def help_command(recipe: Recipe) -> str:
+    return f"plasmatui help {recipe.page} {anchor_of(recipe.heading)}"
+
+
+def step_text(step: NextStep) -> str:
+    """Return a step in whole sentences. Its commands can be pasted."""
+    if isinstance(step, Run):
+        return f"{step.why} Run `{command_of(step)}`.".lstrip()
+    if isinstance(step, Wait):
+        if step.operation:
+            return f"{step.why} Wait for its end: `plasmatui ops follow {step.operation}`."
+        return f"{step.why} Wait, at most until {units.moment(step.until)}."
+    then = f" Then run `{command_of(step.then)}`." if step.then is not None else ""
+    return f"{step.what} See `{help_command(step.recipe)}`.{then}"
+
+
+def step_json(step: NextStep | None, complete: Callable[[str], str] = str) -> dict[str, Any] | None:
+    """`complete` adds the global options in use to the commands in a text."""
+    if step is None:
+        return None
+    text = complete(step_text(step))
+    if isinstance(step, Run):
+        return {"kind": "run", "text": text, "command": complete(command_of(step)), "nodes": list(step.nodes)}
+    if isinstance(step, Wait):
+        return {"kind": "wait", "text": text, "until": step.until or None, "operation": step.operation or None}
+    return {
+        "kind": "by-hand",
+        "text": text,
+        "recipe": help_command(step.recipe),
+        "nodes": list(step.nodes),
+        "parts": list(step.parts),
+        "then": None if step.then is None else complete(command_of(step.then)),
+    }

@@ -1,0 +1,357 @@
+"""Derives the next step from the situation of the whole site. A cause comes before its effects.
+
+No step wipes a system, and none disrupts a node that serves in order to help another. A command that was run since the
+node was last well is not proposed again.
+"""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Final
+
+from msgspec.structs import replace
+
+from plasmatui.model.failed import FailedOperation
+from plasmatui.model.findingkind import Recipe
+from plasmatui.model.health import (
+    IN_INSTALLER,
+    KEEPS_RESTARTING,
+    LOGIN_LOST,
+    NODE_DOWN,
+    POWER_LOST,
+    GroupState,
+    kind_of,
+)
+from plasmatui.model.judgement import Fault, is_up, judge
+from plasmatui.model.next_step import ByHand, NextStep, Run, Wait
+from plasmatui.model.node import NodeState
+from plasmatui.model.operation import BootOrder, OperationRecord, PowerOrder, RecoverOrder, UndrainOrder
+from plasmatui.model.parts import Verdict
+from plasmatui.model.words import BmcStatus, Power, PowerAction, Severity
+from plasmatui.report.operation import asks, is_queued
+
+BOOT: Final = 900.0
+"""Seconds for which a boot that shows no error is waited for. Monitoring gives it as long."""
+
+NETWORK_ATTEMPT: Final = 360.0
+"""Seconds for which firmware may try the network before its disk: PXE and HTTP, over IPv4 and IPv6, take a minute
+each."""
+
+NEXT_READING: Final = 45.0
+"""Seconds after a repair within which monitoring has read the node again."""
+
+DOWN: Final = Recipe("repair", "Bring back a node that is down")
+OLDER_GENERATION: Final = Recipe("repair", "Choose an older generation by hand")
+CONSOLE: Final = Recipe("repair", "Log in on the console")
+RESCUE: Final = Recipe("repair", "Rescue a system")
+FAILED_UPDATE: Final = Recipe("symptoms", "An update has failed")
+FAILED_OPERATION: Final = Recipe("symptoms", "An order is refused, or does not go on")
+
+_OF_QUORUM: Final = ("quorum-lost", "quorum-at-risk")
+_OF_SERVICES: Final = ("service-silent", "service-unhealthy", "unit-failed")
+
+
+@dataclass(frozen=True)
+class _Repair:
+    """A command that may help a node. `words`: those of its operation, as `Attempt` has them."""
+
+    words: str
+    name: str
+    options: tuple[str, ...] = ()
+
+    def on(self, node: str, why: str) -> Run:
+        return Run(self.name, (node,), self.options, why)
+
+
+_POWER_ON: Final = _Repair(PowerOrder(PowerAction.ON).brief(), "power on")
+_POWER_CYCLE: Final = _Repair(PowerOrder(PowerAction.CYCLE).brief(), "power cycle")
+_BOOT_DISK: Final = _Repair(BootOrder(disk=True).brief(), "boot", ("--disk",))
+_RECOVER: Final = _Repair(RecoverOrder().brief(), "recover")
+_UNDRAIN: Final = _Repair(UndrainOrder().brief(), "undrain")
+
+
+@dataclass(frozen=True)
+class Situation:
+    """All that the next step depends on. `running`: the operations that have not ended, by number."""
+
+    states: Mapping[str, NodeState]
+    groups: Sequence[GroupState]
+    running: Mapping[int, OperationRecord]
+    failed: Sequence[FailedOperation]
+    now: float
+
+    def next_step(self, node: str, finding: str = "") -> NextStep | None:
+        """Return what helps a node now, or None if nothing is wrong with it. `finding`: the id of one of its faults,
+        which need not be its worst."""
+        state = self.states.get(node)
+        if state is None:
+            return None
+        faults = [each for each in judge(state).faults if finding in ("", each.finding.id)]
+        errors = [each for each in faults if each.finding.severity is Severity.ERROR]
+        if errors:
+            return self._for_faults(state, errors)
+        if not finding and (step := self._for_leftovers(state)) is not None:
+            return step
+        return self._for_faults(state, faults) if faults else None
+
+    def step_after(self, operation: int) -> NextStep | None:
+        """Return what follows an operation that has failed or waits for a person, from where its nodes are now."""
+        if operation in self.running:
+            return _while_running(self.running[operation])
+        failure = next((each for each in self.failed if each.number == operation), None)
+        if failure is None:
+            return None
+        return next(iter(self.steps(row.node for row in failure.nodes)), None)
+
+    def steps(self, nodes: Iterable[str] | None = None) -> list[NextStep]:
+        """Return the steps for these nodes or for all, each once. That for a lost majority is the first."""
+        names = self.states if nodes is None else nodes
+        steps = [step for step in map(self.next_step, names) if step is not None]
+        steps.sort(key=lambda step: step != self._for_voters)
+        return merged(steps)
+
+    def _for_faults(self, state: NodeState, faults: Sequence[Fault]) -> NextStep:
+        own = [each for each in faults if each.finding.id not in _OF_QUORUM]
+        is_effect = not own or (own[0].finding.id in _OF_SERVICES and self._is_needed_voter(state))
+        if is_effect and self._for_voters is not None:
+            return self._for_voters
+        return self._for_own(state, own or faults)
+
+    def _is_needed_voter(self, state: NodeState) -> bool:
+        """Whether a node still runs in a raft group that cannot do without it."""
+        return any(map(state.finding, _OF_QUORUM)) and state.name not in self._missing_voters
+
+    @cached_property
+    def _missing_voters(self) -> tuple[str, ...]:
+        """The voters whose absence endangers a majority. Without a leader, a group calls none of them healthy."""
+        voters = [state for state in self.states.values() if any(map(state.finding, _OF_QUORUM))]
+        members = (member for group in self.groups if group.leader for member in group.members)
+        unhealthy = {member.node for member in members if member.voter and not member.healthy}
+        return tuple(state.name for state in voters if state.name in unhealthy or not _may_vote(state))
+
+    @cached_property
+    def _for_voters(self) -> NextStep | None:
+        """The step that is likeliest to bring a missing voter back soon."""
+        steps = merged(self._for_missing_voter(self.states[node]) for node in self._missing_voters)
+        return min(steps, key=_effort, default=None)
+
+    def _for_missing_voter(self, state: NodeState) -> NextStep:
+        own = [each for each in judge(state).faults if each.verdict in (Verdict.DOWN, Verdict.FAILED)]
+        own = [each for each in own if each.finding.id not in _OF_QUORUM]
+        if own:
+            return self._for_own(state, own)
+        return self._waiting(state) or self._for_outage(state)
+
+    def _for_own(self, state: NodeState, faults: Sequence[Fault]) -> NextStep:
+        """Return the step for the worst of a node's own faults."""
+        fault = faults[0]
+        id_ = fault.finding.id
+        is_outage = fault.verdict is Verdict.DOWN or _is_of_boot(state, fault)
+        if not is_outage and id_ not in _OF_SERVICES:
+            return self._from_catalogue(state, faults)
+        if (waiting := self._waiting(state)) is not None:
+            return waiting
+        if not state.holds_system:
+            return self._for_blank(state, faults)
+        if _is_of_boot(state, fault) and (kind := kind_of(id_)) is not None and kind.recipe is not None:
+            return ByHand(fault.finding.cause, kind.recipe, (state.name,), then=_RECOVER.on(state.name, ""))
+        return self._for_outage(state)
+
+    def _waiting(self, state: NodeState) -> NextStep | None:
+        """Return the step for a node on which something is under way, or None."""
+        record = self.running.get(state.operation)
+        row = next((each for each in record.nodes if each.node == state.name), None) if record else None
+        if record is not None and row is not None and (record.held or not is_queued(row)):
+            return _while_running(record)
+        stage = state.stage
+        if stage is not None and state.power.value is not Power.OFF and not state.bmc.finding:
+            if stage.outcome == "running" and self.now < stage.begin + BOOT:
+                return Wait(f"{state.name} is booting.", stage.begin + BOOT)
+            if state.may_go_on_to_disk and self.now < stage.since + NETWORK_ATTEMPT:
+                return Wait(f"The firmware of {state.name} may still go on to its disk.", stage.since + NETWORK_ATTEMPT)
+        last = max([state.power.since, *(each.end for each in state.attempts if each.succeeded)])
+        if state.attempts and self.now < last + NEXT_READING:
+            return Wait(f"Monitoring reads {state.name} again.", last + NEXT_READING)
+        return None
+
+    def _for_outage(self, state: NodeState) -> NextStep:
+        """Return the step for a node that holds a system, and does not do its work."""
+        node = state.name
+        is_silent = any(map(state.finding, (NODE_DOWN, LOGIN_LOST))) or not is_up(state)
+        has_bmc = state.bmc.status is not BmcStatus.NONE and not state.bmc.finding
+        if is_silent and not has_bmc:
+            return _out_of_reach(state)
+        if state.power.value is Power.OFF:
+            last = ByHand(f"{node} does not stay on. Check its power supplies and its event log.", DOWN, (node,))
+            return _first_untried(state, (_POWER_ON,), f"{node} is off.", last)
+        if state.in_rescue:
+            return _for_installer(state)
+        if state.removed_from_raft:
+            what = f"Its raft group has removed {node}. It can only join again without its data."
+            return ByHand(what, Recipe("nodes", "Replace a dead node"), (node,))
+        if state.stage is not None and state.stage.outcome == "stopped":
+            last = ByHand(f"`recover` has not made {node} boot. Look at its console and its disks.", RESCUE, (node,))
+            return _first_untried(state, (_RECOVER,), f"The boot of {node} has stopped.", last)
+        if is_silent:
+            last = ByHand(f"{node} stays silent. Look at its console, and check its network cable.", DOWN, (node,))
+            return _first_untried(state, (_RECOVER, _POWER_CYCLE), f"{node} does not answer.", last)
+        last = ByHand(f"`recover` has not helped {node}. Read the journal of its units.", CONSOLE, (node,))
+        if _is_cordoned(state):
+            return _first_untried(state, (_UNDRAIN, _RECOVER), f"{node} is out of service.", last)
+        return _first_untried(state, (_RECOVER,), f"A service of {node} does not work.", last)
+
+    def _for_blank(self, state: NodeState, faults: Sequence[Fault]) -> NextStep:
+        """Return the step for a machine without a system, where a retry can lose nothing."""
+        if (failure := self._failure_on(state.name)) is not None:
+            return _retry(state, failure, _recipe_of(faults[0]))
+        kind = kind_of(faults[0].finding.id)
+        if _is_of_boot(state, faults[0]) and not (kind and kind.command):
+            last = ByHand(faults[0].finding.cause, _recipe_of(faults[0]), (state.name,))
+            return _first_untried(state, (_Repair(BootOrder().brief(), "boot"),), faults[0].finding.cause, last)
+        return self._from_catalogue(state, faults)
+
+    def _from_catalogue(self, state: NodeState, faults: Sequence[Fault]) -> NextStep:
+        """Return the step for a fault whose cure does not depend on the situation."""
+        fault = faults[0]
+        node = state.name
+        parts = tuple(each.part.name for each in faults if each.finding.id == fault.finding.id and each.part)
+        parts = tuple(filter(None, parts))
+        what = f"{fault.finding.cause} Look at {', '.join(parts[:3])}." if parts else fault.finding.cause
+        recipe = CONSOLE if fault.finding.id == LOGIN_LOST else _recipe_of(fault)
+        by_hand = ByHand(what, recipe, (node,), parts)
+        kind = kind_of(fault.finding.id)
+        if kind is None or not kind.command:
+            return by_hand
+        name, _, options = (part.strip() for part in kind.command.partition("NODE"))
+        repair = _Repair(name, name, tuple(shlex.split(options)))
+        return _first_untried(state, (repair,), fault.finding.cause, by_hand)
+
+    def _for_leftovers(self, state: NodeState) -> NextStep | None:
+        """Return the step for a node without a fault, where an operation has failed, is held or has left a cordon."""
+        node = state.name
+        if (record := self.running.get(state.operation)) is not None:
+            step = _while_running(record)
+            return None if isinstance(step, Wait) else step
+        failure = self._failure_on(node)
+        is_left_behind = state.holds_system and not is_up(state) and not state.is_drained
+        if failure is not None and is_left_behind:
+            return self._waiting(state) or self._for_outage(state)
+        if _is_cordoned(state) and not state.is_drained and is_up(state):
+            last = ByHand(f"`undrain` has not put {node} back into service.", FAILED_OPERATION, (node,))
+            return _first_untried(state, (_UNDRAIN,), f"An operation has left {node} out of service.", last)
+        if failure is None:
+            return None
+        if node in failure.went_back:
+            what = f"{node} runs its previous system again. Correct the configuration before the next update."
+            return ByHand(what, FAILED_UPDATE, (node,))
+        return _retry(state, failure, FAILED_OPERATION)
+
+    def _failure_on(self, node: str) -> FailedOperation | None:
+        return self._last_failures.get(node)
+
+    @cached_property
+    def _last_failures(self) -> dict[str, FailedOperation]:
+        return {row.node: failure for failure in self.failed for row in failure.nodes}
+
+
+def merged(steps: Iterable[NextStep | None]) -> list[NextStep]:
+    """Return these steps in their order, with one command for all nodes that need the same."""
+    alike: dict[object, list[NextStep]] = {}
+    for step in steps:
+        if step is not None:
+            alike.setdefault((step.name, step.options) if isinstance(step, Run) else step, []).append(step)
+    return [_for_all(same) for same in alike.values()]
+
+
+def _for_all(same: Sequence[NextStep]) -> NextStep:
+    first = same[0]
+    nodes = tuple(dict.fromkeys(node for step in same if isinstance(step, Run) for node in step.nodes))
+    if isinstance(first, Run) and nodes != first.nodes:
+        return replace(first, nodes=nodes, why="")
+    return first
+
+
+def _effort(step: NextStep) -> int:
+    """A voter that is already coming back is waited for only if no other needs a command."""
+    if isinstance(step, Run):
+        return 0 if step.name == _POWER_ON.name else 1
+    return 2 if isinstance(step, Wait) else 3
+
+
+def _may_vote(state: NodeState) -> bool:
+    is_silent = state.finding("service-silent") is not None
+    return is_up(state) and not is_silent and not state.is_drained
+
+
+def _is_cordoned(state: NodeState) -> bool:
+    return state.is_drained or state.is_draining or "cordoned" in state.flags
+
+
+def _is_of_boot(state: NodeState, fault: Fault) -> bool:
+    """Whether a fault is the reason why the node's last boot has not come up."""
+    has_stopped = state.stage is not None and state.stage.outcome == "stopped"
+    is_other = fault.part is not None or fault.finding.id in (KEEPS_RESTARTING, POWER_LOST, *_OF_QUORUM)
+    return has_stopped and fault.verdict is Verdict.FAILED and not is_other
+
+
+def _recipe_of(fault: Fault) -> Recipe:
+    kind = kind_of(fault.finding.id)
+    return FAILED_OPERATION if kind is None else kind.recipe_for(fault.part)
+
+
+def _first_untried(state: NodeState, repairs: Sequence[_Repair], why: str, last: ByHand) -> NextStep:
+    """Return the first repair that was not tried since the node was well. After all of them, a person must look."""
+    tried = {attempt.words for attempt in state.attempts}
+    repair = next((each for each in repairs if each.words not in tried), None)
+    if repair is None:
+        return replace(last, then=repairs[0].on(state.name, ""))
+    run = repair.on(state.name, why)
+    if state.lock is not None:
+        what = f"{why} {state.lock.who} has locked it, so ask them first."
+        return ByHand(what, FAILED_OPERATION, (state.name,), then=run)
+    return run
+
+
+def _for_installer(state: NodeState) -> NextStep:
+    node = state.name
+    if not state.finding(IN_INSTALLER):
+        return ByHand(f"Finish the rescue of {node}.", RESCUE, (node,), then=_BOOT_DISK.on(node, ""))
+    what = f"{node} does not boot from its disk. Check that the disk is there."
+    last = ByHand(what, Recipe("repair", "Bring back a node that is in the installer"), (node,))
+    return _first_untried(state, (_BOOT_DISK,), f"{node} runs an installer.", last)
+
+
+def _out_of_reach(state: NodeState) -> ByHand:
+    """Return the step for a node that neither its system nor a BMC gives access to."""
+    node = state.name
+    if state.bmc.status is not BmcStatus.NONE:
+        return ByHand(f"Neither {node} nor its BMC can be used. Check its power cords and its switch.", DOWN, (node,))
+    if state.stage is not None and state.stage.outcome == "stopped":
+        return ByHand(f"{node} does not boot, and has no BMC. Restart it at the machine.", OLDER_GENERATION, (node,))
+    return ByHand(f"{node} does not answer, and has no BMC. Look at the machine, and restart it.", DOWN, (node,))
+
+
+def _retry(state: NodeState, failure: FailedOperation, recipe: Recipe) -> NextStep:
+    """Return the retry of a failed operation, unless that has failed too or would wipe a system."""
+    number = str(failure.number)
+    retry = Run("ops retry", options=(number,), why=f"Operation {number} ({failure.words}) has failed.")
+    what = f"Remove the cause that `plasmatui ops show {number}` names."
+    if failure.wipes and state.holds_system:
+        return ByHand(f"{state.name} still holds its system. {what}", recipe, (state.name,))
+    if failure.is_retry:
+        return ByHand(f"Operation {number} has failed again. {what}", recipe, (state.name,), then=retry)
+    return retry
+
+
+def _while_running(record: OperationRecord) -> NextStep:
+    number = str(record.number)
+    asking = next(filter(asks, record.nodes), None)
+    if asking is not None:
+        what = f"Operation {number} waits for an answer about {asking.node}. `plasmatui ops show {number}` has it."
+        return ByHand(what, FAILED_OPERATION, (asking.node,))
+    if record.held:
+        return Run("ops release", options=(number,), why=f"Operation {number} is held.")
+    return Wait(f"Operation {number} is running.", operation=record.number)
