@@ -177,7 +177,7 @@ def test_attempts_are_limited_and_a_second_recover_goes_on_after_them(site):
     record = node.recover()
     assert attempts(record) == 3
     assert "has booted generation 3 before, so suspect its disks" in record.nodes[0].message
-    assert f"run `plasmatui recover {node.name}` again" in record.nodes[0].message
+    assert "left for another `recover`: 1." in record.nodes[0].message
     record = node.recover()
     assert (record.state, attempts(record)) == (DONE, 1), told(record)
     node.assert_keeps(1)
@@ -215,7 +215,7 @@ def test_next_engine_finishes_the_second_attempt(site):
 
 
 @pytest.mark.many
-@pytest.mark.parametrize("step", ["wait-good", "judge-good"])
+@pytest.mark.parametrize("step", ["wait-installer", "choose-good", "wait-good", "judge-good"])
 def test_second_recover_finishes_a_cancelled_one(site, step):
     node = Node(site)
     node.stop_booting()
@@ -268,7 +268,7 @@ def test_generation_that_boots_but_is_bad_is_not_kept(site, fault):
     node.stop_booting()
     (row,) = node.recover().nodes
     assert (row.error, node.system.default) == ("not-recovered", 3)
-    assert "rollback" in row.message
+    assert "still does not boot" in row.message
 
 
 @pytest.mark.many

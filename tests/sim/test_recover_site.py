@@ -7,7 +7,6 @@ import pytest
 
 from plasmatui.model.operation import RecoverOrder, UndrainOrder
 from plasmatui.model.words import OperationState, PowerAction
-from plasmatui.sim.machine.machine import Phase
 from tests.sim.test_last_good import LONG
 from tests.support.operator import Operator, told
 from tests.support.quicksite import quick_site
@@ -26,10 +25,9 @@ def happen(site, event, seconds=30):
     site.do(run())
 
 
-def freeze(machine):
-    machine._task.cancel()
-    machine.end_host()
-    machine._enter(Phase.STUCK)
+def freeze(site, node):
+    site.rack.fault(node, "kernel-hangs")
+    site.do(asyncio.sleep(30))
 
 
 def recover(site, *nodes):
@@ -62,7 +60,7 @@ def test_voters_that_do_not_boot_need_no_override(voters, down):
 
 def test_voter_that_is_only_silent_keeps_its_protection(voters):
     stop_booting(voters, "node01")
-    happen(voters, lambda: freeze(voters.rack.rack.machines["node02"]))
+    freeze(voters, "node02")
     assert "--override-quorum" in Operator(voters).plan(RecoverOrder(), "node02").refused
     assert not Operator(voters).plan(RecoverOrder(), "node01").refused
 
@@ -77,10 +75,21 @@ def test_voter_that_is_back_first_waits_for_the_others_and_is_not_rebooted(voter
 
 
 @pytest.mark.many
+def test_voter_that_resets_after_each_panic_is_seen_to_be_down_in_its_firmware(voters):
+    stop_booting(voters, "node01", "node02")
+    voters.rack.fault("node02", "slow-post=8000")
+    machine = voters.rack.rack.machines["node02"]
+    happen(voters, lambda: machine.order(PowerAction.OFF), 60)  # a silent self-test alone would show no new boot
+    happen(voters, lambda: machine.order(PowerAction.ON), 60)
+    assert Operator(voters).boots("node02")[0].outcome == "running"
+    assert not Operator(voters).plan(RecoverOrder(), "node02").refused
+
+
+@pytest.mark.many
 def test_last_voter_that_runs_is_not_rebooted(voters):
     stop_booting(voters, "node01", "node02")
     notes = " ".join(Operator(voters).plan(RecoverOrder(), "node03").nodes[0].notes)
-    assert "suggested: bring back the other voters with `plasmatui recover node[01-02]`" in notes
+    assert "nothing can be done: it runs, and its raft group has no majority without node[01-02]" in notes
 
 
 @pytest.fixture
@@ -95,9 +104,9 @@ def plain():
         yield site
 
 
+@pytest.mark.many
 def test_hung_node_without_services_is_restarted(plain):
-    machine = plain.rack.rack.machines["node01"]
-    happen(plain, lambda: freeze(machine))
+    freeze(plain, "node01")
     record = recover(plain, "node01")
     assert record.nodes[0].after == "well after: reboot", told(record)
 
@@ -105,10 +114,10 @@ def test_hung_node_without_services_is_restarted(plain):
 @pytest.mark.many
 def test_frozen_node_without_services_is_not_called_active(plain):
     assert plain.cli("drain", "node01", "--yes").code == 0
-    happen(plain, lambda: freeze(plain.rack.rack.machines["node01"]))
+    freeze(plain, "node01")
     operator = Operator(plain)
     (row,) = operator.ended(operator.start(UndrainOrder(), "node01"), LONG).nodes
-    assert "plasmatui recover node01" in row.message
+    assert "stays out of service" in row.message
     assert operator.states()["node01"].is_drained
     assert recover(plain, "node01").state is DONE
     assert operator.run(UndrainOrder(), "node01").state is DONE

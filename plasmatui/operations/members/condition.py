@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from plasmatui.bmc.controller import BmcError
 from plasmatui.inventory.inventory import NO_UNIT
 from plasmatui.model.command import CommandError
-from plasmatui.model.health import is_no_member
+from plasmatui.model.health import IN_INSTALLER, is_no_member
 from plasmatui.model.judgement import judge
 from plasmatui.model.parts import Verdict
 from plasmatui.model.words import Health, Power
@@ -90,7 +90,7 @@ class Condition:
         is_booting: a boot is under way. A system that resets after each panic is seen so most of the time.
         in_installer: it runs an installer. in_rescue: a person has started that.
         holds_system: see `NodeState`.
-        is_seen_working: a raft group or a workload's cluster says that it works.
+        is_seen_working: it accepts no login, but a raft group or a workload's cluster says that it works.
         default_is_broken: it runs another generation than its default, which was seen not to boot.
         down_voters: other voters that are seen to be down, while a group of the node has no leader.
         part_faults: what no restart mends, such as a dead disk.
@@ -221,9 +221,10 @@ async def observe(node: str, site: Site) -> Condition:
     )
     missed, lost = _missed(groups, node, groups_of(node, site))
     state = site.state(node)
-    if ssh and power is not Power.OFF and state.holds_system and state.runs_installer:
-        runs = "it runs the installer for a rescue" if state.in_rescue else "it runs the installer"
-        return Condition(power, bmc, ssh=runs, ill=ill, missed=missed, in_installer=True, in_rescue=state.in_rescue)
+    if ssh and power is not Power.OFF and state.in_rescue:
+        in_rescue = state.finding(IN_INSTALLER) is None
+        runs = "it runs the installer for a rescue" if in_rescue else "it runs the installer"
+        return Condition(power, bmc, ssh=runs, ill=ill, missed=missed, in_installer=True, in_rescue=in_rescue)
     life = (await signs_of(node, site)).life if ssh else Life.ANSWERS
     lives, disk_locked = life in (Life.LOCKED, Life.RUNS), life is Life.PASSPHRASE
     return Condition(
@@ -240,17 +241,19 @@ async def observe(node: str, site: Site) -> Condition:
         disk_locked=disk_locked,
         is_booting=is_booting(node, site),
         holds_system=site.state(node).holds_system,
-        is_seen_working=_is_seen_working(node, site, groups),
+        is_seen_working=bool(ssh) and await _is_seen_working(node, site, groups),
         default_is_broken=not ssh and await _default_is_broken(node, site),
         down_voters=await down_voters(node, site, groups),
         part_faults=_part_faults(node, site),
     )
 
 
-def _is_seen_working(node: str, site: Site, groups: tuple[RaftGroup, ...]) -> bool:
+async def _is_seen_working(node: str, site: Site, groups: tuple[RaftGroup, ...]) -> bool:
     members = (group.member(node) for group in groups)
-    is_healthy_member = any(member is not None and member.healthy for member in members)
-    return is_healthy_member or any(each.ready for each in site.state(node).facts.workloads)
+    if any(member is not None and member.healthy for member in members):
+        return True
+    workloads = await site.workloads.facts_of((node,))
+    return any(each.ready for each in workloads[node])
 
 
 async def down_voters(node: str, site: Site, groups: tuple[RaftGroup, ...]) -> tuple[str, ...]:

@@ -263,7 +263,7 @@ async def _require_running(work: NodeWork) -> None:
     node = work.node
     signs = await wait_for_life(work, 0.0, SILENCE if is_booting(node, work.site) else LOOK_LIMIT)
     if signs.life in (Life.SILENT, Life.DEAD):
-        text = f"{node} does not answer, so it stays out of service. Run `plasmatui recover {node}` first."
+        text = f"{node} does not answer, so it stays out of service."
         raise NodeFailedError("ssh-lost", text, (signs.text,))
 
 

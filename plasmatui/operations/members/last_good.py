@@ -69,6 +69,8 @@ SOAK: Final = 15
 MAX_ATTEMPTS: Final = 3
 """Generations that one operation tries. Each costs two self-tests."""
 
+BY_HAND: Final = "A person can choose a generation in the boot menu on its console, or repair its system in a rescue."
+
 _INSTALLER: Final = installer_device(None, "")
 
 _NOT_ITS_FAULT: Final = (DISK_LOCKED, TO_NETWORK, POWER_CUT, OTHER_SYSTEM)
@@ -124,14 +126,6 @@ class Booted(msgspec.Struct, frozen=True):
     system: str
     subject: Subject
     is_missing: bool = False
-
-
-def by_hand(node: str) -> str:
-    """Return the ways on for a node that does not boot. None of them loses data."""
-    return (
-        f"restart it and choose an older generation in its boot menu on `plasmatui console {node}`, or repair its "
-        f"system from a rescue with `plasmatui boot {node}` (see `plasmatui help repair`)"
-    )
 
 
 def outlook(node: str, site: Site) -> str:
@@ -255,7 +249,7 @@ async def boot_last_good(work: NodeWork) -> None:
     """Run the steps of `last_good_steps`.
 
     Raises:
-        NodeFailedError, NodeLeftError: with the reason, where the node stands, and the way on.
+        NodeFailedError, NodeLeftError: with the reason, and where the node stands.
     """
     work.update(before="does not boot")
     attempt = Attempt()
@@ -318,18 +312,18 @@ async def _judge_and_keep(work: NodeWork, choice: Choice) -> None:
 
 @contextlib.contextmanager
 def _explained(work: NodeWork) -> Iterator[None]:
-    """Add to an error where the node stands and what to do, and remember a generation that has failed."""
+    """Add to an error where the node stands, and remember a generation that has failed."""
     try:
         yield
     except NodeFailedError as error:
         may_boot = error.id in _NOT_ITS_FAULT or work.history.last("wait-good") is None
         if not may_boot:
             _note_failure(work)
-        text = f"{error.message.removesuffix('.')}. {_way_on(work, may_boot=may_boot)}"
+        text = f"{error.message.removesuffix('.')}. {_position(work, may_boot=may_boot)}"
         id_ = error.id if error.id in ("refused", "identity-mismatch", DISK_LOCKED) else NO_HELP
         raise NodeFailedError(id_, text, error.evidence, error.remedy) from None
     except NodeLeftError as error:
-        raise NodeLeftError(f"{error}. {_way_on(work, may_boot=True)}") from None
+        raise NodeLeftError(f"{error}. {_position(work, may_boot=True)}") from None
 
 
 def _note_failure(work: NodeWork) -> None:
@@ -352,46 +346,38 @@ def outcome(work: NodeWork) -> str:
     return " ".join(filter(None, sentences))
 
 
-def _way_on(work: NodeWork, *, may_boot: bool) -> str:
-    """Return where the node stands, and what to do. `may_boot`: the chosen generation was not seen to fail."""
-    node = work.node
+def _position(work: NodeWork, *, may_boot: bool) -> str:
+    """Return where the node stands. `may_boot`: the chosen generation was not seen to fail."""
     choice = work.recall("choose-good", Choice)
 
     def has_reached(step: str) -> bool:
         return work.history.last(step) is not None
 
     if has_reached("judge-good"):
-        return (
-            f"It has booted {choice} for this once, and its default is unchanged. When it is healthy, `plasmatui "
-            f"recover {node}` keeps it. If it will do as it is, run `plasmatui rollback {node}`."
-        )
+        return f"It has booted {choice} for this once. Its default still does not boot."
     if has_reached("check-good"):
-        return f"Its default is unchanged. Choose one with `plasmatui generations {node}` and `rollback --to`."
+        return "Its default is unchanged, and still does not boot."
     if has_reached("boot-good") and may_boot:
-        return f"For one boot from its disk, {choice} was selected. To go on, run `plasmatui recover {node}`."
+        return f"For one boot from its disk, {choice} was selected. Its default is unchanged."
     attempt = work.recall(FIRST_STEP, Attempt) or Attempt()
     if choice is not None and has_reached("wait-good"):
-        return _after_failed_boots(node, (*attempt.failed, choice))
+        return _after_failed_boots((*attempt.failed, choice))
     if has_reached("check-installer"):
-        return (
-            f"Its data is untouched, and it stays in the installer for a rescue: `plasmatui ssh {node}`. For its boot "
-            f"menu, open `plasmatui console {node}` and run `plasmatui boot {node} --disk`."
-        )
+        return f"Its data is untouched, and it stays in the installer. {BY_HAND}"
     tried = "No further" if attempt.failed else "No other"
-    return f"{tried} generation was tried, and its data is untouched. You can {by_hand(node)}."
+    return f"{tried} generation was tried, and its data is untouched. {BY_HAND}"
 
 
-def _after_failed_boots(node: str, failed: tuple[Choice, ...]) -> str:
+def _after_failed_boots(failed: tuple[Choice, ...]) -> str:
     sentences = [f"So {failed[-1]} does not boot either."]
     if earlier := failed[:-1]:
         sentences.append(f"Before it, {' and '.join(map(str, earlier))} failed.")
     if proven := [choice for choice in failed if choice.has_booted]:
         sentences.append(f"The node has booted {proven[0]} before, so suspect its disks and file systems.")
-    rescue = f"its system from a rescue with `plasmatui boot {node}` (see `plasmatui help repair`)."
     if failed[-1].others:
-        sentences.append(f"To try further generations, run `plasmatui recover {node}` again. Or repair {rescue}")
+        sentences.append(f"Generations that are left for another `recover`: {failed[-1].others}.")
     else:
-        sentences.append(f"No generation can help. Its data is untouched. Repair {rescue}")
+        sentences.append("No generation can help, so its system needs a rescue.")
     return " ".join(sentences)
 
 

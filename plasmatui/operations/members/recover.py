@@ -194,9 +194,10 @@ async def _look(plan: NodePlan, site: Site) -> NodePlan:
     if repair is None:
         text = f"{node}: it is healthy, so there is nothing to recover."
         if now.part_faults:
-            text = f"{node}: its system and services run. {_needs_part(node, now)}"
+            text = f"{node}: its system and services run. {_needs_part(now)}"
         return NodePlan(node, skipped=" ".join((text, *_left_out(node, site))))
-    for line in (*now.lines(), f"suggested: {_words(repair, node, now)}"):
+    heading = "suggested" if repair in _REPAIRS else "nothing can be done"
+    for line in (*now.lines(), f"{heading}: {_describe(repair, now)}"):
         plan = with_note(plan, f"{node}: {line}")
     if repair in (Repair.POWER_ON, Repair.REBOOT) and not now.accepts_login:
         plan = with_note(plan, await _about_last_good(node, site))
@@ -213,9 +214,9 @@ def _if_blank(node: str) -> str:
     return f"If its disks are blank, install it with `plasmatui provision {node}`."
 
 
-def _needs_part(node: str, now: Condition) -> str:
+def _needs_part(now: Condition) -> str:
     faults = "; ".join(now.part_faults)
-    return f"It has a fault that no restart fixes: {faults}. `plasmatui health {node}` says what to do."
+    return f"It has a fault that no restart fixes: {faults}."
 
 
 def _is_out_on_purpose(node: str, site: Site) -> bool:
@@ -243,30 +244,25 @@ def _left_out(node: str, site: Site) -> tuple[str, ...]:
     return (left,) if node in site.cordoned() else ()
 
 
-def _words(repair: Repair, node: str, now: Condition) -> str:
+def _describe(repair: Repair, now: Condition) -> str:
+    """Return the action that `recover` takes, or why it has none. What a person can do then is the next step's."""
     if repair is Repair.LAST_GOOD and now.default_is_broken:
         return "making the generation that it runs its default"
     return {
         Repair.POWER_ON: "switching it on",
-        Repair.UNLOCK: f"entering its disk's passphrase, from the secrets or on `plasmatui console {node}`",
+        Repair.UNLOCK: "entering its disk's passphrase, from the secrets or on its console",
         Repair.RESTART: "starting its units",
         Repair.REBOOT: "a boot",
         Repair.ROLLBACK: "a rollback to its previous generation",
         Repair.LAST_GOOD: "a boot of its last good generation",
-        Repair.RESCUE: (
-            f"it starts the installer instead of the system on its disk. Check its disks and boot order, or repair its "
-            f"boot loader from `plasmatui ssh {node}` (see `plasmatui help repair`)"
-        ),
-        Repair.OTHER_VOTERS: f"bring back the other voters with `plasmatui recover {fold(now.down_voters)}`",
-        Repair.BOOT_MENU: last_good.by_hand(node),
-        Repair.JOURNAL: f"log in with `plasmatui ssh {node}`, and read in its journal why its services fail",
-        Repair.REPLACE: f"plasmatui replace {node}, which wipes its disks",
-        Repair.UNIT: (
-            f"its services work, so log in with `plasmatui ssh {node}` and read in its journal why "
-            f"{', '.join(now.units)} failed"
-        ),
-        Repair.END_RESCUE: f"finish the rescue, and run `plasmatui boot {node} --disk`",
-        Repair.PERSON: f"check its power, network and SSH by hand, and look at `plasmatui console {node}`",
+        Repair.RESCUE: "it starts the installer instead of the system on its disk",
+        Repair.OTHER_VOTERS: f"it runs, and its raft group has no majority without {fold(now.down_voters)}",
+        Repair.BOOT_MENU: "it does not boot, and another generation can only be chosen on its console",
+        Repair.JOURNAL: "it runs, and its services fail. Its journal may say why",
+        Repair.REPLACE: "its raft group has removed it, and no restart brings it back with its data",
+        Repair.UNIT: f"its services work, so it is not restarted for {', '.join(now.units)}",
+        Repair.END_RESCUE: "a person has booted it for a rescue, so it is left alone",
+        Repair.PERSON: "SSH does not let us in, and its console shows no failed boot",
     }[repair]
 
 
@@ -298,13 +294,11 @@ async def recover(work: NodeWork, order: RecoverOrder) -> None:
     if after is Repair.LAST_GOOD and not work.is_planned("see-last-good"):
         why = last_good.why_impossible(work.node, work.site) or "its boot device cannot be set"
         text = f"{work.node} does not boot, and no other generation can be tried, because {why}"
-        raise NodeFailedError("not-recovered", f"{text}. You can {last_good.by_hand(work.node)}", now.lines())
-    text = (
-        f"{work.node} is still unhealthy after {done or 'the check'}. Suggested next step: "
-        f"{_words(after, work.node, now)}"
-    )
-    if after in _REPAIRS and work.is_planned(f"see-{after}"):  # its step came before the one that led to it
-        text += f". To do that, run `plasmatui recover {work.node}` again"
+        raise NodeFailedError("not-recovered", f"{text}. {last_good.BY_HAND}", now.lines())
+    reason = _describe(after, now)
+    if after in _REPAIRS:  # its step came before the one that led to it, or the node has no means for it
+        reason = f"this operation has not tried {reason}"
+    text = f"{work.node} is still unhealthy after {done or 'the check'}: {reason}"
     if way := _new_hardware(work.node, work.site, now):
         text += f". {way}"
     if not work.site.state(work.node).holds_system:
@@ -317,7 +311,7 @@ def _succeed(work: NodeWork, now: Condition, done: str) -> None:
     remarks = [last_good.outcome(work), *_left_out(work.node, work.site)]
     if now.part_faults:
         state = "running"
-        remarks.append(_needs_part(work.node, now))
+        remarks.append(_needs_part(now))
     work.update(after=f"{state} after: {done}" if done else state, message=" ".join(filter(None, remarks)))
 
 
