@@ -6,7 +6,7 @@ Formats: proc_pid_mountinfo(5), df(1) of GNU coreutils.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final
 
@@ -15,10 +15,11 @@ from plasmatui.model.command import Completed
 from plasmatui.model.health import DISK_FULL, FILE_SYSTEM_FAILED, DiskUsage
 from plasmatui.model.parts import Part, PartFault, PartKind, Reading
 from plasmatui.remote.apart import why_failed
+from plasmatui.storage.mount_table import MOUNT, unescape
+from plasmatui.storage.mount_table import MOUNTS_ARGV as MOUNTS_ARGV
 from plasmatui.text import clean_line
 
 FILE_SYSTEMS: Final = "file systems"
-MOUNTS_ARGV: Final = ("cat", "/proc/self/mountinfo")
 EXT4_ARGV: Final = ("sh", "-c", "grep -sH . /sys/fs/ext4/*/last_error_time /proc/partitions; grep btime /proc/stat")
 """From Linux 6.12 to 6.14, nothing in the mount's options shows that an error has made ext4 read-only (commits
 d3476f3dad4a and 6b76715d5e41). So the time of its last error is read, too."""
@@ -27,6 +28,7 @@ FULL_DISK: Final = 0.02
 """Free share of bytes or inodes below which a file system counts as full."""
 
 MAX_FILE_SYSTEMS: Final = 256
+"""So many are asked for their free space. All questions of a reading must fit into one argument of 128 KiB."""
 
 _SYSTEM_PATHS: Final = ("/", "/nix/store", "/var/lib")
 _IMAGES: Final = frozenset(("squashfs", "erofs", "iso9660", "udf", "cramfs"))
@@ -36,7 +38,7 @@ _OF_OTHERS: Final = re.compile(
 )
 """Mounts of containers, snapshots and removable media. A disk that is mounted at such a folder itself does count."""
 
-_MOUNT: Final = re.compile(r"^\d+ \d+ (\d+:\d+) (\S+) (/\S*) (\S+) (?:\S+ )*?- (\S+) (\S*) (\S+)", re.MULTILINE)
+_PARTITION: Final = re.compile(r"^/proc/partitions: *(\d+) +(\d+) +\d+ (\S+)$", re.MULTILINE)
 _SPACE: Final = re.compile(r"^ *(\d{1,20}) +(-?\d{1,20}) +(\d{1,20}|-) +(\d{1,20}|-)$", re.MULTILINE)
 
 
@@ -65,10 +67,12 @@ class Mount:
 
 @dataclass(frozen=True)
 class Mounts:
-    """One mount of each file system that is watched. `of_system`: the devices of /, /nix/store and /var/lib."""
+    """One mount of each file system that is watched. `of_system`: the devices of /, /nix/store and /var/lib.
+    `skipped`: the number of those beyond `MAX_FILE_SYSTEMS`."""
 
     watched: tuple[Mount, ...]
     of_system: frozenset[str]
+    skipped: int = 0
 
     def by_pool(self) -> dict[str, list[Mount]]:
         pools: dict[str, list[Mount]] = {}
@@ -80,8 +84,8 @@ class Mounts:
 def parse_mounts(output: str) -> Mounts:
     """Read the output of `MOUNTS_ARGV`."""
     visible = {}
-    for device, root, escaped, own, kind, source, options in _MOUNT.findall(output):
-        path = re.sub(r"\\(040|011|012|134)", lambda code: chr(int(code[1], 8)), escaped)
+    for device, root, escaped, own, kind, source, options in MOUNT.findall(output):
+        path = unescape(escaped)
         if "\ufffd" not in path:  # a name that is no UTF-8 cannot be given to df
             visible[path] = Mount(device, root, path, own.startswith("rw"), kind, source, frozenset(options.split(",")))
     of_system = frozenset(_holders(visible.values()))
@@ -90,8 +94,12 @@ def parse_mounts(output: str) -> Mounts:
         if (mount.device in of_system or _is_local(mount)) and not _OF_OTHERS.match(mount.path):
             by_device.setdefault(mount.device, []).append(mount)
     watched = [mount for mount in map(_meant_for_writes, by_device.values()) if mount is not None]
-    watched.sort(key=lambda mount: mount.device not in of_system)
-    return Mounts(tuple(watched[:MAX_FILE_SYSTEMS]), of_system)
+    # The many datasets of one pool must not crowd out another pool or disk.
+    first_of_pool: dict[str, Mount] = {}
+    for mount in watched:
+        first_of_pool.setdefault(mount.pool, mount)
+    watched.sort(key=lambda mount: (mount.device not in of_system, first_of_pool[mount.pool] is not mount))
+    return Mounts(tuple(watched[:MAX_FILE_SYSTEMS]), of_system, skipped=max(0, len(watched) - MAX_FILE_SYSTEMS))
 
 
 def _holders(mounts: Iterable[Mount]) -> Iterator[str]:
@@ -126,8 +134,12 @@ def parse_ext4_errors(output: str) -> set[str]:
         return set()
     times = re.findall(r"^/sys/fs/ext4/([^/]+)/last_error_time:(\d{1,12})$", output, re.MULTILINE)
     damaged = {name for name, at in times if int(at) > int(boot[1])}
-    devices = re.findall(r"^/proc/partitions: *(\d+) +(\d+) +\d+ (\S+)$", output, re.MULTILINE)
-    return {f"{major}:{minor}" for major, minor, name in devices if name in damaged}
+    return {f"{major}:{minor}" for major, minor, name in _PARTITION.findall(output) if name in damaged}
+
+
+def parse_devices(output: str) -> frozenset[str]:
+    """Return the kernel's names of all disks and partitions, from the output of `EXT4_ARGV`."""
+    return frozenset(name for _, _, name in _PARTITION.findall(output))
 
 
 def space_argv(mounts: Iterable[Mount]) -> tuple[str, ...]:
@@ -135,27 +147,28 @@ def space_argv(mounts: Iterable[Mount]) -> tuple[str, ...]:
 
 
 def judge_file_systems(
-    mounts: Mounts, spaces: Sequence[Completed | None], damaged: set[str]
+    mounts: Mounts, spaces: Sequence[Completed | None], damaged: set[str], ignored: Collection[str] = ()
 ) -> tuple[Reading, tuple[DiskUsage, ...]]:
     """Return the faults, and the usage of the system's own file systems.
 
     Args:
         spaces: the result of `space_argv` for each pool of `mounts`. damaged: see `parse_ext4_errors`.
+        ignored: the node's `ignore_sensors`.
     """
     faults = [fault for mount in mounts.watched for fault in _damage(mount, damaged)]
     usages = []
-    well = set()
+    well: set[str] = set()
     unknown: set[str] = set()
     problems = []
     for pool, done in zip(mounts.by_pool().values(), spaces, strict=True):
         rows = _SPACE.findall(done.out.decode(errors="replace")) if done is not None else []
         if len(rows) == len(pool):
-            for mount, (size, free, inodes, free_inodes) in zip(pool, rows, strict=True):
-                usage = DiskUsage(mount.name, int(size), max(0, int(free)))
-                faults += _shortage(usage, _count(inodes), _count(free_inodes))
-                well.add(mount.name)
-                if mount.device in mounts.of_system and usage.size:
-                    usages.append(usage)
+            spaces_of_pool = [_Space.of(mount, row) for mount, row in zip(pool, rows, strict=True)]
+            faults += _shortages(spaces_of_pool, ignored)
+            well.update(each.usage.mount for each in spaces_of_pool if not each.shortages())
+            for mount, space in zip(pool, spaces_of_pool, strict=True):
+                if mount.device in mounts.of_system and space.usage.size:
+                    usages.append(space.usage)
             continue
         unknown.update(mount.name for mount in pool)
         if done is not None and b"Input/output error" in done.err:  # so answers an XFS that has shut down
@@ -188,12 +201,45 @@ def free_words(usage: DiskUsage) -> str:
     return f"{units.size(usage.free)} of {units.size(usage.size)} free on {usage.mount}"
 
 
-def _shortage(usage: DiskUsage, inodes: int, free_inodes: int) -> Iterator[PartFault]:
-    lines = []
-    if usage.free < FULL_DISK * usage.size:
-        lines.append(free_words(usage))
-    if free_inodes < FULL_DISK * inodes:
-        lines.append(f"{free_inodes} of {inodes} inodes free on {usage.mount}")
-    if lines:
-        is_exhausted = usage.free == 0 or (inodes > 0 and free_inodes == 0)
-        yield _fault(DISK_FULL, usage.mount, 2 if is_exhausted else 1, "; ".join(lines))
+@dataclass(frozen=True)
+class _Space:
+    """A row of `df`. `pool`: see `Mount`."""
+
+    pool: str
+    usage: DiskUsage
+    inodes: int
+    free_inodes: int
+
+    @classmethod
+    def of(cls, mount: Mount, row: Sequence[str]) -> _Space:
+        size, free, inodes, free_inodes = row
+        return cls(mount.pool, DiskUsage(mount.name, int(size), max(0, int(free))), _count(inodes), _count(free_inodes))
+
+    def shortages(self) -> list[str]:
+        lines = []
+        if self.usage.free < FULL_DISK * self.usage.size:
+            lines.append(free_words(self.usage))
+        if self.free_inodes < FULL_DISK * self.inodes:
+            lines.append(f"{self.free_inodes} of {self.inodes} inodes free on {self.usage.mount}")
+        return lines
+
+    @property
+    def level(self) -> int:
+        is_exhausted = self.usage.free == 0 or (self.inodes > 0 and self.free_inodes == 0)
+        return 2 if is_exhausted else 1
+
+
+def _shortages(pool: Sequence[_Space], ignored: Collection[str]) -> Iterator[PartFault]:
+    """The datasets of a ZFS pool share its free space, so they are full together. That is one fault, under the name of
+    the first. A dataset with much less room has reached a quota of its own."""
+    first = pool[0]
+    full = [each for each in pool if each.shortages()]
+    sharing = [each for each in full if each.usage.free >= first.usage.free // 2 and each.usage.mount not in ignored]
+    if len(pool) == 1 or first.usage.mount in ignored:
+        sharing = []
+    if sharing:
+        text = f"the pool {clean_line(first.pool, 80)} is full: {'; '.join(sharing[0].shortages())}"
+        yield _fault(DISK_FULL, first.usage.mount, max(each.level for each in sharing), text)
+    for each in full:
+        if each not in sharing:
+            yield _fault(DISK_FULL, each.usage.mount, each.level, "; ".join(each.shortages()))

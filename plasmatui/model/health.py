@@ -337,6 +337,9 @@ PART_SILENCED: Final = "part-silenced"
 IN_INSTALLER: Final = "in-installer"
 RESTARTED: Final = "restarted"
 KEEPS_RESTARTING: Final = "keeps-restarting"
+STORAGE_MISSING: Final = "storage-missing"
+UNIT_FAILED: Final = "unit-failed"
+UNIT_WARNING: Final = "unit-warning"
 
 LOGIN_REFUSED: Final = 1
 LOGIN_SILENT: Final = 2

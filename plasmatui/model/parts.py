@@ -35,6 +35,7 @@ class PartKind(StrEnum):
     SENSOR = "sensor"
     LOGIN = "login"
     SERVICE = "service"
+    UNIT = "unit"
     SOURCE = "source"
 
 

@@ -9,6 +9,7 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Final
 
+from plasmatui.model.command import Completed
 from plasmatui.model.health import MIRROR_DEGRADED
 from plasmatui.model.parts import Part, PartFault, PartKind, Reading
 from plasmatui.text import clean_line
@@ -19,7 +20,11 @@ BTRFS: Final = "btrfs"
 
 MD_ARGV: Final = ("sh", "-c", "! test -e /proc/mdstat || cat /proc/mdstat")
 ZFS_ARGV: Final = ("env", "LC_ALL=C", "zpool", "status", "-xP")
+POOLS_ARGV: Final = ("env", "LC_ALL=C", "zpool", "list", "-H", "-o", "name")
 LINKS_ARGV: Final = ("find", "/dev/disk/by-id", "/dev/disk/by-partlabel", "-type", "l", "-printf", r"%p\t%l\n")
+
+NOT_INSTALLED: Final = 127
+NO_ZFS: Final = re.compile(rb"ZFS modules (?:are not|cannot be auto-) ?loaded|/dev/zfs and /proc/self/mounts are req")
 
 _ARRAY: Final = re.compile(r"^(md\w+) : (active|inactive|broken)(?: \([\w-]+\))?(?: (raid\d+|linear))?(.*)$")
 _MEMBER: Final = re.compile(r" ([\w/-]+)\[\d+\]((?:\([A-Z]\))*)")
@@ -59,6 +64,10 @@ class DiskNames:
 
     def _id(self, device: str) -> str:
         return device if _WITH_SERIAL.fullmatch(device) else self._ids.get(self._disk(device), "")
+
+    def lacks(self, disk: str) -> bool:
+        """Whether a disk is known not to be there. Only names below /dev/disk/by-id can show that."""
+        return disk.startswith("/dev/disk/by-id/") and disk not in self._targets
 
     def describe(self, device: str) -> str:
         """Return a name such as `sdb2 (/dev/disk/by-id/ata-...)`. The serial number in it helps to find the disk."""
@@ -113,6 +122,12 @@ def parse_md(output: str, names: DiskNames) -> Reading:
     return Reading(MD, tuple(faults), frozenset(well))
 
 
+def parse_arrays(output: str, names: DiskNames) -> dict[str, tuple[str, ...]]:
+    """Return the members of each md array, from the output of `MD_ARGV`."""
+    arrays = filter(None, map(_ARRAY.match, output.splitlines()))
+    return {names.array(each[1]): tuple(sorted(name for name, _ in _MEMBER.findall(each[4]))) for each in arrays}
+
+
 def _array_fault(array: re.Match[str], details: str, names: DiskNames) -> PartFault | None:
     device, state, level, members = array.groups()
     if _CONTAINER.search(details):  # it only holds the metadata of other arrays, and is always inactive
@@ -130,6 +145,18 @@ def _array_fault(array: re.Match[str], details: str, names: DiskNames) -> PartFa
     else:
         return None
     return _fault(Part(names.array(device), PartKind.ARRAY, lacking, label=device[:80]), text)
+
+
+def parse_pools(done: Completed | None) -> frozenset[str] | None:
+    """Return the imported pools from the result of `POOLS_ARGV`, or None if it does not tell."""
+    if done is None:
+        return None
+    if done.status == NOT_INSTALLED or NO_ZFS.search(done.err):
+        return frozenset()
+    if done.status != 0:
+        return None
+    rows = (line.split() for line in done.out.decode(errors="replace").splitlines() if line != "no pools available")
+    return frozenset(clean_line(row[0], 80) for row in rows if row)
 
 
 def parse_zfs(output: str, names: DiskNames) -> Reading:
@@ -158,7 +185,7 @@ def _vdev_faults(vdev: re.Match[str], pool: str, names: DiskNames) -> Iterator[P
     if name == pool or _GROUP.fullmatch(name) or state not in _VDEV_LEVELS:
         return
     path = former_path or name
-    part = names.part(path, path, level=_VDEV_LEVELS[state])
+    part = names.part(path, path, group=pool, level=_VDEV_LEVELS[state])
     subject = f"{names.describe(path)} of the pool {pool}"
     if state != "ONLINE":
         number = f"; zpool knows it as {name}" if former_path else ""
@@ -189,9 +216,7 @@ def parse_btrfs(
         stated = _TOTAL.search(output)
         total = int(stated[1]) if stated else len(devices)
         if len(present) < total:
-            missing = "".join(f"; disk {number} is missing" for number, path in devices if path not in present)
-            part = Part(array, PartKind.ARRAY, total - len(present))
-            faults.append(_fault(part, f"{array} has {len(present)} of {total} disks{missing}"))
+            faults.append(_lacking_disks(array, devices, total, names))
         else:
             well.add(array)
         counters = _ERRORS.findall(output)
@@ -204,8 +229,29 @@ def parse_btrfs(
                 count -= old_errors[key]
             part = names.part(f"{array} disk {number}", path, group=array, level=len(str(count)))
             if count:
-                text = f"{names.describe(path)} of {array} had {count} errors"
-                faults.append(_fault(part, f"{text}; after a clean scrub, `btrfs device stats -z` resets them"))
+                advice = "after a clean scrub, `btrfs device stats -z` resets them"
+                if total == 1:
+                    advice = "it is the only disk, so copy its data elsewhere first"
+                faults.append(_fault(part, f"{names.describe(path)} of {array} had {count} errors; {advice}"))
             else:
                 well.add(part.name)
     return Reading(BTRFS, tuple(faults), frozenset(well)), old_errors
+
+
+def _lacking_disks(array: str, devices: list[tuple[str, str]], total: int, names: DiskNames) -> PartFault:
+    """`devices`: number and path of each. Of a missing disk, btrfs prints the path by which it was mounted."""
+    left = [path for _, path in devices if "MISSING" not in path]
+    text = f"{array} has {len(left)} of {total} disks"
+    serials = []
+    for number, path in devices:
+        if path in left:
+            continue
+        # Another disk may have got the kernel's name since, so only a name with a serial number is of use.
+        former = _WITH_SERIAL.match(path)
+        if former is None:
+            text += f"; disk {number} is missing"
+        else:
+            text += f"; disk {number} ({former[0]}) is missing"
+            serials.append(names.part(array, former[0]).serial)
+    text += f"; what is left is {', '.join(map(names.describe, left)) or 'not known'}"
+    return _fault(Part(array, PartKind.ARRAY, total - len(left), serial=", ".join(filter(None, serials))), text)

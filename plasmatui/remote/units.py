@@ -10,6 +10,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final
 
+from plasmatui.model.command import Completed
 from plasmatui.remote.answers import SYSTEMD_AWAY, NoAnswerError, until_answered
 from plasmatui.text import clean_line
 
@@ -20,18 +21,23 @@ FAILED_ARGV: Final = ("systemctl", "list-units", "--state=failed", "--output=jso
 
 _PROPERTIES: Final = "Id,Names,LoadState,ActiveState,SubState,Result,NRestarts,InvocationID"
 _SUFFIX: Final = re.compile(r"\.(service|socket|target|mount|timer|path|slice|scope)$")
+_OF_SESSIONS: Final = re.compile(
+    r".*\.scope|(?:user|user-runtime-dir|sshd?|systemd-coredump)@.*\.service|run-[upr][0-9a-f]+(?:-i\d+)?\.service"
+)
+"""Units that stand for one login, one connection or one command. Their failure says nothing about the node."""
 
 
 @dataclass(frozen=True)
 class Unit:
     """A unit that systemd has loaded. `restarts`: how often systemd has restarted it by itself. `run`: an id
-    that changes at each start."""
+    that changes at each start. `id`: its main name."""
 
     active: str
     sub: str = ""
     result: str = "success"
     restarts: int = 0
     run: str = ""
+    id: str = ""
 
     @property
     def waits_to_restart(self) -> bool:
@@ -51,11 +57,13 @@ class Units:
     Attributes:
         booting: the jobs of the boot have not all ended; sshd answers long before that.
         loaded: all services, and the units that were asked for, under each of their names.
+        stopping: the system is shutting down.
     """
 
     booting: bool = False
     failed: tuple[str, ...] = ()
     loaded: Mapping[str, Unit] = field(default_factory=dict)
+    stopping: bool = False
 
     def get(self, name: str) -> Unit | None:
         """Return a unit by its name as systemctl takes it. None if the node has no such unit."""
@@ -63,7 +71,10 @@ class Units:
 
 
 def is_ignored(unit: str, patterns: Iterable[str]) -> bool:
-    """Whether the user accepts a failure of this unit. A pattern for services needs no suffix."""
+    """Whether a failure of this unit does not count: the user accepts it, or the unit is only a session. A pattern for
+    services needs no suffix."""
+    if _OF_SESSIONS.fullmatch(unit):
+        return True
     names = (unit, unit.removesuffix(".service"))
     return any(fnmatch.fnmatchcase(name, pattern) for pattern in patterns for name in names)
 
@@ -98,6 +109,13 @@ async def read_units(host: Host, wanted: Iterable[str], limit: float) -> Units:
     return await until_answered(question)
 
 
+def units_of(done: Completed | None) -> Units | None:
+    """Return the units from a result of `units_argv`, or None if systemd has not listed the failed ones."""
+    if done is None or not _parts(done.out)[1].strip().startswith(b"["):
+        return None
+    return parse_units(done.out)
+
+
 def _parts(output: bytes) -> list[bytes]:
     return [*re.split(rb"^--$", output, maxsplit=2, flags=re.MULTILINE), b"", b""][:3]
 
@@ -114,9 +132,11 @@ def parse_units(output: bytes) -> Units:
         unit = Unit(
             clean_line(values.get("ActiveState", ""), 40),
             values.get("SubState", ""),
-            values.get("Result", "success"),
+            clean_line(values.get("Result", "success"), 40),
             int(restarts) if restarts.isdecimal() else 0,
             clean_line(values.get("InvocationID", ""), 32),
+            clean_line(values.get("Id", ""), 120),
         )
         loaded |= {clean_line(name, 120): unit for name in f"{values.get('Id', '')} {values.get('Names', '')}".split()}
-    return Units(state.strip() in (b"initializing", b"starting"), parse_failed(failed), loaded)
+    booting = state.strip() in (b"initializing", b"starting")
+    return Units(booting, parse_failed(failed), loaded, stopping=state.strip() == b"stopping")

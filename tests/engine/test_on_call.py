@@ -148,10 +148,14 @@ async def test_what_is_taken_away_is_not_resolved(site, machine):
     site.rack["n002"].full.add("/")
     await asyncio.sleep(ROUND)
     machine.pools = "no pools available\n"
+    machine.imported = set()
     del site.rack["n002"]
     site.edit()
     await site.restart()
-    assert await site.told(200) == [["REMOVED n002: disk-full /", "REMOVED n001: mirror-degraded sdx"]]
+    assert await site.told(200) == [
+        ["PROBLEM n001: storage-missing"],
+        ["REMOVED n002: disk-full /", "REMOVED n001: mirror-degraded sdx"],
+    ]
 
 
 async def test_a_source_that_hangs_is_a_fault_ends_none_and_hides_no_other(site, machine):

@@ -28,6 +28,7 @@ from plasmatui.model.node import Node, StageState
 from plasmatui.model.words import Health, Power, Stage
 from plasmatui.nix.mirrors import MD_ARGV
 from plasmatui.remote import apart
+from plasmatui.remote.units import units_argv
 from plasmatui.text import is_clean
 from tests.support.watched import one_by_one
 from tests.unit.remote.test_facts import nixos_output
@@ -64,7 +65,9 @@ class FakeHost:
             return Completed(0, self.state.encode(), b"", 0)
         if tuple(argv) == MD_ARGV:
             return Completed(0, self.mirrors.encode(), b"", 0)
-        return Completed(0, (self.journal if argv[0] == "journalctl" else self.failed).encode(), b"", 0)
+        if tuple(argv) == units_argv(()):
+            return Completed(0, f"running\n--\n{self.failed}\n--\n".encode(), b"", 0)
+        return Completed(0, self.journal.encode() if argv[0] == "journalctl" else b"", b"", 0)
 
 
 class FakeHosts:
@@ -143,7 +146,7 @@ async def test_a_failed_disk_of_a_mirror_is_a_finding_until_it_is_replaced(
     assert finding.id == "mirror-degraded"
     assert "sdb1 failed" in finding.evidence[0]
     assert finding.parts == ("sdb1", "md0")
-    host.mirrors = ""
+    host.mirrors = "md0 : active raid1 sdc1[1] sda1[0]\n      1 blocks super 1.2 [2/2] [UU]\n"
     await looks.check_machines(("n1",))
     assert findings(store, "n1") == []
 

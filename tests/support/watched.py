@@ -25,7 +25,8 @@ from plasmatui.nix import mirrors
 from plasmatui.remote import apart
 from plasmatui.remote.facts import FACTS_ARGV
 from plasmatui.remote.opener import CONNECT_LIMIT
-from plasmatui.remote.units import FAILED_ARGV
+from plasmatui.remote.units import units_argv
+from plasmatui.storage import presence
 from tests.unit.remote.test_facts import nixos_output
 
 SYSTEM = "/nix/store/aaaaaaaa-nixos-system-n1-25.11.1"
@@ -58,6 +59,13 @@ class Machine:
         self.hanging = set()
         self.pools = HEALTHY_POOLS
         self.failed_units = "[]"
+        self.state = "running"
+        self.units = {}  # the properties of each
+        self.imported = {"tank"}
+        self.mounts = MOUNTS
+        self.fstab = "/dev/sda2 / ext4 defaults 0 1\n"
+        self.boots = 0
+        self.outputs = {}  # by a word of the program's arguments; they replace the usual ones
         self._is_open = False
 
     @property
@@ -78,18 +86,27 @@ class Machine:
         return Completed(0, self._output(tuple(argv)).encode())
 
     def _output(self, argv):
+        for word in self.outputs.keys() & argv:
+            return self.outputs[word]
         if "df" in argv:
             return f"1000 {0 if argv[-1] in self.full else 500} 100 50\n"
         if argv == mirrors.MD_ARGV:
             members = " ".join(f"{each}[0]{'(F)' if each in self.failed_disks else ''}" for each in MEMBERS)
             return f"md1 : active raid6 {members}\n      9 blocks [4/{4 - len(self.failed_disks)}] [UUUU]\n"
         known = {
-            FACTS_ARGV: FACTS,
-            filesystems.MOUNTS_ARGV: MOUNTS,
+            FACTS_ARGV: FACTS.replace("boot_id:", f"boot_id:{self.boots}"),
+            filesystems.MOUNTS_ARGV: self.mounts,
+            presence.FSTAB_ARGV: self.fstab,
+            mirrors.POOLS_ARGV: "".join(f"{pool}\n" for pool in self.imported),
             mirrors.ZFS_ARGV: self.pools,
-            FAILED_ARGV: self.failed_units,
+            units_argv(()): f"{self.state}\n--\n{self.failed_units}\n--\n{self._shown_units()}",
         }
         return known.get(argv, "")
+
+    def _shown_units(self):
+        usual = {"LoadState": "loaded", "ActiveState": "active", "SubState": "running", "Result": "success"}
+        blocks = ({"Id": name, **usual, **values} for name, values in self.units.items())
+        return "\n".join("".join(f"{key}={value}\n" for key, value in block.items()) for block in blocks)
 
 
 async def one_by_one(host, programs, *, limit, **_):

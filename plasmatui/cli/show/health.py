@@ -17,6 +17,7 @@ from plasmatui.cli.failure import DONE, FAILED, SOME_FAILED
 from plasmatui.cli.output import LiveLine, coloured, json_error, note, print_json, result, table
 from plasmatui.cli.sets import ALL, fold, pick, plain_names
 from plasmatui.cli.settings import Settings
+from plasmatui.cli.show.next_steps import print_next_steps, with_next_steps
 from plasmatui.cli.show.systems import judgement_json, node_json, node_troubles, replication_json
 from plasmatui.cli.show.workloads import cluster_lines, cordon_lines, workloads_json
 from plasmatui.model import wire
@@ -30,7 +31,6 @@ from plasmatui.model.health import (
     ServiceState,
     health_of,
     is_excused,
-    machine_word,
     service_of,
     state_word,
 )
@@ -106,13 +106,21 @@ class _Wanted:
     replication: bool
 
 
+@dataclass(frozen=True)
+class _Problem:
+    """Why a machine does not count as ok. `id`: of a finding, or "unknown"."""
+
+    health: Health
+    id: str
+    text: str
+
+
 class _Seen(Watcher):
     """State of nodes, services and groups from the engine."""
 
     def __init__(self, client: EngineClient) -> None:
         super().__init__(client)
         self.services: dict[str, NodeServices] = {}
-        self.groups: tuple[GroupState, ...] = ()
         self.systems: dict[str, NodeSystem] = {}
         self.replications: tuple[Replication, ...] = ()
         self.written = 0.0
@@ -127,26 +135,22 @@ class _Seen(Watcher):
         if not self.whole:
             return ()
         findings = judge(state).findings
-        if state.operation:
-            return tuple(each for each in findings if machine_word(each.id))
         return tuple(each for each in findings if each.id != state.console.finding or each.id == state.bmc.finding)
 
-    def verdict(self, name: str) -> tuple[Health, str, str]:
-        """Return the health of a machine, with the id and the text of its worst problem."""
-        state, system = self.states[name], self.systems.get(name)
+    def problem(self, name: str) -> _Problem | None:
+        """Return a machine's worst finding, or else why it could not be read for this command."""
         findings = self.findings(name)
         if findings:
-            return health_of(findings), findings[0].id, describe(findings[0], time.time())
-        if self.whole and not self.excuses(state):
-            if state.power.value is Power.OFF:
-                return Health.UNKNOWN, "unknown", "it is off"
-            if system and system.problem and not state.runs_installer:
-                return Health.UNKNOWN, "unknown", system.problem
-            if system and system.unreadable and not state.runs_installer:
-                return Health.UNKNOWN, "unknown", "; ".join(system.unreadable)
-            if system and system.unexcused and not state.runs_installer:
-                return Health.DEGRADED, "service-unhealthy", f"failed units: {', '.join(system.unexcused)}"
-        return Health.OK, "", ""
+            return _Problem(health_of(findings), findings[0].id, describe(findings[0], time.time()))
+        state = self.states[name]
+        if not self.whole or self.excuses(state):
+            return None
+        if state.power.value is Power.OFF:
+            return _Problem(Health.UNKNOWN, "unknown", "it is off")
+        system = self.systems.get(name)
+        if system is None or state.runs_installer or not (system.problem or system.unreadable):
+            return None
+        return _Problem(Health.UNKNOWN, "unknown", system.problem or "; ".join(system.unreadable))
 
     def excuses(self, state: NodeState) -> bool:
         """Whether a node counts as ok whatever its health. One that was asked for by name must not be off."""
@@ -193,8 +197,6 @@ class _Seen(Watcher):
 
     def _take(self, changes: wire.Changes) -> None:
         self.services.update((each.node, each) for each in changes.services)
-        if changes.groups is not None:
-            self.groups = changes.groups
 
 
 async def _health(settings: Settings, node_set: str, wanted: _Wanted) -> int:
@@ -204,7 +206,7 @@ async def _health(settings: Settings, node_set: str, wanted: _Wanted) -> int:
         seen.named = frozenset(plain_names(node_set))
         await seen.look(names, wanted)
         if wanted.as_json:
-            print_json(_json(seen, names, wanted))
+            print_json(with_next_steps(_json(seen, names, wanted), seen.situation()))
             return _code(seen, names)
         shown = _text(seen, names)
         result(shown)
@@ -213,6 +215,7 @@ async def _health(settings: Settings, node_set: str, wanted: _Wanted) -> int:
             result(f"\n{coloured(report.systems_lines(PLAIN, asked)) or NO_SYSTEM}")
         if wanted.replication and not seen.replications:
             result("\nNo profile runs a raft group, so replication cannot be tested.")
+        print_next_steps(seen.situation(), names)
         if wanted.watch:
             await _watch(seen, names, shown)
         return _code(seen, names)
@@ -240,7 +243,8 @@ def _code(seen: _Seen, names: Sequence[str]) -> int:
     states += [group.health for group in seen.groups]
     states += [Health.OK if each.ok else Health.FAILED for each in seen.replications]
     if seen.whole:
-        states += [Health.UNKNOWN if seen.timed_out else Health.OK, *(seen.verdict(name)[0] for name in names)]
+        states.append(Health.UNKNOWN if seen.timed_out else Health.OK)
+        states += [problem.health for problem in map(seen.problem, names) if problem is not None]
     if Health.FAILED in states:
         return FAILED
     return DONE if states and all(each is Health.OK for each in states) else SOME_FAILED
@@ -271,8 +275,8 @@ def _matrix(seen: _Seen, nodes: Sequence[NodeServices]) -> str:
     for node in nodes:
         state = seen.states[node.node]
         word, health = state_word(state), state.health
-        if word in (Health.OK, Health.UNKNOWN) and (verdict := seen.verdict(node.node)[0]) is not Health.OK:
-            word = health = verdict
+        if word in (Health.OK, Health.UNKNOWN) and (problem := seen.problem(node.node)) is not None:
+            word = health = problem.health
         if word not in ON_PURPOSE:
             word = _VERDICT_WORDS.get(judge(state).verdict, word)
         cells = (word, *(_word(node.service(name), state) for name in services))
@@ -338,8 +342,8 @@ def _node_json(seen: _Seen, name: str) -> dict[str, Any]:
         elif state.power.value is Power.OFF:
             where = "it is off"
         error = json_error(id_, f"{state.name}: {where}")
-    elif (verdict := seen.verdict(name))[0] is not Health.OK:
-        error = json_error(verdict[1], f"{name}: {verdict[2]}")
+    elif (problem := seen.problem(name)) is not None:
+        error = json_error(problem.id, f"{name}: {problem.text}")
     return {
         "ok": error is None,
         "findings": [{"id": each.id, "severity": each.severity, "evidence": each.evidence} for each in state.findings],

@@ -12,14 +12,13 @@ from plasmatui.cli.output import clean
 from plasmatui.model.health import NodeServices, NodeSystem, Replication
 from plasmatui.model.judgement import Fault, describe, judge
 from plasmatui.model.node import Finding, NodeState
-from plasmatui.report.finding import of_node
 from plasmatui.report.health import short_word
 
 
 def node_troubles(state: NodeState, counted: Sequence[Finding]) -> list[tuple[str, str]]:
     """Return problems of a node besides its services, as (node, line). `counted`: further ones to list."""
-    found = (of_node(each, state.name) for each in state.findings if short_word(each.id) or each in counted)
-    return [(state.name, f"{each.id}: {clean(describe(each, time.time()))} -> {each.remedy}") for each in found]
+    found = (each for each in state.findings if short_word(each.id) or each in counted)
+    return [(state.name, f"{each.id}: {clean(describe(each, time.time()))}") for each in found]
 
 
 def judgement_json(state: NodeState) -> dict[str, Any]:

@@ -37,6 +37,7 @@ from plasmatui.model.node import Finding, NodeState
 from plasmatui.model.operation import NodeRecord, OperationRecord
 from plasmatui.model.parts import Part, PartFault, PartKind, Reading
 from plasmatui.model.words import INSTALLED, Health, Power, Severity
+from plasmatui.operations.runner.contract import WIPED
 from plasmatui.text import clean_line
 
 FOUND: Final = "findings:"
@@ -98,6 +99,13 @@ class Machines:
 
     def parts(self, node: str) -> NodeParts:
         return self._memory.read_one(PARTS + node, _PARTS_DECODER.decode, NodeParts()) or NodeParts()
+
+    def installation(self, node: str) -> str:
+        """Return a word that changes whenever an operation wipes the node."""
+        return (self._memory.get(WIPED + node) or b"").decode(errors="replace")
+
+    def has_logged_in(self, node: str) -> bool:
+        return bool(self._memory.get(LOGGED_IN + node))
 
     def _keep(self, node: str, parts: NodeParts) -> None:
         if parts != self.parts(node):

@@ -11,6 +11,7 @@ from plasmatui.model.findings import FINDINGS
 from plasmatui.model.health import DISK_FULL, MIRROR_DEGRADED, PART_FAILED, PART_SILENCED
 from plasmatui.model.node import Finding
 from plasmatui.model.parts import Part, PartFault, PartKind, Reading
+from plasmatui.storage.presence import Holdings
 
 SENSORS = "sensors"
 """The source that is a node's BMC. All others are read over SSH."""
@@ -27,12 +28,22 @@ class NodeParts(msgspec.Struct, frozen=True, omit_defaults=True):
         removed: the names of failed parts that have gone without a good reading, the latest last.
         expected: the supplies, fans and redundancies that the BMC has shown, by their kind.
         old_errors: the error counters of single btrfs disks, as they were first seen.
+        holdings: the arrays, pools and mounted data disks that it has had. boot_id: of the boot in which it had them.
+        installation: tells the system that had them from one that was installed later.
+        inherited_units: those that had failed before a version that raises alerts for units first read the node, and
+            have not recovered since. None until that is known.
+        has_systemd: its units have been read.
     """
 
     faults: tuple[PartFault, ...] = ()
     removed: tuple[str, ...] = ()
     expected: dict[str, tuple[str, ...]] = {}
     old_errors: dict[str, int] = {}
+    holdings: Holdings = Holdings()
+    boot_id: str = ""
+    installation: str = ""
+    inherited_units: tuple[str, ...] | None = None
+    has_systemd: bool = False
 
 
 def with_reading(known: NodeParts, reading: Reading, now: float) -> NodeParts:

@@ -27,6 +27,7 @@ _KINDS: Final = {
     "drive": PartKind.DISK,
     "drive bay": PartKind.DISK,
     "volume": PartKind.ARRAY,
+    STORAGE.lower(): PartKind.ARRAY,
 }
 _WARNINGS_COUNT: Final = ("power supply", "drive", "drive bay")
 """A warning of these parts predicts their failure. That of a temperature or a fan's speed comes and goes."""
@@ -79,6 +80,7 @@ class Sensors:
         faults = {name: _fault(name, each) for name, each in self._sensors.items() if _has_failed(each)}
         faults |= self._gone()
         faults |= self._lost_redundancies(faults)
+        faults |= self._failed_controllers(faults)
         summary = {name: each for name, each in self._sensors.items() if each.kind == SUMMARY}
         if not faults:
             faults = {name: _fault(name, each, HARDWARE_WARNING) for name, each in summary.items()}
@@ -133,6 +135,16 @@ class Sensors:
             if name in self._standing or not (kind in explained or is_by_design):
                 lost[name] = _fault(name, each)
         return lost
+
+    def _failed_controllers(self, faults: Mapping[str, PartFault]) -> dict[str, PartFault]:
+        """Return the critical RAID controllers that no drive or volume explains. Their health includes that of both."""
+        is_explained = any(fault.part.kind in (PartKind.DISK, PartKind.ARRAY) for fault in faults.values())
+        failed = {}
+        for name, each in self._sensors.items():
+            is_critical = each.kind == STORAGE and _LEVELS.get(each.health, 0) >= _LEVELS["critical"]
+            if is_critical and (name in self._standing or not is_explained):
+                failed[name] = _fault(name, each)
+        return failed
 
     def _well(self) -> set[str]:
         well = {name for name, each in self._sensors.items() if each.health != "unknown" and each.present is not False}

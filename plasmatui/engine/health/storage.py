@@ -2,58 +2,115 @@
 
 from __future__ import annotations
 
-import re
-from collections.abc import Mapping, Sequence
+import posixpath
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
 from plasmatui.checks import filesystems
+from plasmatui.engine.health.missing import Comparison
+from plasmatui.engine.health.part_faults import NodeParts
 from plasmatui.model.command import Completed
 from plasmatui.model.health import DiskUsage
 from plasmatui.model.parts import Reading
 from plasmatui.nix import mirrors
+from plasmatui.nix.mirrors import NOT_INSTALLED
 from plasmatui.remote.apart import ask_apart, output_of, why_failed
+from plasmatui.storage import presence
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
+    from plasmatui.remote.units import Units
 
-FIRST_QUESTIONS: Final = (filesystems.MOUNTS_ARGV, filesystems.EXT4_ARGV, mirrors.MD_ARGV, mirrors.LINKS_ARGV)
-"""These touch no disk. Their answers decide what else is asked."""
+FIRST_QUESTIONS: Final = (
+    filesystems.MOUNTS_ARGV,
+    filesystems.EXT4_ARGV,
+    mirrors.MD_ARGV,
+    mirrors.LINKS_ARGV,
+    presence.FSTAB_ARGV,
+)
+"""These touch no data disk. Their answers decide what else is asked."""
 
-NOT_INSTALLED: Final = 127
-_NO_ZFS: Final = re.compile(rb"ZFS modules (?:are not|cannot be auto-) ?loaded|/dev/zfs and /proc/self/mounts are req")
+
+@dataclass(frozen=True)
+class Circumstances:
+    """What the answers are compared with.
+
+    Attributes:
+        data_disks, ignored: the node's `data_disks` and `ignore_sensors`.
+        units: None if they could not be read.
+        is_settled: the node is neither mounting its file systems after a boot, nor unmounting them for a shutdown.
+    """
+
+    known: NodeParts
+    boot_id: str
+    data_disks: Mapping[str, str]
+    ignored: Collection[str]
+    units: Units | None
+    is_settled: bool
 
 
 @dataclass(frozen=True)
 class Storage:
-    """`disks`: the usage of the system's own file systems. `old_errors`: see `mirrors.parse_btrfs`."""
+    """The result. For `old_errors`, `holdings` and `boot_id`, see `NodeParts`.
+
+    Attributes:
+        disks: the usage of the system's own file systems. skipped: how many file systems were not asked for theirs.
+    """
 
     readings: tuple[Reading, ...]
     disks: tuple[DiskUsage, ...]
     old_errors: dict[str, int]
+    holdings: presence.Holdings
+    boot_id: str
+    skipped: int
 
 
-async def read_storage(host: Host, first: Sequence[Completed | None], old_errors: Mapping[str, int]) -> Storage:
+async def read_storage(host: Host, first: Sequence[Completed | None], given: Circumstances) -> Storage:
     """Go on from the answers to `FIRST_QUESTIONS`. Raises `CommandError` if the connection fails."""
-    mount_table, ext4, md, links = first
+    mount_table, ext4, md, links, fstab = first
+    known = given.known
     names = mirrors.DiskNames(output_of(links))
     mounts = filesystems.parse_mounts(output_of(mount_table))
     btrfs_paths = [mount.path for mount in mounts.watched if mount.kind == "btrfs"]
     space_questions = [filesystems.space_argv(pool) for pool in mounts.by_pool().values()]
-    zfs, *rest = await ask_apart(host, (mirrors.ZFS_ARGV, *space_questions, *map(mirrors.btrfs_argv, btrfs_paths)))
+    questions = (mirrors.ZFS_ARGV, mirrors.POOLS_ARGV, *space_questions, *map(mirrors.btrfs_argv, btrfs_paths))
+    zfs, pools, *rest = await ask_apart(host, questions)
     spaces = rest[: len(space_questions)]
     btrfs_answers = dict(zip(btrfs_paths, rest[len(space_questions) :], strict=True))
 
     damaged = filesystems.parse_ext4_errors(output_of(ext4))
-    of_file_systems, disks = filesystems.judge_file_systems(mounts, spaces, damaged)
+    of_file_systems, disks = filesystems.judge_file_systems(mounts, spaces, damaged, given.ignored)
     readings = [_md(md, names), _zfs(zfs, names, is_mounted=any(each.kind == "zfs" for each in mounts.watched))]
-    if not mounts.of_system:
-        problem = why_failed(" ".join(filesystems.MOUNTS_ARGV), mount_table)
-        return Storage((*readings, replace(of_file_systems, problem=problem)), (), dict(old_errors))
-    of_btrfs, counters = _btrfs(btrfs_answers, names, old_errors)
-    return Storage((*readings, of_btrfs, of_file_systems), disks, counters)
+    old_errors = known.old_errors
+    if mounts.of_system:
+        of_btrfs, old_errors = _btrfs(btrfs_answers, names, old_errors)
+        readings += [of_btrfs, of_file_systems]
+    else:
+        readings.append(replace(of_file_systems, problem=why_failed(" ".join(filesystems.MOUNTS_ARGV), mount_table)))
+    if not given.is_settled:
+        unsettled = tuple(_ending_nothing(reading, known) for reading in readings)
+        return Storage(unsettled, disks, old_errors, known.holdings, known.boot_id, mounts.skipped)
+
+    data_disks = {posixpath.normpath(path): disk for path, disk in given.data_disks.items()}
+    present = presence.parse_presence((mount_table, fstab, md, links, pools), given.units)
+    present = await presence.with_links_followed(host, present, data_disks)
+    devices = filesystems.parse_devices(output_of(ext4))
+    comparison = Comparison(known, present, given.boot_id, data_disks, devices, None if links is None else names)
+    # What was not seen in this boot must not look as if a person had taken it away during this boot.
+    is_complete = present.arrays is not None and present.pools is not None
+    boot_id = given.boot_id if is_complete else known.boot_id
+    completed = tuple(map(comparison.completed, readings))
+    return Storage(completed, disks, old_errors, comparison.holdings(), boot_id, mounts.skipped)
+
+
+def _ending_nothing(reading: Reading, known: NodeParts) -> Reading:
+    """During a boot or a shutdown, a part that is not listed may be neither missing nor repaired."""
+    standing = {fault.part.name for fault in known.faults if fault.part.source == reading.source}
+    unlisted = standing - reading.well - {fault.part.name for fault in reading.faults} - {reading.source}
+    return replace(reading, unknown=reading.unknown | unlisted)
 
 
 def _md(done: Completed | None, names: mirrors.DiskNames) -> Reading:
@@ -66,7 +123,7 @@ def _zfs(done: Completed | None, names: mirrors.DiskNames, *, is_mounted: bool) 
     if done is not None and done.status == 0:
         return mirrors.parse_zfs(output_of(done) or done.err.decode(errors="replace"), names)
     # A container may lie on its host's pool, and has no zpool.
-    if done is not None and (done.status == NOT_INSTALLED or (_NO_ZFS.search(done.err) and not is_mounted)):
+    if done is not None and (done.status == NOT_INSTALLED or (mirrors.NO_ZFS.search(done.err) and not is_mounted)):
         return Reading(mirrors.ZFS)
     return Reading(mirrors.ZFS, problem=why_failed("zpool", done))
 

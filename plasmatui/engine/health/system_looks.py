@@ -16,11 +16,13 @@ from typing import TYPE_CHECKING, Any, Final
 
 import msgspec
 
-from plasmatui.checks.filesystems import FULL_DISK
+from plasmatui.checks.filesystems import FULL_DISK, MAX_FILE_SYSTEMS
 from plasmatui.checks.reach import Port, needed_ports, parse_probe, probe_argv, unreached, voters_of
 from plasmatui.checks.usage import USAGE_ARGV, parse_usage, shortages
+from plasmatui.engine.health.examiner import QUESTIONS, Examination, Examiner
+from plasmatui.engine.health.examiner import UNREADABLE_FOR as UNREADABLE_FOR  # released under this module
 from plasmatui.engine.health.machines import Machines
-from plasmatui.engine.health.part_faults import SENSORS, without_unnamed
+from plasmatui.engine.health.part_faults import SENSORS
 from plasmatui.engine.health.rounds import Rounds
 from plasmatui.engine.health.silences import REBOOT as REBOOT  # released under this module
 from plasmatui.engine.health.silences import SEEN_BOOT as SEEN_BOOT  # released under this module
@@ -33,15 +35,14 @@ from plasmatui.model import wire
 from plasmatui.model.command import CommandError, Completed
 from plasmatui.model.event import FactsSeen
 from plasmatui.model.facts import SystemFacts, SystemKind
-from plasmatui.model.health import MIRROR_DEGRADED, SOURCE_UNREADABLE, JoinSeen, NodeSystem
+from plasmatui.model.health import MIRROR_DEGRADED, SOURCE_UNREADABLE, UNIT_FAILED, JoinSeen, NodeSystem
 from plasmatui.model.words import Health, Lifecycle, Power
 from plasmatui.remote.apart import ask_apart, output_of
 from plasmatui.remote.facts import read_facts
-from plasmatui.remote.units import FAILED_ARGV, is_ignored, parse_failed
+from plasmatui.remote.units import is_ignored
 from plasmatui.text import clean_line
 
 if TYPE_CHECKING:  # asyncssh takes a fifth of a second
-    from plasmatui.engine.health.storage import Storage
     from plasmatui.remote.host import Host
     from plasmatui.remote.hosts import Hosts
 
@@ -51,9 +52,6 @@ AGAIN: Final = 60.0
 
 SILENT_AGAIN: Final = 30.0
 """The same while it gives no answer at all."""
-
-UNREADABLE_FOR: Final = 110.0
-"""Seconds for which a source may be unreadable: three readings, a minute apart."""
 
 CONNECTED_NODES: Final = 200
 """On a site of up to this size, connections stay open between two checks. Their keepalives show within a minute that
@@ -76,18 +74,17 @@ JOURNAL_BYTES: Final = 512 * 1024
 FAILED_SHOWN: Final = 8
 _ROOMS: Final = (
     "plasmatui.remote.hosts",
-    "plasmatui.engine.health.storage",
     "plasmatui.cluster.join",
 )
 
 
 @dataclass(frozen=True)
 class _Look:
-    """The result of a check. Without a login there is no `storage`. `refused`: as opposed to being silent.
+    """The result of a check. Without a login there is no `examination`. `refused`: as opposed to being silent.
     `login`: its monotonic seconds."""
 
     system: NodeSystem
-    storage: Storage | None = None
+    examination: Examination | None = None
     refused: bool = False
     login: float = 0.0
 
@@ -116,6 +113,7 @@ class SystemLooks:
         self._started = time.time()
         self._hurried = float("-inf")
         self._silences = Silences(machines)
+        self._examiner = Examiner(store, inventory, machines)
         self._connected: dict[str, Host] = {}
         self._first_logins: dict[str, str] = {}  # why they failed, on machines that may have no system
         self._bmcs = asyncio.Semaphore(BMCS_AT_ONCE)
@@ -316,11 +314,14 @@ class SystemLooks:
         if node not in self._store.nodes:  # the inventory was read again
             return
         self._store.node_system(system)
-        if look.storage is None:
+        if look.examination is None:
             self._login_failed(system, refused=look.refused)
         elif not self._store.states[node].runs_installer:
+            recheck = self._examiner.take(node, look.examination)
+            if recheck is not None:
+                self._rounds.within(node, recheck)
             self._logged_in(node, look.login)
-            self._report(system, look.storage)
+            self._report(system, look.examination)
         self._machines.judge(node)
 
     def _logged_in(self, node: str, at: float) -> None:
@@ -331,11 +332,11 @@ class SystemLooks:
                 self._rounds.within(other, 0.0)
         self._machines.logged_in(node)
 
-    def _report(self, system: NodeSystem, storage: Storage) -> None:
+    def _report(self, system: NodeSystem, examination: Examination) -> None:
         node = system.node
-        known = without_unnamed(self._machines.parts(node), storage.readings)
-        known = msgspec.structs.replace(known, old_errors=storage.old_errors)
-        self._machines.take(node, known, storage.readings, UNREADABLE_FOR)
+        skipped = examination.storage.skipped
+        beyond_limit = f"{skipped} file systems beyond the first {MAX_FILE_SYSTEMS} are not read"
+        self._machines.report(node, "file-systems-skipped", (beyond_limit,) if skipped else ())
         for id_, lines in _evidence(system).items():
             self._machines.report(node, id_, lines)
         # Each question to a dead disk may leave a process behind that nothing can end.
@@ -344,7 +345,8 @@ class SystemLooks:
             for each in self._machines.parts(node).faults
         )
         has_fault = system.mirrors or system.file_systems or system.unreached or system.unreadable
-        if (has_fault and not stays_unreadable) or other_silence(self._store.states[node]):
+        has_failed_unit = self._store.states[node].finding(UNIT_FAILED) is not None
+        if ((has_fault or has_failed_unit) and not stays_unreadable) or other_silence(self._store.states[node]):
             self._rounds.within(node, AGAIN)
 
     def _login_failed(self, system: NodeSystem, *, refused: bool) -> None:
@@ -375,8 +377,6 @@ class SystemLooks:
                 self._disconnect(host)
 
     async def _ask_host(self, node: str, host: Host) -> _Look:
-        from plasmatui.engine.health.storage import FIRST_QUESTIONS, read_storage
-
         async with asyncio.timeout(NODE_LIMIT):
             identity, state = await read_facts(host)
         login = time.monotonic()
@@ -390,15 +390,16 @@ class SystemLooks:
         serving = {each.name for each in healthy if not self._machines.expectations.of(each).is_out_of_service}
         ports = needed_ports(inventory, node, voters_of(inventory, serving)) if node in inventory.nodes else []
         groups = self._groups_of(node)
-        programs = (FAILED_ARGV, USAGE_ARGV, probe_argv(ports), _joins_argv(groups), *FIRST_QUESTIONS)
-        units, usage, reached, joins, *of_storage = await ask_apart(host, programs)
-        storage = await read_storage(host, of_storage, self._machines.parts(node).old_errors)
-        failed = parse_failed(units.out) if units is not None and units.status == 0 else ()
+        programs = (USAGE_ARGV, probe_argv(ports), _joins_argv(groups), *QUESTIONS)
+        usage, reached, joins, *answers = await ask_apart(host, programs)
+        examination = await self._examiner.examine(node, host, answers, state.boot_id)
+        storage = examination.storage
+        failed = () if examination.units is None else examination.units.failed
         excused = tuple(unit for unit in failed if is_ignored(unit, inventory.policy.ignore_units))
         shown = tuple(sorted(failed, key=excused.__contains__))[:FAILED_SHOWN]
         ignored = inventory.ignore_sensors.get(node, ())
         faults = [fault for each in storage.readings for fault in each.faults if fault.part.name not in ignored]
-        unreadable = [each for each in storage.readings if each.problem and each.source not in ignored]
+        unreadable = [f"{source}: {why}" for source, why in examination.problems.items() if source not in ignored]
         system = NodeSystem(
             node,
             time.time(),
@@ -412,11 +413,11 @@ class SystemLooks:
             excused=tuple(unit for unit in shown if unit in excused),
             mirrors=tuple(fault.text for fault in faults if fault.finding == MIRROR_DEGRADED),
             file_systems=tuple(fault.text for fault in faults if fault.finding != MIRROR_DEGRADED),
-            unreadable=tuple(clean_line(f"{each.source}: {each.problem}", 400) for each in unreadable),
+            unreadable=tuple(clean_line(line, 400) for line in unreadable),
             usage=parse_usage(output_of(usage), storage.disks),
             unreached=self._unreached(node, reached, ports),
         )
-        return _Look(system, storage, login=login)
+        return _Look(system, examination, login=login)
 
     def _unreached(self, node: str, probe: Completed | None, ports: list[Port]) -> tuple[str, ...]:
         if probe is not None:

@@ -112,8 +112,9 @@ findings:
     recipe: {page: repair, heading: Replace a power supply or a fan}
     disk_recipe: {page: repair, heading: Replace a drive that the BMC reports}
     seen: >-
-      A sensor of a running machine is critical, a supply or drive has a warning, redundancy is lost, or a supply or fan
-      that was there is gone. A bay that was always empty does not count.
+      A sensor of a running machine is critical, a supply or drive has a warning, redundancy is lost, a supply or fan
+      that was there is gone, or a RAID controller is critical although its drives are well. A bay that was always empty
+      does not count.
     example:
       - 'PSU2 Status: critical, Present, Power input lost'
 
@@ -173,6 +174,62 @@ findings:
     seen: Linux has made it read-only or shut it down, or ext4 has recorded an error since the boot.
     example:
       - an error has made / (/dev/sda2) read-only
+
+  - id: storage-missing
+    severity: error
+    machine: disk
+    verdict: needs-part
+    cause: A file system, array or pool that the node should have is not there. Services may be writing to the root disk instead.
+    remedy: >-
+      Its disk may have died or lost its cable, the kernel may lack its driver, or somebody has unmounted it. Stop the
+      services that use it, and follow `plasmatui help disks bring-back-a-missing-file-system`.
+    recipe: {page: disks, heading: Bring back a missing file system}
+    seen: >-
+      A local file system of fstab is not mounted, a disk of `data_disks` is gone or no longer mounted, or an md array or
+      ZFS pool that the node had is gone. Entries with `noauto` and automounts do not count.
+    example:
+      - /srv/data (/dev/disk/by-id/ata-...) is not mounted
+      - the pool tank is not imported
+
+  - id: file-systems-skipped
+    severity: info
+    machine: disk
+    cause: The node has more file systems than are monitored.
+    remedy: >-
+      Each disk and pool is read before any further dataset, so a full pool is still noticed. To monitor the quotas of
+      the other datasets, add a check of your own: `plasmatui help health add-a-check-of-your-own`.
+    seen: More than 256 local, writable file systems are mounted.
+    example:
+      - 44 file systems beyond the first 256 are not read
+
+  - id: unit-failed
+    severity: error
+    machine: unit
+    cause: A systemd unit has failed, or crashes again and again.
+    remedy: >-
+      Read its log on the node with `journalctl -u UNIT`, and follow `plasmatui help repair fix-a-failed-unit`. If its
+      failure does not matter, list it in `policy.ignore_units`.
+    recipe: {page: repair, heading: Fix a failed unit}
+    seen: >-
+      For two minutes, a unit has been failed, or has kept crashing and restarting. Units of `policy.ignore_units` and
+      users' sessions do not count.
+    example:
+      - backup.service has failed (exit-code)
+      - app.service crashes, and systemd restarts it
+
+  - id: unit-warning
+    severity: warning
+    machine: unit
+    cause: A systemd unit has failed or crashes, and raises no alert yet.
+    remedy: >-
+      Read its log on the node with `journalctl -u UNIT`, and follow `plasmatui help repair fix-a-failed-unit`. If its
+      failure does not matter, list it in `policy.ignore_units`.
+    recipe: {page: repair, heading: Fix a failed unit}
+    seen: >-
+      The unit has been failing for less than two minutes. Or it had failed before plasmatui was upgraded to a version
+      that raises alerts for units, and has not recovered since.
+    example:
+      - backup.service has failed (exit-code)
 
   - id: service-unhealthy
     severity: error
@@ -278,8 +335,8 @@ findings:
     verdict: needs-part
     cause: A disk or an array has a fault. If another disk fails, data may be lost.
     remedy: >-
-      Follow the recipe that `plasmatui help repair replace-a-mirrors-disk` prints. An array that is
-      being rebuilt only needs time.
+      Follow `plasmatui help repair replace-a-mirrors-disk`, or for btrfs `plasmatui help disks replace-a-btrfs-disk`. An
+      array that is being rebuilt only needs time.
     seen: md, ZFS or btrfs reports a failed or missing disk, errors of a disk or of data, or an array that has stopped.
     example:
       - 'sdb2 (/dev/disk/by-id/ata-...) failed in md126'

@@ -1,5 +1,5 @@
-"""Health gate of a changed or rebooted node: its boot has finished, its services run, no unit crashes, and it stays
-so for a set time."""
+"""Health gate of a changed or rebooted node: its boot has finished, its services run, no unit crashes, it has kept
+its storage, and it stays so for a set time."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ import msgspec
 from plasmatui.cluster.calls import members_calls
 from plasmatui.inventory.inventory import NO_UNIT
 from plasmatui.model.command import CommandError
+from plasmatui.model.health import STORAGE_MISSING
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Case, Phase
 from plasmatui.operations.members.own import health_hooks, healthy
@@ -33,6 +34,7 @@ from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
 from plasmatui.remote.units import Units, read_units
+from plasmatui.storage.presence import Holdings, holdings_of, lost, read_presence
 from plasmatui.text import clean_line
 
 INTERVAL: Final = 0.5
@@ -122,7 +124,8 @@ async def remember_health(work: NodeWork, ignored: tuple[str, ...] = ()) -> Node
             samples.append(await sample_of(work.node, work.site))
         inventory = work.site.inventory()
         checked = bool(inventory.policy.check or health_hooks(work)) and not await _own_check(work)
-        return msgspec.structs.replace(baseline(samples), checks=("passed",) if checked else ())
+        storage = holdings_of(await read_presence(system(work), samples[-1].units))
+        return msgspec.structs.replace(baseline(samples), checks=("passed",) if checked else (), storage=storage)
 
     found = await work.remember("see-before", read, NodeHealth | str)
     health = _from_text(found) if isinstance(found, str) else found
@@ -213,10 +216,13 @@ async def wait_healthy(
         passed = 0 if found else passed + 1
         stays = max(soak, soak_of(0, settle) if restarts.seen else 0)
         if passed >= STEADY and loop.time() - healthy_since >= stays and known is None:
-            if not (why := await _own_check(work) if before.checks else ""):
+            found = await lost_storage(work, before, sample.units)
+            if not found and before.checks and (why := await _own_check(work)):
+                found = [Problem("activation-failed", why)]
+            if not found:
                 await require_subject(work, subject)
                 return _summary(sample, stays)
-            found, passed = [Problem("activation-failed", why)], 0
+            passed = 0
         if found:
             healthy_since = loop.time()
             work.progress(found[0].text)
@@ -228,6 +234,19 @@ async def wait_healthy(
         await asyncio.sleep(
             INTERVAL if 0 < passed < STEADY else min(MAX_INTERVAL, INTERVAL + (loop.time() - begin) / 5)
         )
+
+
+async def lost_storage(work: NodeWork, before: NodeHealth, units: Units) -> list[Problem]:
+    """Return the file systems, arrays and pools that the node had before, and should still have. systemd leaves a mount
+    with `nofail` inactive when its disk is missing, so no unit shows that."""
+    if before.storage == Holdings():
+        return []
+    try:
+        gone = lost(before.storage, await read_presence(system(work), units))
+    except CommandError as error:
+        return [Problem(error.id, error.message)]
+    silenced = work.site.inventory().ignore_sensors.get(work.node, ())
+    return [Problem(STORAGE_MISSING, clean_line(text, 300)) for name, text in gone.items() if name not in silenced]
 
 
 def _are_settled(sample: Sample, before: NodeHealth) -> bool:

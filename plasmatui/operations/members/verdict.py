@@ -10,6 +10,7 @@ import msgspec
 
 from plasmatui.model.words import Health
 from plasmatui.remote.units import Units, is_ignored
+from plasmatui.storage.presence import Holdings
 
 if TYPE_CHECKING:
     from plasmatui.cluster.raft import RaftGroup
@@ -49,6 +50,7 @@ class NodeHealth(msgspec.Struct, frozen=True):
         works: "yes" if it had no `ailments`.
         ignored: patterns of the units whose failure the user accepts.
         restarted: the units that systemd had restarted, as `runs_after_restart` names them.
+        storage: its file systems, arrays and pools.
     """
 
     services: tuple[str, ...] = ()
@@ -62,6 +64,7 @@ class NodeHealth(msgspec.Struct, frozen=True):
     works: tuple[str, ...] = ()
     ignored: tuple[str, ...] = ()
     restarted: tuple[str, ...] = ()
+    storage: Holdings = Holdings()
 
     def excuses(self, unit: str) -> bool:
         """Whether a failure of this unit does not count."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import partial
 
 from plasmatui.model.consequences import Reboot
-from plasmatui.operations.members.gate import Judge, sample_of, wait_healthy
+from plasmatui.operations.members.gate import Judge, lost_storage, sample_of, wait_healthy
 from plasmatui.operations.members.verdict import (
     NodeHealth,
     Problem,
@@ -59,6 +59,8 @@ async def _gate(work: NodeWork, change: Change, *, last: bool) -> str:
         sample = await sample_of(work.node, work.site)
         await require_on_trial(work, change)
         if regressions(sample, change.before) or not (left := ailments(sample)):
+            raise
+        if await lost_storage(work, change.before, sample.units):
             raise
         if method.purpose is Purpose.ATTEMPT:
             raise NodeFailedError(

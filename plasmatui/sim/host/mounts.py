@@ -21,6 +21,23 @@ class Mount:
     used: int
 
 
+DATA = Mount("/srv/data", "/dev/sdy", "xfs", 400 * GIB, 31 * GIB)
+"""Each installed system mounts this with `nofail`. Its disk is not among the machine's, so no installation sees it."""
+
+
+def _finds_data_disk(host: Host) -> bool:
+    if host.system is None or "data-disk-gone" in host.faults:
+        return False
+    return host.system.current is None or host.system.current.flaw != "loses-disk"
+
+
+def fstab(host: Host) -> str:
+    """Return the table of fstab(5) of an installed system."""
+    own = (mount for mount in mounts(host) if mount.target in ("/", "/boot"))
+    lines = [f"{mount.source} {mount.target} {mount.filesystem} defaults 0 2\n" for mount in own]
+    return "".join(lines) + f"{DATA.source} {DATA.target} {DATA.filesystem} nofail 0 2\n"
+
+
 def mounts(host: Host) -> list[Mount]:
     """Return the mounted file systems, the root first."""
     found: list[Mount] = []
@@ -35,6 +52,8 @@ def mounts(host: Host) -> list[Mount]:
                     used = partition.size
                 path = disk.partition_path(partition)
                 found.append(Mount(partition.mountpoint, path, partition.filesystem, partition.size, used))
+    if _finds_data_disk(host):
+        found.append(DATA)
     found.append(Mount("/run", "tmpfs", "tmpfs", memory // 4, 12 << 20))
     return sorted(found, key=lambda mount: mount.target)
 

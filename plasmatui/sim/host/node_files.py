@@ -22,7 +22,7 @@ from plasmatui.sim.host.builds import (
 from plasmatui.sim.host.disk import Disk
 from plasmatui.sim.host.file_tree import DIRECTORY, File, FileTree
 from plasmatui.sim.host.host import Host
-from plasmatui.sim.host.mounts import mountinfo
+from plasmatui.sim.host.mounts import DATA, fstab, mountinfo
 from plasmatui.sim.host.system import InstalledSystem
 
 PROFILE = "/nix/var/nix/profiles/system"
@@ -108,6 +108,8 @@ def _everything(host: Host) -> Iterator[tuple[str, File]]:
     yield "/proc/self/mountinfo", _text(mountinfo(host))
     if host.disks and not host.installer:
         yield "/proc/mdstat", _text(_mdstat(host))
+        yield "/etc/fstab", _text(fstab(host))
+        yield DATA.target, File(DIRECTORY)
     if host.system is not None and "other-linux" in host.faults:
         return
     if host.system is not None:

@@ -8,7 +8,7 @@ out=$1
 mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | sed -n 1p)
 apt-config dump | grep -E '^Acquire::(https?::|Check-)' >"$out/apt.conf" || true
 packages=udev,kmod,mount,iproute2,openssh-server,jq,gdisk,parted,lvm2,mdadm,cryptsetup-bin,zfs-fuse
-packages+=,dosfstools,e2fsprogs,xfsprogs,btrfs-progs,linux-image-cloud-amd64,tiny-initramfs
+packages+=,dosfstools,e2fsprogs,xfsprogs,btrfs-progs,smartmontools,linux-image-cloud-amd64,tiny-initramfs
 # The rest makes a system that boots from a disk, with NixOS's own scripts for GRUB and for users.
 packages+=,systemd,systemd-sysv,login,fdisk,grub2-common,grub-pc-bin,grub-efi-amd64-bin,cpio
 packages+=,libxml-libxml-perl,libfile-slurp-perl,libfile-copy-recursive-perl,libjson-perl,liblist-compare-perl

@@ -122,3 +122,12 @@ def test_only_new_errors_of_a_single_btrfs_disk_count():
     for count, is_fault in ((7, False), (7, False), (8, True), (0, False), (1, True)):
         reading, old_errors = parse_btrfs({"/": single.format(count)}, NAMES, old_errors)
         assert bool(reading.faults) is is_fault
+
+
+@pytest.mark.parametrize(("path", "serial"), [("/dev/disk/by-id/ata-WDC_SN0042", "SN0042"), ("/dev/sdb", "")])
+def test_a_missing_btrfs_disk_is_named_by_its_serial_number_and_never_by_an_old_kernel_name(path, serial):
+    output = WHOLE.replace("200.00MiB used 104.00MiB path /dev/sdd", f"0 used 0 path {path} MISSING")
+    (fault,) = parse_btrfs({"/": output}, NAMES, {})[0].faults
+    assert fault.part.serial == serial
+    assert (path in fault.text) == bool(serial)
+    assert "what is left is /dev/sdc" in fault.text

@@ -12,6 +12,7 @@ from collections import deque
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
 
+from plasmatui.sim.host.backup_unit import update_backup_unit
 from plasmatui.sim.host.commands.arguments import Options
 from plasmatui.sim.host.commands.journal import short_form
 from plasmatui.sim.host.shell import Call, Command, no_input
@@ -26,6 +27,7 @@ _RESTARTS = "Failed to connect to system scope bus via local transport: Connecti
 async def _systemctl(call: Call) -> int:
     if call.host.systemd_restarts:
         return call.fail(_RESTARTS)
+    update_backup_unit(call.host)
     options = Options(call.arguments, _SYSTEMCTL_VALUES, aliases=_ALIASES)
     verb, *names = options.rest or ["list-units"]
     if verb in ("reboot", "poweroff", "halt", "kexec", "is-system-running"):

@@ -1,0 +1,21 @@
+"""The kernel's table of mounts. Format: proc_pid_mountinfo(5)."""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+MOUNTS_ARGV: Final = ("cat", "/proc/self/mountinfo")
+
+MOUNT: Final = re.compile(r"^\d+ \d+ (\d+:\d+) (\S+) (/\S*) (\S+) (?:\S+ )*?- (\S+) (\S*) (\S+)", re.MULTILINE)
+"""A line. Its groups: device, root, mount point, options of the mount, type, source, options of the file system."""
+
+
+def unescape(field: str) -> str:
+    """Decode a field of the mount table or of fstab, where blanks are written as octal numbers."""
+    return re.sub(r"\\(040|011|012|134)", lambda code: chr(int(code[1], 8)), field)
+
+
+def mount_points(output: str) -> frozenset[str]:
+    """Return all mount points, from the output of `MOUNTS_ARGV`."""
+    return frozenset(unescape(found[3]) for found in MOUNT.finditer(output))

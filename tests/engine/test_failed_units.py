@@ -1,0 +1,134 @@
+"""A unit that stays failed, or crashes in a loop, raises one alert."""
+
+import asyncio
+import json
+import time
+
+import pytest
+
+from plasmatui.model.event import FindingRaised
+from plasmatui.model.node import Finding
+from plasmatui.model.parts import Part, PartKind
+from plasmatui.model.words import Severity
+from plasmatui.remote.units import units_argv
+from tests.engine import test_on_call
+from tests.engine.test_on_call import ROUND, verdict
+
+pytestmark = pytest.mark.simulated_time
+site, machine = test_on_call.site, test_on_call.machine
+
+FAILED = [["PROBLEM n001: unit-failed"]]
+
+
+def fail(machine, *names):
+    machine.failed_units = json.dumps([{"unit": name} for name in names])
+
+
+async def restart_every(machine, seconds, count, **properties):
+    for number in range(1, count + 1):
+        machine.units["app.service"] = {"NRestarts": 40 + number, **properties}
+        await asyncio.sleep(seconds)
+
+
+async def test_a_failed_unit_is_a_warning_at_once_and_an_alert_after_two_minutes(site, machine):
+    fail(machine, "db.service")
+    await site.looks.check_machines()
+    assert verdict(site) == "warning"
+    assert await site.told(115) == []
+    assert await site.told(45) == FAILED
+    assert "db.service has failed" in site.messages[-1]
+    await site.restart()
+    assert await site.told(ROUND) == []
+    assert verdict(site) == "failed"
+    fail(machine)
+    assert await site.told(120) == [["RESOLVED n001: unit-failed db.service"]]
+
+
+async def test_a_unit_that_recovers_is_quiet(site, machine):
+    fail(machine, "db.service")
+    await site.looks.check_machines()
+    await asyncio.sleep(100)
+    fail(machine)
+    assert await site.told(ROUND) == []
+    assert verdict(site) == "well"
+
+
+async def test_sessions_ignored_units_and_those_of_operations_are_quiet(site, machine):
+    site.edit(settings="hooks: {notify: [mail]}\npolicy: {ignore_units: ['acme-*']}")
+    sessions = ("session-4.scope", "user@1000.service", "sshd@3-10.0.0.1:22-10.0.0.2:5.service", "run-u17.service")
+    fail(machine, *sessions, "acme-web.service", "plasmatui-update-7.service")
+    assert await site.told(2 * ROUND) == []
+    assert verdict(site) == "well"
+
+
+async def test_the_next_attempt_of_a_timer_ends_no_fault(site, machine):
+    fail(machine, "check.service")
+    assert await site.told(ROUND + 120) == FAILED
+    fail(machine)
+    machine.units["check.service"] = {"ActiveState": "activating", "SubState": "start"}
+    assert await site.told(300) == []
+    site.edit(settings="hooks: {notify: [mail]}\npolicy: {ignore_units: [check]}")
+    fail(machine, "check.service")
+    assert await site.told(120) == [["REMOVED n001: unit-failed check.service"]]
+
+
+async def test_units_that_had_failed_before_the_upgrade_only_warn_until_they_have_recovered(site, machine):
+    site.stop()
+    site.memory.put("parts:n001", b"\x80")  # as version 0.8.0 leaves it for a healthy node
+    fail(machine, "old.service")
+    await site.restart()
+    assert await site.told(ROUND) == []
+    assert verdict(site) == "warning"
+    fail(machine, "old.service", "new.service")
+    assert await site.told(ROUND + 120) == FAILED
+    assert "old.service" not in site.messages[-1]
+    fail(machine)
+    await site.told(200)
+    fail(machine, "old.service")
+    assert await site.told(ROUND + 120) == FAILED
+
+
+async def test_a_unit_that_has_failed_on_a_new_node_raises_an_alert(site, machine):
+    site.stop()
+    site.memory.rename({"parts:n001": "unused", "logged-in:n001": "unused"})
+    fail(machine, "db.service")
+    await site.restart()
+    assert await site.told(300) == FAILED
+
+
+@pytest.mark.parametrize("seconds", [3, 240])
+async def test_a_unit_that_runs_between_its_crashes_raises_one_alert(site, machine, seconds):
+    crashing = asyncio.create_task(restart_every(machine, seconds, 10**6))
+    assert await site.told(2 * ROUND) == FAILED
+    await site.restart()
+    assert await site.told(ROUND) == []
+    crashing.cancel()
+    assert await site.told(ROUND + 100) == [["RESOLVED n001: unit-failed app.service"]]
+
+
+async def test_old_restarts_a_burst_and_a_repeating_job_are_quiet(site, machine):
+    machine.units["app.service"] = {"NRestarts": 40}
+    await site.restart()
+    assert await site.told(ROUND) == []
+    assert verdict(site) == "well"
+    await restart_every(machine, 5, 10)
+    assert await site.told(2 * ROUND) == []
+    await restart_every(machine, 60, 20, ActiveState="activating", SubState="auto-restart")
+    assert site.messages == []
+    assert verdict(site) == "well"
+
+
+async def test_the_unit_of_a_silent_service_raises_no_second_alert(site, machine):
+    site.edit(settings="hooks: {notify: [mail]}\nservices: {app: {port: 80}}")
+    subjects = (Part("app", PartKind.SERVICE),)
+    silent = Finding("service-unhealthy", Severity.ERROR, "", "", time.time(), ("app",), subjects=subjects)
+    site.store.tell("n001", "test", FindingRaised(silent))
+    fail(machine, "app.service")
+    assert await site.told(2 * ROUND) == [["PROBLEM n001: service-unhealthy"]]
+
+
+async def test_a_systemd_that_no_longer_answers_is_a_fault_and_ends_none(site, machine):
+    fail(machine, "db.service")
+    await site.told(ROUND + 120)
+    machine.outputs[units_argv(())[-1]] = ""
+    assert await site.told(ROUND) == [["PROBLEM n001: source-unreadable"]]

@@ -1,0 +1,168 @@
+"""A file system, array or pool that a node should have, and lacks, raises one alert."""
+
+import pytest
+
+from plasmatui.checks.filesystems import EXT4_ARGV
+from plasmatui.model.bmc import STORAGE, SensorReading
+from plasmatui.nix import mirrors
+from tests.engine import test_on_call
+from tests.engine.test_on_call import FAULTED_POOL, ROUND, verdict
+from tests.support.watched import HEALTHY_POOLS, MOUNTS
+
+pytestmark = pytest.mark.simulated_time
+site, machine = test_on_call.site, test_on_call.machine
+
+DISK = "/dev/disk/by-id/ata-WDC_SN4711"
+DATA = "30 21 8:16 / /data rw - xfs /dev/sdb rw\n"
+MISSING = [["PROBLEM n001: storage-missing"]]
+
+
+async def findings(site):
+    await site.looks.check_machines(("n001",))
+    return {finding.id: finding.parts for finding in site.store.states["n001"].findings}
+
+
+def datasets(count, pool="tank"):
+    return "".join(f"{40 + n} 21 0:{40 + n} / /{pool}/d{n:03} rw - zfs {pool}/d{n:03} rw\n" for n in range(count))
+
+
+async def test_a_vanished_disk_is_a_fault_until_it_is_back(site, machine):
+    machine.fstab += f"{DISK} /data xfs nofail 0 2\n"
+    machine.mounts = MOUNTS + DATA.replace("/dev/sdb rw", "/dev/sdb ro")
+    assert await site.told(ROUND) == [["PROBLEM n001: file-system-failed"]]
+    machine.mounts = MOUNTS
+    machine.failed_units = '[{"unit": "data.mount"}]'
+    assert await site.told(400) == MISSING
+    assert "SN4711" in site.messages[-1]
+    await site.restart()
+    assert await site.told(300) == []
+    assert verdict(site) == "needs-part"
+    machine.mounts = MOUNTS + DATA
+    machine.failed_units = "[]"
+    assert await site.told(200) == [["RESOLVED n001: file-system-failed /data", "RESOLVED n001: storage-missing /data"]]
+
+
+async def test_an_entry_that_leaves_fstab_is_removed_and_not_resolved(site, machine):
+    machine.fstab = "LABEL=media /my\\040films/ ext4 defaults\n"
+    assert await site.told(ROUND) == MISSING
+    machine.fstab = ""
+    assert await site.told(200) == [["REMOVED n001: storage-missing /my films"]]
+
+
+async def test_what_is_not_meant_to_be_mounted_always_is_quiet(site, machine):
+    machine.mounts = MOUNTS + DATA  # by hand
+    assert await findings(site) == {}
+    machine.mounts = MOUNTS
+    machine.fstab = (
+        "UUID=1 /usb ext4 noauto\nUUID=2 /auto ext4 nofail,x-systemd.automount\nnas:/x /nfs nfs defaults\n"
+        "/dev/sdz none swap sw\n/dev/rbd0 /ceph xfs _netdev\n/srv/a /b none bind\n#/dev/sdq /old ext4 defaults\n"
+        "tmpfs /scratch tmpfs size=1G\n/dev/md1 //srv/ xfs defaults\n/dev/md1 /link xfs defaults\nnonsense\n"
+    )
+    machine.outputs["realpath"] = "/srv\n"
+    assert await findings(site) == {}
+
+
+async def test_a_boot_excuses_a_mount_for_ten_minutes_and_a_shutdown_ends_no_fault(site, machine):
+    machine.fstab += f"{DISK} /data xfs nofail 0 2\n"
+    machine.state = "starting"
+    assert await findings(site) == {}
+    assert await site.told(500) == []
+    assert await site.told(250) == MISSING
+    machine.state = "stopping"
+    assert await findings(site) == {"storage-missing": ("/data",)}
+
+
+async def test_a_data_disk_counts_if_it_is_gone_or_was_mounted_before(site, machine):
+    site.edit()
+    site.inventory().data_disks["n001"] = {"/data": DISK}
+    assert await findings(site) == {"storage-missing": ("/data",)}
+    machine.outputs["find"] = f"{DISK}\t../../sdb\n"
+    assert await findings(site) == {}
+    machine.mounts = MOUNTS + DATA
+    assert await findings(site) == {}
+    machine.mounts = MOUNTS
+    assert await findings(site) == {"storage-missing": ("/data",)}
+
+
+@pytest.mark.parametrize("was_degraded", [False, True])
+async def test_a_pool_that_a_boot_does_not_import_is_never_resolved(site, machine, was_degraded):
+    if was_degraded:
+        machine.pools = FAULTED_POOL
+        await site.told(ROUND)
+    machine.boots += 1
+    machine.pools = HEALTHY_POOLS
+    machine.imported = {"rpool"}
+    assert "PROBLEM n001: storage-missing" in (await site.told(2 * ROUND))[0]
+    assert "RESOLVED" not in "".join(site.messages)
+    machine.imported.add("tank")
+    assert await site.told(200) == [["RESOLVED n001: storage-missing tank"]]
+
+
+async def test_a_pool_that_is_exported_or_leaves_the_configuration_is_quiet(site, machine):
+    machine.imported = {"media"}
+    machine.units = {"zfs-import-media.service": {}}
+    assert await findings(site) == {}
+    machine.units = {}
+    assert await findings(site) == {}
+    machine.boots += 1
+    machine.imported = set()
+    assert await findings(site) == {}
+
+
+async def test_a_lost_pool_is_one_fault_for_all_its_datasets(site, machine):
+    machine.fstab = "".join(f"big/d{n} /big/d{n} zfs nofail\n" for n in range(60))
+    assert await findings(site) == {"storage-missing": ("big",)}
+    machine.imported.add("big")
+    assert await findings(site) == {"storage-missing": ("/big/d0",)}
+
+
+@pytest.mark.parametrize(
+    ("mdstat", "partitions", "boots", "is_missing"),
+    [
+        ("", "", 0, True),
+        ("", "/proc/partitions:   8 33 100 sdc1\n", 0, False),  # stopped by hand
+        ("", "/proc/partitions:   8 33 100 sdc1\n", 1, True),
+        ("md127 : active raid1 sdc1[0]\n", "", 1, False),  # another number
+    ],
+)
+async def test_an_array_that_is_gone(site, machine, mdstat, partitions, boots, is_missing):
+    machine.outputs = {mirrors.MD_ARGV[-1]: mdstat, EXT4_ARGV[-1]: partitions}
+    machine.boots += boots
+    for _ in range(2):
+        assert await findings(site) == ({"storage-missing": ("md1",)} if is_missing else {})
+    site.memory.put("wiped:n001", b"7")
+    assert await findings(site) == {}
+
+
+async def test_a_pool_that_fills_up_is_one_alert_and_a_quota_is_another(site, machine):
+    def fill(free, *, quota=None):
+        rows = [f"{1000 * (n + 1) + free} {free} - -" for n in range(60)]
+        machine.outputs["/tank/d000"] = "\n".join([*rows[:-1], quota or rows[-1]])
+
+    machine.mounts = MOUNTS + datasets(60)
+    fill(900)
+    assert await site.told(ROUND) == [["PROBLEM n001: disk-full"]]
+    assert "the pool tank is full" in site.messages[-1]
+    fill(10)
+    assert await site.told(200) == []
+    fill(10**6)
+    assert await site.told(200) == [["RESOLVED n001: disk-full /tank/d000"]]
+    fill(10**6, quota="1000 0 - -")
+    assert await findings(site) == {"disk-full": ("/tank/d059",)}
+
+
+async def test_many_datasets_hide_no_other_pool_and_the_limit_is_named(site, machine):
+    machine.mounts = MOUNTS + datasets(300) + "900 21 0:900 / /a/very/long/path rw - zfs other rw\n"
+    machine.outputs["/tank/d000"] = "1000 500 - -\n" * 253
+    machine.full.add("/a/very/long/path")
+    assert await findings(site) == {"disk-full": ("/a/very/long/path",), "file-systems-skipped": ()}
+
+
+@pytest.mark.parametrize(("drive", "part"), [("ok", "Storage RAID"), ("critical", "Drive 1 of RAID")])
+async def test_a_critical_controller_counts_if_no_drive_explains_it(site, machine, drive, part):
+    machine.sensors["controller"] = SensorReading("Storage RAID", STORAGE, None, "", "critical")
+    machine.sensors["drive"] = SensorReading("Drive 1 of RAID", "drive", None, "", drive)
+    assert await findings(site) == {"part-failed": (part,)}
+    machine.sensors["controller"] = SensorReading("Storage RAID", STORAGE, None, "", "ok")
+    del machine.sensors["drive"]
+    assert await findings(site) == {}

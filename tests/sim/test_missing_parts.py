@@ -1,0 +1,80 @@
+"""A data disk that vanishes and a unit that fails, on the simulated rack: alerts, recipes and the health gate."""
+
+import pytest
+
+from plasmatui.model.operation import RebootOrder, UpdateOrder
+from plasmatui.model.words import OperationState
+from tests.sim import test_unattended
+from tests.sim.test_unattended import wait
+from tests.support import manual
+from tests.support.operator import Operator
+from tests.support.updates import release, system_of
+from tests.support.watched import headlines
+
+site, messages = test_unattended.site, test_unattended.messages
+QUICK = {"settle": 6, "soak": 1}
+
+
+def update(site, day):
+    release(site, day, system_of(site, "node02").booted.kernel)
+    operator = Operator(site)
+    return operator.ended(operator.begin(operator.plan(UpdateOrder(**QUICK), "node02")))
+
+
+def faults(site):
+    node = site.cli("health", "node02", "--systems", "--json").json()["nodes"]["node02"]
+    return [(fault["finding"], fault["part"]["name"]) for fault in node["faults"]]
+
+
+@pytest.mark.slow
+def test_a_data_disk_that_vanishes_raises_one_alert_and_so_does_its_return(site, messages):
+    site.rack.fault("node02", "data-disk-gone")
+    wait(site, 160)
+    assert faults(site) == [("storage-missing", "/srv/data")]
+    site.rack.clear("node02")
+    wait(site, 110)
+    assert headlines(messages) == [["PROBLEM node02: storage-missing"], ["RESOLVED node02: storage-missing /srv/data"]]
+
+
+def test_the_recipe_for_a_failed_unit(site, messages):
+    recipe = manual.commands("repair", "Fix a failed unit")
+    look, log, restart, look_again = (line.replace("node07", "node02").split()[1:] for line in recipe)
+    site.rack.fault("node02", "unit-failed")
+    assert site.cli(*look).code == 3
+    wait(site, 160)
+    assert headlines(messages) == [["PROBLEM node02: unit-failed"]]
+    done = site.cli(*look)
+    assert (done.code, "backup.service has failed" in done.out) == (1, True)
+    assert "Failed with result" in site.cli(*(word.replace("UNIT", "backup.service") for word in log)).out
+    site.rack.clear("node02")
+    assert site.cli(*(word.replace("UNIT", "backup.service") for word in restart)).code == 0
+    assert site.cli(*look_again).code == 0
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("fault", ["unit-failed", "unit-crash-loop", "data-disk-gone"])
+def test_a_node_with_such_a_fault_can_be_updated_and_that_raises_no_further_alert(site, messages, fault):
+    site.rack.fault("node02", fault)
+    wait(site, 300)
+    assert len(messages) == 1
+    assert update(site, 1).state is OperationState.DONE
+    wait(site, 200)
+    assert len(messages) == 1
+
+
+def test_the_gate_rejects_a_system_that_has_lost_a_file_system(site, messages):
+    before = system_of(site, "node02").current
+    site.rack.fault("node02", "update-loses-disk")
+    (row,) = update(site, 1).nodes
+    assert (row.error, "/srv/data" in row.message) == ("storage-missing", True), row.message
+    assert system_of(site, "node02").current == before
+    assert faults(site) == []
+
+
+@pytest.mark.slow
+def test_a_reboot_that_loses_a_disk_fails(site, messages):
+    operator = Operator(site)
+    machine = site.rack.rack.machines["node02"]
+    machine.on_system(lambda system: system is None and machine.faults.set("data-disk-gone"))
+    (row,) = operator.ended(operator.begin(operator.plan(RebootOrder(**QUICK), "node02"))).nodes
+    assert row.error == "storage-missing", row.message
