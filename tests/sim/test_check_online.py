@@ -1,13 +1,14 @@
-"""The online checklist over a simulated rack, with a PXE server of the test's own: all well, then faults by name."""
+"""The online checklist over a simulated rack, with a PXE server of the test's own: all well, then faults by name.
+
+It runs on the simulated clock, since the checks have timeouts of a few seconds, which a busy host would exceed.
+"""
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 import os
 import re
 import socket
-import threading
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -15,7 +16,8 @@ from typing import Any
 import pytest
 
 from plasmatui.model.checks import CHECKS
-from tests.support.site import Done, Site, site
+from tests.support.quicksite import quick_site
+from tests.support.site import Done, Site
 from tests.unit.checks.servers import BIOS, KERNEL, NETBOOT, Tftp, pe, serve_files
 
 SERVER = "127.77.0.10"
@@ -32,15 +34,13 @@ privileged = pytest.mark.skipif(os.getuid() != 0, reason="needs root: TFTP and D
 class PxeServer:
     """TFTP, HTTP and a taken DHCP port at `SERVER`; `files` are the TFTP server's, `root` the HTTP server's."""
 
-    def __init__(self, root: Path) -> None:
+    def __init__(self, root: Path, site: Site) -> None:
         self.root = root
         self.files = {"undionly.kpxe": BIOS, "ipxe-i386.efi": pe(0x14C), "ipxe.efi": pe(0x8664)}
         self._dhcp = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
         self._dhcp.bind((SERVER, 67))
         self.http = serve_files(root, SERVER)
-        self._loop = asyncio.new_event_loop()
-        threading.Thread(target=self._loop.run_forever, name="tftp", daemon=True).start()
-        asyncio.run_coroutine_threadsafe(Tftp(self.files).start(SERVER, 69), self._loop).result(5)
+        self._tftp = site.do(Tftp(self.files).start(SERVER, 69))
 
     def publish(self, boot: Path) -> None:
         """Put images and loaders where the inventory says, with the rendered script."""
@@ -58,17 +58,17 @@ class PxeServer:
         self.http.shutdown()
         self.http.server_close()
         self._dhcp.close()
-        self._loop.call_soon_threadsafe(self._loop.stop)
+        self._tftp.stop()
 
 
 @pytest.fixture(scope="module")
 def rack() -> Iterator[tuple[Site, PxeServer]]:
     with contextlib.ExitStack() as stack:
-        made = stack.enter_context(site(nodes=5, port=0, on=5))
+        made = stack.enter_context(quick_site(protocols=True, nodes=5, port=0, on=5))
         root = made.directory / "www"
         boot = root / "boot"
         boot.mkdir(parents=True)
-        pxe = PxeServer(root)
+        pxe = PxeServer(root, made)
         stack.callback(pxe.close)
         text = made.inventory.read_text()
         for old, new in (
@@ -87,16 +87,21 @@ def rack() -> Iterator[tuple[Site, PxeServer]]:
         yield made, pxe
 
 
+def check(made: Site, *options: str) -> Done:
+    """Only the test's own timeout limits the command, which waits in real time for the work of the engine."""
+    return made.cli("check", "--online", *options, limit=None)
+
+
 def results(done: Done) -> dict[str, dict[str, Any]]:
     assert done.code in (0, 1, 3), done.err
     return {each["id"]: each for each in done.json()["results"]}
 
 
 def test_a_simulated_rack_passes_as_it_is() -> None:
-    with site(nodes=3, port=0, on=3) as made:
+    with quick_site(protocols=True, nodes=3, port=0, on=3) as made:
         made.engine()
         made.consoles_open(3)
-        done = made.cli("check", "--online", "--json")
+        done = check(made, "--json")
         found = results(done)
         odd = {name: (each["state"], each["reason"]) for name, each in found.items() if each["state"] != "ok"}
         assert set(odd) - NEED_REDFISH - {"log-recent", "space-store", "space-journal", *NOT_SIMULATED} == set(), odd
@@ -106,16 +111,16 @@ def test_a_simulated_rack_passes_as_it_is() -> None:
             if found[name]["state"] != "ok":  # a server of another test's may listen
                 assert f"a simulated rack has no {what} server" in odd[name][1]
         made.rack.fault("node02", "kernel-missing")
-        told = results(made.cli("check", "--online", "--only", "http-kernel", "--json"))["http-kernel"]
+        told = results(check(made, "--only", "http-kernel", "--json"))["http-kernel"]
         assert (told["state"], "HTTP 404" in told["reason"]) == ("failed", True), told
 
 
 @privileged
 def test_a_healthy_rack_passes(rack: tuple[Site, PxeServer]) -> None:
     made, _ = rack
-    done = made.cli("check", "--online", "--json")
+    done = check(made, "--json")
     found = results(done)
-    assert set(found) == {check.id for check in CHECKS}
+    assert set(found) == {each.id for each in CHECKS}
     odd = {name: (each["state"], each["reason"]) for name, each in found.items() if each["state"] != "ok"}
     # Nothing booted yet, so that the servers' logs are empty; the rack names no boot service; and its
     # nodes open no connections.
@@ -127,7 +132,7 @@ def test_a_healthy_rack_passes(rack: tuple[Site, PxeServer]) -> None:
     ), odd
     assert not [each for each in odd.values() if each[0] in ("failed", "unknown")], odd
     assert done.code == 0
-    shown = made.cli("check", "--online", "--only", "quorum-margin", "--only", "tftp-loaders")
+    shown = check(made, "--only", "quorum-margin", "--only", "tftp-loaders")
     assert shown.code == 0
     assert "+ ok      tftp-loaders" in shown.out
     assert "3 loaders came" in shown.out
@@ -153,7 +158,7 @@ def test_faults_are_named_with_what_to_do(rack: tuple[Site, PxeServer]) -> None:
         ("node04", "install-flake-missing"),
     ):  # fmt: skip
         made.rack.fault(node, fault)
-    done = made.cli("check", "--online", "--json")
+    done = check(made, "--json")
     found = results(done)
     assert done.code == 3
     expected = {

@@ -39,7 +39,7 @@ LEFT_OUT = (
         "the simulated rack with the engine as a process, in real time",
         paths=_files(
             "sim",
-            """bad_days bench_end boot_service boot_watch check_online cluster_clients drill engine_killed full_disk
+            """bad_days bench_end boot_service boot_watch cluster_clients drill engine_killed full_disk
             health_watch new_rack own_commands past released_answers secrets_hunt tools_as_programs""",
         ),
     ),
@@ -52,7 +52,7 @@ LEFT_OUT = (
         paths=(
             TESTS / "unit/watch",
             TESTS / "unit/checks",
-            *_files("sim", "unattended"),
+            *_files("sim", "check_online unattended"),
             *_files("unit/bmc", "consoles discovery outages"),
             *_files("unit/bmc/redfish", "logs readings session tls vendors"),
         ),
