@@ -6,7 +6,7 @@ from typing import Final
 import msgspec
 
 from plasmatui import units
-from plasmatui.model.health import LOGIN_LOST, LOGIN_REFUSED, NODE_DOWN, PART_SILENCED, kind_of
+from plasmatui.model.health import LOGIN_LOST, LOGIN_REFUSED, NODE_DOWN, PART_SILENCED, kind_of, machine_word
 from plasmatui.model.node import Finding, NodeState
 from plasmatui.model.parts import Part, PartKind, Verdict
 from plasmatui.model.words import Power, Severity
@@ -89,6 +89,18 @@ def is_up(state: NodeState) -> bool:
     has_booted = state.stage is None or state.stage.outcome == "healthy"
     is_on = state.power.value is not Power.OFF and not state.runs_installer
     return is_on and has_booted and judge(state).verdict is not Verdict.DOWN
+
+
+def boot_fault(state: NodeState) -> Fault | None:
+    """Return the fault that says why a node's last boot has stopped, or None."""
+    if state.stage is None or state.stage.outcome != "stopped":
+        return None
+    failures = (fault for fault in judge(state).faults if fault.verdict is Verdict.FAILED and fault.part is None)
+    return next((fault for fault in failures if not _is_of_cluster_or_machine(fault.finding.id)), None)
+
+
+def _is_of_cluster_or_machine(id_: str) -> bool:
+    return bool(machine_word(id_)) or id_ in ("quorum-lost", "identity-mismatch", "service-silent", "service-unhealthy")
 
 
 def describe(finding: Finding, now: float) -> str:

@@ -15,19 +15,19 @@ class Run(msgspec.Struct, frozen=True, tag="run", tag_field="kind"):
         nodes: the nodes that it acts on, which need not be those with the problem. Empty if it takes none.
         options: the words after them.
         why: one sentence.
+        node_set: a short form of many `nodes`, such as "node[01-12]".
     """
 
     name: str
     nodes: tuple[str, ...] = ()
     options: tuple[str, ...] = ()
     why: str = ""
+    node_set: str = ""
 
     @property
     def line(self) -> str:
         """The command line without the word `plasmatui`."""
-        from plasmatui.inventory.ranges import fold
-
-        node_set = (fold(self.nodes),) if self.nodes else ()
+        node_set = (self.node_set or ",".join(self.nodes),) if self.nodes else ()
         return f"{self.name} {shlex.join((*node_set, *self.options))}".rstrip()
 
 

@@ -127,7 +127,7 @@ def find(lines: Sequence[str], stage: Stage | None) -> Failure | None:
 
 
 def _after_going_back(end: Ending, failure: Failure) -> Failure:
-    """Return a failure without the catalogue's advice to roll back, if the program has done that already."""
+    """Add to a failure that the program has rolled back already."""
     if failure.id != "activation-failed" or not end.went_back:
         return failure
     remedy = failure.remedy or _READ_ON

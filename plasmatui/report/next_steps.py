@@ -14,18 +14,18 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from plasmatui.inventory.ranges import fold
 from plasmatui.model.failed import FailedOperation
 from plasmatui.model.findingkind import Recipe
 from plasmatui.model.health import (
     IN_INSTALLER,
     KEEPS_RESTARTING,
     LOGIN_LOST,
-    NODE_DOWN,
-    POWER_LOST,
+    UNIT_FAILED,
     GroupState,
     kind_of,
 )
-from plasmatui.model.judgement import Fault, is_up, judge
+from plasmatui.model.judgement import Fault, boot_fault, is_up, judge
 from plasmatui.model.next_step import ByHand, NextStep, Run, Wait
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import BootOrder, OperationRecord, PowerOrder, RecoverOrder, UndrainOrder
@@ -40,18 +40,24 @@ NETWORK_ATTEMPT: Final = 360.0
 """Seconds for which firmware may try the network before its disk: PXE and HTTP, over IPv4 and IPv6, take a minute
 each."""
 
+RESET_AFTER_PANIC: Final = 40.0
+"""Seconds for which a kernel that has panicked may restart by itself. `panic=10` and `panic=30` are usual."""
+
 NEXT_READING: Final = 45.0
-"""Seconds after a repair within which monitoring has read the node again."""
+"""Seconds after a repair or a boot within which monitoring has read the node again."""
 
 DOWN: Final = Recipe("repair", "Bring back a node that is down")
 OLDER_GENERATION: Final = Recipe("repair", "Choose an older generation by hand")
 CONSOLE: Final = Recipe("repair", "Log in on the console")
+FAILED_UNIT: Final = Recipe("repair", "Fix a failed unit")
 RESCUE: Final = Recipe("repair", "Rescue a system")
 FAILED_UPDATE: Final = Recipe("symptoms", "An update has failed")
 FAILED_OPERATION: Final = Recipe("symptoms", "An order is refused, or does not go on")
 
+_VERDICTS: Final = tuple(Verdict)
 _OF_QUORUM: Final = ("quorum-lost", "quorum-at-risk")
-_OF_SERVICES: Final = ("service-silent", "service-unhealthy", "unit-failed")
+_OF_SSH: Final = ("ssh-refused", "ssh-lost", "ssh-timeout")
+_OF_SERVICES: Final = ("service-silent", "service-unhealthy", UNIT_FAILED)
 
 
 @dataclass(frozen=True)
@@ -107,8 +113,9 @@ class Situation:
         return next(iter(self.steps(row.node for row in failure.nodes)), None)
 
     def steps(self, nodes: Iterable[str] | None = None) -> list[NextStep]:
-        """Return the steps for these nodes or for all, each once. That for a lost majority is the first."""
-        names = self.states if nodes is None else nodes
+        """Return the steps for these nodes or for all, each once and the most urgent first."""
+        known = self.states.keys() if nodes is None else [node for node in nodes if node in self.states]
+        names = sorted(known, key=lambda node: _VERDICTS.index(judge(self.states[node]).verdict))
         steps = [step for step in map(self.next_step, names) if step is not None]
         steps.sort(key=lambda step: step != self._for_voters)
         return merged(steps)
@@ -148,17 +155,35 @@ class Situation:
     def _for_own(self, state: NodeState, faults: Sequence[Fault]) -> NextStep:
         """Return the step for the worst of a node's own faults."""
         fault = faults[0]
+        crashes = [each for each in faults if each.finding.id == KEEPS_RESTARTING]
+        if crashes and fault.verdict is not Verdict.DOWN and not self._has_stood_still(state):
+            return self._from_catalogue(state, crashes)  # its other faults follow from the restarts
         id_ = fault.finding.id
-        is_outage = fault.verdict is Verdict.DOWN or _is_of_boot(state, fault)
+        stopped = boot_fault(state)
+        is_outage = fault.verdict is Verdict.DOWN or fault == stopped
         if not is_outage and id_ not in _OF_SERVICES:
             return self._from_catalogue(state, faults)
         if (waiting := self._waiting(state)) is not None:
             return waiting
         if not state.holds_system:
             return self._for_blank(state, faults)
-        if _is_of_boot(state, fault) and (kind := kind_of(id_)) is not None and kind.recipe is not None:
-            return ByHand(fault.finding.cause, kind.recipe, (state.name,), then=_RECOVER.on(state.name, ""))
+        kind = None if stopped is None else kind_of(stopped.finding.id)
+        if stopped is not None and kind is not None and kind.recipe is not None:  # no other generation would help
+            return ByHand(stopped.finding.cause, kind.recipe, (state.name,), then=_RECOVER.on(state.name, ""))
         return self._for_outage(state)
+
+    def _has_stood_still(self, state: NodeState) -> bool:
+        """Whether its boot has stopped, and has not gone on by itself."""
+        if state.stage is None or state.stage.outcome != "stopped":
+            return False
+        return not any(self.now < end for end in self._ends_of_patience(state))
+
+    def _ends_of_patience(self, state: NodeState) -> list[float]:
+        """Return the Unix seconds until which a boot that has stopped may still go on by itself."""
+        ends = [panic.since + RESET_AFTER_PANIC for panic in filter(None, (state.finding("kernel-panic"),))]
+        if state.stage is not None and state.may_go_on_to_disk:
+            ends.append(state.stage.since + NETWORK_ATTEMPT)
+        return ends if state.holds_system else []
 
     def _waiting(self, state: NodeState) -> NextStep | None:
         """Return the step for a node on which something is under way, or None."""
@@ -170,17 +195,20 @@ class Situation:
         if stage is not None and state.power.value is not Power.OFF and not state.bmc.finding:
             if stage.outcome == "running" and self.now < stage.begin + BOOT:
                 return Wait(f"{state.name} is booting.", stage.begin + BOOT)
-            if state.may_go_on_to_disk and self.now < stage.since + NETWORK_ATTEMPT:
-                return Wait(f"The firmware of {state.name} may still go on to its disk.", stage.since + NETWORK_ATTEMPT)
-        last = max([state.power.since, *(each.end for each in state.attempts if each.succeeded)])
-        if state.attempts and self.now < last + NEXT_READING:
-            return Wait(f"Monitoring reads {state.name} again.", last + NEXT_READING)
+            if stage.outcome == "stopped" and not self._has_stood_still(state):
+                return Wait(f"The boot of {state.name} may still go on by itself.", max(self._ends_of_patience(state)))
+        changes = [attempt.end for attempt in state.attempts if attempt.succeeded]
+        if stage is not None and stage.outcome == "healthy" and state.power.value is not Power.OFF:
+            changes.append(stage.since)
+        next_reading = max(changes, default=0.0) + NEXT_READING
+        if self.now < next_reading:
+            return Wait(f"Monitoring has yet to read {state.name} again.", next_reading)
         return None
 
     def _for_outage(self, state: NodeState) -> NextStep:
         """Return the step for a node that holds a system, and does not do its work."""
         node = state.name
-        is_silent = any(map(state.finding, (NODE_DOWN, LOGIN_LOST))) or not is_up(state)
+        is_silent = not is_up(state) or bool(state.finding(LOGIN_LOST)) or self._was_unreachable(state)
         has_bmc = state.bmc.status is not BmcStatus.NONE and not state.bmc.finding
         if is_silent and not has_bmc:
             return _out_of_reach(state)
@@ -198,7 +226,7 @@ class Situation:
         if is_silent:
             last = ByHand(f"{node} stays silent. Look at its console, and check its network cable.", DOWN, (node,))
             return _first_untried(state, (_RECOVER, _POWER_CYCLE), f"{node} does not answer.", last)
-        last = ByHand(f"`recover` has not helped {node}. Read the journal of its units.", CONSOLE, (node,))
+        last = ByHand(f"`recover` has not helped {node}. Read the journal of its units.", FAILED_UNIT, (node,))
         if _is_cordoned(state):
             return _first_untried(state, (_UNDRAIN, _RECOVER), f"{node} is out of service.", last)
         return _first_untried(state, (_RECOVER,), f"A service of {node} does not work.", last)
@@ -208,7 +236,7 @@ class Situation:
         if (failure := self._failure_on(state.name)) is not None:
             return _retry(state, failure, _recipe_of(faults[0]))
         kind = kind_of(faults[0].finding.id)
-        if _is_of_boot(state, faults[0]) and not (kind and kind.command):
+        if faults[0] == boot_fault(state) and not (kind and kind.command):
             last = ByHand(faults[0].finding.cause, _recipe_of(faults[0]), (state.name,))
             return _first_untried(state, (_Repair(BootOrder().brief(), "boot"),), faults[0].finding.cause, last)
         return self._from_catalogue(state, faults)
@@ -235,9 +263,11 @@ class Situation:
         if (record := self.running.get(state.operation)) is not None:
             step = _while_running(record)
             return None if isinstance(step, Wait) else step
+        if state.in_rescue:
+            return _for_installer(state)
         failure = self._failure_on(node)
         is_left_behind = state.holds_system and not is_up(state) and not state.is_drained
-        if failure is not None and is_left_behind:
+        if failure is not None and (is_left_behind or self._was_unreachable(state)):
             return self._waiting(state) or self._for_outage(state)
         if _is_cordoned(state) and not state.is_drained and is_up(state):
             last = ByHand(f"`undrain` has not put {node} back into service.", FAILED_OPERATION, (node,))
@@ -248,6 +278,15 @@ class Situation:
             what = f"{node} runs its previous system again. Correct the configuration before the next update."
             return ByHand(what, FAILED_UPDATE, (node,))
         return _retry(state, failure, FAILED_OPERATION)
+
+    def _was_unreachable(self, state: NodeState) -> bool:
+        """Whether an operation has failed to reach a node, and nothing has since. A drained node has no finding."""
+        failure = self._failure_on(state.name)
+        if failure is None or not state.holds_system:
+            return False
+        is_silence = any(row.node == state.name and row.error in _OF_SSH for row in failure.nodes)
+        last_login = state.facts.system.at if state.facts.system is not None else 0.0
+        return is_silence and last_login < failure.end
 
     def _failure_on(self, node: str) -> FailedOperation | None:
         return self._last_failures.get(node)
@@ -270,7 +309,7 @@ def _for_all(same: Sequence[NextStep]) -> NextStep:
     first = same[0]
     nodes = tuple(dict.fromkeys(node for step in same if isinstance(step, Run) for node in step.nodes))
     if isinstance(first, Run) and nodes != first.nodes:
-        return replace(first, nodes=nodes, why="")
+        return replace(first, nodes=nodes, why="", node_set=fold(nodes))
     return first
 
 
@@ -288,13 +327,6 @@ def _may_vote(state: NodeState) -> bool:
 
 def _is_cordoned(state: NodeState) -> bool:
     return state.is_drained or state.is_draining or "cordoned" in state.flags
-
-
-def _is_of_boot(state: NodeState, fault: Fault) -> bool:
-    """Whether a fault is the reason why the node's last boot has not come up."""
-    has_stopped = state.stage is not None and state.stage.outcome == "stopped"
-    is_other = fault.part is not None or fault.finding.id in (KEEPS_RESTARTING, POWER_LOST, *_OF_QUORUM)
-    return has_stopped and fault.verdict is Verdict.FAILED and not is_other
 
 
 def _recipe_of(fault: Fault) -> Recipe:
@@ -321,7 +353,7 @@ def _for_installer(state: NodeState) -> NextStep:
         return ByHand(f"Finish the rescue of {node}.", RESCUE, (node,), then=_BOOT_DISK.on(node, ""))
     what = f"{node} does not boot from its disk. Check that the disk is there."
     last = ByHand(what, Recipe("repair", "Bring back a node that is in the installer"), (node,))
-    return _first_untried(state, (_BOOT_DISK,), f"{node} runs an installer.", last)
+    return _first_untried(state, (_RECOVER,), f"{node} runs an installer.", last)
 
 
 def _out_of_reach(state: NodeState) -> ByHand:
@@ -335,12 +367,15 @@ def _out_of_reach(state: NodeState) -> ByHand:
 
 
 def _retry(state: NodeState, failure: FailedOperation, recipe: Recipe) -> NextStep:
-    """Return the retry of a failed operation, unless that has failed too or would wipe a system."""
+    """Return the retry of a failed operation, unless that has failed too or would take a system away."""
     number = str(failure.number)
     retry = Run("ops retry", options=(number,), why=f"Operation {number} ({failure.words}) has failed.")
     what = f"Remove the cause that `plasmatui ops show {number}` names."
     if failure.wipes and state.holds_system:
         return ByHand(f"{state.name} still holds its system. {what}", recipe, (state.name,))
+    if failure.kind in ("boot", "power") and state.holds_system and is_up(state):
+        what = f"{state.name} runs its system. Retry operation {number} ({failure.words}) only if you still need it."
+        return ByHand(what, recipe, (state.name,))
     if failure.is_retry:
         return ByHand(f"Operation {number} has failed again. {what}", recipe, (state.name,), then=retry)
     return retry

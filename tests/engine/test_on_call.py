@@ -1,7 +1,6 @@
 """What a person on call is told, from the machines' answers to the hook."""
 
 import asyncio
-import random
 import re
 import time
 
@@ -9,10 +8,8 @@ import msgspec
 import pytest
 import pytest_asyncio
 
-from plasmatui.engine.health import rounds
 from plasmatui.engine.health.system_looks import SystemLooks
-from plasmatui.engine.process import news, notifier
-from plasmatui.inventory.ranges import expand, fold
+from plasmatui.inventory.ranges import fold
 from plasmatui.model.bmc import SensorReading
 from plasmatui.model.event import FindingRaised, HealthSeen, LifecycleChanged, OperationTouched, StageSeen
 from plasmatui.model.judgement import judge
@@ -22,7 +19,7 @@ from plasmatui.model.words import Health, Lifecycle, OperationState, Severity, S
 from plasmatui.report.glyphs import PLAIN
 from plasmatui.report.message import message
 from plasmatui.report.standing import standing
-from tests.support.watched import HEALTHY_POOLS, MEMBERS, Watched, headlines, supply
+from tests.support.watched import Watched, headlines, supply
 
 pytestmark = pytest.mark.simulated_time
 
@@ -263,79 +260,3 @@ def test_a_message_has_a_date_and_lines_that_fit_a_mail(letter):
     assert re.match(rb"plasmatui, cluster lab, \d{4}-\d\d-\d\d ", text)
     assert text.decode().count(letter) == 3000
     assert all(len(line) < 998 and not line.startswith(b"~") for line in text.splitlines())
-
-
-def toggle(site, machine, what):
-    """Break something, or repair it."""
-    if what == "machine":
-        site.set_alive(machine.node, alive=not machine.answers)
-    elif what == "sdx":
-        machine.pools = FAULTED_POOL if machine.pools == HEALTHY_POOLS else HEALTHY_POOLS
-    elif what == "zpool":
-        machine.hanging ^= {what}
-    elif what == "PS1":
-        machine.sensors[what] = supply(what, "critical" if machine.sensors[what].health == "ok" else "ok")
-    elif what == "PS2":
-        if machine.sensors.pop(what, None) is None:
-            machine.sensors[what] = supply(what)
-    elif what in MEMBERS:
-        machine.failed_disks ^= {what}
-    else:
-        machine.full ^= {what}
-
-
-def visible_faults(machine, before):
-    """What is really broken. What cannot be read stays as it was known `before`."""
-    if not machine.answers:
-        return before | {"node-down"}
-    broken = machine.failed_disks | machine.full
-    broken |= {name for name in ("PS1", "PS2") if machine.sensors.get(name) != supply(name)}
-    if machine.failed_disks:
-        broken.add("md1")
-    if machine.hanging:
-        return broken | {"zfs"} | (before & {"sdx"})
-    return broken if machine.pools == HEALTHY_POOLS else broken | {"sdx"}
-
-
-def add_up(messages, nodes):
-    """Return what a reader of these messages believes to be broken."""
-    believed = {node: set() for node in nodes}
-    for paragraph in "".join(messages).split("\n\n"):
-        head = re.match(r"([A-Z]+) (\S+): (\S+) ?(.*)", paragraph)
-        if head is None:
-            continue
-        word, names, finding, part = head.groups()
-        if word != "PROBLEM":
-            assert word == "RESOLVED"
-            for node in expand(names):
-                believed[node].remove(part or finding)
-            continue
-        for names, line in re.findall(r"(?m)^  (n\S+): (?:read \w+ ago: )?(.*)", paragraph):
-            part = {"node-down": finding, "disk-full": line.split()[-1]}.get(finding, line.split()[0].rstrip(":"))
-            for node in expand(names):
-                assert part == "md1" or part not in believed[node], f"told twice: {paragraph}"
-                believed[node].add(part)
-    return believed
-
-
-@pytest.mark.parametrize(("seed", "days"), [(1, 0.5), pytest.param(2, 30, marks=pytest.mark.slow)])
-async def test_the_messages_add_up_to_what_is_broken(site, monkeypatch, seed, days):
-    """Coarser ticks make a month affordable, and shorter waits after a relapse give it more quiet moments."""
-    monkeypatch.setattr(rounds, "TICK", 20.0)
-    monkeypatch.setattr(notifier, "TICK", 30.0)
-    monkeypatch.setattr(news, "STEADY", (0.0, 300.0, 600.0))
-    chance = random.Random(seed)
-    expected = {node: set() for node in site.rack}
-    end = time.monotonic() + days * 86400
-    while time.monotonic() < end:
-        for _ in range(chance.randint(1, 4)):
-            what = chance.choice(("machine", "sdx", "zpool", "PS1", "PS2", "sdc1", "sdd1", "/", "/srv"))
-            toggle(site, chance.choice(list(site.rack.values())), what)
-        if chance.random() < 0.4:
-            await asyncio.sleep(chance.uniform(0, 400))
-            site.stop()
-            await asyncio.sleep(chance.uniform(0, 600 * days))
-            await site.restart()
-        await asyncio.sleep(1800)
-        expected = {node: visible_faults(machine, expected[node]) for node, machine in site.rack.items()}
-        assert add_up(site.messages, site.rack) == expected

@@ -14,7 +14,7 @@ from plasmatui.engine.health.expected import disrupts_machine
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.memory import Memory
 from plasmatui.model.health import KEEPS_RESTARTING, RESTARTED
-from plasmatui.model.judgement import judge
+from plasmatui.model.judgement import boot_fault, judge
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import NodeRecord, OperationRecord
 from plasmatui.model.parts import Verdict
@@ -86,14 +86,15 @@ class Restarts:
 
     def observe(self, state: NodeState) -> None:
         """Note what a node shows between two logins."""
-        for fault in judge(state).faults:
-            if fault.finding.id == "kernel-panic":
-                self._panics[state.name] = fault.finding.cause
-            has_stopped = state.stage is not None and state.stage.outcome == "stopped"
-            is_outage = fault.verdict is Verdict.DOWN or (has_stopped and fault.verdict is Verdict.FAILED)
-            is_reported = time.time() - fault.finding.since >= REPORTED_OUTAGE
-            if is_outage and is_reported and fault.finding.id != KEEPS_RESTARTING:
-                self._explain(state.name)
+        if not state.findings:
+            return
+        if (panic := state.finding("kernel-panic")) is not None:
+            self._panics[state.name] = panic.cause
+        outages = [fault for fault in judge(state).faults if fault.verdict is Verdict.DOWN]
+        if (stopped := boot_fault(state)) is not None and not state.may_go_on_to_disk:
+            outages.append(stopped)
+        if any(time.time() - fault.finding.since >= REPORTED_OUTAGE for fault in outages):
+            self._explain(state.name)
 
     async def logged_in(self, host: Host, boot_id: str, *, should_run: bool) -> None:
         """Find out how the boot before has ended, if this is another one."""

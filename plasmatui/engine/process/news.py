@@ -14,8 +14,8 @@ from plasmatui.engine.health.expected import Expected
 from plasmatui.engine.health.machines import Machines
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.memory import Memory
-from plasmatui.model.health import IN_INSTALLER, LOGIN_LOST, NODE_DOWN, POWER_LOST, RESTARTED, machine_word
-from plasmatui.model.judgement import Fault, is_up, judge
+from plasmatui.model.health import IN_INSTALLER, LOGIN_LOST, NODE_DOWN, POWER_LOST, RESTARTED
+from plasmatui.model.judgement import Fault, boot_fault, is_up, judge
 from plasmatui.model.node import NodeState
 from plasmatui.model.parts import Verdict
 from plasmatui.model.words import BmcStatus, Health, Severity
@@ -164,7 +164,7 @@ class NewsDesk:
             # Kubernetes misses a node before we know that its machine is down.
             is_cut_off = state.bmc.finding in _SILENCES
             return PATIENCE if is_cut_off or self._may_elect_leader(subject.node) else 0.0
-        is_of_boot = not subject.part and not machine_word(subject.id) and subject.id not in _OF_BMC
+        is_of_boot = (fault := boot_fault(state)) is not None and fault.finding.id == subject.id
         return NETWORK_ATTEMPT if is_of_boot and state.may_go_on_to_disk else 0.0
 
     def _may_elect_leader(self, node: str) -> bool:
@@ -175,7 +175,11 @@ class NewsDesk:
 
     def _is_explained(self, subject: Subject) -> bool:
         state = self._store.states.get(subject.node)
-        return state is not None and any(subject.id in _EXPLAINS.get(each.id, ()) for each in state.findings)
+        if state is None:
+            return False
+        if subject.id in (NODE_DOWN, LOGIN_LOST, *_OF_SERVICES) and not state.bmc.finding and boot_fault(state):
+            return not state.may_go_on_to_disk
+        return any(subject.id in _EXPLAINS.get(each.id, ()) for each in state.findings)
 
     def _is_certain(self, subject: Subject) -> bool:
         """An operation causes and hides findings of what it disrupts, and a BMC that was not asked yet has none."""

@@ -5,8 +5,8 @@ findings:
     severity: error
     cause: The kernel panicked.
     remedy: >-
-      Read the console's lines before the panic. If the image has changed, boot the one before; if not, read `plasmatui
-      sel NODE`. With `panic=30` in the kernel's arguments, the machine restarts by itself after a panic.
+      Read the console's lines before the panic. If the system or image has changed, suspect that change; if not, read
+      `plasmatui sel NODE`. With `panic=30` in the kernel's arguments, the machine restarts by itself after a panic.
     seen: The console shows `Kernel panic - not syncing` for a reason other than the root file system or memory.
     example:
       - '[    4.100000] Kernel panic - not syncing: Attempted to kill init! exitcode=0x00000100'
@@ -119,7 +119,7 @@ findings:
     cause: The system stopped in emergency mode.
     remedy: >-
       Open the console (`plasmatui console NODE`) and read `journalctl -xb` and the failed unit. If root is locked, boot
-      with `systemd.journald.forward_to_console=1`. If the system was changed, select the one before in the boot menu.
+      with `systemd.journald.forward_to_console=1`. The cause may be any update since the node last booted.
     seen: >-
       After a unit failed, the console shows `You are in emergency mode`, or the shell prompt of the initial RAM disk.
     example:
@@ -314,11 +314,11 @@ findings:
 
   - id: filesystem-damaged
     severity: error
-    command: boot NODE
     cause: A file system on the machine's disk is damaged.
     remedy: >-
       Boot a rescue system (`plasmatui boot NODE`), check the disk (`smartctl -a`) and copy what matters. Then repair
       the file system with its `fsck` (XFS: `xfs_repair`).
+    recipe: {page: repair, heading: Rescue a system}
     seen: The kernel or `fsck` reports errors in a file system, and the boot does not go on.
     example:
       - '/dev/sda2: UNEXPECTED INCONSISTENCY; RUN fsck MANUALLY.'

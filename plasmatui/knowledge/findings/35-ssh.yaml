@@ -5,8 +5,8 @@ findings:
     severity: error
     cause: SSH refuses the connection or the key.
     remedy: >-
-      Check that the installer's image holds the public key of `ssh.key` in the inventory and that sshd runs: look at
-      the console.
+      Check on the console that the machine runs, and that sshd does. An installer's image must hold the public key of
+      `ssh.key` in the inventory.
     seen: The connection to port 22 is refused or dropped, the key is not accepted, or the host key is not known.
     example:
       - 'ssh to node07 (installer, 10.0.100.57 port 22): connection refused. Check that sshd runs there and can be reached'

@@ -32,6 +32,7 @@ findings:
     remedy: >-
       Put the node's disk first in the boot order: run `plasmatui bootdev bios NODE` and `plasmatui power cycle NODE`,
       and change the order in `plasmatui console NODE`. The node's own system needs no new installation.
+    recipe: {page: troubleshooting, heading: other-system}
     seen: >-
       The login prompt has another host's name, or another distribution greets, and nothing answers on SSH with the
       node's host key.
@@ -59,7 +60,8 @@ findings:
   - id: first-boot-timeout
     severity: error
     cause: The installed system did not come up in time.
-    remedy: Look at the console; boot the generation before, or the installer, and read `journalctl -b -1`.
+    remedy: >-
+      Look at the console. Once a system runs again, `journalctl -b -1` shows what this boot has waited for.
     seen: >-
       After the installation, neither a login prompt on the console nor SSH with the new host key appears within the
       limit.

@@ -39,11 +39,10 @@ findings:
     severity: error
     machine: power
     verdict: down
-    command: power on NODE
     cause: An installed node is off, and no order switched it off.
     remedy: >-
-      Look for the reason with `plasmatui sel NODE`, then `plasmatui power on NODE`. If it is meant to stay off, say so
-      with `plasmatui power off NODE`.
+      Look for the reason with `plasmatui sel NODE`. If it is meant to stay off, say so with `plasmatui power off NODE`.
+    recipe: {page: repair, heading: Bring back a node that is down}
     seen: >-
       The BMC says off, although the node was in the cluster and is neither drained nor in an operation that changes it.
       Orders of other tools and of engines on other hosts are not known.
@@ -252,7 +251,8 @@ findings:
   - id: quorum-lost
     severity: error
     cause: A raft group has lost its majority.
-    remedy: 'Bring voters back before anything else: power on what is off; no voter may be stopped now.'
+    remedy: >-
+      The missing voters must come back before anything else. Do not stop or restart a voter that still runs.
     seen: Fewer voters of a raft group are healthy than its majority needs.
     example:
       - 'chainfire: its majority is lost: 1 of 3 voters healthy'

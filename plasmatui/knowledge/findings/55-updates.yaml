@@ -3,9 +3,9 @@ about: Found by operations on installed nodes.
 findings:
   - id: activation-failed
     severity: error
-    command: rollback NODE
     cause: The new system could not be activated in full.
-    remedy: Look at the failed units with `systemctl status UNIT` on the node; go back with `plasmatui rollback NODE`.
+    remedy: >-
+      Look at the failed units with `systemctl status UNIT` on the node, and correct their configuration.
     seen: switch-to-configuration ends with status 4 or 100, or lists units that failed.
     example:
       - 'warning: the following units failed: plasmavmc.service'
@@ -106,9 +106,9 @@ findings:
 
   - id: not-recovered
     severity: error
-    command: console NODE
     cause: No repair that keeps the node's data has helped.
-    remedy: Read in the evidence what is wrong and what may help. If the node does not boot, choose an older generation on `plasmatui console NODE`, or start a rescue with `plasmatui boot NODE`.
+    remedy: >-
+      The evidence says what is still wrong with the node. Its data is untouched.
     seen: Every repair that deletes no data was tried, and the node is still unhealthy.
     example:
       - 'node02 is still unhealthy after reboot'

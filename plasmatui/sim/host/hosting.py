@@ -105,8 +105,7 @@ class Hosting(ABC):
         mount(self.disks, system)
         if system is not None:
             number = system.chosen if "grub-on-raid" in self.faults else system.next_boot()
-            unbootable = int(self.faults.number("generation-unbootable")) or max(system.generations)
-            self.host.broken = "generation-unbootable" in self.faults and number == unbootable
+            self.host.broken = self.has_wrong_mount(system, number)
             build = system.listed[number].build
             if "disk-behind-vmd" in self.faults and "vmd" not in build.drivers:
                 self.host.broken = True
@@ -117,6 +116,16 @@ class Hosting(ABC):
                 for service in system.booted.services:
                     system.units[service].stuck = True
         return replace(boot, host=self.host, reached=self.reached)
+
+    def has_wrong_mount(self, system: InstalledSystem, number: int) -> bool:
+        """Whether a generation stops in emergency mode. It passes a health gate that does not reboot."""
+        unbootable = int(self.faults.number("generation-unbootable")) or max(system.generations)
+        if "generation-unbootable" in self.faults and number == unbootable:
+            return True
+        if "unbootable-since" not in self.faults:
+            return False
+        first = self.faults.number("unbootable-since")
+        return all(each.build != system.listed[number].build for each in system.listed.values() if each.number < first)
 
     def reached(self, unit: str) -> None:
         """Handle a started unit. When sshd starts, the system answers, and the `on_host` callbacks are called."""

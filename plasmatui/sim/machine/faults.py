@@ -126,6 +126,7 @@ CATALOGUE: dict[str, FaultKind] = {
         FaultKind("lanzaboote", "the boot loader's default is always the newest generation (UEFI)"),
         FaultKind("other-linux", "the installed system is not NixOS"),
         FaultKind("generation-unbootable", "a generation stops in emergency mode; its number, 0 the newest", 0.0),
+        FaultKind("unbootable-since", "so do the systems that came with a generation or later; its number", 2.0),
         FaultKind("stalled", "the machine hangs in the middle of the initrd; percent", 50.0),
     )
 }

@@ -14,7 +14,7 @@ from plasmatui.sim.host.units import full_name
 
 async def _journalctl(call: Call) -> int:
     aliases = {"unit": "u", "follow": "f", "lines": "n", "output": "o", "since": "S", "boot": "b", "priority": "p",
-               "reverse": "r", "dmesg": "k", "until": "U"}  # fmt: skip
+               "reverse": "r", "dmesg": "k", "until": "U", "quiet": "q"}  # fmt: skip
     values = ("u", "n", "o", "S", "U", "p", "t", "output-fields", "after-cursor", "cursor", "g", "grep")
     options = Options(call.arguments, values, aliases=aliases)
     units = {full_name(name) for name in options.each("u")}

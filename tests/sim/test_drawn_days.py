@@ -1,0 +1,137 @@
+"""Days with operations and faults, judged by the simulated machines.
+
+quiet: without a fault, no operation fails, no alert is sent, and no BMC restarts a machine.
+complete: each fault that lasts is reported in time, whatever else runs, and `RESOLVED` is true.
+progress: when the faults stop, following the next steps brings every node back, without a wipe.
+
+PLASMATUI_DAYS=100-199 draws the days with these seeds. A failure prints its seed and its story.
+"""
+
+import os
+
+import pytest
+
+from tests.support.days.day import new_day
+from tests.support.days.site import Shape
+
+FIRST, _, LAST = os.environ.get("PLASMATUI_DAYS", "").partition("-")
+SEEDS = (
+    range(int(FIRST), int(LAST or FIRST) + 1)
+    if FIRST
+    else (9, 13, *(pytest.param(seed, marks=pytest.mark.many) for seed in (2, 8, 18)))
+)
+
+
+@pytest.mark.timeout(600)
+@pytest.mark.parametrize("seed", SEEDS)
+def test_drawn_day(seed):
+    with new_day(seed) as day:
+        day.story.draw()
+        day.finish()
+
+
+def alerts_of(day, node):
+    return [f"{alert.word} {alert.id}" for alert in day.site.alerts if alert.node == node]
+
+
+def steps_of(day):
+    return [step.get("command") or step.get("recipe") or "wait" for step in day.site.json("nodes")["next_steps"]]
+
+
+def test_node_that_waits_for_its_maintenance_window_is_monitored():
+    with new_day(1, Shape(has_window=True)) as day:
+        day.story.order("update @all")
+        day.story.wait(60)
+        day.story.mishap(day.story.loses_power, "node01")
+        day.story.mishap(lambda node: day.story.fault(node, "supply-failed"), "node02")
+        day.finish()
+        assert alerts_of(day, "node01")[0] == "PROBLEM power-lost"
+        assert alerts_of(day, "node02")[0] == "PROBLEM part-failed"
+
+
+@pytest.mark.many
+def test_only_a_persons_boot_is_a_rescue():
+    with new_day(1, Shape()) as day:
+        day.story.order("boot node01", "boot node01 --disk", "node01")
+        day.story.mishap(lambda node: day.story.fault(node, "system-disk-gone"), "node02")
+        day.finish()
+        assert alerts_of(day, "node01") == []
+        assert "PROBLEM in-installer" in alerts_of(day, "node02")
+
+
+@pytest.mark.many
+def test_recover_that_is_cancelled_in_the_installer_resolves_nothing():
+    with new_day(1, Shape()) as day:
+        site = day.site
+        day.story.mishap(day.story.no_longer_boots, "node01")
+        site.until(lambda: site.alerts, 300)
+        day.story.order("recover node01")
+        site.until(lambda: site.machines["node01"].host and site.machines["node01"].host.installer, 600, pause=1)
+        day.story.cancel()
+        day.story.wait(240)
+        assert alerts_of(day, "node01") == ["PROBLEM emergency-shell", "PROBLEM in-installer"]
+        day.finish()
+
+
+@pytest.mark.many
+def test_crashes_are_one_alert_and_then_one_lasting_fault():
+    with new_day(1, Shape()) as day:
+        day.story.fault("node01", "network-first")
+        day.story.mishap(lambda node: day.story.fault(node, "kernel-crashes=60"), "node01")
+        day.site.until(lambda: len(day.site.alerts) == 2, 900)
+        assert alerts_of(day, "node01") == ["PROBLEM restarted", "PROBLEM keeps-restarting"]
+        assert "Kernel panic" in day.site.alerts[0].text or "panicked" in day.site.alerts[0].text
+        assert "Rebooting in 10 seconds" in day.site.alerts[0].text
+        day.finish()
+
+
+@pytest.mark.many
+@pytest.mark.parametrize("without_bmc", [(), ("node01",)])
+def test_clean_reboot_by_the_nodes_administrator_is_no_crash_but_a_reset_is(without_bmc):
+    with new_day(1, Shape(without_bmc=without_bmc)) as day:
+        site = day.site
+        day.story.fault("node01", "network-first")
+        site.outside(site.machines["node01"].leave, "reboot")
+        day.story.wait(240)
+        assert site.alerts == []
+        day.story.mishap(day.story.resets, "node01")
+        site.until(lambda: site.alerts, 800)
+        assert alerts_of(day, "node01") == ["PROBLEM restarted"]
+
+
+@pytest.mark.many
+def test_restart_of_the_leader_raises_no_alert_for_the_other_voters():
+    with new_day(1, Shape(has_voters=True)) as day:
+        day.story.order("reboot @voter")
+        day.finish()
+        assert day.site.alerts == []
+
+
+def test_lost_majority_has_one_step_and_the_last_voter_is_left_alone():
+    with new_day(1, Shape(has_voters=True)) as day:
+        day.story.mishap(day.story.is_unplugged, "node01")
+        day.story.mishap(day.story.loses_power, "node02")
+        day.story.wait(40)
+        assert steps_of(day)[0] == "plasmatui power on node02"
+        assert day.site.json("nodes node03")["nodes"]["node03"]["next_step"]["command"] == "plasmatui power on node02"
+        day.finish()
+        assert day.site.machines["node03"].counters.boots == 0
+
+
+@pytest.mark.many
+def test_node_that_was_rolled_back_is_not_rolled_back_again():
+    with new_day(1, Shape()) as day:
+        day.story.mishap(lambda node: day.story.fault(node, "update-crash-loop"), "node01")
+        day.story.order("update node01")
+        ran = day.site.type("ops follow 1")
+        assert "Rolled back" in ran.out
+        assert "plasmatui rollback" not in ran.out + ran.err + day.site.type("ops show 1").out
+        assert steps_of(day) == ["plasmatui help symptoms an-update-has-failed"]
+
+
+@pytest.mark.many
+def test_one_recover_follows_several_updates_since_the_last_boot():
+    with new_day(1, Shape()) as day:
+        day.story.mishap(day.story.breaks_some_updates_ago, "node01")
+        day.finish()
+        assert sum("$ plasmatui recover" in line for line in day.site.story) == 1

@@ -1,0 +1,148 @@
+"""The invariants *quiet* and *complete*, checked all day against the machines."""
+
+from __future__ import annotations
+
+from plasmatui.model.words import OperationState
+from tests.support.days.truth import Harm, harms_of
+
+SAMPLE = 5.0
+
+DEADLINES = {
+    Harm.OUTAGE: 1200.0,
+    Harm.SERVICE: 300.0,
+    Harm.MIRROR: 800.0,
+    Harm.POWER_SUPPLY: 360.0,
+    Harm.BMC: 300.0,
+    Harm.CRASHES: 1500.0,
+    Harm.DATA_DISK: 800.0,
+    Harm.UNIT: 920.0,
+    Harm.UNIT_LOOP: 920.0,
+}
+"""Seconds within which an alert must have been sent: the times that the manual gives, and two minutes to send it."""
+
+_OF_SERVICES = {"service-silent", "service-unhealthy"}
+ALERTS = {
+    Harm.SERVICE: {*_OF_SERVICES, "unit-failed"},
+    Harm.MIRROR: {"mirror-degraded"},
+    Harm.POWER_SUPPLY: {"part-failed"},
+    Harm.BMC: {"bmc-unreachable", "node-down"},
+    Harm.CRASHES: {"keeps-restarting"},
+    Harm.DATA_DISK: {"storage-missing"},
+    Harm.UNIT: {"unit-failed"},
+    Harm.UNIT_LOOP: {"unit-failed"},
+}
+"""The ids that report a harm. An outage has as many as a boot has ways to fail."""
+
+_OF_PARTS = {"mirror-degraded", "part-failed", "storage-missing", "unit-failed"}
+_NO_OUTAGES = {"restarted", "quorum-lost", "bmc-unreachable", *_OF_PARTS}
+_OF_OUTAGES = {"node-down", "power-lost", "login-lost", "in-installer", "emergency-shell", "kernel-panic"}
+
+
+class Judge:
+    """Attributes:
+    failures: the violations so far, each once.
+    hit: the nodes to which the day has done something bad.
+    away: the nodes that their owner has drained, switched off or booted for a rescue.
+    has_held: the owner has held an operation, which is reported like any that waits for a person.
+    """
+
+    def __init__(self, site):
+        self._site = site
+        self.failures = {}
+        self.hit = set()
+        self.away = set()
+        self.has_held = False
+        self._visible_since = {}
+        self._last_well = {}
+        self._judged = len(site.alerts)
+        self._alerted_at = {}
+        site.every(SAMPLE, self._sample)
+
+    def fail(self, invariant, text):
+        if (invariant, text) not in self.failures:
+            self.failures[invariant, text] = self._site.now
+            self._site.note(f"NOT {invariant.upper()}: {text}")
+
+    def _sample(self):
+        for node in self._site.machines:
+            harms = harms_of(self._site, node)
+            for harm in Harm:
+                if harm not in harms:
+                    self._last_well[node, harm] = self._site.now
+                if harm in harms and self._is_visible(node, harm, harms):
+                    self._check_reported(node, harm)
+                else:
+                    self._visible_since.pop((node, harm), None)
+        for alert in self._site.alerts[self._judged :]:
+            self._check_alert(alert)
+        self._judged = len(self._site.alerts)
+
+    def is_waiting(self):
+        """Whether a harm has neither been reported nor reached its deadline."""
+        now = self._site.now
+        return any(
+            not self._is_reported(node, harm) and now - since <= DEADLINES[harm] + SAMPLE
+            for (node, harm), since in self._visible_since.items()
+        )
+
+    def _is_visible(self, node, harm, harms):
+        """Whether anybody could know of the harm, and nobody has meant it."""
+        site = self._site
+        if site.terminal.engine is None or self._is_disrupted(node):
+            return False
+        faults = site.machines[node].faults.names()
+        if harm in (Harm.BMC, Harm.POWER_SUPPLY):
+            is_bmc_well = not any(fault.startswith(("bmc-", "machine-down")) for fault in faults)
+            can_be_read = harm is Harm.BMC or (is_bmc_well and site.machines[node].powered)
+            return node not in site.shape.without_bmc and can_be_read
+        if node in self.away:
+            return False
+        accepts_login = not any(fault.startswith("ssh-") for fault in faults)
+        has_run_lately = site.now - self._last_well.get((node, Harm.OUTAGE), 0.0) < 400
+        is_up = has_run_lately if harm is Harm.CRASHES else Harm.OUTAGE not in harms
+        return harm is Harm.OUTAGE or (accepts_login and is_up)
+
+    def _is_disrupted(self, node):
+        store = self._site.terminal.engine._store
+        row = store.operations.row(store.states[node].operation, node)
+        return row is not None and row.state is OperationState.RUNNING and row.disturbed
+
+    def _is_reported(self, node, harm):
+        standing = self._site.standing_alerts(node)
+        if harm is Harm.OUTAGE:  # the end of an operation's problem is never sent, so it stands for none
+            return any(id_ not in _NO_OUTAGES and not id_.endswith(" failed") for id_ in standing)
+        is_held = any(id_.endswith(" held") for id_ in standing)
+        is_down = not standing.isdisjoint(_OF_OUTAGES)
+        return not standing.isdisjoint(ALERTS[harm]) or (harm is Harm.SERVICE and (is_held or is_down))
+
+    def _check_reported(self, node, harm):
+        since = self._visible_since.setdefault((node, harm), self._site.now)
+        if self._site.now - since > DEADLINES[harm] and not self._is_reported(node, harm):
+            self.fail("complete", f"{node} {harm.value}, and no alert says so")
+
+    def _check_alert(self, alert):
+        if alert.word == "PROBLEM":
+            self._alerted_at.setdefault((alert.node, alert.id), alert.at)
+            is_of_site = alert.id.startswith(("operation", "quorum-", "service-", "peer-"))
+            if alert.id.endswith(" held") and self.has_held:
+                return
+            if alert.node not in self.hit and not (is_of_site and self.hit):
+                self.fail("quiet", f"{alert.node} is well, and gets the alert {alert.id}")
+            return
+        alerted_at = self._alerted_at.pop((alert.node, alert.id), 0.0)
+        harms = [harm for harm, ids in ALERTS.items() if alert.id in ids]
+        for harm in [Harm.OUTAGE] if alert.id in _OF_OUTAGES else harms:
+            # The harm may have ended while its alert was still being collected.
+            was_well = self._last_well.get((alert.node, harm), 0.0) >= alerted_at - 120
+            is_renamed = harm is Harm.SERVICE and self._is_reported(alert.node, harm)
+            if alert.word == "RESOLVED" and not was_well and not is_renamed:
+                self.fail("complete", f"{alert.id} is said to be resolved, but {alert.node} still {harm.value}")
+
+    def check_day_without_faults(self, ordered_at_bmcs):
+        """`ordered_at_bmcs`: the nodes for which the owner has given a command that uses the BMC."""
+        for record in self._site.terminal.operations().values():
+            if record.state is OperationState.FAILED:
+                self.fail("quiet", f"operation {record.number} has failed without a fault")
+        for node, machine in self._site.machines.items():
+            if machine.counters.orders and node not in ordered_at_bmcs:
+                self.fail("quiet", f"the BMC has restarted {node} without a fault")

@@ -1,0 +1,210 @@
+"""The site of a drawn day: a rack and an engine on the simulated clock, a terminal, and the hook `notify`."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import logging
+import re
+import shlex
+import signal
+import time
+import traceback
+from dataclasses import dataclass
+
+import pytest
+
+from plasmatui.base import process
+from plasmatui.engine.boots import boots, watch
+from plasmatui.engine.process import meter, standstill
+from plasmatui.inventory.ranges import expand
+from plasmatui.inventory.windows import DAYS
+from plasmatui.sim.machine.machine import Phase
+from plasmatui.watch.sources import file as log_files
+from tests.support.plainhttp import drop_tls
+from tests.support.quicksite import quick_site
+from tests.support.walk.terminal import Terminal
+
+SERVICES = ("chainfire", "iam")
+"""One with a raft group and one without. More would only cost time."""
+
+HOUSEKEEPING = ((log_files, "QUIET_TICK"), (meter, "INTERVAL"), (standstill, "PACE"), (watch, "KEEP"), (boots, "LOOK"))
+"""Intervals of a fraction of a second, which are half of an idle engine's work. No verdict depends on them."""
+
+
+@dataclass(frozen=True)
+class Shape:
+    """What kind of site it is.
+
+    Attributes:
+        has_voters: three voters with services. Otherwise two nodes without services, as `setup` makes them.
+        without_bmc: the nodes that have neither a BMC nor a console.
+        is_installed_by_us: the last node is blank at first. All others are found running.
+        has_window: the maintenance window opens in three days.
+    """
+
+    has_voters: bool = False
+    without_bmc: tuple[str, ...] = ()
+    is_installed_by_us: bool = False
+    has_window: bool = False
+
+    @property
+    def nodes(self):
+        return ("node01", "node02", "node03") if self.has_voters else ("node01", "node02")
+
+
+@dataclass(frozen=True)
+class Alert:
+    """One paragraph of a message to the hook, for one node. `word`: PROBLEM, RESOLVED and so on."""
+
+    at: float
+    word: str
+    node: str
+    id: str
+    text: str
+
+
+@dataclass(frozen=True)
+class Ran:
+    code: int
+    out: str
+    err: str
+
+
+@contextlib.contextmanager
+def open_site(shape, seed):
+    with pytest.MonkeyPatch.context() as patch:
+        drop_tls(patch)
+        for module, name in HOUSEKEEPING:
+            patch.setattr(module, name, 2.0)
+        count = len(shape.nodes)
+        rack = {"nodes": count, "on": count - shape.is_installed_by_us, "voters": 3 if shape.has_voters else 1}
+        with quick_site(**rack, seed=seed, speed=1.0, protocols=True) as quick:
+            quick.inventory.write_text(_inventory(quick.inventory.read_text(), shape))
+            site = Site(quick, shape, patch)
+            try:
+                site.open()
+                yield site
+                quick.stop_engine()  # one that is killed leaves the threads of pyghmi waiting
+            finally:
+                quick.stop_engine(signal.SIGKILL)
+
+
+def _inventory(text, shape):
+    if shape.has_voters:
+        text = re.sub(r"(voter: true, services: ).*\]", rf"\1[{', '.join(SERVICES)}]", text)
+    else:
+        text = re.sub(r"(?m)^(profiles|services):\n(  .*\n)+|^    profile:.*\n", "", text)
+    for node in shape.without_bmc:
+        text = re.sub(rf"(?m)^(  {node}:\n(?:    .*\n)*?)    bmc: .*\n", r"\1", text)
+    if shape.has_window:
+        window = f"{DAYS[(time.localtime().tm_wday + 3) % 7]} 02:00-04:00"
+        text = text.replace("policy: {", f"policy: {{windows: ['{window}'], ")
+    return text + "hooks: {notify: ['true']}\n"
+
+
+class Site:
+    """Attributes:
+    story: what has happened so far, one line each.
+    alerts: what the hook has got.
+    crashes: errors that the product has logged or raised.
+    """
+
+    def __init__(self, quick, shape, patch):
+        self.quick = quick
+        self.shape = shape
+        self.terminal = Terminal(quick, patch, lambda _: None)
+        self.rack = quick.rack.rack
+        self.machines = self.rack.machines
+        self.story, self.alerts, self.crashes = [], [], []
+        patch.setattr(process, "failure_of", self._hook)
+        handler = logging.Handler(logging.ERROR)
+        handler.emit = lambda line: self._crashed(line.getMessage(), line.exc_info and line.exc_info[1])
+        patch.setattr(logging.getLogger("plasmatui"), "handlers", [handler])
+        patch.setattr(logging.getLogger("plasmatui"), "propagate", False)
+        quick._loop.set_exception_handler(lambda _, why: self._crashed(why["message"], why.get("exception")))
+
+    def open(self):
+        self.quick.engine()
+        time.sleep(20)
+        if self.shape.is_installed_by_us:
+            node = self.shape.nodes[-1]
+            assert self.type(f"provision {node} --confirm {node}").code == 0, self.story
+        for node in self.shape.without_bmc:  # only a first login shows that such a machine has a system
+            assert self._run(f"reboot {node} --plan").code == 0
+        time.sleep(30)
+
+    def _crashed(self, where, error):
+        self.crashes.append(f"{where}\n{''.join(traceback.format_exception(error))[-1500:] if error else ''}")
+
+    async def _hook(self, argv, *, timeout, stdin=b""):
+        for paragraph in stdin.decode().split("\n\n"):
+            if head := re.match(r"([A-Z]+) (\S+): (operation \d+ \w+|\S+)", paragraph):
+                self.note(f"ALERT {paragraph.strip()[:600]}")
+                self.alerts += [Alert(self.now, head[1], node, head[3], paragraph) for node in expand(head[2])]
+        return ""
+
+    @property
+    def now(self):
+        return self.quick.passed
+
+    def note(self, text):
+        self.story.append(f"{self.now:6.0f} " + text.replace("\n", "\n       "))
+
+    def standing_alerts(self, node):
+        """Return the ids of the node's problems that the hook has got, and whose end it has not."""
+        standing = set()
+        for alert in self.alerts:
+            if alert.node == node:
+                standing = standing | {alert.id} if alert.word == "PROBLEM" else standing - {alert.id}
+        return standing
+
+    def every(self, seconds, call):
+        """Call a function at intervals, also while a command runs."""
+        loop = self.quick._loop
+
+        def again():
+            loop.call_later(seconds, again, context=loop.outside.copy())
+            call()
+
+        again()
+
+    def until(self, is_reached, seconds, pause=5.0):
+        end = self.now + seconds
+        while not is_reached() and self.now < end:
+            time.sleep(pause)
+
+    def type(self, line):
+        """Run a command line without the word `plasmatui`."""
+        self.note(f"$ plasmatui {line}")
+        ran = self._run(line)
+        last_lines = [each[:400] for each in (ran.err + ran.out).splitlines() if each.strip()][-4:]
+        self.note("\n".join((f"exit code {ran.code}", *last_lines[: 4 * bool(ran.code)])))
+        return ran
+
+    def json(self, line):
+        return json.loads(self._run(f"{line} --json").out or "{}")
+
+    def _run(self, line):
+        code, *streams = self.terminal.type(shlex.split(line), 7200.0)
+        return Ran(code, *(text.replace(f" -i {self.quick.inventory}", "") for text in streams))
+
+    def operations(self):
+        """Return the records of the operations that have not ended."""
+        return [self.quick._engines.record(number) for number in self.terminal.running()]
+
+    def outside(self, call, *arguments):
+        """Do something to the rack, as no part of the engine."""
+
+        async def run():
+            return call(*arguments)
+
+        return self.quick.do(run())
+
+    def system(self, node):
+        """Return the system on the node's disks, also if it does not run."""
+        return next((disk.system for disk in self.machines[node].disks if disk.system is not None), None)
+
+    def runs(self, node):
+        machine = self.machines[node]
+        return machine.phase is Phase.UP and machine.system is not None
