@@ -216,6 +216,7 @@ class _NothingError(Exception):
 def _compared(path: Path) -> tuple[Prepared, Path, tuple[Compared, ...], bool]:
     """Render the current inventory file and compare the result with the deployed files. Raises _NothingError."""
     from plasmatui.checks.host import is_here
+    from plasmatui.flake.output import OUTPUTS
     from plasmatui.pxe.render.drift import compare, is_rendered, read_deployed
     from plasmatui.pxe.render.quoting import RefusedError
     from plasmatui.pxe.render.rendering import ImagesError, expected, prepare, script_path
@@ -234,7 +235,7 @@ def _compared(path: Path) -> tuple[Prepared, Path, tuple[Compared, ...], bool]:
                 f"{directory} is not a directory. Correct `pxe.deployed`, or run `plasmatui render -o {directory}`"
             )
         script = directory / f"{'server/' if is_rendered(directory) else ''}{script_path(prepared.site)}"
-        files, images = expected(prepared, read_deployed(script) or "", deployed=(directory,))
+        files, images = expected(prepared, read_deployed(script) or "", deployed=(directory,), outputs=OUTPUTS)
         return prepared, directory, compare(files, directory), images
     except InventoryError as error:
         raise _NothingError(f"the inventory cannot be rendered: {error}") from None

@@ -16,6 +16,8 @@ from plasmatui.flake.own_flake import FLEET, converted
 from plasmatui.flake.records import Record, read_record
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.renames import Machine, identify, machines_of
+from plasmatui.pxe.render.earlier import Kept
+from plasmatui.pxe.render.earlier import text_of as text_of
 from plasmatui.pxe.render.quoting import GENERATED
 
 FIRST_RELEASE = "26.11"
@@ -27,7 +29,6 @@ PLANNED = "# plasmatui-layout: planned\n"
 """Marks a node's `disko.nix` until the node is installed. Earlier versions wrote no mark, so all their nodes count as
 installed."""
 
-_LONGEST = 1 << 20
 _RELEASE = re.compile(r"(?m)^[^#\n]*?nixos-(\d\d\.\d\d)\b")
 STATE_VERSION = re.compile(r'(?<!# )\bsystem\.stateVersion = "(\d\d\.\d\d)"')
 _MAC = re.compile(r'"((?:[0-9a-f]{2}:){5}[0-9a-f]{2})"')
@@ -137,16 +138,10 @@ def was_rendered(directory: Path) -> bool:
     return any(has_header(directory / name) for name in names) or bool(read_record(directory).digests)
 
 
+def replaced_flake(inventory: Inventory, kept: Kept) -> Path | None:
+    """Return the directory of the flake whose `flake.nix` and installed layouts stay."""
+    return next(filter(was_rendered, kept.flakes), inventory.flake_directory)
+
+
 def has_header(path: Path) -> bool:
     return text_of(path).startswith(f"# {GENERATED}")
-
-
-def text_of(path: Path) -> str:
-    """Return the exact text of a deployed file, or "" if it cannot be read."""
-    try:
-        if not path.is_file():  # a pipe would block
-            return ""
-        with path.open(encoding="utf-8", errors="surrogateescape", newline="") as file:
-            return file.read(_LONGEST)
-    except OSError:
-        return ""

@@ -5,7 +5,7 @@ from __future__ import annotations
 import itertools
 import os
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
@@ -29,7 +29,6 @@ from plasmatui.model.system import EditConflictError
 from plasmatui.pxe.render.earlier import find_kept
 from plasmatui.pxe.render.files import WriteError, rendered_in, write
 from plasmatui.pxe.render.output import File
-from plasmatui.pxe.render.site import make_site
 from plasmatui.text import clean_line
 from plasmatui.units import first_few
 
@@ -87,8 +86,7 @@ def files_of(inventory: Inventory, installed: Mapping[str, str]) -> dict[str, st
     """Return the flake's files by path, and write nothing. Arguments and errors: see `generate_again`."""
     inventory = with_recorded_network(inventory, place_of(inventory))
     kept = find_kept(inventory, [place_of(inventory)])
-    kept = replace(kept, flake=kept.flake or place_of(inventory))  # the inventory does not name a new flake yet
-    return node_configs.flake(inventory, make_site(inventory), kept, installed)
+    return node_configs.flake(inventory, kept, installed, place_of(inventory))
 
 
 def draft_of(inventory: Inventory, installed: Mapping[str, str]) -> Draft:

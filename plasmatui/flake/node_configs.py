@@ -11,7 +11,7 @@ from pathlib import Path
 
 from plasmatui.flake.boot_network import with_recorded_network
 from plasmatui.flake.console_password import SALT_PREFIX
-from plasmatui.flake.deployed import INPUTS, PLANNED, Deployed, imports_of, look
+from plasmatui.flake.deployed import INPUTS, PLANNED, Deployed, imports_of, look, replaced_flake
 from plasmatui.flake.node_disks import installed_layout, name_of_layout, wanted_layout
 from plasmatui.flake.node_networks import networkd
 from plasmatui.flake.own_flake import FLEET
@@ -26,7 +26,7 @@ from plasmatui.pxe.render.fingerprints import SCRIPT as FINGERPRINTS
 from plasmatui.pxe.render.ipxe import RESCUE
 from plasmatui.pxe.render.nix import Value, to_nix
 from plasmatui.pxe.render.quoting import NIX, Quoted, fill, header
-from plasmatui.pxe.render.site import Site
+from plasmatui.pxe.render.site import image_profiles, require_builtin_address
 from plasmatui.text import clean_line
 
 SECRETS = "/etc/nixos/secrets"
@@ -48,21 +48,30 @@ def nodes_of(inventory: Inventory) -> tuple[Node, ...]:
 
 
 def flake(
-    inventory: Inventory, site: Site, kept: Kept | None = None, installed: Mapping[str, str] | None = None
+    inventory: Inventory,
+    kept: Kept | None = None,
+    installed: Mapping[str, str] | None = None,
+    new_place: Path | None = None,
 ) -> dict[str, str]:
     """Return the flake's files by path. Without `kept`, they keep what those of the inventory's flake did.
 
     Args:
         installed: the `disko.nix` of nodes that are installed with it, whatever the deployed flake has; "" for the
             layout of the inventory.
+        new_place: the directory of a flake that the inventory does not name yet.
+
+    Raises:
+        SiteError: the nodes would lose the addresses that the built-in servers gave them.
     """
     kept, installed = kept or find_kept(inventory, ()), installed or {}
-    inventory = with_recorded_network(inventory, kept.flake)
+    directory = replaced_flake(inventory, kept) or new_place
+    inventory = with_recorded_network(inventory, directory)
+    require_builtin_address(inventory.pxe)
     nodes = nodes_of(inventory)
-    deployed = look(kept.flake)
+    deployed = look(directory)
     folders = deployed.folders(inventory)
-    profiles = tuple(dict.fromkeys((*site.profiles, RESCUE)))
-    marked = header(NIX, site.source, "nodes, profiles, networks and services")
+    profiles = tuple(dict.fromkeys((*image_profiles(inventory), RESCUE)))
+    marked = header(NIX, inventory.path.name, "nodes, profiles, networks and services")
     lists: dict[str, Value] = {
         "nodes": [node.name for node in nodes],
         "profiles": list(profiles),
@@ -80,9 +89,7 @@ def flake(
         mark = "" if node.name in installed else PLANNED
         own = installed_layout(node, installed.get(node.name, deployed.layouts.get(folders[node.name], "")))
         layouts[node.name] = own or marked + mark + wanted_layout(inventory, node)
-        configuration = _configuration(
-            inventory, site, node, layouts[node.name], deployed, kept, known_as=folders[node.name]
-        )
+        configuration = _configuration(inventory, node, layouts[node.name], deployed, kept, known_as=folders[node.name])
         files[f"nodes/{node.name}/configuration.nix"] = configuration
     files |= {f"nodes/{name}/disko.nix": text for name, text in layouts.items()}
     for path in imports_of(*layouts.values()):
@@ -145,7 +152,7 @@ def _has_module(inventory: Inventory, service: str, kept: Kept) -> bool:
 
 
 def _configuration(
-    inventory: Inventory, site: Site, node: Node, disko: str, deployed: Deployed, kept: Kept, *, known_as: str
+    inventory: Inventory, node: Node, disko: str, deployed: Deployed, kept: Kept, *, known_as: str
 ) -> str:
     layout = name_of_layout(disko) or layout_of(inventory, node)
     arm = bool(_systems(inventory, (node,)).get(node.name))
@@ -161,7 +168,7 @@ def _configuration(
         NIX,
         "configuration.nix.j2",
         _TEMPLATES,
-        header=header(NIX, site.source, "nodes, profiles, networks and services"),
+        header=header(NIX, inventory.path.name, "nodes, profiles, networks and services"),
         node=node,
         yields=yields,
         preference=Quoted("preference" if yields else "lib.mkDefault"),

@@ -22,9 +22,9 @@ from plasmatui.inventory.secrets import SecretError
 from plasmatui.nix.disks.disks import LINKS_ARGV, LSBLK_ARGV, SMALLEST, lasting_name, parse_disks
 from plasmatui.nix.tools import OutputError
 from plasmatui.paths import is_there, make_private
+from plasmatui.pxe.render.earlier import find_kept, flake_notices
 from plasmatui.pxe.render.files import MANIFEST, WriteError
-from plasmatui.pxe.render.output import Request
-from plasmatui.pxe.render.rendering import prepare
+from plasmatui.pxe.render.rendering import prepare_for_flake
 from plasmatui.setup.files import Files
 from plasmatui.text import clean_line
 
@@ -69,15 +69,15 @@ def generate(files: Files, *, emergency_access: bool = False, new_password: bool
     Raises:
         InventoryError, RefusedError, WriteError, KeyFileError, OSError
     """
-    prepared = prepare(files.inventory)
-    keys = login_keys(prepared.inventory)
-    kept = Request(prepared.inventory, prepared.site).replacing(files.flake).notices(("flake",))
+    inventory = prepare_for_flake(files.inventory)
+    keys = login_keys(inventory)
+    kept = list(flake_notices(inventory, find_kept(inventory, [files.flake])))
     files.claim(files.flake, files.flake.parent / MANIFEST)
     is_new = not was_rendered(files.flake) and not is_there(files.flake / "flake.nix")
     notes = []
     if is_new or emergency_access or new_password:
         notes.append(_write_console_password(files, renew=new_password))
-    notes += generate_again(prepared.inventory, replace_edits=True)
+    notes += generate_again(inventory, replace_edits=True)
     if not is_there(authorized := files.flake / "authorized_keys"):
         write_atomic(authorized, "".join(f"{key}\n" for key in keys).encode(), 0o644)
         with contextlib.suppress(OSError):  # the notes say so already

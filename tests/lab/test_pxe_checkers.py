@@ -14,11 +14,12 @@ from typing import Any
 
 import pytest
 
+from plasmatui.flake.output import render
 from plasmatui.inventory.loader import load
 from plasmatui.pxe.render.checkers import check
 from plasmatui.pxe.render.dnsmasq import HOSTS
 from plasmatui.pxe.render.nix import to_nix
-from plasmatui.pxe.render.output import DHCP, File, Request, render
+from plasmatui.pxe.render.output import DHCP, File, Request
 from plasmatui.pxe.render.quoting import RefusedError
 from plasmatui.pxe.render.site import make_site
 from tests.support.pxe_clients import INVENTORY

@@ -11,12 +11,13 @@ from typing import Any
 import pytest
 
 from plasmatui.flake.generated import generate_again
+from plasmatui.flake.output import render
 from plasmatui.inventory.catalogue import DISK_LAYOUTS
 from plasmatui.inventory.loader import TFTP_SERVERS, load
 from plasmatui.nix.configuration import configuration_argv, parse_configuration
 from plasmatui.nix.flake import Location
 from plasmatui.nix.hardware import Card, Hardware, module
-from plasmatui.pxe.render.output import DHCP, Request, render
+from plasmatui.pxe.render.output import DHCP, Request
 from plasmatui.pxe.render.site import make_site
 from tests.support.pxe_clients import INVENTORY
 from tests.support.released_flakes import released_site, replace_in

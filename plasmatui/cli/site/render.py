@@ -104,7 +104,8 @@ def _request(
     inventory: Inventory, site: Site, only: tuple[str, ...], images: Path | None, pending: str | None
 ) -> Request:
     from plasmatui.cli.sets import pick
-    from plasmatui.pxe.render.output import OF_OWN_SERVERS, OUTPUTS, Request
+    from plasmatui.flake.output import OUTPUTS
+    from plasmatui.pxe.render.output import OF_OWN_SERVERS, Request
 
     unknown = [name for name in only if name not in OUTPUTS]
     if unknown:
@@ -126,7 +127,7 @@ def _replaced(inventory: Inventory, site: Site, *named: Path | None) -> list[Pat
 
 
 def _render(request: Request, only: tuple[str, ...]) -> tuple[File, ...]:
-    from plasmatui.pxe.render.output import render as render_files
+    from plasmatui.flake.output import render as render_files
     from plasmatui.pxe.render.quoting import RefusedError
 
     try:
@@ -219,11 +220,11 @@ def _print(
 
 
 def _print_left_to_the_site(request: Request) -> None:
-    from plasmatui.flake.deployed import look
+    from plasmatui.flake.deployed import look, replaced_flake
     from plasmatui.flake.node_configs import left_to_the_site, nodes_of
     from plasmatui.flake.node_disks import layout_notes
 
-    deployed = look(request.kept.flake if request.kept else None)
+    deployed = look(replaced_flake(request.inventory, request.kept) if request.kept else None)
     for each in layout_notes(request.inventory, nodes_of(request.inventory), deployed):
         note(each)
     if needs := left_to_the_site(request.inventory, request.kept):

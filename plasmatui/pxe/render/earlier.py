@@ -12,7 +12,6 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from plasmatui.flake.deployed import text_of, was_rendered
 from plasmatui.inventory import initrd
 from plasmatui.inventory.catalogue import SERVICES
 from plasmatui.inventory.disk_layouts import layout_of
@@ -38,6 +37,7 @@ _AUTHORITATIVE: Final = re.compile(
 _FORWARDS: Final = re.compile(r"\bproxy_pass\b|\bproxyPass\b")
 _MODULE: Final = re.compile(r'lib\.optionalAttrs \(options\.services \? "([^"]+)"\)')
 _LUKS: Final = "disko/luks.nix"
+_LONGEST: Final = 1 << 20
 
 
 @dataclass(frozen=True)
@@ -49,7 +49,7 @@ class Kept:
         modules: services beside the platform's whose NixOS modules are switched on.
         dhcp_only, console_unlock: nodes without a static address, and without SSH in their initrd.
         without_sudo: nodes whose login has no right to use sudo.
-        flake: the directory of the flake whose `flake.nix` and installed layouts stay.
+        flakes: the directories in which the flake that is replaced may be, the most likely first.
     """
 
     authoritative: bool = False
@@ -57,7 +57,7 @@ class Kept:
     modules: frozenset[str] = frozenset()
     dhcp_only: frozenset[str] = frozenset()
     console_unlock: frozenset[str] = frozenset()
-    flake: Path | None = None
+    flakes: tuple[Path, ...] = ()
     without_sudo: frozenset[str] = frozenset()
 
 
@@ -90,7 +90,7 @@ def find_kept(inventory: Inventory, directories: Collection[Path]) -> Kept:
     choices = inventory.render
     places = (inventory.flake_directory, *(each for top in directories for each in (top / "flake", top)))
     return Kept(
-        flake=next(filter(was_rendered, filter(None, places)), inventory.flake_directory),
+        flakes=tuple(filter(None, places)),
         authoritative=not inventory.pxe.authoritative_given and any(map(_AUTHORITATIVE.search, dhcp)),
         script_file=not choices.boot_script and any(map(_serves_script_file, nginx)),
         modules=frozenset(() if choices.service_modules else modules & inventory.services.keys() - SERVICES.keys()),
@@ -141,6 +141,11 @@ def notices(inventory: Inventory, site: Site, kept: Kept) -> Iterator[Notice]:
     if kept.script_file and site.boot_service:
         new = "it asks the boot service, where every node is pending until `plasmatui serve installed @all`"
         yield Notice(("nginx", "nixos"), "nginx serves the boot script as a file", "render.boot_script", "service", new)
+    yield from flake_notices(inventory, kept)
+
+
+def flake_notices(inventory: Inventory, kept: Kept) -> Iterator[Notice]:
+    """Yield those of the `notices` that concern the nodes' configurations."""
     if kept.modules:
         old = f"the nodes switch on the NixOS module of {', '.join(sorted(kept.modules))}"
         yield Notice(("flake",), old, "render.service_modules", "platform", "modules/ or local.nix must do that")
@@ -157,6 +162,17 @@ def notices(inventory: Inventory, site: Site, kept: Kept) -> Iterator[Notice]:
             f"the disk of {fold([node.name for node in locked if node.profile == profile])} is unlocked on the console"
         )
         yield Notice(("flake",), old, f"profiles.{profile}.disk_unlock", "ssh", "reboots need nobody")
+
+
+def text_of(path: Path) -> str:
+    """Return the exact text of a deployed file, or "" if it cannot be read."""
+    try:
+        if not path.is_file():  # a pipe would block
+            return ""
+        with path.open(encoding="utf-8", errors="surrogateescape", newline="") as file:
+            return file.read(_LONGEST)
+    except OSError:
+        return ""
 
 
 def _texts(directories: Iterable[Path], place: str, path: str) -> list[str]:

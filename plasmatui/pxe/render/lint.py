@@ -51,8 +51,7 @@ def lint(inventory: Inventory, places: Places, problems: Problems) -> Site | Non
         problems.error(places.get(("pxe",), (1, 1)), str(error))
         return None
     if inventory.pxe.builtin:  # no server's files are rendered
-        _nodes(inventory, places, problems)
-        _node_ports(inventory, places, problems)
+        lint_nodes(inventory, places, problems)
         return site
     pool_networks = [inventory.networks[subnet.name] for subnet in site.subnets]
     for network in pool_networks:
@@ -69,6 +68,12 @@ def lint(inventory: Inventory, places: Places, problems: Problems) -> Site | Non
     if site.dhcp == "kea":
         _kea_log(site, places, problems)
     return site
+
+
+def lint_nodes(inventory: Inventory, places: Places, problems: Problems) -> None:
+    """Add only the findings that concern the nodes' own configurations."""
+    _nodes(inventory, places, problems)
+    _node_ports(inventory, places, problems)
 
 
 def _renderable(inventory: Inventory, places: Places, problems: Problems) -> None:

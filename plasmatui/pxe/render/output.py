@@ -1,4 +1,4 @@
-"""Render all files of a site, or those of selected outputs."""
+"""Render the files of a site's boot servers, or those of selected outputs. `flake/output.py` adds the flake."""
 
 from __future__ import annotations
 
@@ -6,7 +6,6 @@ from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from plasmatui.flake import node_configs
 from plasmatui.inventory.inventory import BUILTIN, NO_DHCP, Inventory
 from plasmatui.pxe.render import (
     dhcpd,
@@ -79,6 +78,7 @@ class Request:
 
 Files = list[tuple[str, str, str]]
 """Place, path and text."""
+Outputs = Mapping[str, Callable[[Request], Files]]
 
 
 def _kea(request: Request) -> Files:
@@ -149,11 +149,6 @@ def _nixos(request: Request) -> Files:
     return [("nixos", "pxe-server.nix", nixos_server.module(request.site))]
 
 
-def _flake(request: Request) -> Files:
-    files = node_configs.flake(request.inventory, request.site, request.kept)
-    return [("flake", path, text) for path, text in files.items()]
-
-
 def _secrets(request: Request) -> Files:
     """Return the files that an installation copies besides certificates and keys, in the form of the inventory's
     `secrets`."""
@@ -176,14 +171,13 @@ OUTPUTS: dict[str, Callable[[Request], Files]] = {
     "firewall": _firewall,
     "squid": _squid,
     "nixos": _nixos,
-    "flake": _flake,
     "first-boot": _secrets,
 }
 OF_OWN_SERVERS = ("dhcp", "tftp", "nginx", "ipxe", "nixos")
 """Outputs that the built-in servers make needless."""
 
 
-def render(request: Request, only: Collection[str] = ()) -> tuple[File, ...]:
+def render(request: Request, only: Collection[str] = (), outputs: Outputs = OUTPUTS) -> tuple[File, ...]:
     """Render all outputs, or the named ones. The same request and earlier flake always give the same bytes.
 
     Raises:
@@ -192,7 +186,7 @@ def render(request: Request, only: Collection[str] = ()) -> tuple[File, ...]:
     needless = OF_OWN_SERVERS if request.site.dhcp in (BUILTIN, NO_DHCP) else ()
     return tuple(
         File(name, place, path, text)
-        for name, output in OUTPUTS.items()
+        for name, output in outputs.items()
         if (not only or name in only) and name not in needless
         for place, path, text in output(request)
     )

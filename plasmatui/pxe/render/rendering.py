@@ -12,9 +12,9 @@ from plasmatui.inventory.checks import cross_check
 from plasmatui.inventory.inventory import Diagnostic, Inventory, InventoryError
 from plasmatui.inventory.loader import read, read_text
 from plasmatui.pxe.render.ipxe import RESCUE
-from plasmatui.pxe.render.lint import lint
+from plasmatui.pxe.render.lint import lint, lint_nodes
 from plasmatui.pxe.render.netboot import Netboot, NetbootError, parse_netboot
-from plasmatui.pxe.render.output import File, Request, render
+from plasmatui.pxe.render.output import OUTPUTS, File, Outputs, Request, render
 from plasmatui.pxe.render.site import IMAGES, SCRIPT, Site
 
 SCRIPT_OUTPUT = "ipxe"
@@ -58,6 +58,19 @@ def prepare(path: Path, dhcp: str = "") -> Prepared:
     return Prepared(inventory, site, reading.problems.diagnostics("warning"))
 
 
+def prepare_for_flake(path: Path) -> Inventory:
+    """Read an inventory for the generation of its flake, which needs no boot server. Raises as `prepare`."""
+    reading = read(path, read_text(path))
+    if reading.inventory.pxe.builtin:
+        return prepare(path).inventory
+    if reading.complete:
+        cross_check(reading.inventory, reading.places, reading.problems)
+        lint_nodes(reading.inventory, reading.places, reading.problems)
+    if reading.problems.failed:
+        raise InventoryError(reading.problems.diagnostics())
+    return reading.inventory
+
+
 def images_in(directory: Path, site: Site) -> dict[str, Netboot]:
     """Read the builds' own scripts, for the profiles that have one in the directory.
 
@@ -82,7 +95,11 @@ def active_images(site: Site) -> Path:
 
 
 def expected(
-    prepared: Prepared, script: str, only: Collection[str] = (), deployed: Collection[Path] = ()
+    prepared: Prepared,
+    script: str,
+    only: Collection[str] = (),
+    deployed: Collection[Path] = (),
+    outputs: Outputs = OUTPUTS,
 ) -> tuple[tuple[File, ...], bool]:
     """Render every file as it should be deployed. Also return whether the boot script contains the active images.
 
@@ -95,7 +112,7 @@ def expected(
     """
     site = prepared.site
     images = images_in(active_images(site), site) if "init=/" in script else {}
-    return render(Request(prepared.inventory, site, images).replacing(*deployed), only), bool(images)
+    return render(Request(prepared.inventory, site, images).replacing(*deployed), only, outputs), bool(images)
 
 
 def script_path(site: Site) -> str:

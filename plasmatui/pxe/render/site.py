@@ -170,8 +170,7 @@ def make_site(inventory: Inventory) -> Site:
         SiteError: it has no server, no interface, or no network `provisioning`.
     """
     pxe = inventory.pxe
-    if pxe.server is None and pxe.builtin:
-        raise SiteError(f"pxe.interface: {pxe.interface} has no IPv4 address on this host")
+    require_builtin_address(pxe)
     if pxe.server is None:
         raise SiteError("pxe.server: the PXE server's address is not given, expected server: ADDRESS")
     if not pxe.interface:
@@ -180,8 +179,6 @@ def make_site(inventory: Inventory) -> Site:
         raise SiteError("networks.provisioning: the network in which machines boot is not given")
     machines = tuple(_machine(inventory, node) for node in inventory.nodes.values())
     named = ("provisioning", *(name for name in pxe.relayed if name in inventory.networks and name != "provisioning"))
-    used = {machine.profile for machine in machines}
-    with_image = [name for name, profile in inventory.profiles.items() if profile.install is None]
     return Site(
         source=inventory.path.name,
         cluster=inventory.cluster,
@@ -196,7 +193,7 @@ def make_site(inventory: Inventory) -> Site:
         loaders=tuple(Loader(each, pxe.loaders[each.name]) for each in ARCHITECTURES if each.name in pxe.loaders),
         subnets=tuple(_subnet(n, inventory.networks[name], machines) for n, name in enumerate(named, 1)),
         machines=machines,
-        profiles=tuple(profile for profile in with_image if profile in used or used.isdisjoint(inventory.profiles)),
+        profiles=image_profiles(inventory),
         lease=Lease(pxe.lease),
         menu_timeout=pxe.menu_timeout,
         kea_log=next((log.file for log in inventory.logs if log.format == "kea" and log.file), ""),
@@ -207,6 +204,19 @@ def make_site(inventory: Inventory) -> Site:
         script_file=inventory.render.boot_script == "file",
         replaces_plain_ipxe=pxe.https is not None and _has_own_loaders(pxe),
     )
+
+
+def require_builtin_address(pxe: Pxe) -> None:
+    """Raise SiteError if the site has the built-in servers, and their network is not known."""
+    if pxe.server is None and pxe.builtin:
+        raise SiteError(f"pxe.interface: {pxe.interface} has no IPv4 address on this host")
+
+
+def image_profiles(inventory: Inventory) -> tuple[str, ...]:
+    """Return the profiles that have a netboot image."""
+    used = {node.profile for node in inventory.nodes.values()}
+    with_image = [name for name, profile in inventory.profiles.items() if profile.install is None]
+    return tuple(profile for profile in with_image if profile in used or used.isdisjoint(inventory.profiles))
 
 
 def _has_own_loaders(pxe: Pxe) -> bool:

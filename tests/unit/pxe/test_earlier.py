@@ -12,8 +12,9 @@ import pytest
 
 from plasmatui.cli.main import run
 from plasmatui.engine.pxe import _drift
+from plasmatui.flake.output import render
 from plasmatui.model.pxe import DriftState
-from plasmatui.pxe.render.output import Request, render
+from plasmatui.pxe.render.output import Request
 from plasmatui.pxe.render.rendering import prepare
 
 ARCHIVE = Path(__file__).parents[2] / "data/released/rendered.tgz"

@@ -114,7 +114,7 @@ def test_ports_of_the_inventory_are_used_everywhere(make_inventory: Make) -> Non
     config = json.loads(cluster_config(inventory, inventory.nodes["node01"]))
     assert config["leader_url"].endswith(":4379")
     assert config["raft_addr"].endswith(":4380")
-    text = node_configs.flake(inventory, make_site(inventory))["nodes/node01/configuration.nix"]
+    text = node_configs.flake(inventory)["nodes/node01/configuration.nix"]
     assert "port = 4379;" in text
     assert 'chainfire_endpoint = "https://node01.example.com:4379";' in text
     assert "4379, 4380" in text
@@ -127,7 +127,7 @@ def test_layouts_follow_from_disks_and_profile(make_inventory: Make, inventory: 
     assert layout_of(inventory, inventory.nodes["spare"]) == ""
     named = "profiles: {control-plane: {disk_layout: zfs}, worker: {disk_layout: luks}}\nnodes:"
     other = make_inventory(INVENTORY.replace("nodes:", named, 1))
-    files = node_configs.flake(other, make_site(other))
+    files = node_configs.flake(other)
     assert {path for path in files if path.startswith("disko/")} == {
         "disko/zfs.nix",
         "disko/mirror.nix",
@@ -140,7 +140,7 @@ def test_layouts_follow_from_disks_and_profile(make_inventory: Make, inventory: 
 
 
 def test_secrets_are_not_in_the_flake(inventory: Inventory, site: Site) -> None:
-    for path, text in node_configs.flake(inventory, site).items():
+    for path, text in node_configs.flake(inventory).items():
         assert "cluster-config.json" not in path
         assert "password" not in text.lower().replace("passwordauthentication", "").replace("passwordfile", "").replace(
             "prohibit-password", ""
@@ -148,7 +148,7 @@ def test_secrets_are_not_in_the_flake(inventory: Inventory, site: Site) -> None:
 
 
 def test_every_profile_has_an_image_and_the_serial_console_is_last(inventory: Inventory, site: Site) -> None:
-    files = node_configs.flake(inventory, site)
+    files = node_configs.flake(inventory)
     images = {path for path in files if path.startswith("netboot/")}
     assert images == {f"netboot/{name}.nix" for name in ("base", "control-plane", "worker", "rescue")}
     assert 'variant_id = "installer"' in files["netboot/base.nix"]

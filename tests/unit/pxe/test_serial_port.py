@@ -55,7 +55,7 @@ def test_image_keeps_its_own_console_where_the_inventory_names_no_port(site):
 
 def test_generated_system_grub_and_images_use_the_port(make_inventory):
     inventory = make_inventory(SITE)
-    files = node_configs.flake(inventory, make_site(inventory))
+    files = node_configs.flake(inventory)
     for node, port in PORTS.items():
         assert f'"console={port}n8"\n      ];' in files[f"nodes/{node}/configuration.nix"]
     assert "serial --unit=1 --speed=57600\n" in files["nodes/dell/configuration.nix"]
