@@ -77,6 +77,7 @@ class IgnoredKeys:
             "disk_unlock": profile.disk_unlock,
             "bond": links.bond,
             "vlans": links.vlans,
+            "interfaces": name in inventory.interfaces,
         }
         if profile.install is not None:
             answers = re.sub(r"(?m)^\s*#.*", "", "\n".join(text_of(Path(path)) for path in profile.install.answers))
@@ -109,7 +110,11 @@ class IgnoredKeys:
             if profile.disk_unlock and profile.disk_layout != "luks":
                 yield Ignored("disk_unlock", "the profile's disk_layout is not luks", of_profile=True)
             address = node.production_ip if "production" not in inventory.networks else ""
-            if address and not re.search(rf"(?<![0-9.]){re.escape(address)}(?![0-9])", self._flake_text):
+            if (
+                address
+                and not inventory.is_ssh_only(name)
+                and not re.search(rf"(?<![0-9.]){re.escape(address)}(?![0-9])", self._flake_text)
+            ):
                 why = "`networks` has no `production` with its `cidr`. Add that, or set the address in the flake"
                 yield Ignored("production_ip", why, harmful=not login.address)
 
@@ -121,7 +126,8 @@ def _of_machine(inventory: Inventory, name: str, places: Places) -> Iterator[Ign
     def given(key: str) -> bool:
         return ("nodes", name, key) in places
 
-    if bmc is None and inventory.boot_way(name) is not BootWay.CD and (given("firmware") or profile.firmware):
+    uses_firmware = bmc is not None or inventory.boot_way(name) is BootWay.CD or inventory.is_ssh_only(name)
+    if not uses_firmware and (given("firmware") or profile.firmware):
         yield Ignored("firmware", "without a BMC, only the node's ISO depends on it", not given("firmware"))
     if bmc is None and given("console") and console is None:
         yield Ignored("console", "a console over IPMI needs a BMC")

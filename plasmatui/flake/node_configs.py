@@ -18,6 +18,7 @@ from plasmatui.flake.own_flake import FLEET
 from plasmatui.inventory import initrd
 from plasmatui.inventory.catalogue import ARCHITECTURES, DEFAULT_SSH_PORT, SERVICES
 from plasmatui.inventory.disk_layouts import host_id, layout_of, misfit
+from plasmatui.inventory.interfaces import has_address
 from plasmatui.inventory.inventory import NO_UNIT, Inventory, Profile, Service, SshEntry
 from plasmatui.model.node import Node
 from plasmatui.pxe.render.arguments import consoles
@@ -137,6 +138,7 @@ def _ssh_ports(inventory: Inventory, node: Node) -> list[int]:
     """Return the ports of a node's sshd. At another address than its own, its port may be a forwarded one."""
     own, usual = inventory.ssh_entries.get(node.name, SshEntry()), inventory.ssh.port or DEFAULT_SSH_PORT
     is_direct = own.address in ("", node.provisioning_ip, node.production_ip)
+    is_direct = is_direct or has_address(inventory.interfaces.get(node.name, ()), own.address)
     return sorted({own.port or usual} if is_direct else {own.port or usual, usual})
 
 
@@ -189,6 +191,7 @@ def _configuration(
         doas=str(sudo).endswith("doas"),
         ports=_ssh_ports(inventory, node),
         arm=arm,
+        only_keys=node.name in inventory.interfaces,
         consoles=to_nix(list(consoles(serial)), 6),
         serial_unit=int(serial.device.removeprefix("ttyS")) if serial.device.startswith("ttyS") else 0,
         serial_speed=serial.speed,

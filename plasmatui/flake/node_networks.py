@@ -7,14 +7,13 @@ the second to the production interface; with only one, both addresses are on it.
 
 from __future__ import annotations
 
+from plasmatui.flake.node_interfaces import NO_ADDRESS, InterfaceUnits, Units, bond_device, default_route
 from plasmatui.inventory.inventory import Inventory, Links
 from plasmatui.model.node import Node
 from plasmatui.pxe.addresses import OwnAddress
 from plasmatui.pxe.render.nix import Value
 
 BOND = "bond0"
-_LACP = {"LACPTransmitRate": "fast", "TransmitHashPolicy": "layer3+4"}
-Units = dict[str, Value]
 
 _EVERY_CARD: Value = {
     "matchConfig": {"Type": "ether", "Kind": "!*"},
@@ -28,6 +27,32 @@ _EVERY_CARD: Value = {
 
 def networkd(inventory: Inventory, node: Node, own: OwnAddress | None = None) -> tuple[Units, Units]:
     """Return `systemd.network.netdevs` and `systemd.network.networks`. `own`: the address that the node keeps."""
+    interfaces = inventory.interfaces.get(node.name, ())
+    netdevs: Units = {}
+    networks: Units = {}
+    owners: dict[str, str] = {}
+    if not inventory.is_ssh_only(node.name):
+        netdevs, networks = _rack_units(inventory, node, own)
+        owners = _owners(inventory, node, networks)
+    InterfaceUnits(netdevs, networks, owners).add(interfaces)
+    return netdevs, networks
+
+
+def _owners(inventory: Inventory, node: Node, networks: Units) -> dict[str, str]:
+    """Return the unit that has each network of a node, and each of its NICs."""
+    links = inventory.links.get(node.name, Links())
+    uplink = "20-production" if "20-production" in networks else "10-provisioning"
+    owners = {"provisioning": "10-provisioning", "production": uplink}
+    owners |= {name: f"30-{name}" for name in links.vlans}
+    bonded = links.bond.cards if links.bond is not None else ()
+    if uplink == "20-production":
+        owners |= dict.fromkeys(bonded or (_uplink(node, links),), uplink)
+    if node.macs:
+        owners |= dict.fromkeys(bonded if node.macs[0] in bonded else node.macs[:1], "10-provisioning")
+    return owners
+
+
+def _rack_units(inventory: Inventory, node: Node, own: OwnAddress | None) -> tuple[Units, Units]:
     if not node.macs:
         return {}, {"10-provisioning": _EVERY_CARD}
     links = inventory.links.get(node.name, Links())
@@ -47,8 +72,9 @@ def networkd(inventory: Inventory, node: Node, own: OwnAddress | None = None) ->
         shared = provisioning.get("address")
         provisioning |= _own(own, shared if isinstance(shared, list) else [], routes=not address)
     networks["10-provisioning"] = provisioning
-    if first != last and (untagged or tagged):
-        networks["20-production"] = {"matchConfig": last, **(untagged or _SILENT), **tagged}
+    has_interface = any(each.network == "production" for each in inventory.interfaces.get(node.name, ()))
+    if first != last and (untagged or tagged or has_interface):
+        networks["20-production"] = {"matchConfig": last, **(untagged or NO_ADDRESS), **tagged}
     for name, its_address in links.vlans.items():
         device = _vlan(inventory, name)
         netdevs[f"30-{name}"] = {
@@ -56,15 +82,8 @@ def networkd(inventory: Inventory, node: Node, own: OwnAddress | None = None) ->
             "vlanConfig": {"Id": inventory.networks[name].vlan},
         }
         static = address if name == "production" else _address(inventory, name, its_address, routes=False)
-        networks[f"30-{name}"] = {"matchConfig": {"Name": device}, **(static or _SILENT)}
+        networks[f"30-{name}"] = {"matchConfig": {"Name": device}, **(static or NO_ADDRESS)}
     return netdevs, networks
-
-
-_SILENT: dict[str, Value] = {
-    "networkConfig": {"LinkLocalAddressing": "no"},
-    "linkConfig": {"RequiredForOnline": "no"},
-}
-"""Settings of an interface without an address: below a bond's VLANs, or for virtual machines."""
 
 
 def _dhcp(inventory: Inventory, *, routes: bool, beside_own: bool) -> Units:
@@ -103,13 +122,7 @@ def _bond(node: Node, links: Links) -> tuple[Units, Units]:
         return {}, {}
     # A fixed MAC address that DHCP knows, whichever card is connected first.
     mac = node.macs[0] if node.macs[0] in bond.cards else bond.cards[0]
-    settings: dict[str, Value] = {"Mode": bond.mode, "MIIMonitorSec": "100ms"}
-    netdevs: Units = {
-        "05-bond": {
-            "netdevConfig": {"Name": BOND, "Kind": "bond", "MACAddress": mac},
-            "bondConfig": settings | (_LACP if bond.mode == "802.3ad" else {}),
-        }
-    }
+    netdevs: Units = {"05-bond": bond_device(BOND, mac, bond.mode)}
     networks: Units = {
         f"05-bond-{number}": {"matchConfig": _card(card, links), "networkConfig": {"Bond": BOND}}
         for number, card in enumerate(bond.cards, 1)
@@ -142,7 +155,10 @@ def _address(inventory: Inventory, name: str, address: str, *, routes: bool = Tr
         return {}
     found: dict[str, Value] = {"address": [f"{address}/{network.cidr.prefixlen}"]}
     if routes and network.gateway is not None:
-        found["gateway"] = [str(network.gateway)]
+        if network.gateway in network.cidr:
+            found["gateway"] = [str(network.gateway)]
+        else:
+            found["routes"] = [default_route(network.gateway)]
     if routes and network.dns:
         found["dns"] = [str(each) for each in network.dns]
     return found

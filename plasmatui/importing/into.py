@@ -33,10 +33,11 @@ def edit_into(
     *,
     login: write.Login | None = None,
     more: Mapping[str, Mapping[str, Value]] | None = None,
+    flow_style: bool = True,
 ) -> tuple[Edit, write.References]:
     """Return the change of the inventory at `path`, and the references to its passwords. They are stored as files
     below `directory` if one is given. `login`: the inventory's, with its real password. `more`: further fields of new
-    nodes, by name.
+    nodes, by name. `flow_style`: each new node is written on one line.
 
     Nothing is written.
 
@@ -82,7 +83,7 @@ def edit_into(
         notes.took(f"{path}: IPMI nodes need `firmware: uefi` or `bios`; plasmatui check names those that have none")
     if lacking:
         editor.fill_nodes(lacking)
-    editor.add_nodes(added, flow_style=True)
+    editor.add_nodes(added, flow_style=flow_style)
     written = flow([*added.values(), *lacking.values()])  # a BMC that was left out, or is there, needs no file
     name_unwritten(machines, " ".join((written, *owners)), notes)
     for file in [file for file in references.files if flow({"file": portable(file, folder)}) not in written]:

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from plasmatui.importing import values
 from plasmatui.importing.machine import Bmc, Machine, Nixos
-from plasmatui.inventory.text.splice import Value, flow, scalar
+from plasmatui.inventory.text.splice import Value, block_lines, flow, scalar
 from plasmatui.paths import make_private, portable
 from plasmatui.units import first_few
 
@@ -148,7 +148,10 @@ def inventory(
     for machine in machines:
         mode = {"firmware": FIRMWARE} if not firmware and is_ipmi(machine) else {}
         entry = {**fields(machine, login, references), **mode, **(own or {}).get(machine.name, {})}
-        lines.append(f"  {scalar(machine.name)}: {flow(entry)}")
+        if "interfaces" in entry:
+            lines += [f"  {scalar(machine.name)}:", *(f"    {line}" for line in block_lines(entry))]
+        else:
+            lines.append(f"  {scalar(machine.name)}: {flow(entry)}")
     return "\n".join(lines) + "\n"
 
 

@@ -8,7 +8,7 @@ under each item. `CHECKS` read no secrets, because the engine may run as another
 from __future__ import annotations
 
 import ssl
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from ipaddress import IPv4Address
 from pathlib import Path
@@ -16,6 +16,7 @@ from pathlib import Path
 from plasmatui.inventory.catalogue import DEFAULT_BMC_PORTS, DEFAULT_SSH_PORT, SERVICES, VENDOR_LOGINS
 from plasmatui.inventory.exposure import Risk, exposure, risks
 from plasmatui.inventory.fields import Problems, close_to
+from plasmatui.inventory.interfaces import Interface
 from plasmatui.inventory.inventory import BmcEntry, Inventory, Links, Network
 from plasmatui.inventory.machines import BootWay
 from plasmatui.inventory.nodesets import RESERVED_GROUPS
@@ -146,7 +147,7 @@ def _addresses_in_networks(inventory: Inventory, places: Places, problems: Probl
         outside = Gathered(problems, "error")
         for name, node in inventory.nodes.items():
             address = node.provisioning_ip if key == "provisioning_ip" else node.production_ip
-            if not address:
+            if not address or inventory.is_ssh_only(name):
                 continue
             where = place_of(places, "nodes", name, key)
             number = IPv4Address(address)
@@ -217,7 +218,8 @@ def _networks(inventory: Inventory, places: Places, problems: Problems) -> None:
     networks = list(inventory.networks.values())
     for index, network in enumerate(networks):
         label, cidr = f"networks.{network.name}", network.cidr
-        if network.gateway is not None and network.gateway not in cidr:
+        is_routed_address = cidr.num_addresses == 1 and network.name != "provisioning"
+        if network.gateway is not None and network.gateway not in cidr and not is_routed_address:
             problems.error(
                 place_of(places, "networks", network.name, "gateway"),
                 f"{label}: the gateway {network.gateway} lies outside {cidr}",
@@ -268,6 +270,36 @@ def _vlans(inventory: Inventory, places: Places, problems: Problems) -> None:
                 if wrong_address:
                     wrong.add(at, f"vlans.{key}: {wrong_address}", name)
     wrong.report()
+
+
+def _interfaces(inventory: Inventory, places: Places, problems: Problems) -> None:
+    wrong = Gathered(problems, "error")
+    owners: dict[str, str] = {}
+    for name, node in inventory.nodes.items():
+        owners |= dict.fromkeys((node.provisioning_ip, node.production_ip), name)
+    for name, interfaces in inventory.interfaces.items():
+        at = place_of(places, "nodes", name, "interfaces")
+        for interface in interfaces:
+            if not inventory.is_ssh_only(name):
+                for text in _clashes_with_rack(inventory, name, interface):
+                    wrong.add(at, f"interfaces: {text}", name)
+            for address in (each.ip for each in interface.addresses if not each.ip.is_link_local):
+                owner = owners.setdefault(str(address), name)
+                if owner != name:  # two hosters may use the same private network
+                    problems.warning(at, f"{name}: found the address {address}, which {owner} has already")
+    wrong.report()
+
+
+def _clashes_with_rack(inventory: Inventory, name: str, interface: Interface) -> Iterator[str]:
+    node, links = inventory.nodes[name], inventory.links.get(name, Links())
+    networks = ("provisioning", "production", *links.vlans)
+    if interface.network and interface.network not in networks:
+        yield f"found the network {interface.network}, expected one of: {', '.join(dict.fromkeys(networks))}"
+    if interface.macs and not node.macs:
+        yield "found a `mac`, expected `network`, or the NIC that the node boots from in the node's own `mac`"
+    in_use = {*node.macs[:2], *(links.bond.cards if links.bond else ())}
+    if interface.bond and in_use.intersection(interface.macs):
+        yield "found a bond of NICs that the rack's networks use, expected it as the node's `bond`"
 
 
 def _misplaced(key: str, address: IPv4Address, network: Network) -> str:
@@ -450,6 +482,7 @@ CHECKS = (
     ),
     Check("reservations", "no reservation lies inside a DHCP pool", _reservations),
     Check("vlans", "tagged networks are known, and their addresses fit", _vlans),
+    Check("interfaces", "the nodes' `interfaces` fit their networks", _interfaces),
     Check("profiles", "every node's profile is known", _profiles),
     Check("services", "every profile's services are known", _services),
     Check("voters", "the number of voters is odd", _voters),

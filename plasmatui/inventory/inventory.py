@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from plasmatui.inventory.diagnostics import Diagnostic, InventoryError, Place
+from plasmatui.inventory.interfaces import Interface
 from plasmatui.inventory.machines import (
     BmcConsole,
     BmcEntry,
@@ -404,6 +405,7 @@ class Inventory:
         configurations: by node name; only nodes that name their NixOS configuration.
         booting: by node name; only nodes with their own `serial_port` or `boot`.
         firmware: by node name: the firmware mode of nodes without a BMC, if the inventory gives one.
+        interfaces: by node name; only nodes with `interfaces`.
         moved: the `provisioning_ip` in the file, of nodes that have an observed address here in its place.
     """
 
@@ -443,6 +445,7 @@ class Inventory:
     render: RenderChoices = field(default_factory=RenderChoices)
     firmware: dict[str, str] = field(default_factory=dict, kw_only=True)
     ignore_sensors: dict[str, tuple[str, ...]] = field(default_factory=dict, kw_only=True)
+    interfaces: dict[str, tuple[Interface, ...]] = field(default_factory=dict, kw_only=True)
     network_from_card: bool = field(default=False, kw_only=True)
     server_from_card: bool = field(default=False, kw_only=True)
 
@@ -490,6 +493,11 @@ class Inventory:
         """Return how a node starts iPXE. Without DHCP, the default is a CD."""
         default = BootWay.CD if self.pxe.http_only else BootWay.PXE
         return self.booting.get(node, Booting()).way or self.profile_of(node).booting.way or default
+
+    def is_ssh_only(self, node: str) -> bool:
+        """Whether a node lives outside our networks, as a rented server does. It cannot boot from them, and its
+        `interfaces` are its whole network."""
+        return node in self.nodes and bool(self.nodes[node].outside_address)
 
     def installer_of(self, node: str) -> Installer | None:
         """Return the installer of a node's profile, or None if the node gets NixOS."""

@@ -178,6 +178,7 @@ def _read_inventory(path: Path, root: Node | None, source: Source, complete: boo
         consoles=reader.consoles,
         power=reader.power,
         links=reader.links,
+        interfaces=reader.interfaces,
         ignore_sensors=reader.ignore_sensors,
         data_disks=reader.data_disks,
         configurations=reader.configurations,

@@ -44,6 +44,6 @@ def filled(words: tuple[str, ...], node: Node) -> tuple[str, ...]:
 
 
 def _values(node: Node) -> dict[str, str]:
-    address = node.production_ip or node.provisioning_ip
+    address = node.production_ip or node.provisioning_ip or node.outside_address
     unit = "" if node.unit is None else str(node.unit)
     return {"node": node.name, "rack": node.rack, "unit": unit, "address": str(address or "")}

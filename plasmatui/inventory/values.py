@@ -65,7 +65,15 @@ def ipv4(text: str) -> IPv4Address:
     try:
         return IPv4Address(_without_length(text))
     except ipaddress.AddressValueError:
-        raise ValueError("an IPv4 address such as 10.0.200.10") from None
+        raise ValueError(f"an IPv4 address such as 10.0.200.10{_ipv6_hint(text)}") from None
+
+
+def _ipv6_hint(text: str) -> str:
+    try:
+        ipaddress.IPv6Interface(text)
+    except ValueError:
+        return ""
+    return "; IPv6 goes into a node's `interfaces`"
 
 
 def _without_length(text: str) -> str:
@@ -91,7 +99,7 @@ def network(text: str) -> IPv4Network:
     try:
         found = ipaddress.IPv4Interface(text).network
     except (ipaddress.AddressValueError, ipaddress.NetmaskValueError):
-        raise ValueError("an IPv4 network such as 10.0.100.0/24") from None
+        raise ValueError(f"an IPv4 network such as 10.0.100.0/24{_ipv6_hint(text)}") from None
     if "/" not in text:
         raise ValueError("an IPv4 network with a prefix length, such as 10.0.100.0/24")
     if text.split("/")[0] != str(found.network_address):

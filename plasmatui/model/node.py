@@ -28,6 +28,7 @@ class Node(msgspec.Struct, frozen=True):
     unit: int | None = None
     tags: tuple[str, ...] = ()
     voter: bool = False
+    outside_address: str = ""  # where a node is reached that has only SSH and is in none of our networks
 
 
 class PowerState(msgspec.Struct, frozen=True):

@@ -11,7 +11,7 @@ from typing import Annotated, Any, Final
 import msgspec
 
 from plasmatui.inventory.catalogue import SERVICES
-from plasmatui.nix import derivations, hidden_networks, keyplaces
+from plasmatui.nix import derivations, hidden_networks, keyplaces, reachability
 from plasmatui.nix import networks as nix_networks
 from plasmatui.nix.disks import layout
 from plasmatui.nix.disks.diskscript import asks, keys_in
@@ -58,6 +58,7 @@ in {
     else if disks != [ ] && b.all (disk: disk == "nodev") disks then "grub-efi" else "grub");
   kernel = known "" (boot.kernelPackages.kernel.version or "");
   networks = known null (NETWORKS config);
+  access = known null (ACCESS config);
   reads = if config ? sops || config ? age then [ ] else b.concatMap read [ NAMES ];
 }"""
 # nix prints attributes in the order of their names, so the layout's error comes before that of a missing script.
@@ -78,6 +79,7 @@ class Configuration(msgspec.Struct, frozen=True):
         kernel: the version of its Linux; "" when not known.
         options: the values of `keyplaces.OPTIONS` and `hidden_networks.OPTIONS`.
         networks: None if it may set up any network card.
+        access: its network and its sshd; None when not known.
         to_build, toplevel: the derivations of the system and of disko's script, and the system's path, if asked for.
     """
 
@@ -94,6 +96,7 @@ class Configuration(msgspec.Struct, frozen=True):
     to_build: tuple[derivations.Derivation, ...] = ()
     toplevel: Annotated[str, msgspec.Meta(pattern=r"^/\S+$")] = ""
     kernel: str = ""
+    access: reachability.Access | None = None
 
     def lets_in(self, user: str) -> str | None:
         """Return the keys that may log in as a user, in the form of authorized_keys; None if they come from another
@@ -138,7 +141,7 @@ def configuration_argv(nix: str, at: Location, services: Iterable[str], *, syste
     names = " ".join(f'"{name}"' for name in services if name in SERVICES)
     apply = _APPLY.replace("LAYOUT", layout.APPLY).replace("NAMES", names)
     apply = apply.replace("OPTIONS", options_function((*keyplaces.OPTIONS, *hidden_networks.OPTIONS)))
-    apply = apply.replace("NETWORKS", nix_networks.APPLY)
+    apply = apply.replace("NETWORKS", nix_networks.APPLY).replace("ACCESS", reachability.APPLY)
     return (*apply_argv(nix, at, apply + _SYSTEM), *JSON_LOG) if system else apply_argv(nix, at, apply)
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Final
 
@@ -27,7 +27,7 @@ from plasmatui.model.health import (
 )
 from plasmatui.model.judgement import Fault, boot_fault, is_up, judge
 from plasmatui.model.next_step import ByHand, NextStep, Run, Wait
-from plasmatui.model.node import NodeState
+from plasmatui.model.node import Node, NodeState
 from plasmatui.model.operation import BootOrder, OperationRecord, PowerOrder, RecoverOrder, UndrainOrder
 from plasmatui.model.parts import Verdict
 from plasmatui.model.words import BmcStatus, Power, PowerAction, Severity
@@ -51,6 +51,7 @@ OLDER_GENERATION: Final = Recipe("repair", "Choose an older generation by hand")
 CONSOLE: Final = Recipe("repair", "Log in on the console")
 FAILED_UNIT: Final = Recipe("repair", "Fix a failed unit")
 RESCUE: Final = Recipe("repair", "Rescue a system")
+AT_HOSTER: Final = Recipe("rented", "When a server does not come back")
 FAILED_UPDATE: Final = Recipe("symptoms", "An update has failed")
 FAILED_OPERATION: Final = Recipe("symptoms", "An order is refused, or does not go on")
 
@@ -81,13 +82,15 @@ _UNDRAIN: Final = _Repair(UndrainOrder().brief(), "undrain")
 
 @dataclass(frozen=True)
 class Situation:
-    """All that the next step depends on. `running`: the operations that have not ended, by number."""
+    """All that the next step depends on. `running`: the operations that have not ended, by number. `nodes`: the
+    entries of the inventory."""
 
     states: Mapping[str, NodeState]
     groups: Sequence[GroupState]
     running: Mapping[int, OperationRecord]
     failed: Sequence[FailedOperation]
     now: float
+    nodes: Mapping[str, Node] = field(default_factory=dict)
 
     def next_step(self, node: str, finding: str = "") -> NextStep | None:
         """Return what helps a node now, or None if nothing is wrong with it. `finding`: the id of one of its faults,
@@ -210,6 +213,9 @@ class Situation:
         node = state.name
         is_silent = not is_up(state) or bool(state.finding(LOGIN_LOST)) or self._was_unreachable(state)
         has_bmc = state.bmc.status is not BmcStatus.NONE and not state.bmc.finding
+        if is_silent and not has_bmc and node in self.nodes and self.nodes[node].outside_address:
+            what = f"{node} does not answer. Reset it at its hoster. If that does not help, start its rescue system."
+            return ByHand(what, AT_HOSTER, (node,), then=_RECOVER.on(node, ""))
         if is_silent and not has_bmc:
             return _out_of_reach(state)
         if state.power.value is Power.OFF:

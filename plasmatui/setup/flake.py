@@ -19,7 +19,7 @@ from plasmatui.flake.git import tell_git
 from plasmatui.flake.own_modules import FIRST_MODULE, write_first_module
 from plasmatui.inventory.secret_paths import console_password_file
 from plasmatui.inventory.secrets import SecretError
-from plasmatui.nix.disks.disks import LINKS_ARGV, LSBLK_ARGV, SMALLEST, lasting_name, parse_disks
+from plasmatui.nix.disks.disks import LINKS_ARGV, LSBLK_ARGV, SMALLEST, Disk, GroupKind, lasting_name, parse_disks
 from plasmatui.nix.tools import OutputError
 from plasmatui.paths import is_there, make_private
 from plasmatui.pxe.render.earlier import find_kept, flake_notices
@@ -37,11 +37,13 @@ class DisksError(Exception):
 
 @dataclass(frozen=True)
 class Candidate:
-    """A disk. `name`: for the inventory, one that stays the same over reboots if it has any."""
+    """A disk. `name`: for the inventory, one that stays the same over reboots if it has any. `pairing`: equal
+    for disks that are in the same md arrays, or are blank and of one size; else empty."""
 
     name: str
     title: str
     contents: str
+    pairing: tuple[str, ...] = ()
 
 
 async def read_candidates(ssh: Sequence[str]) -> list[Candidate]:
@@ -57,10 +59,16 @@ async def read_candidates(ssh: Sequence[str]) -> list[Candidate]:
     except (OSError, OutputError) as error:
         raise DisksError(str(error)) from None
     return [
-        Candidate(lasting_name(disk) or disk.path, disk.title, disk.contents)
+        Candidate(lasting_name(disk) or disk.path, disk.title, disk.contents, _pairing(disk))
         for disk in disks
         if disk.size >= SMALLEST and not (disk.read_only or disk.virtual)
     ]
+
+
+def _pairing(disk: Disk) -> tuple[str, ...]:
+    if not (disk.parts or disk.signature):
+        return (str(disk.size),)
+    return tuple(sorted(group.id for group in disk.groups if group.kind is GroupKind.MD and group.id))
 
 
 def generate(files: Files, *, emergency_access: bool = False, new_password: bool = False) -> list[str]:

@@ -27,6 +27,7 @@ class Missing:
         flake: nodes without a configuration, because there is no flake.
         programs: those of an installation that are not on this host.
         first_boot: no node has an address yet.
+        ssh_only: the nodes that are installed by kexec. They need flake, disks and programs at any site.
     """
 
     builtin: bool = False
@@ -35,22 +36,27 @@ class Missing:
     disks: frozenset[str] = frozenset()
     programs: tuple[str, ...] = ()
     first_boot: bool = False
+    ssh_only: frozenset[str] = frozenset()
 
 
 def find_missing(inventory: Inventory) -> Missing:
     nodes = [node for node in inventory.nodes.values() if not inventory.installer_of(node.name)]
     in_flake = (node.name for node in nodes if node.name not in inventory.configurations)
     flake = frozenset(() if inventory.flake else in_flake)
-    if not inventory.pxe.builtin or not nodes:
+    ssh_only = frozenset(node.name for node in nodes if inventory.is_ssh_only(node.name))
+    booting = [node for node in nodes if inventory.pxe.builtin and node.name not in ssh_only]
+    if not booting and not ssh_only:
         return Missing(flake=flake)
-    images, path = usable_images(inventory), f"{tool_path(inventory)}{os.pathsep}{service_path()}"
+    images = usable_images(inventory) if booting else set()
+    path = f"{tool_path(inventory)}{os.pathsep}{service_path()}"
     return Missing(
-        builtin=True,
-        image=frozenset(node.name for node in nodes if image_name(node, inventory, images) not in images),
+        builtin=inventory.pxe.builtin,
+        ssh_only=ssh_only,
+        image=frozenset(node.name for node in booting if image_name(node, inventory, images) not in images),
         flake=flake,
         disks=frozenset(node.name for node in nodes if not node.disks),
         programs=tuple(name for name in PROGRAMS if shutil.which(name, path=path) is None),
-        first_boot=not any(node.provisioning_ip or node.production_ip for node in nodes),
+        first_boot=bool(booting) and not any(node.provisioning_ip or node.production_ip for node in booting),
     )
 
 

@@ -26,10 +26,11 @@ def module_lines(files: Files, inventory: Inventory) -> str:
         "enable": "true",
         "user": nix_string(user_name()),
         "inventory": nix_string(str(files.inventory)),
-        "bootService.enable": "true",
-        "bootService.interface": nix_string(pxe.interface),
-        "bootService.httpPort": str(pxe.http_port),
     }
+    if pxe.builtin:
+        settings["bootService.enable"] = "true"
+        settings["bootService.interface"] = nix_string(pxe.interface)
+        settings["bootService.httpPort"] = str(pxe.http_port)
     if pxe.https is not None:
         settings["bootService.httpsPort"] = str(pxe.https.port)
     if is_there(files.environment):

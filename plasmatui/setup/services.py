@@ -95,8 +95,9 @@ class Services:
         *,
         capabilities: Sequence[str] = ("CAP_NET_BIND_SERVICE",),
         opening: Opening | None = None,
+        serves: bool = True,
     ) -> None:
-        """Raises ServiceError if a path cannot be written in a unit."""
+        """`serves`: the site has our boot servers. Raises ServiceError if a path cannot be written in a unit."""
         self._opening = opening
         self._owner = f"X-Inventory={_quoted(str(inventory))}"
         self._user = f"User={user_name()}"
@@ -129,6 +130,8 @@ class Services:
             ENGINE: unit("plasmatui engine: BMCs, consoles and operations", "", run_engine, engine),
             SERVE: unit("plasmatui boot servers: DHCP, TFTP and HTTP", f" {ENGINE}", run_serve, serve),
         }
+        if not serves:
+            del self.texts[SERVE]
 
     def installed(self) -> list[str]:
         """Return the units that a set-up of this inventory and user has written."""

@@ -49,6 +49,7 @@ class NodeConfiguration(msgspec.Struct, omit_defaults=True):
         options: values of further NixOS options by the name that is asked for, such as `services.openssh.ports`.
         parameters: of its kernel, in addition to the usual ones.
         cards: see `Toplevel`.
+        access: its network units and sshd, as an installation asks for them; None for not known.
     """
 
     profile: str = "worker"
@@ -64,6 +65,7 @@ class NodeConfiguration(msgspec.Struct, omit_defaults=True):
     options: dict[str, Any] = {}
     parameters: str = ""
     cards: tuple[str, ...] = ()
+    access: dict[str, Any] | None = None
 
 
 class Flake(msgspec.Struct):

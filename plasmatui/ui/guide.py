@@ -82,7 +82,7 @@ class Guide(Line):
         return find_missing(inventory) if inventory is not None and os.access(path, os.W_OK) else Missing()
 
     def _hint(self, missing: Missing) -> list[Part]:
-        if not missing.builtin:
+        if not missing.builtin and not missing.ssh_only:
             return []
         if missing.image:
             text, act, effect = "There is no installer to boot.", "boot", "fetch it"
@@ -118,6 +118,8 @@ class Guide(Line):
 
         argv = self._own_command("setup", "flake", fold(targets))
         disks = "You choose the disk of each machine that runs the installer. Nothing is wiped yet."
+        if missing.ssh_only.issuperset(targets):
+            disks = "The servers keep the network that the inventory has recorded. Nothing is wiped yet."
         if not missing.flake.isdisjoint(targets):
             lines = ("NixOS is installed from a flake, and the inventory names none.", disks)
             self._propose("No flake", lines, "generate one, or name yours", argv, go_on, then)

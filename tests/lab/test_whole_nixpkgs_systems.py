@@ -3,6 +3,7 @@ unlocking of its disk. On request, as test_whole_nixpkgs.py."""
 
 import json
 
+import msgspec
 import pytest
 
 from plasmatui.certs.sshkeys import make_key
@@ -12,11 +13,15 @@ from plasmatui.inventory.loader import load
 from plasmatui.nix.configuration import configuration_argv, parse_configuration
 from plasmatui.nix.flake import Location
 from plasmatui.nix.networks import APPLY as NETWORKS
+from plasmatui.nix.reachability import APPLY as ACCESS
+from plasmatui.nix.reachability import Access, obstacles
 from plasmatui.setup.files import Files
 from plasmatui.setup.flake import generate
 from tests.lab.node import luks
 from tests.lab.node.units import provisioning_unit
 from tests.lab.test_whole_nixpkgs import evaluate, pytestmark, rendered  # noqa: F401 - a fixture and the marks
+from tests.support.rented import unit_texts
+from tests.unit.nix.test_running_network import ONLY_IPV6, ROUTED
 
 INVENTORY = """\
 version: 1
@@ -138,3 +143,55 @@ def test_new_site_lets_a_declared_password_win(evaluate, password_hash):  # noqa
       {{ users.users.root.hashedPasswordFile = "/run/secrets/root"; }}
       {{ services.userborn.enable = true; boot.initrd.systemd.emergencyAccess = false; }} ]""")
     assert found == [[own, own], [own, own], [None, password_hash], [password_hash, False]]
+
+
+RENTED = """\
+version: 1
+cluster: {name: lab}
+nodes:
+  web1:
+    ssh: {address: 203.0.113.7}
+    disks: [/dev/disk/by-id/a, /dev/disk/by-id/b]
+    interfaces:
+      - mac: "52:54:00:12:34:56"
+        addresses: [203.0.113.7/32, "2001:db8::2/64"]
+        gateways: [198.51.100.1, "fe80::1"]
+        dns: [198.51.100.53]
+      - {mac: ["52:54:00:00:00:02", "52:54:00:00:00:03"], bond: 802.3ad, dhcp: true, accept_ra: true, mtu: 9000}
+      - mac: "52:54:00:00:00:02"
+        vlan: 4000
+        addresses: [10.1.0.2/24]
+        routes: [{to: 10.0.0.0/8, via: 10.1.0.1, metric: 5}, {to: 172.16.0.0/24}]
+"""
+SCRIPTED = """{ networking = {
+  useDHCP = false;
+  interfaces.enp1s0.ipv4.addresses = [ { address = "203.0.113.7"; prefixLength = 32; } ];
+  defaultGateway = { address = "GATEWAY"; interface = "enp1s0"; };
+}; services.openssh.enable = true; }"""
+
+
+def test_rented_server_evaluates_without_a_boot_server_and_is_reachable_by_keys_alone(evaluate, tmp_path):  # noqa: F811
+    make_key(str(tmp_path / "key"), "test")
+    (tmp_path / "inventory.yaml").write_text(f"{RENTED}ssh: {{key: {tmp_path}/key}}\n")
+    generate(Files(tmp_path / "inventory.yaml"))
+    (tmp_path / "flake/modules/default.nix").write_text(WITHOUT_SHELLCHECK)
+    query = configuration_argv("nix", Location("", ()), ())[-1]
+    found = evaluate(f"""let c = rendered.web1.config; in {{
+      drv = system rendered.web1;
+      read = ({query}) c;
+      asks = c.services.openssh.settings.KbdInteractiveAuthentication;
+      udp = c.networking.firewall.allowedUDPPorts;
+    }}""")
+    access = parse_configuration(json.dumps(found["read"]).encode()).access
+    assert [obstacles(access, network, "root") for network in (ROUTED, ONLY_IPV6)] == [[], []]
+    assert (access.passwords, found["asks"], access.firewall) == (False, False, True)
+    assert (access.open_ports, found["udp"]) == ((22,), [])
+    for name, text in unit_texts(load(tmp_path / "inventory.yaml"), "web1").items():  # what the other tests assume
+        assert set(text.splitlines()) - {"[Network]"} <= set(access.units[name].splitlines())
+
+
+def test_scripted_networking_of_an_own_flake_is_understood(evaluate):  # noqa: F811
+    systems = [f"(host {SCRIPTED.replace('GATEWAY', each)}).config" for each in ("198.51.100.1", "198.51.100.2")]
+    found = evaluate(f"let b = builtins; in map {ACCESS} [ {' '.join(systems)} ]")
+    right, wrong = (obstacles(msgspec.convert(each, Access), ROUTED, "root") for each in found)
+    assert (right, ["through 198.51.100.2" in each.text for each in wrong]) == ([], [True])

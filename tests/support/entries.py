@@ -18,6 +18,7 @@ CHANGES = {
     "mac": "'52:54:00:00:00:02'",
     "bond": "{mode: active-backup}",
     "vlans": "{storage: 10.9.0.5}",
+    "interfaces": "[{network: provisioning, addresses: ['2001:db8::5/64']}]",
     "bmc": "127.0.0.99",
     "firmware": "bios",
     "console": "none",

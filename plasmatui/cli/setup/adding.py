@@ -10,6 +10,7 @@ from plasmatui.cli.output import clean, note
 from plasmatui.cli.setup.machines import ask_firmware, ask_machines, save_passwords
 from plasmatui.cli.setup.questions import Answers, Questions
 from plasmatui.cli.setup.rack import Rack
+from plasmatui.cli.setup.servers import authorize
 from plasmatui.cli.setup.without_dhcp import ask_more_addresses
 from plasmatui.importing import write
 from plasmatui.importing.into import bmc_defaults, edit_into
@@ -36,24 +37,26 @@ def add_machines(inventory: Inventory, files: Files, answers: Answers, questions
     known = {name.lower() for name in inventory.nodes}
     new = replace(rack, machines=[machine for machine in rack.machines if machine.name.lower() not in known])
     firmware = ask_firmware(new, answers, questions, defaults.firmware)
-    if inventory.pxe.http_only:
+    if inventory.pxe.http_only and not rack.is_ssh_only:
         new = replace(new, machines=ask_more_addresses(new.machines, inventory, answers, questions))
     common = _virsh_settings(rack, files) | ({"firmware": firmware} if firmware not in ("", defaults.firmware) else {})
     more = {machine.name: {**common, **rack.own.get(machine.name, {})} for machine in new.machines}
     machines = [*(machine for machine in rack.machines if machine.name not in more), *new.machines]
     notes = Notes()
-    edit, references = edit_into(files.inventory, machines, notes, files.passwords, login=login, more=more)
+    edit, references = edit_into(
+        files.inventory, machines, notes, files.passwords, login=login, more=more, flow_style=not rack.is_ssh_only
+    )
     for text in (*notes.taken, *notes.open):
         note(clean(text))
     if not edit.nodes:
         _explain_unchanged(files)
-        return rack.complete
+        return authorize(rack.to_authorize, inventory) and rack.complete
     save_passwords(references, files)
     edit.apply()
     note(clean(f"added {fold(sorted(edit.nodes))} to {files.inventory}"))
     if rack.card not in ("", inventory.pxe.interface):
         note(clean(f"warning: they are plugged into {rack.card}, and the boot servers answer only on pxe.interface."))
-    return rack.complete and not notes.open
+    return authorize(rack.to_authorize, inventory) and rack.complete and not notes.open
 
 
 def _virsh_settings(rack: Rack, files: Files) -> dict[str, Value]:

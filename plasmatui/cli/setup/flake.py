@@ -5,14 +5,14 @@ from __future__ import annotations
 import asyncio
 import os
 from collections.abc import Sequence
-from functools import partial
 
 from plasmatui.cli.engine_link import engine, expect, run_async
 from plasmatui.cli.failure import FAILED, USAGE, Failure, code_of_results
 from plasmatui.cli.inventories import WrongInventoryError, refuse_wrong_inventory
-from plasmatui.cli.output import LiveLine, clean, note, result, table
+from plasmatui.cli.output import LiveLine, clean, note, result
 from plasmatui.cli.sets import fold, pick
 from plasmatui.cli.settings import Settings
+from plasmatui.cli.setup.disks import ask_disks
 from plasmatui.cli.setup.questions import Questions
 from plasmatui.cli.setup.steps import reported
 from plasmatui.cli.site.renamed import move_renamed_folders
@@ -99,24 +99,8 @@ def _ask_disks(settings: Settings, nodes: Sequence[str], questions: Questions) -
         if isinstance(found, str):
             note(clean(f"{node}: {found}"))
             continue
-        rows = ((str(number), disk.title, disk.contents, disk.name) for number, disk in enumerate(found, 1))
-        note(table(("", "DISK", "CONTENTS", "NAME"), rows))
-        chosen[node] = questions.ask(
-            f"Disk for the system of {node} (two make a mirror)",
-            "--disk",
-            None,
-            partial(_chosen, found=found),
-            "1" if len(found) == 1 else None,
-        )
+        chosen[node] = ask_disks(node, found, questions, found if len(found) == 1 else ())
     return chosen
-
-
-def _chosen(text: str, found: Sequence[Candidate]) -> list[str]:
-    by_number = {str(number): disk.name for number, disk in enumerate(found, 1)}
-    numbers = dict.fromkeys(text.replace(",", " ").split())
-    if not 1 <= len(numbers) <= 2 or numbers.keys() - by_number.keys():
-        raise ValueError(f"expected one or two of the numbers 1 to {len(found)}")
-    return [by_number[number] for number in numbers]
 
 
 async def _candidates(settings: Settings, nodes: Sequence[str]) -> dict[str, list[Candidate] | str]:

@@ -19,6 +19,7 @@ from plasmatui.cli.output import LiveLine, clean, note
 from plasmatui.cli.setup.domains import ask_domains, list_domains
 from plasmatui.cli.setup.questions import NONE, Answers, Questions
 from plasmatui.cli.setup.rack import Rack, free_names, read_names
+from plasmatui.cli.setup.servers import ask_servers
 from plasmatui.cli.site.discover import (
     find_bmcs,
     host_name,
@@ -42,6 +43,7 @@ from plasmatui.inventory.secrets import Secret, SecretError, reference
 from plasmatui.offline.discovery import PORTS, Found, log_on
 from plasmatui.offline.places import MOST, NetworkError, Place, first_public, read_places
 from plasmatui.setup.files import Files
+from plasmatui.setup.servers import read_destinations
 from plasmatui.setup.virtual import is_libvirt_uri
 
 _ADDRESS: Final = re.compile(r"[\w+]+://[^\s,;]+|[\w\[:][\w.:/\[\]-]*[\w\]]")
@@ -61,6 +63,8 @@ def ask_machines(
         """Look for the machines. What is asked about them afterwards must not repeat this question."""
         if text == NONE:
             return lambda: _without_bmcs(answers, questions, site)
+        if names_servers(text):
+            return partial(ask_servers, read_destinations(text), answers, questions, site)
         if is_libvirt_uri(text):
             return partial(ask_domains, text, list_domains(text), answers, questions, site.nodes if site else None)
         if not (os.path.lexists(path := os.path.expanduser(text)) or flake_at(path)):
@@ -77,7 +81,16 @@ def ask_machines(
     if questions.interactive and answers.machines is None:
         note("Name your machines by the addresses of their BMCs: 10.0.10.51-54, 10.0.10.0/24, HOST:PORT or a URL.")
         note(f"Or name a file that lists them, a flake, or libvirt's qemu:///system. Without BMCs, answer {NONE}.")
+        note("For a rented server, or another Linux that has only SSH, give its login: root@203.0.113.7.")
     return questions.ask("BMC addresses", "--machines", answers.machines, locate)()
+
+
+def names_servers(text: str | None) -> bool:
+    """Whether an answer names SSH logins, such as root@HOST."""
+    try:
+        return bool(text and not os.path.lexists(os.path.expanduser(text)) and read_destinations(text))
+    except ValueError:  # it is meant so, and is reported when it is read
+        return True
 
 
 def ask_firmware(rack: Rack, answers: Answers, questions: Questions, usual: str = "") -> str:

@@ -11,6 +11,7 @@ from plasmatui.importing.machine import Machine
 from plasmatui.inventory import values
 from plasmatui.inventory.ranges import expand, fold
 from plasmatui.inventory.text.splice import Value
+from plasmatui.setup.servers import Server
 
 
 @dataclass(frozen=True)
@@ -23,6 +24,7 @@ class Rack:
         without_console: nodes whose console cannot be read. card: this host's card in their network, if it is known.
         has_dhcp: whether another server gives out addresses on that card; None if it is not known.
         complete: no BMC was left out because it has not worked.
+        is_ssh_only: they are reached by SSH alone. to_authorize: the logins that are to accept the site's key.
     """
 
     machines: Sequence[Machine]
@@ -34,6 +36,8 @@ class Rack:
     card: str = ""
     has_dhcp: bool | None = None
     complete: bool = True
+    is_ssh_only: bool = False
+    to_authorize: tuple[Server, ...] = ()
 
 
 def free_names(count: int, taken: Collection[str] = ()) -> str:

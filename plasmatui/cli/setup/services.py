@@ -51,6 +51,8 @@ def start_services(
         Failure, DeclinedError
     """
     pxe = inventory.pxe
+    if not pxe.builtin:
+        return _start_engine(settings, inventory, files, questions, packages, wanted=wanted, http_proxy=http_proxy)
     capabilities, opening = host.serve_capabilities(inventory), find_opening(inventory)
     if wanted and nixos.is_nixos():
         keep_download_settings(files, questions, http_proxy, has_units=(services.UNITS / services.ENGINE).exists())
@@ -60,13 +62,7 @@ def start_services(
             return False
     elif wanted and services.SYSTEMD.is_dir():
         units = services.Services(files.inventory, files.environment, capabilities=capabilities, opening=opening)
-        if foreign := units.foreign():
-            hint = (
-                "use --no-services and a unit of your own. Or remove these units, and run plasmatui setup again: "
-                f"sudo systemctl disable --now {' '.join(path.name for path in foreign)}; "
-                f"sudo rm {' '.join(map(str, foreign))}"
-            )
-            raise Failure(REFUSED, f"{foreign[0]} belongs to another inventory or user; it is not replaced", hint)
+        _refuse_foreign_units(units)
         if services.SERVE not in units.orphaned():  # otherwise that unit has the port, until it is replaced
             _refuse_taken_port(pxe, files)
         has_new_variables = keep_download_settings(files, questions, http_proxy, has_units=bool(units.installed()))
@@ -90,6 +86,49 @@ def start_services(
     return _report(pxe)
 
 
+def _start_engine(
+    settings: Settings,
+    inventory: Inventory,
+    files: Files,
+    questions: Questions,
+    packages: str,
+    *,
+    wanted: bool,
+    http_proxy: bool | None,
+) -> bool:
+    """Do the same as `start_services` for a site without boot servers."""
+    if wanted and nixos.is_nixos():
+        keep_download_settings(files, questions, http_proxy, has_units=(services.UNITS / services.ENGINE).exists())
+        if host.unit_is("is-active", services.ENGINE):
+            return True
+        _explain_module(inventory, files)
+        return False
+    if wanted and services.SYSTEMD.is_dir():
+        units = services.Services(files.inventory, files.environment, serves=False)
+        _refuse_foreign_units(units)
+        has_new_variables = keep_download_settings(files, questions, http_proxy, has_units=bool(units.installed()))
+        if packages or has_new_variables or not units.are_current():
+            _install(units, None, packages, settings, files, questions)
+        return True
+    if http_proxy is not None:
+        keep_download_settings(files, questions, http_proxy)
+    if packages:
+        _confirm(packages, questions)
+        run_as_root(packages)
+    note("No unit starts the engine. To monitor the servers while you are away, keep `plasmatui engine run` running.")
+    return True
+
+
+def _refuse_foreign_units(units: services.Services) -> None:
+    if foreign := units.foreign():
+        hint = (
+            "use --no-services and a unit of your own. Or remove these units, and run plasmatui setup again: "
+            f"sudo systemctl disable --now {' '.join(path.name for path in foreign)}; "
+            f"sudo rm {' '.join(map(str, foreign))}"
+        )
+        raise Failure(REFUSED, f"{foreign[0]} belongs to another inventory or user; it is not replaced", hint)
+
+
 def _install(
     units: services.Services,
     opening: Opening | None,
@@ -100,7 +139,10 @@ def _install(
 ) -> None:
     linger = services.needs_linger()
     script = packages + units.install_script(linger=linger, opened=files.record.opened)
-    note("\nEngine and boot servers run as you, and start with this host.")
+    if services.SERVE in units.texts:
+        note("\nEngine and boot servers run as you, and start with this host.")
+    else:
+        note("\nThe engine runs as you, and starts with this host.")
     if opening is not None:
         note(f"The firewall {opening.firewall} is active, and must let the machines in on {opening.card}.")
     _confirm(script, questions)
@@ -124,7 +166,8 @@ def _confirm(script: str, questions: Questions) -> None:
 def _explain_module(inventory: Inventory, files: Files) -> None:
     note("\nThis host runs NixOS. Add plasmatui to the inputs of its flake, and these lines to its configuration:\n")
     show_script(nixos.module_lines(files, inventory))
-    note("They start engine and boot servers as you, and open the firewall on that card.")
+    if inventory.pxe.builtin:
+        note("They start engine and boot servers as you, and open the firewall on that card.")
     note("Then run `plasmatui engine stop`, `sudo nixos-rebuild switch`, and `plasmatui setup` again.")
 
 

@@ -28,7 +28,7 @@ _yes = click.option(
     "--machines",
     metavar="WHERE",
     help="Your machines: BMC addresses (10.0.10.51-54, HOST:PORT, URL), a file that lists them, a flake, libvirt's "
-    "URI (qemu:///system), or none.",
+    "URI (qemu:///system), SSH logins (root@HOST, ssh://USER@HOST:PORT), or none.",
 )
 @click.option("--user", metavar="NAME", help="User on the BMCs.")
 @click.option("--password", metavar="SOURCE", help="Where the BMC user's password is: env:NAME or file:PATH; or none.")
@@ -77,8 +77,11 @@ def setup(context: click.Context, /, no_screen: bool, yes: bool, **given: Any) -
 
     Asks for BMC addresses, their login and a network card. Writes the inventory, the password and an SSH key, fetches
     an installer, and starts engine and boot servers under systemd. Its one sudo also opens ufw or firewalld, and
-    installs nix if you wish. It changes no machine. Run again, or on a copy of the site's folder, it
+    installs nix if you wish. It changes no machine of a rack. Run again, or on a copy of the site's folder, it
     does what is missing. With --machines, it adds machines to the inventory.
+
+    A rented server is named by its SSH login. It needs no boot servers. Its network and disks are read, and it gets
+    plasmatui's key; see `plasmatui help rented`.
     """
     settings: Settings = context.obj
     require_writable(settings)

@@ -21,11 +21,12 @@ from plasmatui.cli.output import clean, note, table
 from plasmatui.cli.settings import NoInventoryError, Settings
 from plasmatui.cli.setup.adding import add_machines
 from plasmatui.cli.setup.domains import default_lines
-from plasmatui.cli.setup.machines import ask_firmware, ask_machines, save_passwords
+from plasmatui.cli.setup.machines import ask_firmware, ask_machines, names_servers, save_passwords
 from plasmatui.cli.setup.network import offer_network
 from plasmatui.cli.setup.nix import finish_nix, offer_nix
 from plasmatui.cli.setup.questions import NONE, Answers, Questions
 from plasmatui.cli.setup.rack import Rack
+from plasmatui.cli.setup.servers import ARM_PROFILE, authorize
 from plasmatui.cli.setup.services import DeclinedError, start_services
 from plasmatui.cli.setup.without_dhcp import ask_addresses, may_answer_dhcp, report_isos
 from plasmatui.importing import write
@@ -42,7 +43,7 @@ from plasmatui.setup.files import Files, check, setting_lines
 from plasmatui.setup.host import free_port
 from plasmatui.setup.missing import find_missing, usable_images
 from plasmatui.setup.moving import moved_paths, settings_in, take_over_host_keys
-from plasmatui.setup.services import ServiceError
+from plasmatui.setup.services import ServiceError, has_unit
 
 _ACCEPT_NEW: Final = "accept-new"
 
@@ -66,7 +67,10 @@ def set_up(settings: Settings, answers: Answers, questions: Questions) -> tuple[
         offer_network(inventory, questions)
         files.ignore_secrets(inventory)
         run_async(refresh_running_engine(settings))
-        complete &= _fetch_installer(inventory, answers)
+        if inventory.pxe.builtin:
+            complete &= _fetch_installer(inventory, answers)
+        elif files.has_setting("pxe"):  # servers were added to a site whose services are the user's own
+            return settings, complete
         if not answers.no_services:
             _keep_variables(inventory, files, questions)
         nix = offer_nix(inventory, answers, questions)
@@ -87,6 +91,8 @@ def set_up(settings: Settings, answers: Answers, questions: Questions) -> tuple[
         if nix is not None:  # the inventory may have got `tools`
             run_async(refresh_running_engine(settings))
         complete &= report_isos(inventory)
+        if names_servers(answers.machines) and not questions.interactive:
+            note("Next: `plasmatui setup flake`, and then `plasmatui install --kexec NODE`.")
     return settings, complete
 
 
@@ -116,6 +122,8 @@ def reported() -> Iterator[None]:
 def _create_inventory(files: Files, answers: Answers, questions: Questions) -> bool:
     """Return False if a machine was left out. Nothing is written before the last question is answered."""
     rack = ask_machines(answers, questions)
+    if rack.is_ssh_only:
+        return _create_inventory_of_servers(rack, files)
     firmware = ask_firmware(rack, answers, questions)
     bmcs = [machine.bmc.address for machine in rack.machines if machine.bmc]
     dhcp = may_answer_dhcp(rack.machines, answers, questions)
@@ -148,6 +156,20 @@ def _create_inventory(files: Files, answers: Answers, questions: Questions) -> b
     return rack.complete
 
 
+def _create_inventory_of_servers(rack: Rack, files: Files) -> bool:
+    """Such a site has no boot servers."""
+    settings: dict[str, Value] = {"ssh": {"key": files.portable(files.key)}, "keep_generations": KEPT_GENERATIONS}
+    if any(keys.get("profile") == ARM_PROFILE for keys in rack.own.values()):
+        settings["profiles"] = {ARM_PROFILE: {"arch": "arm64"}}
+    text = write.inventory(rack.machines, "", "plasmatui setup", more=setting_lines(settings), own=rack.own)
+    check(files.inventory, text)
+    files.create_key()
+    files.create_inventory(text)
+    for path in (files.inventory, files.key):
+        note(clean(f"wrote {path}"))
+    return authorize(rack.to_authorize, refuse_wrong_inventory(files.inventory)) and rack.complete
+
+
 def _follow_move(files: Files, answers: Answers, questions: Questions) -> None:
     """Correct the paths and the card that a copied inventory names, if this host does not have them."""
     pxe = refuse_wrong_inventory(files.inventory).pxe
@@ -170,6 +192,8 @@ def _follow_move(files: Files, answers: Answers, questions: Questions) -> None:
 def _extend_inventory(files: Files, answers: Answers, questions: Questions) -> bool:
     inventory = refuse_wrong_inventory(files.inventory)
     pxe = inventory.pxe
+    if not pxe.builtin and _needs_no_boot_servers(inventory, files, answers):
+        return add_machines(inventory, files, answers, questions)
     if files.has_setting("pxe") and not pxe.builtin:
         hint = (
             "keep them (`plasmatui help pxe`) and add machines with plasmatui discover, "
@@ -214,6 +238,14 @@ def _extend_inventory(files: Files, answers: Answers, questions: Questions) -> b
         files.add_settings(settings)
         note("\n".join(clean(f"added {line}") for line in setting_lines(settings)))
     return add_machines(refuse_wrong_inventory(files.inventory), files, answers, questions)
+
+
+def _needs_no_boot_servers(inventory: Inventory, files: Files, answers: Answers) -> bool:
+    if answers.machines is not None:
+        return names_servers(answers.machines)
+    is_set_up_without = has_unit(files.inventory) and not files.record.servers
+    only_servers = bool(inventory.nodes) and all(map(inventory.is_ssh_only, inventory.nodes))
+    return answers.interface is None and not files.has_setting("pxe") and (only_servers or is_set_up_without)
 
 
 def _with_known_proxy(pxe: Value, rack: Rack) -> Value:

@@ -117,7 +117,7 @@ def report_isos(inventory: Inventory) -> bool:
     """Say what keeps the ISO of a node from being made, and return whether all can be."""
     for name, node in inventory.nodes.items():
         try:
-            if inventory.boot_way(name) is BootWay.CD:
+            if inventory.boot_way(name) is BootWay.CD and not inventory.is_ssh_only(name):
                 recipe_for(inventory, node)
         except IsoError as error:
             note(clean(f"error: {name} cannot boot from its ISO yet: {error}."))

@@ -11,6 +11,7 @@ from typing import TypeVar
 from plasmatui.base.macs import parse_mac
 from plasmatui.inventory import fields, values
 from plasmatui.inventory.fields import Problems, Section, WrongError, describe
+from plasmatui.inventory.interfaces import Interface, are_whole_network, macs_of
 from plasmatui.inventory.inventory import BmcConsole, BmcEntry, Links, PowerCommands, Profile, SshEntry
 from plasmatui.inventory.machines import Booting, ConfigurationEntry
 from plasmatui.inventory.ranges import MOST_NODES, ascending, expand, fold, meant_range, size
@@ -30,6 +31,7 @@ from plasmatui.inventory.sections.bmcs import (
 )
 from plasmatui.inventory.sections.configuration import read_configurations
 from plasmatui.inventory.sections.consoles import filled, read_consoles
+from plasmatui.inventory.sections.interfaces import read_interfaces
 from plasmatui.inventory.sections.links import read_links
 from plasmatui.inventory.sections.power import filled_power, read_power
 from plasmatui.inventory.sections.references import SECRET_KEYS, local_path, read_secret, tls_reader
@@ -48,7 +50,8 @@ T = TypeVar("T")
 
 NODE_KEYS = (
     "profile", "mac", "bond", "vlans", "bmc", "firmware", "console", "power", "provisioning_ip", "production_ip", "ssh",
-    "disks", "data_disks", "rack", "unit", "tags", "configuration", "uuid", "ignore_sensors", *booting.KEYS,
+    "disks", "data_disks", "rack", "unit", "tags", "configuration", "uuid", "ignore_sensors", "interfaces",
+    *booting.KEYS,
 )  # fmt: skip
 
 
@@ -66,7 +69,7 @@ def _too_large(section: Section, problems: Problems) -> bool:
             continue
         nodes += count
         entry = Section(value, "", Problems(""))
-        for each in map(entry.at, ("tags", "disks", "vlans", "data_disks")):
+        for each in map(entry.at, ("tags", "disks", "vlans", "data_disks", "interfaces")):
             repeated += count * len(
                 each.items if isinstance(each, Sequence) else each.pairs if isinstance(each, Mapping) else ()
             )
@@ -101,6 +104,7 @@ class NodeReader:
     configurations: dict[str, ConfigurationEntry] = field(default_factory=dict)
     booting: dict[str, Booting] = field(default_factory=dict)
     firmware: dict[str, str] = field(default_factory=dict)
+    interfaces: dict[str, tuple[Interface, ...]] = field(default_factory=dict)
 
     def read(self, section: Section) -> None:
         if _too_large(section, self.problems):
@@ -154,6 +158,10 @@ class NodeReader:
         macs = self._macs(entry, count)
         provisioning = self._addresses(entry, "provisioning_ip", count)
         production = self._addresses(entry, "production_ip", count)
+        if interfaces := read_interfaces(entry, count):
+            self.interfaces |= dict.fromkeys(names, interfaces)
+            if not macs[0] and are_whole_network(interfaces, provisioning[0], production[0]):
+                macs[0] = [(mac, entry.at("interfaces") or key) for mac in macs_of(interfaces)]
         units = self._units(entry, count)
         uuids = self._spread(entry, "uuid", count, _uuids, "")
         profile = entry.get("profile", fields.as_text(values.label), "")
@@ -195,6 +203,9 @@ class NodeReader:
             ssh_entry = ssh_entries[index]
             if ssh_entry is not None:
                 self.ssh_entries[name] = ssh_entry
+            outside_address = ""
+            if name not in self.links and are_whole_network(interfaces, provisioning[index], production[index]):
+                outside_address = (ssh_entry or SshEntry()).address or production[index] or name
             self.nodes[name] = words.Node(
                 name=name,
                 profile=profile,
@@ -208,6 +219,7 @@ class NodeReader:
                 unit=units[index],
                 tags=tags,
                 voter=voter,
+                outside_address=outside_address,
             )
 
     def _place_parts(

@@ -21,7 +21,7 @@ from plasmatui.inventory.loader import Reading, decode, read, read_text
 from plasmatui.inventory.ranges import expand
 from plasmatui.inventory.sections.nodes import NODE_KEYS
 from plasmatui.inventory.text.replacing import written_beside
-from plasmatui.inventory.text.splice import EditError, Entry, Value, flow, line_end, scalar, spliced
+from plasmatui.inventory.text.splice import EditError, Entry, Value, block_lines, flow, line_end, scalar, spliced
 from plasmatui.inventory.text.tree import Mapping, Node, Scalar, Sequence, parse, shown
 from plasmatui.paths import portable
 
@@ -144,7 +144,7 @@ class Editor:
                 lines.append(f"{indent}{scalar(name)}: {flow(values)}")
                 continue
             lines.append(f"{indent}{scalar(name)}:")
-            lines += [f"{indent}{' ' * max(step, 1)}{field}: {flow(value)}" for field, value in values.items()]
+            lines += [f"{indent}{' ' * max(step, 1)}{line}" for line in block_lines(values)]
         new = lead + self._break.join(lines) + self._break
         self._commit(base[:at] + new + base[at:], set(added))
 

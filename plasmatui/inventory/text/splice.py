@@ -205,3 +205,14 @@ def flow(value: Value) -> str:
     if isinstance(value, Dictionary):
         return "{" + ", ".join(f"{scalar(key)}: {flow(item)}" for key, item in value.items()) + "}"
     return "[" + ", ".join(flow(item) for item in value) + "]"
+
+
+def block_lines(keys: Dictionary[str, Value]) -> list[str]:
+    """Return a line of YAML for each key of a node, and one for each of its `interfaces`."""
+    lines = []
+    for key, value in keys.items():
+        if key == "interfaces" and isinstance(value, list):
+            lines += [f"{key}:", *(f"  - {flow(item)}" for item in value)]
+        else:
+            lines.append(f"{key}: {flow(value)}")
+    return lines

@@ -119,6 +119,16 @@ findings:
     example:
       - 'node07: The new system would not set up the card eno2 (52:54:00:12:34:56), through which the installer is reached.'
 
+  - id: install-unreachable
+    severity: error
+    cause: The new system of a rented server might not accept the SSH login that works now.
+    remedy: >-
+      Make the node's `interfaces` in the inventory say what `ip address` and `ip route` show on the server, or correct
+      the module that changes its network or sshd. Move it to another network later, by an update.
+    seen: The evaluated system lacks the address, the gateway, the port or the key of the present login.
+    example:
+      - 'web1: The new system could be unreachable: it would have no route back to 192.0.2.10.'
+
   - id: disko-device-missing
     severity: error
     cause: A disk that the layout names does not exist.

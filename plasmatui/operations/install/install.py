@@ -21,6 +21,7 @@ from plasmatui.model.words import Lifecycle, Stage
 from plasmatui.nix.configuration import Configuration
 from plasmatui.nix.disks import disks as nix_disks
 from plasmatui.nix.flake import Built
+from plasmatui.nix.hardware import Hardware, obstacles
 from plasmatui.operations.install.anywhere import Calls, call_steps
 from plasmatui.operations.install.boot_order import bios_warning, boot_from
 from plasmatui.operations.install.disks import (
@@ -32,10 +33,11 @@ from plasmatui.operations.install.disks import (
 )
 from plasmatui.operations.install.flake import BUILD_LIMIT, Tools, build, check_steps, find_tools, read_configuration
 from plasmatui.operations.install.hardware import Seen, before_build, check_hardware, doubts, look_at, note, take_in
-from plasmatui.operations.install.kexec import kexec_steps, look_at_running, start_installer
+from plasmatui.operations.install.kexec import RunningSystem, kexec_steps, look_at_running, start_installer
 from plasmatui.operations.install.needs import check_login, read_secrets, script_text, with_needs
 from plasmatui.operations.install.nix_calls import Nix, PlanProgress
 from plasmatui.operations.install.reachable import check_card
+from plasmatui.operations.install.same_address import check_reachable, plan_notes
 from plasmatui.operations.install.source import add_hardware, installed_system, record_layout
 from plasmatui.operations.install.system import system_steps, wait_system
 from plasmatui.operations.kind import does
@@ -117,8 +119,7 @@ async def look(order: InstallOrder, plans: tuple[NodePlan, ...], site: Site) -> 
     """Read the disks from every installer, so that a person confirms the real disks and not those named in a file."""
     plans = without_installers(plans, site, "this order installs NixOS")
     if order.kexec:
-        running = await asyncio.gather(*(look_at_running(plan, site) for plan in plans))
-        return _confirmed(order, await with_needs(running, site, boots=False))
+        return _confirmed(order, await _look_at_running_systems(plans, site))
     seen: dict[str, _Machine] = {}
     looked = await asyncio.gather(*(_look(plan, site, seen) for plan in plans))
 
@@ -133,6 +134,23 @@ async def look(order: InstallOrder, plans: tuple[NodePlan, ...], site: Site) -> 
 
     # The run writes the hardware first, without which a system may not evaluate.
     return _confirmed(order, await with_needs(looked, site, boots=False, system=False, doubts=hardware))
+
+
+async def _look_at_running_systems(plans: tuple[NodePlan, ...], site: Site) -> tuple[NodePlan, ...]:
+    running_systems: dict[str, RunningSystem] = {}
+
+    def notes(plan: NodePlan, configuration: Configuration) -> tuple[str, ...]:
+        running = running_systems[plan.node]
+        # Other names than those by id may mean other disks in the installer.
+        if all(device.device.startswith(nix_disks.LASTING) for device in configuration.layout.devices):
+            check_other_disks(plan.node, configuration.layout, running.disks)
+        recorded = site.inventory().firmware.get(plan.node)
+        firmware = Hardware(uefi=recorded == "uefi" if recorded else None)
+        unbootable = [f"it would not boot the new system: {why}" for why in obstacles(configuration, firmware, ())]
+        return (*plan_notes(plan.node, configuration, running.connection), *unbootable)
+
+    looked = await asyncio.gather(*(look_at_running(plan, site, running_systems) for plan in plans))
+    return await with_needs(looked, site, boots=False, doubts=notes)
 
 
 def _confirmed(order: InstallOrder, plans: tuple[NodePlan, ...]) -> tuple[Order, tuple[NodePlan, ...]]:
@@ -176,7 +194,7 @@ async def install(work: NodeWork, order: InstallOrder) -> None:
         raise NodeFailedError("refused", f"{work.node}: its disks were not confirmed. Run `plasmatui install` again.")
     prepared = await prepare(work, boots=False, kexec=order.kexec)
     if order.kexec:
-        await start_installer(work, prepared.tools, prepared.built)
+        await start_installer(work, prepared.tools, prepared.built, prepared.configuration)
     toplevel = await install_prepared(work, prepared, confirmed)
     await wait_system(work, toplevel)
     work.update(after="installed")
@@ -280,6 +298,9 @@ async def _fit(work: NodeWork, prepared: Prepared, disks: tuple[str, ...]) -> Pr
         changed = await add_hardware(work, written=written or bool(generated))
         configuration = await read_configuration(Nix.of(work)) if changed else prepared.configuration
         await check_hardware(work, configuration, disks, seen)
+        is_checked = work.is_planned("check-running") or work.history.was_begun("disko")
+        if inventory.is_ssh_only(work.node) and not is_checked:
+            await check_reachable(work, installer(work), configuration)
         built = await build(Nix.of(work), configuration) if changed else prepared.built
         return dataclasses.replace(prepared, configuration=configuration, built=built)
 

@@ -6,6 +6,7 @@ The image of nix-community/nixos-images keeps the addresses, the authorized keys
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 import msgspec
@@ -16,13 +17,16 @@ from plasmatui.model.step import Effect
 from plasmatui.model.step import Phase as StepPhase
 from plasmatui.model.words import Stage
 from plasmatui.nix.anywhere import INSTALLER_ARGV, Installation, Phase, parse_installer, phase_argv
+from plasmatui.nix.configuration import Configuration
+from plasmatui.nix.disks.disks import Disk
 from plasmatui.nix.failures import explain
 from plasmatui.nix.flake import Built
 from plasmatui.nix.lines import LineSplitter, shown
 from plasmatui.operations.install.anywhere import STALL
 from plasmatui.operations.install.closures import pinned_ssh
-from plasmatui.operations.install.disks import running_disks
+from plasmatui.operations.install.disks import read_disks, running_disks
 from plasmatui.operations.install.flake import Tools
+from plasmatui.operations.install.same_address import Connection, check_reachable, kexec_notes, read_connection
 from plasmatui.operations.runner.endings import NodeFailedError, failed
 from plasmatui.operations.runner.facts import observe_system
 from plasmatui.operations.runner.local_jobs import JobRun
@@ -41,13 +45,21 @@ KEXEC_LIMIT = 1800.0
 _LEAVES = "no disk was changed. If the node runs the installer, a reboot brings its old system back"
 
 
+@dataclass(frozen=True)
+class RunningSystem:
+    """What a plan has read. `disks`: all of a rented server, whose rescue system may have assembled old arrays."""
+
+    connection: Connection
+    disks: tuple[Disk, ...]
+
+
 def kexec_steps(node: str) -> tuple[Step, ...]:
     """Return the steps from a running Linux to the installer."""
     return (
         Step(
             "check-running",
-            "Check that the running system can start an installer that keeps its host key",
-            f"ssh {node} cat /etc/ssh/ssh_host_TYPE_key.pub",
+            "Check that the new system would be reachable, and that the installer would keep the host key",
+            f"ssh {node} ip -json address; cat /etc/ssh/ssh_host_TYPE_key.pub",
             ASK_LIMIT,
             phase=StepPhase.BOOT,
         ),
@@ -62,13 +74,18 @@ def kexec_steps(node: str) -> tuple[Step, ...]:
     )
 
 
-async def look_at_running(plan: NodePlan, site: Site) -> NodePlan:
-    """Return a node's plan with the system that it runs, and with the disks that this system sees."""
+async def look_at_running(plan: NodePlan, site: Site, seen: dict[str, RunningSystem]) -> NodePlan:
+    """Return a node's plan with the system that it runs, and with the disks that this system sees. Add what else was
+    read to `seen`."""
     if plan.skipped:
         return plan
     try:
         running = await observe_system(plan.node, site)
-        await _host_key(site.hosts().system(plan.node))
+        host = site.hosts().system(plan.node)
+        await _host_key(host)
+        connection = await read_connection(plan.node, host, site)
+        all_disks = await read_disks(plan.node, host) if site.inventory().is_ssh_only(plan.node) else ()
+        seen[plan.node] = RunningSystem(connection, all_disks)
     except (CommandError, NodeFailedError) as error:
         return NodePlan(plan.node, skipped=error.message, error=error.id)
     disks = await running_disks(plan.node, site)
@@ -77,7 +94,7 @@ async def look_at_running(plan: NodePlan, site: Site) -> NodePlan:
         why = f"its running system has no disk {missing[0]}" if missing else "the inventory names none of its `disks`"
         return NodePlan(plan.node, skipped=f"{plan.node}: {why}", error="disko-device-missing")
     note = f"runs {running.name or 'Linux'} now. That system is stopped without a drain, and then erased"
-    return msgspec.structs.replace(plan, disks=disks, notes=(*plan.notes, note))
+    return msgspec.structs.replace(plan, disks=disks, notes=(*plan.notes, note, *kexec_notes(connection)))
 
 
 async def _host_key(host: Host) -> str:
@@ -98,9 +115,14 @@ async def _host_key(host: Host) -> str:
     return host.host_key
 
 
-async def start_installer(work: NodeWork, tools: Tools, built: Built) -> None:
+async def start_installer(work: NodeWork, tools: Tools, built: Built, configuration: Configuration) -> None:
     """Run the steps of `kexec_steps`."""
-    await work.remember("check-running", lambda: _host_key(system(work)), str)
+
+    async def check_running() -> str:
+        await check_reachable(work, system(work), configuration)
+        return await _host_key(system(work))
+
+    await work.remember("check-running", check_running, str)
     lines = LineSplitter()
 
     def listen(data: bytes) -> None:

@@ -57,6 +57,11 @@ async def _with_needs(plan: NodePlan, nix: Nix, end: float, doubts: Doubts, boot
     if plan.skipped:
         return plan
     site, configuration = nix.site, None
+    if boots and site.inventory().is_ssh_only(plan.node) and plan.node not in site.inventory().bmcs:
+        text = (
+            f"{plan.node} has only SSH, so it cannot boot our installer. Run `plasmatui install --kexec {plan.node}`."
+        )
+        return NodePlan(plan.node, skipped=text, error="unsupported")
     try:
         async with asyncio.timeout_at(end):
             configuration = await read_configuration(nix, system=system)

@@ -169,6 +169,8 @@ class Contract:
         was_found_running = self._site.state(node).lifecycle in FOUND and not getattr(self.order, "kexec", False)
         if was_found_running and node not in self._site.inventory().bmcs:
             ways = f"To wipe it on purpose, run `plasmatui install --kexec {node}` while it answers on SSH."
+        elif self._site.inventory().is_ssh_only(node):
+            ways = f"To wipe it on purpose, run `plasmatui drain {node}`, and then `plasmatui install --kexec {node}`."
         return Problem("refused", f"it is in use ({reason}), so nothing is installed over it. {ways}")
 
     def described(self, plan: NodePlan) -> NodePlan:
@@ -309,7 +311,10 @@ def _entry(inventory: Inventory, name: str) -> object:
     bmc = inventory.bmcs.get(name)
     reached = bmc and (bmc.address, bmc.port, bmc.system, bmc.jump, bmc.firmware)
     profile = entry.profile and dataclasses.replace(entry.profile, install=None)
-    return entry.settings | {"nodes": node, "bmcs": reached}, profile, inventory.installer_of(name) is None
+    settings = entry.settings | {"nodes": node, "bmcs": reached}
+    if settings["interfaces"] is None:  # stored operations of 0.8.0 have a digest without that key
+        del settings["interfaces"]
+    return settings, profile, inventory.installer_of(name) is None
 
 
 def _answers(inventory: Inventory, node: str) -> str:
@@ -323,4 +328,5 @@ def _answers(inventory: Inventory, node: str) -> str:
 
 
 def _digest(value: object) -> str:
-    return hashlib.blake2s(repr(value).encode(), digest_size=6).hexdigest()
+    text = repr(value).replace(", outside_address=''", "")  # stored operations of 0.8.0 have a digest without it
+    return hashlib.blake2s(text.encode(), digest_size=6).hexdigest()

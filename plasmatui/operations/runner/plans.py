@@ -184,7 +184,11 @@ def obstacle(kind: Kind, node: str, site: Site, claim: Claim) -> Problem | None:
     if entry_is_outdated(node, site):
         text = "has changed in the inventory, and an operation still uses its old entry"
         return Problem("busy", f"{node} {text}. Give the order again when that has ended.")
-    return site.machines.unusable(node) if kind.bmc and not by_hand else None
+    problem = site.machines.unusable(node) if kind.bmc and not by_hand else None
+    if problem is not None and problem.id == "no-bmc" and site.inventory().is_ssh_only(node):
+        ways = "`plasmatui install --kexec` installs it, and `plasmatui help rented` has the rest"
+        return Problem("no-bmc", f"{node} has no BMC, and is reached only by SSH. {ways}.")
+    return problem
 
 
 def in_use(plan: NodePlan, claim: Claim) -> NodePlan:

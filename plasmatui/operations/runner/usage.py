@@ -148,6 +148,8 @@ def in_use(node: str, use: Use, site: Site, *, takes_over: bool = False) -> str:
         return "; ".join(use.running) or "its cluster calls it ready"
     if takes_over and state.lifecycle not in INSTALLED:
         return ""
+    if takes_over and state.is_drained and not use.listed and site.inventory().is_ssh_only(node):
+        return ""  # `reprovision` cannot boot it, so this is how a rented server is installed again on purpose
     if state.lifecycle is Lifecycle.RETIRED:  # `decommission` has given its system up, and `add` is its way back
         return ""
     if state.holds_system:

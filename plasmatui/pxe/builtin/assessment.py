@@ -70,6 +70,7 @@ def _shortage(
 ) -> tuple[Fault, ...]:
     left = pool.supply(inventory, site, in_use, leases)
     blank = {name for name, node in inventory.nodes.items() if not (node.provisioning_ip or node.production_ip)}
+    blank = {name for name in blank if not inventory.is_ssh_only(name)}
     if (lacking := len(blank - left.holders) - left.free - left.lent) <= 0:
         return ()
     cause = f"The DHCP pool is too small: {lacking} of the inventory's nodes would get no address."

@@ -150,6 +150,7 @@ def _node_value(installable: Installable, node: str) -> object:
             "loader": "grub",
             "kernel": build.kernel,
             "networks": {"matches": [{"macs": configuration.cards}]} if configuration.cards else None,
+            "access": configuration.access,
         },
     }
     rest = installable.parts[2:]

@@ -89,7 +89,17 @@ def overview(context: Context, name: str) -> list[TextLine]:
         ("machine", [("  ".join(filter(None, (node.profile, place, model, state.facts.serial))) or "-", "")]),
         (
             "address",
-            [("  ".join(filter(None, (node.production_ip or node.provisioning_ip, *node.macs[:1]))) or "-", "")],
+            [
+                (
+                    "  ".join(
+                        filter(
+                            None, (node.production_ip or node.provisioning_ip or node.outside_address, *node.macs[:1])
+                        )
+                    )
+                    or "-",
+                    "",
+                )
+            ],
         ),
         *_bmc(context, name),
         *(("note", [(f"{note.by}: ", "role-muted"), (note.text, "")]) for note in state.notes),

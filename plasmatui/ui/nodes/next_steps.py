@@ -92,6 +92,9 @@ def fitting_installation(context: Context, nodes: Sequence[str]) -> BaseOrder:
 
 def _installation(context: Context, name: str) -> BaseOrder:
     state = context.store.state(name)
+    node = context.store.nodes.get(name)
+    if node is not None and node.outside_address:  # it cannot boot from our network
+        return InstallOrder(kexec=True)
     if state.runs_installer:
         return ReplaceOrder() if state.in_rescue else InstallOrder()
     if not state.holds_system and state.health is Health.UNKNOWN:

@@ -109,6 +109,11 @@ def messages(found: CheckReport) -> list[str]:
                 "They survive the loss of 1, the same as 3 voters"
             ],
         ),
+        (
+            "interfaces",
+            "nodes:\n  a: {interfaces: [{network: storage}]}\n",
+            ["4:20 error a: interfaces: found the network storage, expected one of: provisioning, production"],
+        ),
         ("names", "nodes:\n  worker: {}\n", ["4:3 warning worker: the node has the name of the group @worker"]),
         (
             "rack-units",

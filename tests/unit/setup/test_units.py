@@ -13,7 +13,7 @@ from plasmatui.pxe.builtin.status import NOT_RUNNING, Fault, Mode, Status
 from plasmatui.setup import services
 from plasmatui.setup.firewall import Opening
 
-PXE = SimpleNamespace(interface="lan0", http_port=8080, http_only=False)
+PXE = SimpleNamespace(interface="lan0", http_port=8080, http_only=False, builtin=True)
 READY, BROKEN = Status(Mode.PROXY, ready=True), Status(faults=(Fault("", "No link.", "Plug it in."),))
 UFW = Opening("ufw", "lan0", 8080, ("67",))
 NOT_READY, BY_HAND, PORTS = "are not ready", "while `plasmatui serve` runs", "The firewall ufw is active"

@@ -18,6 +18,7 @@ from plasmatui.sim.host.commands import (
     hardware,
     install,
     journal,
+    network,
     nixos,
     systemd,
 )
@@ -99,6 +100,8 @@ async def _shell(call: Call) -> int:
             return await _end_marked(call, arguments[3:])
         if hardware.FROM_SYS in script:
             return await hardware.show_drivers(call)
+        if network.FROM_IP in script:
+            return await network.show_network(call)
         if _FENCE in script:
             return await _fenced(call, int(arguments[3]), arguments[4:])
     elif arguments[:1] in ([erase.SCRIPT], ["clear"]):

@@ -1,0 +1,147 @@
+"""Render a node's `interfaces` as units of systemd-networkd, alone or added to the units of its rack's networks."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+from plasmatui.inventory.interfaces import Interface, IpAddress, Route
+from plasmatui.pxe.render.nix import Value
+
+Units = dict[str, Value]
+
+_LACP: Final = {"LACPTransmitRate": "fast", "TransmitHashPolicy": "layer3+4"}
+
+NO_ADDRESS: Final[Units] = {
+    "networkConfig": {"LinkLocalAddressing": "no"},
+    "linkConfig": {"RequiredForOnline": "no"},
+}
+"""Settings of an interface without an address: below a bond's VLANs, or for virtual machines."""
+
+
+def bond_device(name: str, mac: str, mode: str) -> Units:
+    settings: Units = {"Mode": mode, "MIIMonitorSec": "100ms"}
+    return {
+        "netdevConfig": {"Name": name, "Kind": "bond", "MACAddress": mac},
+        "bondConfig": settings | (_LACP if mode == "802.3ad" else {}),
+    }
+
+
+def default_route(gateway: IpAddress) -> Units:
+    """With GatewayOnLink, the gateway need not lie in a subnet of the interface (systemd.network(5))."""
+    return {"Gateway": str(gateway), "GatewayOnLink": True}
+
+
+class InterfaceUnits:
+    """Adds interfaces to `netdevs` and `networks`.
+
+    Args:
+        owners: for the names of networks and for MAC addresses, the unit of `networks` that has them already.
+    """
+
+    def __init__(self, netdevs: Units, networks: Units, owners: Mapping[str, str]) -> None:
+        self._netdevs = netdevs
+        self._networks = networks
+        self._owners = dict(owners)
+
+    def add(self, interfaces: Sequence[Interface]) -> None:
+        # A VLAN needs to know whether its NIC is in a bond.
+        for number, interface in sorted(enumerate(interfaces, 1), key=lambda each: each[1].vlan is not None):
+            name = f"15-interface{number}"
+            key = interface.network or interface.macs[0]
+            if interface.vlan is not None:
+                self._add_vlan(name, interface)
+            elif interface.bond:
+                self._add_bond(name, f"bond{number}", interface)
+            elif key in self._owners:
+                self._extend(self._owners[key], _settings(interface))
+            else:
+                self._networks[name] = _unit(_nic(key), interface)
+                self._owners[key] = name
+
+    def _add_bond(self, name: str, device: str, interface: Interface) -> None:
+        self._netdevs[name] = bond_device(device, interface.macs[0], interface.bond)
+        for number, mac in enumerate(interface.macs, 1):
+            self._networks[f"{name}-member{number}"] = {"matchConfig": _nic(mac), "networkConfig": {"Bond": device}}
+            self._owners[mac] = name
+        self._networks[name] = _unit({"Name": device}, interface)
+
+    def _add_vlan(self, name: str, interface: Interface) -> None:
+        mac = interface.macs[0]
+        device = f"vlan{interface.vlan}.{name.removeprefix('15-interface')}"  # two NICs may have the same VLAN
+        if mac not in self._owners:
+            self._owners[mac] = f"{name}-parent"
+            self._networks[self._owners[mac]] = {"matchConfig": _nic(mac), **NO_ADDRESS}
+        self._extend(self._owners[mac], {"vlan": [device]})
+        parent = self._networks[self._owners[mac]]
+        if isinstance(parent, Mapping) and parent["matchConfig"] == {"PermanentMACAddress": mac}:
+            self._networks[self._owners[mac]] = {**parent, "matchConfig": _nic(mac)}
+        self._netdevs[name] = {"netdevConfig": {"Name": device, "Kind": "vlan"}, "vlanConfig": {"Id": interface.vlan}}
+        self._networks[name] = _unit({"Name": device}, interface)
+
+    def _extend(self, name: str, settings: Units) -> None:
+        unit = self._networks[name]
+        assert isinstance(unit, Mapping)
+        if unit.get("networkConfig") == NO_ADDRESS["networkConfig"] and "vlan" not in settings:
+            # IPv6 does not work without a link-local address.
+            unit = {key: value for key, value in unit.items() if key != "networkConfig"}
+        self._networks[name] = _merged(unit, settings)
+
+
+def _nic(mac: str) -> Units:
+    # A VLAN has the permanent MAC address of its NIC, and another type.
+    return {"PermanentMACAddress": mac, "Type": "ether"}
+
+
+def _unit(match: Units, interface: Interface) -> Units:
+    has_default_route = interface.gateways or interface.dhcp or interface.accept_ra
+    has_default_route = has_default_route or any(route.to.prefixlen == 0 for route in interface.routes)
+    unit: Units = {
+        "matchConfig": match,
+        "networkConfig": {"IPv6AcceptRA": False},
+        "linkConfig": {"RequiredForOnline": "routable" if has_default_route else "no"},
+    }
+    return _merged(unit, _settings(interface))
+
+
+def _settings(interface: Interface) -> Units:
+    network: Units = {}
+    if interface.dhcp:
+        network["DHCP"] = "ipv4"
+    if interface.accept_ra:
+        network["IPv6AcceptRA"] = True
+    settings: Units = {
+        "networkConfig": network,
+        "address": [str(address) for address in interface.addresses],
+        "routes": [*map(default_route, interface.gateways), *map(_route, interface.routes)],
+        "dns": [str(address) for address in interface.dns],
+    }
+    if interface.dhcp:  # a hoster's DHCP server knows the machine by its MAC address
+        settings["dhcpV4Config"] = {"ClientIdentifier": "mac"}
+    if interface.mtu is not None:
+        settings["linkConfig"] = {"MTUBytes": str(interface.mtu)}
+    return {key: value for key, value in settings.items() if value}
+
+
+def _route(route: Route) -> Units:
+    settings: Units = {"Destination": str(route.to)}
+    if route.via is not None:
+        settings |= default_route(route.via)
+    elif route.to.version == 4:
+        settings["Scope"] = "link"
+    if route.metric is not None:
+        settings["Metric"] = route.metric
+    return settings
+
+
+def _merged(unit: Mapping[str, Value], settings: Units) -> Units:
+    merged = dict(unit)
+    for key, value in settings.items():
+        old = merged.get(key)
+        if isinstance(old, Mapping) and isinstance(value, Mapping):
+            merged[key] = {**old, **value}
+        elif isinstance(old, list) and isinstance(value, list):
+            merged[key] = old + [each for each in value if each not in old]
+        else:
+            merged[key] = value
+    return merged

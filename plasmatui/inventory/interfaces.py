@@ -1,0 +1,59 @@
+"""A node's `interfaces`: addresses, gateways and name servers that its generated system gets, for IPv4 and IPv6."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from ipaddress import IPv4Address, IPv4Interface, IPv4Network, IPv6Address, IPv6Interface, IPv6Network
+
+IpAddress = IPv4Address | IPv6Address
+IpInterface = IPv4Interface | IPv6Interface
+IpNetwork = IPv4Network | IPv6Network
+
+
+@dataclass(frozen=True)
+class Route:
+    """A static route. Without `via`, its destination is on the link."""
+
+    to: IpNetwork
+    via: IpAddress | None = None
+    metric: int | None = None
+
+
+@dataclass(frozen=True)
+class Interface:
+    """One network interface.
+
+    Attributes:
+        macs: the permanent address of its NIC, or those of a bond's members.
+        network: in place of `macs`: the network of the inventory whose interface gets these settings.
+        bond: the bond's mode, or "". vlan: it is this tagged VLAN on top of the NIC or its bond.
+        dhcp: it asks for an IPv4 address. accept_ra: it takes IPv6 addresses and routes from router advertisements.
+        gateways: default routes. A gateway may lie outside the interface's subnets, or be link-local.
+    """
+
+    macs: tuple[str, ...] = ()
+    network: str = ""
+    bond: str = ""
+    vlan: int | None = None
+    dhcp: bool = False
+    accept_ra: bool = False
+    addresses: tuple[IpInterface, ...] = ()
+    gateways: tuple[IpAddress, ...] = ()
+    routes: tuple[Route, ...] = ()
+    dns: tuple[IpAddress, ...] = ()
+    mtu: int | None = None
+
+
+def macs_of(interfaces: tuple[Interface, ...]) -> tuple[str, ...]:
+    return tuple(dict.fromkeys(mac for interface in interfaces for mac in interface.macs))
+
+
+def has_address(interfaces: tuple[Interface, ...], address: str) -> bool:
+    return any(str(own.ip) == address for interface in interfaces for own in interface.addresses)
+
+
+def are_whole_network(interfaces: tuple[Interface, ...], provisioning_ip: str, production_ip: str) -> bool:
+    """Whether these interfaces are all that a node has. Otherwise they add to its place in the rack's networks."""
+    if provisioning_ip or not interfaces or any(interface.network for interface in interfaces):
+        return False
+    return not production_ip or has_address(interfaces, production_ip)

@@ -1,0 +1,160 @@
+"""Read the `interfaces` of a node, and write them in the same form."""
+
+from __future__ import annotations
+
+from ipaddress import ip_address, ip_interface, ip_network
+
+from plasmatui.inventory import fields, values
+from plasmatui.inventory.fields import Section
+from plasmatui.inventory.interfaces import Interface, IpAddress, IpInterface, IpNetwork, Route
+from plasmatui.inventory.sections.links import MODES
+from plasmatui.inventory.text.splice import Value
+from plasmatui.inventory.text.tree import Node
+
+INTERFACE_KEYS = (
+    "mac",
+    "network",
+    "bond",
+    "vlan",
+    "dhcp",
+    "accept_ra",
+    "addresses",
+    "gateways",
+    "routes",
+    "dns",
+    "mtu",
+)
+ROUTE_KEYS = ("to", "via", "metric")
+
+_SMALLEST_IPV6_MTU = 1280
+"""Linux switches IPv6 off on an interface with a smaller one (RFC 8200 section 5)."""
+
+
+def read_interfaces(entry: Section, count: int) -> tuple[Interface, ...]:
+    """Read the interfaces of an entry that stands for `count` nodes."""
+    interfaces = []
+    seen: set[tuple[str, int | None]] = set()
+    for node, _ in entry.each("interfaces", lambda node: node):
+        section = Section(node, entry.path("interfaces"), entry.problems, INTERFACE_KEYS)
+        if not section.valid:
+            continue
+        interface = _interface(section)
+        names = {(name, interface.vlan) for name in interface.macs or (interface.network,)}
+        try:
+            _check(section, interface, count)
+            if names & seen and names != {("", interface.vlan)}:
+                raise ValueError("found an interface a second time, expected one entry with all its settings")
+        except ValueError as error:
+            entry.problems.error(node, f"{section.label}: {error}")
+            continue
+        seen |= names
+        interfaces.append(interface)
+    return tuple(interfaces)
+
+
+def _interface(section: Section) -> Interface:
+    return Interface(
+        macs=tuple(dict.fromkeys(mac for mac, _ in section.each("mac", fields.as_text(values.mac)))),
+        network=section.get("network", fields.as_text(values.label), ""),
+        bond=section.get("bond", fields.one_of(MODES), ""),
+        vlan=section.get("vlan", fields.integer(1, 4094), None),
+        dhcp=section.get("dhcp", fields.boolean, False),
+        accept_ra=section.get("accept_ra", fields.boolean, False),
+        addresses=tuple(each for each, _ in section.each("addresses", fields.as_text(_address_with_prefix))),
+        gateways=tuple(each for each, _ in section.each("gateways", fields.as_text(_host))),
+        routes=_routes(section),
+        dns=tuple(each for each, _ in section.each("dns", fields.as_text(_host))),
+        mtu=section.get("mtu", fields.integer(_SMALLEST_IPV6_MTU, 65535), None),
+    )
+
+
+def _routes(interface: Section) -> tuple[Route, ...]:
+    routes = []
+    node: Node
+    for node, _ in interface.each("routes", lambda node: node):
+        section = Section(node, interface.path("routes"), interface.problems, ROUTE_KEYS)
+        to = section.get("to", fields.as_text(_network), None)
+        via = section.get("via", fields.as_text(_host), None)
+        if section.valid and section.at("to") is None:
+            section.problems.error(node, f"{section.label}: found no destination, expected to: NETWORK")
+        elif to is not None and via is not None and via.version < to.version:
+            section.problems.error(node, f"{section.label}: found an IPv4 gateway, expected one of IPv6 for {to}")
+        elif to is not None:
+            routes.append(Route(to, via, section.get("metric", fields.integer(0, 2**32 - 1), None)))
+    return tuple(routes)
+
+
+def _check(section: Section, interface: Interface, count: int) -> None:
+    """Raise ValueError if the keys of one interface do not fit together."""
+    if (section.at("mac") is None) == (section.at("network") is None):
+        raise ValueError("expected either `mac` or `network`, to say which interface is meant")
+    if count > 1 and (interface.macs or interface.addresses):
+        raise ValueError(f"found `mac` or `addresses` for {count} nodes, expected an entry of its own for each node")
+    if interface.network and (interface.bond or interface.vlan):
+        raise ValueError("found `bond` or `vlan` beside `network`, expected them as the node's `bond` and `vlans`")
+    if interface.bond and interface.vlan:
+        raise ValueError("found `bond` and `vlan`, expected the VLAN as a second entry with the `mac` of a member")
+    if len(interface.macs) > 1 and not interface.bond:
+        raise ValueError("found several MAC addresses, expected one, or their mode as in `bond: 802.3ad`")
+    versions = {address.version for address in interface.addresses}
+    needs_address = not (interface.network or interface.dhcp or 4 in versions)
+    if needs_address and any(gateway.version == 4 for gateway in interface.gateways):
+        raise ValueError("found an IPv4 gateway, expected an IPv4 address or `dhcp: true` with it")
+
+
+def _address_with_prefix(text: str) -> IpInterface:
+    expected = "an address with its prefix length, such as 203.0.113.7/32 or 2001:db8::2/64"
+    try:
+        address = ip_interface(text)
+    except ValueError:
+        raise ValueError(expected) from None
+    if "/" not in text or "%" in text or address.ip.is_multicast or address.ip.is_unspecified:
+        raise ValueError(expected)
+    return address
+
+
+def _host(text: str) -> IpAddress:
+    expected = "an IP address such as 203.0.113.1 or fe80::1"
+    try:
+        address = ip_address(text)
+    except ValueError:
+        raise ValueError(expected) from None
+    if "%" in text or address.is_multicast or address.is_unspecified:
+        raise ValueError(expected)
+    return address
+
+
+def _network(text: str) -> IpNetwork:
+    try:
+        if "%" not in text:
+            return ip_network(text)
+    except ValueError:
+        pass
+    raise ValueError("a network without host bits, such as 10.0.0.0/8, or ::/0 for a default route")
+
+
+def as_value(interface: Interface) -> dict[str, Value]:
+    """Return an interface as the inventory has it, without the keys that have their defaults."""
+    keys: dict[str, Value | None] = {
+        "mac": interface.macs[0] if len(interface.macs) == 1 else list(interface.macs),
+        "network": interface.network,
+        "bond": interface.bond,
+        "vlan": interface.vlan,
+        "dhcp": interface.dhcp,
+        "accept_ra": interface.accept_ra,
+        "addresses": [str(each) for each in interface.addresses],
+        "gateways": [str(each) for each in interface.gateways],
+        "routes": [_route_as_value(each) for each in interface.routes],
+        "dns": [str(each) for each in interface.dns],
+        "mtu": interface.mtu,
+    }
+    return {key: value for key, value in keys.items() if value}
+
+
+def _route_as_value(route: Route) -> Value:
+    value: dict[str, Value] = {"to": str(route.to)}
+    if route.via is not None:
+        value["via"] = str(route.via)
+    if route.metric is not None:
+        value["metric"] = route.metric
+    return value

@@ -1,0 +1,202 @@
+"""Describe a running network as the inventory's `interfaces`, and name whatever they cannot express."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from ipaddress import ip_address, ip_interface, ip_network
+from typing import Final
+
+from plasmatui.inventory.interfaces import Interface, IpInterface, Route
+from plasmatui.inventory.sections.links import MODES
+from plasmatui.nix.running_network import Address, KernelRoute, Link, RunningNetwork, is_made_from_mac
+from plasmatui.text import clean_line
+
+_AUTOMATIC: Final = ("kernel", "dhcp", "ra", "redirect")
+"""Origins of routes that a new system gets by itself."""
+_DEFAULT_RULES: Final = {(0, "local"), (32766, "main"), (32767, "default")}
+_ANYWHERE: Final = {4: "0.0.0.0/0", 6: "::/0"}
+_ETHERNET_MTU: Final = 1500
+
+
+@dataclass(frozen=True)
+class Reproduced:
+    """`omissions`: a sentence for each part of the running network that the `interfaces` lack."""
+
+    interfaces: tuple[Interface, ...]
+    omissions: tuple[str, ...]
+
+
+class _UnsupportedError(Exception):
+    """An interface cannot be expressed. The message says what it is."""
+
+
+def reproduce(network: RunningNetwork) -> Reproduced:
+    """Raises ValueError if the running system has printed an address that is none."""
+    return _Reproduction(network).result()
+
+
+class _Reproduction:
+    def __init__(self, network: RunningNetwork) -> None:
+        self._network = network
+        self._omissions: list[str] = []
+        self._interfaces: dict[str, Interface] = {}
+
+    def result(self) -> Reproduced:
+        for link in self._network.links:
+            if addresses := [each for each in link.addr_info if each.local and each.scope not in ("link", "host")]:
+                self._add_link(link, addresses)
+        for version in (4, 6):
+            self._add_routes(version)
+        self._add_name_servers()
+        omissions = dict.fromkeys(clean_line(text, 300) for text in self._omissions)
+        return Reproduced(tuple(self._interfaces.values()), tuple(omissions))
+
+    def _add_link(self, link: Link, addresses: list[Address]) -> None:
+        try:
+            interface = self._identify(link)
+        except _UnsupportedError as error:
+            listed = ", ".join(each.local for each in addresses)
+            self._omissions.append(f"{link.ifname} with {listed} is not reproduced, because it is {error}.")
+            return
+        dynamic = {ip_address(each.local).version for each in addresses if each.dynamic}
+        self._interfaces[link.ifname] = replace(
+            interface,
+            dhcp=4 in dynamic,
+            accept_ra=6 in dynamic or self._has_route_from(link, "ra"),
+            addresses=tuple(_static(each) for each in addresses if _must_be_static(each, link)),
+            routes=tuple(Route(_peers(each).network) for each in addresses if each.address and _has_many_peers(each)),
+        )
+
+    def _identify(self, link: Link) -> Interface:
+        """Return an interface without addresses. A VLAN also adds the bond or NIC below it, if that is needed."""
+        mtu = link.mtu if link.mtu >= 1280 and link.mtu != _ETHERNET_MTU else None
+        if link.is_nic:
+            if link.permanent_mac != link.address and not link.master:
+                self._omissions.append(f"{link.ifname} uses the MAC address {link.address}, and will use its own.")
+            return Interface(macs=(link.permanent_mac,), mtu=mtu)
+        if link.kind == "bond":
+            return replace(self._bond(link), mtu=mtu)
+        if link.kind == "vlan":
+            return replace(self._vlan(link), mtu=mtu)
+        if link.kind == "bridge":
+            return self._port_of(link)
+        raise _UnsupportedError(f"an interface of the kind {link.kind or link.link_type}")
+
+    def _bond(self, link: Link) -> Interface:
+        members, settings = self._network.members_of(link), link.linkinfo.info_data
+        if not members or not all(member.is_nic for member in members) or settings.get("mode") not in MODES:
+            raise _UnsupportedError("a bond of something else than NICs")
+        for key, meaning in (
+            ("arp_interval", "ARP monitoring"),
+            ("primary", "a primary NIC"),
+            ("min_links", "min_links"),
+        ):
+            if settings.get(key):
+                self._omissions.append(f"The bond {link.ifname} has {meaning}, which is not reproduced.")
+        members.sort(key=lambda member: member.permanent_mac != link.address)
+        if members[0].permanent_mac != link.address:
+            text = f"The bond {link.ifname} has the MAC address {link.address}, and will have that of its first NIC."
+            self._omissions.append(text)
+        return Interface(macs=tuple(member.permanent_mac for member in members), bond=settings["mode"])
+
+    def _vlan(self, link: Link) -> Interface:
+        parent, settings = self._network.link(link.link), link.linkinfo.info_data
+        tag = settings.get("id")
+        is_usual = settings.get("protocol") == "802.1Q" and isinstance(tag, int)
+        if parent is None or not (parent.is_nic or parent.kind == "bond") or not is_usual:
+            raise _UnsupportedError("not an 802.1Q VLAN on a NIC or a bond")
+        below = self._identify(parent)
+        if below.bond or below.mtu:
+            self._interfaces.setdefault(parent.ifname, below)
+        return Interface(macs=below.macs[:1], vlan=tag)
+
+    def _port_of(self, bridge: Link) -> Interface:
+        """A host of virtual machines has its address on a bridge with one uplink."""
+        uplinks = [each for each in self._network.members_of(bridge) if each.is_nic or each.kind in ("bond", "vlan")]
+        if len(uplinks) != 1:
+            raise _UnsupportedError("a bridge without exactly one uplink")
+        interface = self._identify(uplinks[0])
+        self._omissions.append(f"The bridge {bridge.ifname} is not reproduced. {uplinks[0].ifname} gets its addresses.")
+        return interface
+
+    def _has_route_from(self, link: Link, protocol: str) -> bool:
+        return any(route.dev == link.ifname and route.protocol == protocol for route in self._network.routes[6])
+
+    def _add_routes(self, version: int) -> None:
+        for rule in self._network.rules[version]:
+            if (rule.priority, rule.table) not in _DEFAULT_RULES:
+                self._omissions.append(f"Policy routing is not reproduced: the IPv{version} rule {rule.priority}.")
+        routes = [route for route in self._network.routes[version] if self._is_wanted(route, version)]
+        gateways = {(route.dev, route.next_hop) for route in routes if route.next_hop}
+        default_routes = [
+            each for each in self._network.routes[version] if (each.dst, each.table) == ("default", "main")
+        ]
+        for route in routes:
+            interface = self._interfaces[route.dev]
+            to = ip_network(_ANYWHERE[version] if route.dst == "default" else route.dst, strict=False)
+            via = route.next_hop
+            if via is None and to.num_addresses == 1 and (route.dev, to.network_address) in gateways:
+                continue  # it only puts the gateway on the link, as every gateway of ours is
+            if to.prefixlen == 0 and version == 4 and interface.dhcp:
+                continue  # dhclient does not mark its routes
+            if route.prefsrc and len([each for each in interface.addresses if each.version == version]) > 1:
+                self._omissions.append(f"The route to {to} will not prefer the source address {route.prefsrc}.")
+            if to.prefixlen == 0 and len(default_routes) == 1 and via is not None and via.version == version:
+                interface = replace(interface, gateways=(*interface.gateways, via))
+            else:
+                interface = replace(interface, routes=(*interface.routes, Route(to, via, _metric(route, version))))
+            self._interfaces[route.dev] = interface
+
+    def _is_wanted(self, route: KernelRoute, version: int) -> bool:
+        """Whether a route must be written down and can be. One that cannot is named."""
+        if route.table == "local" or route.protocol in _AUTOMATIC:
+            return False
+        if route.table != "main":
+            self._omissions.append(f"Policy routing is not reproduced: the IPv{version} routing table {route.table}.")
+        elif route.nexthops:
+            self._omissions.append(
+                f"The IPv{version} route to {route.dst} has several gateways, and is not reproduced."
+            )
+        elif route.type != "unicast" or route.dev not in self._interfaces:
+            self._omissions.append(f"The route to {route.dst} ({route.dev or route.type}) is not reproduced.")
+        else:
+            return True
+        return False
+
+    def _add_name_servers(self) -> None:
+        """Name servers go to the interface of the login, unless DHCP names them there."""
+        found = self._network.find(self._network.login.address)
+        name = found[0].ifname if found else ""
+        if name not in self._interfaces:
+            name = next(iter(self._interfaces), "")
+        if not name or self._interfaces[name].dhcp:
+            return
+        self._interfaces[name] = replace(self._interfaces[name], dns=self._network.name_servers)
+        if not self._network.name_servers:
+            self._omissions.append("No name server was found outside the machine itself. Add one as `dns`.")
+
+
+def _must_be_static(address: Address, link: Link) -> bool:
+    """An IPv6 address from DHCPv6 or RFC 7217 depends on a secret of the old system, which the new one lacks."""
+    if not address.dynamic:
+        return True
+    own = ip_address(address.local)
+    return own.version == 6 and not address.temporary and not is_made_from_mac(own, link.address)
+
+
+def _static(address: Address) -> IpInterface:
+    """With a peer, the prefix length is that of the peer's network."""
+    return ip_interface(address.local if address.address else f"{address.local}/{address.prefixlen}")
+
+
+def _peers(address: Address) -> IpInterface:
+    return ip_interface(f"{address.address}/{address.prefixlen}")
+
+
+def _has_many_peers(address: Address) -> bool:
+    return _peers(address).network.num_addresses > 1
+
+
+def _metric(route: KernelRoute, version: int) -> int | None:
+    """1024 is the default of IPv6."""
+    return None if version == 6 and route.metric == 1024 else route.metric

@@ -1,0 +1,209 @@
+"""Read the network of a running Linux, and the path of the SSH login that reads it. Nothing is changed.
+
+The formats are those of iproute2's `-json`, which exists since 4.15 (ip-address(8), ip-route(8), ip-rule(8)).
+"""
+
+from __future__ import annotations
+
+import contextlib
+import re
+from dataclasses import dataclass
+from ipaddress import IPv6Address, ip_address
+from typing import Any, Final, TypeVar
+
+import msgspec
+
+from plasmatui.inventory.interfaces import IpAddress
+from plasmatui.nix.tools import OutputError
+
+T = TypeVar("T")
+
+NETWORK_ARGV: Final = (
+    "sh",
+    "-c",
+    """
+PATH=$PATH:/usr/sbin:/sbin
+section() { printf '\\n==== %s\\n' "$1"; }
+section connection; echo "$SSH_CONNECTION"
+section links; ip -json -details address show
+for version in 4 6; do
+  section "routes$version"; ip "-$version" -json route show table all
+  section "rules$version"; ip "-$version" -json rule show
+done
+set -- $SSH_CONNECTION
+section reply; ip -json route get "${1%%%*}" from "${3%%%*}"
+section resolver; cat /run/systemd/resolve/resolv.conf /etc/resolv.conf
+section end
+""",
+)
+"""It needs no root, and must not run under sudo, which drops SSH_CONNECTION."""
+
+_SECTION: Final = re.compile(r"(?m)^==== (\w+)\r?$")
+_NAME_SERVER: Final = re.compile(r"(?m)^nameserver[ \t]+([^\s%]+)")
+
+
+class Address(msgspec.Struct, frozen=True):
+    """`address`: the peer of a point-to-point address. `dynamic`: it has a lifetime, from DHCP or from a router."""
+
+    local: str = ""
+    prefixlen: int = 0
+    address: str = ""
+    scope: str = ""
+    dynamic: bool = False
+    temporary: bool = False
+
+
+class LinkInfo(msgspec.Struct, frozen=True):
+    info_kind: str = ""
+    info_data: dict[str, Any] = {}
+    info_slave_data: dict[str, Any] = {}
+
+
+class Link(msgspec.Struct, frozen=True):
+    """An interface. `master`: the bond or bridge that it belongs to. `link`: the interface below a VLAN."""
+
+    ifname: str = ""
+    link_type: str = ""
+    address: str = ""
+    permaddr: str = ""
+    mtu: int = 0
+    master: str = ""
+    link: str | None = None
+    altnames: tuple[str, ...] = ()
+    linkinfo: LinkInfo = LinkInfo()
+    addr_info: tuple[Address, ...] = ()
+
+    @property
+    def kind(self) -> str:
+        return self.linkinfo.info_kind
+
+    @property
+    def is_nic(self) -> bool:
+        return self.link_type == "ether" and not self.kind
+
+    @property
+    def permanent_mac(self) -> str:
+        return str(self.permaddr or self.linkinfo.info_slave_data.get("perm_hwaddr") or self.address)
+
+
+class Via(msgspec.Struct, frozen=True):
+    host: str = ""
+
+
+class KernelRoute(msgspec.Struct, frozen=True):
+    """A route. `via`: the IPv6 gateway of an IPv4 route. Keys with their default value are not printed."""
+
+    dst: str = ""
+    gateway: str = ""
+    via: Via = Via()
+    dev: str = ""
+    protocol: str = ""
+    type: str = "unicast"
+    table: str = "main"
+    metric: int | None = None
+    prefsrc: str = ""
+    nexthops: tuple[Any, ...] = ()
+
+    @property
+    def next_hop(self) -> IpAddress | None:
+        text = self.gateway or self.via.host
+        return ip_address(text) if text else None
+
+
+class Rule(msgspec.Struct, frozen=True):
+    priority: int = 0
+    table: str = ""
+
+
+@dataclass(frozen=True)
+class Login:
+    """An SSH connection as the server sees it. `gateway`: where its replies go; None if the client is on the link."""
+
+    client: IpAddress
+    address: IpAddress
+    port: int
+    gateway: IpAddress | None
+
+
+@dataclass(frozen=True)
+class RunningNetwork:
+    """`routes` and `rules` are by IP version."""
+
+    links: tuple[Link, ...]
+    routes: dict[int, tuple[KernelRoute, ...]]
+    rules: dict[int, tuple[Rule, ...]]
+    name_servers: tuple[IpAddress, ...]
+    login: Login
+
+    def link(self, name: str | None) -> Link | None:
+        return next((link for link in self.links if link.ifname == name), None)
+
+    def members_of(self, link: Link) -> list[Link]:
+        return [each for each in self.links if each.master == link.ifname]
+
+    def layers_of(self, link: Link) -> list[Link]:
+        """Return an interface and all that lie below it, down to its NICs."""
+        layers = [link]
+        for layer in layers:  # it grows meanwhile
+            parent = self.link(layer.link) if layer.kind == "vlan" else None
+            layers += [each for each in (parent, *self.members_of(layer)) if each is not None and each not in layers]
+        return layers
+
+    def find(self, address: IpAddress) -> tuple[Link, Address] | None:
+        """Return the interface that has an address, and the details of that address."""
+        for link in self.links:
+            for own in link.addr_info:
+                if own.local == str(address):
+                    return link, own
+        return None
+
+
+def is_made_from_mac(address: IpAddress, mac: str) -> bool:
+    """Whether any system would give itself this address from a router's prefix (RFC 4291, appendix A)."""
+    if address.version != 6 or not re.fullmatch(r"([0-9a-f]{2}:){5}[0-9a-f]{2}", mac):
+        return False
+    octets = bytes.fromhex(mac.replace(":", ""))
+    return address.packed[8:] == bytes([octets[0] ^ 2]) + octets[1:3] + b"\xff\xfe" + octets[3:]
+
+
+def parse_network(output: bytes) -> RunningNetwork:
+    """Parse the output of `NETWORK_ARGV`. Raises OutputError."""
+    parts = _SECTION.split(output.decode(errors="replace"))
+    sections = dict(zip(parts[1::2], parts[2::2], strict=True))
+
+    def listed(name: str, kind: type[T], *, may_lack: bool = False) -> tuple[T, ...]:
+        text = sections[name].strip()
+        if may_lack and not text:
+            return ()
+        return tuple(msgspec.convert(each, kind) for each in msgspec.json.decode(text, type=list[Any]))
+
+    try:
+        if "end" not in sections:
+            raise ValueError("the output was cut off")
+        links = listed("links", Link)
+        # A kernel may have no IPv6, or no policy routing. A table without routes prints nothing in old versions.
+        routes = {version: listed(f"routes{version}", KernelRoute, may_lack=True) for version in (4, 6)}
+        rules = {version: listed(f"rules{version}", Rule, may_lack=True) for version in (4, 6)}
+        client, _, address, port = sections["connection"].split()
+        reply = listed("reply", KernelRoute, may_lack=True)
+        login = Login(_plain(client), _plain(address), int(port), reply[0].next_hop if reply else None)
+    except (KeyError, ValueError, RecursionError, msgspec.MsgspecError) as error:
+        raise OutputError("the network as JSON, from iproute2 4.15 or newer", output) from error
+    return RunningNetwork(links, routes, rules, _name_servers(sections.get("resolver", "")), login)
+
+
+def _plain(text: str) -> IpAddress:
+    """A server that listens on one socket for both versions shows an IPv4 address as `::ffff:ADDRESS`."""
+    address = ip_address(text.partition("%")[0])
+    if isinstance(address, IPv6Address) and address.ipv4_mapped is not None:
+        return address.ipv4_mapped
+    return address
+
+
+def _name_servers(text: str) -> tuple[IpAddress, ...]:
+    """A server on the machine itself, such as the stub of systemd-resolved, ends with the old system."""
+    servers = []
+    for word in _NAME_SERVER.findall(text):
+        with contextlib.suppress(ValueError):
+            servers.append(ip_address(word))
+    return tuple(each for each in dict.fromkeys(servers) if not each.is_loopback and not each.is_unspecified)

@@ -1,0 +1,179 @@
+"""Log in to a server that has only SSH, read what its entry in the inventory needs, and let our key in.
+
+The user's own `ssh` makes the login, so that it can ask about the host key and for a password, as it always does.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+import shlex
+import subprocess
+import tempfile
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from plasmatui.base import process
+from plasmatui.inventory import values
+from plasmatui.inventory.inventory import Ssh
+from plasmatui.nix.reproduced_network import Reproduced, reproduce
+from plasmatui.nix.running_network import NETWORK_ARGV, parse_network
+from plasmatui.remote.knownhosts import default_known_hosts
+from plasmatui.setup.flake import SSH_TIMEOUT, Candidate, DisksError, read_candidates
+from plasmatui.setup.host import output_of
+from plasmatui.text import clean_line
+
+_DESTINATION: Final = re.compile(r"(?:ssh://(?:(\w[\w.-]*)@)?|(\w[\w.-]*)@)([\w\[][\w.:\[\]-]*)/?", re.ASCII)
+_CONNECT_TIMEOUT: Final = 30
+_LOGIN_TIMEOUT: Final = 600.0
+"""Seconds for a person to compare a fingerprint and to find a password."""
+_AUTHORIZE: Final = (
+    'umask 077; mkdir -p "$HOME/.ssh" && file=$HOME/.ssh/authorized_keys && '
+    '{ grep -qsF "$1" "$file" || printf "\\n%s plasmatui\\n" "$1" >>"$file"; }'
+)
+
+
+class ServerError(Exception):
+    """A server cannot be used. The message says why."""
+
+
+@dataclass(frozen=True)
+class Destination:
+    """What the user has typed. Empty and None leave the choice to the inventory and to the settings of ssh."""
+
+    host: str
+    user: str = ""
+    port: int | None = None
+
+
+@dataclass(frozen=True)
+class ServerFacts:
+    """`firmware`: "uefi" or "bios". `machine`: as `uname -m` prints it."""
+
+    network: Reproduced
+    firmware: str
+    machine: str
+    disks: Sequence[Candidate]
+
+
+def read_destinations(text: str) -> list[Destination]:
+    """Return the servers in `USER@HOST` and `ssh://[USER@]HOST[:PORT]`. Return none if the text has other words.
+
+    Raises:
+        ValueError: a host or a port is wrong.
+    """
+    matches = [_DESTINATION.fullmatch(word) for word in text.replace(",", " ").split()]
+    if not all(matches):
+        return []
+    destinations = []
+    for match in filter(None, matches):
+        try:
+            host, port = values.bmc_address(match[3])
+        except ValueError as error:
+            raise ValueError(f"found {match[3][:80]!a}, expected {error}") from None
+        destinations.append(Destination(host, match[1] or match[2] or "", port))
+    return list(dict.fromkeys(destinations))
+
+
+class Server:
+    """One SSH connection, which all commands share, so that a password is typed once. Methods raise ServerError."""
+
+    def __init__(self, destination: Destination, site: Ssh) -> None:
+        self.host = destination.host
+        self._directory = tempfile.TemporaryDirectory(prefix="plasmatui-ssh-")
+        options = ["-F", os.path.expanduser(site.config)] if site.config else []
+        configured = _settings_of(self.host, options)
+        self.user = destination.user or _configured_user(configured, options, site)
+        self.port = destination.port or site.port or int(configured.get("port", ["22"])[0])
+        # One `-i` turns the default keys off, so they are named too.
+        keys = [os.path.expanduser(key) for key in (site.key, *configured.get("identityfile", ()))]
+        options += [word for key in keys if os.path.isfile(key) for word in ("-i", key)]
+        if site.jump and site.jump != "none":
+            options += ["-J", site.jump]
+        known_hosts = " ".join(f'"{path}"' for path in default_known_hosts(site))
+        self._options = (
+            *options,
+            *("-l", self.user, "-p", str(self.port)),
+            *("-o", f"GlobalKnownHostsFile={known_hosts}"),
+            *("-o", f"ConnectTimeout={_CONNECT_TIMEOUT}"),
+            *("-o", f'ControlPath="{self._directory.name}/c"'),
+        )
+        self._ssh = ("ssh", *self._options, "-o", "BatchMode=yes", "--", self.host)
+
+    def log_in(self, *, interactive: bool) -> None:
+        """ssh prints its own questions and errors."""
+        master = ("-o", "ControlMaster=yes", "-o", f"ControlPersist={_LOGIN_TIMEOUT:.0f}")
+        batch = () if interactive else ("-o", "BatchMode=yes")
+        argv = ("ssh", *self._options, *master, *batch, "--", self.host, "true")
+        try:
+            done = subprocess.run(
+                argv, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, timeout=_LOGIN_TIMEOUT, check=False
+            )
+        except subprocess.TimeoutExpired:
+            raise ServerError(f"the login took longer than {_LOGIN_TIMEOUT:g} s") from None
+        except OSError as error:
+            raise ServerError(f"ssh cannot be run: {error.strerror}") from None
+        if done.returncode:
+            command = f"ssh {'' if self.port == 22 else f'-p {self.port} '}{self.user}@{self.host}"
+            raise ServerError(f"the login has failed. Make sure that `{command}` works, and that its host key is known")
+
+    async def read_facts(self) -> ServerFacts:
+        if self.user != "root" and (await self._run("sudo", "-n", "true")).code:
+            raise ServerError(f"{self.user} cannot use sudo without a password, which an installation needs")
+        try:
+            network = reproduce(parse_network((await self._run(*NETWORK_ARGV)).out))
+        except ValueError as error:
+            raise ServerError(f"its network cannot be read: {error}") from None
+        if not network.interfaces:
+            raise ServerError(f"none of its interfaces can be reproduced. {' '.join(network.omissions)}")
+        has_efi = (await self._run("test", "-d", "/sys/firmware/efi")).code == 0
+        machine = clean_line((await self._run("uname", "-m")).out.decode(errors="replace").strip(), 40)
+        try:
+            disks = await read_candidates(self._ssh)
+        except DisksError as error:
+            raise ServerError(f"its disks cannot be read: {error}") from None
+        return ServerFacts(network, "uefi" if has_efi else "bios", machine, disks)
+
+    async def authorize(self, public_key: str) -> None:
+        """Add a key to those of the login, unless it is there. The installer takes it over from that file."""
+        done = await self._run("sh", "-c", _AUTHORIZE, "sh", " ".join(public_key.split()[:2]))
+        if done.code:
+            raise ServerError(f"our key cannot be added: {_reason(done)}")
+
+    def close(self) -> None:
+        output_of("ssh", *self._options, "-O", "exit", "--", self.host)
+        with contextlib.suppress(OSError):
+            self._directory.cleanup()
+
+    async def _run(self, *argv: str) -> process.Finished:
+        try:
+            done = await process.run((*self._ssh, shlex.join(argv)), timeout=SSH_TIMEOUT)
+        except TimeoutError:
+            raise ServerError(f"it did not answer within {SSH_TIMEOUT:g} s") from None
+        except OSError as error:
+            raise ServerError(str(error)) from None
+        if done.code == 255:
+            raise ServerError(f"the connection was lost: {_reason(done)}")
+        return done
+
+
+def _reason(done: process.Finished) -> str:
+    return clean_line(done.err.decode(errors="replace").strip(), 300) or f"exit code {done.code}"
+
+
+def _settings_of(host: str, options: Sequence[str]) -> dict[str, list[str]]:
+    settings: dict[str, list[str]] = {}
+    for line in (output_of("ssh", *options, "-G", "--", host) or "").splitlines():
+        key, _, value = line.partition(" ")
+        settings.setdefault(key, []).append(value)
+    return settings
+
+
+def _configured_user(configured: dict[str, list[str]], options: Sequence[str], site: Ssh) -> str:
+    """ssh always names a user. As for the engine, only one for this very host replaces that of the inventory."""
+    user = configured.get("user")
+    if user and user != _settings_of("any-host.invalid", options).get("user"):
+        return user[0]
+    return site.user

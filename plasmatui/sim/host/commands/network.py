@@ -1,0 +1,49 @@
+"""The network of a simulated machine, as iproute2 6.1 prints it with `-json`.
+
+It is that of a rented server: a routed /32 whose gateway lies outside, and an IPv6 address with a link-local gateway.
+"""
+
+from __future__ import annotations
+
+import json
+
+from plasmatui.sim.host.shell import Call
+
+FROM_IP = "ip -json -details address show"
+"""Text by which the script is recognised that reads addresses, routes and name servers."""
+
+GATEWAY = "198.51.100.1"
+_CLIENT = "192.0.2.10"
+_RULES = [
+    {"priority": 0, "src": "all", "table": "local"},
+    {"priority": 32766, "src": "all", "table": "main"},
+]
+
+
+async def show_network(call: Call) -> int:
+    """Print the output of that script."""
+    identity = call.host.identity
+    ipv4, prefix = str(identity.production), f"2001:db8:{identity.index + 1:x}::"
+    addresses = [
+        {"family": "inet", "local": ipv4, "prefixlen": 32, "scope": "global"},
+        {"family": "inet6", "local": f"{prefix}2", "prefixlen": 64, "scope": "global"},
+        {"family": "inet6", "local": "fe80::2", "prefixlen": 64, "scope": "link"},
+    ]
+    sections = {
+        "links": [
+            {"ifname": "eth0", "mtu": 1500, "link_type": "ether", "address": identity.macs[0], "addr_info": addresses}
+        ],
+        "routes4": [{"dst": "default", "gateway": GATEWAY, "dev": "eth0", "flags": ["onlink"]}],
+        "rules4": _RULES,
+        "routes6": [
+            {"dst": f"{prefix}/64", "dev": "eth0", "protocol": "kernel", "metric": 256},
+            {"dst": "default", "gateway": "fe80::1", "dev": "eth0", "metric": 1024},
+        ],
+        "rules6": _RULES,
+        "reply": [{"dst": _CLIENT, "from": ipv4, "gateway": GATEWAY, "dev": "eth0"}],
+    }
+    call.say("==== connection", f"{_CLIENT} 50000 {ipv4} 22")
+    for name, value in sections.items():
+        call.say(f"==== {name}", json.dumps(value))
+    call.say("==== resolver", "nameserver 198.51.100.53", "==== end")
+    return 0

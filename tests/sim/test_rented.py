@@ -1,0 +1,105 @@
+"""Rented servers on the simulated rack: from an SSH login to a running NixOS, and the later days without a BMC."""
+
+from __future__ import annotations
+
+import pytest
+
+from plasmatui.model import wire
+from plasmatui.model.operation import DrainOrder, InstallOrder, ProvisionOrder, RebootOrder, UpdateOrder
+from plasmatui.model.words import OperationState
+from plasmatui.sim import toyflake
+from plasmatui.sim.host.disk import Partition
+from tests.support.operator import Operator, node_of, step_of, told
+from tests.support.quicksite import quick_site
+from tests.support.rented import GATEWAY, evaluate, rent
+
+pytestmark = pytest.mark.usefixtures("services_without_tls")
+
+KEXEC, DONE = InstallOrder(kexec=True), OperationState.DONE
+NODES = ("node01", "node02", "node03", "node04")
+
+
+@pytest.fixture(scope="module")
+def site():
+    with quick_site(nodes=4, on=4, voters=1) as made:
+        rent(made, *NODES)
+        made.engine()
+        yield made
+
+
+def machine(site, node):
+    return site.rack.rack.nodes[node].machine
+
+
+def change_flake(site, node, **changes):
+    flake = toyflake.load(site.rack.rack.provisioning.flake)
+    for key, value in changes.items():
+        setattr(flake.nodes[node], key, value)
+    toyflake.save(site.rack.rack.provisioning.flake, flake)
+
+
+def test_server_is_installed_updated_rolled_back_rebooted_and_protected(site):
+    operator, disk = Operator(site), machine(site, "node02").disks[0]
+    assert "install --kexec" in operator.plan(ProvisionOrder(), "node02").nodes[0].skipped
+    plan = operator.plan(KEXEC, "node02")
+    assert not [note for note in plan.nodes[0].notes if "unreachable" in note or "reproduced" in note]
+    record = operator.ended(operator.begin(plan))
+    assert (record.state, disk.wipes) == (DONE, 1), told(record)
+
+    change_flake(site, "node02", version="25.11.20260101.abcdef0")
+    record = operator.run(UpdateOrder(), "node02")
+    assert record.state is DONE, told(record)
+    good = machine(site, "node02").system.current
+
+    change_flake(site, "node02", flaw="unreachable")
+    record = operator.run(UpdateOrder(), "node02")
+    assert (record.state, machine(site, "node02").system.current) == (OperationState.FAILED, good), told(record)
+    change_flake(site, "node02", flaw="")
+
+    boot = machine(site, "node02").host.boot_id
+    record = operator.run(RebootOrder(), "node02")
+    assert (record.state, machine(site, "node02").host.boot_id != boot) == (DONE, True), told(record)
+
+    assert "`plasmatui drain node02`" in operator.plan(KEXEC, "node02").nodes[0].skipped
+    assert operator.run(DrainOrder(), "node02").state is DONE
+    record = operator.run(KEXEC, "node02")
+    assert (record.state, disk.wipes) == (DONE, 2), told(record)
+
+
+def test_generated_system_with_another_gateway_is_refused_by_the_plan_and_by_the_run(site, monkeypatch):
+    monkeypatch.setattr("plasmatui.operations.install.same_address._is_strict", lambda *_: True)
+    operator, boot = Operator(site), machine(site, "node03").host.boot_id
+    evaluate(site, "node03", lambda text: text.replace(GATEWAY, "198.51.100.99"))
+    (plan,) = operator.plan(KEXEC, "node03").nodes
+    assert (plan.error, "through 198.51.100.99" in plan.skipped) == ("install-unreachable", True)
+
+    monkeypatch.setattr("plasmatui.operations.install.install.plan_notes", lambda *_: ())  # as if it had no time
+    record = operator.run(KEXEC, "node03")
+    assert node_of(record, "node03").error == "install-unreachable", told(record)
+    assert (machine(site, "node03").host.boot_id, machine(site, "node03").disks[0].wipes) == (boot, 0)
+
+
+def test_own_system_without_the_address_waits_for_an_answer_before_kexec(site):
+    operator = Operator(site)
+    address = str(machine(site, "node03").identity.production)
+    evaluate(site, "node03", lambda text: text.replace(f"{address}/32", "203.0.113.9/32"))
+    plan = operator.plan(KEXEC, "node03")
+    assert any("would be unreachable" in note for note in plan.nodes[0].notes)
+    number = operator.begin(plan)
+    operator.wait(number, "the question", lambda record: bool(node_of(record, "node03").question))
+    operator.ask(wire.ReleaseOperation(number, "node03", "stop"))
+    assert step_of(node_of(operator.ended(number), "node03"), "kexec") is None
+    assert machine(site, "node03").disks[0].wipes == 0
+
+
+def test_array_that_reaches_onto_a_kept_disk_is_refused_before_kexec(site):
+    for disk in machine(site, "node04").disks[:2]:
+        disk.partitions.append(Partition(9, "tank", "zfs_member", 10**10))
+    assert Operator(site).plan(KEXEC, "node04").nodes[0].error == "disk-group-shared"
+
+
+def test_monitoring_finds_a_dead_disk(site):
+    assert site.cli("health", "node01", "--systems").code == 0
+    site.rack.fault("node01", "mirror-degraded")
+    assert "mirror-degraded" in site.cli("health", "node01", "--systems", "--json").out
+    site.rack.clear("node01")

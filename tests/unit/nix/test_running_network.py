@@ -1,0 +1,212 @@
+"""From what `ip -json` prints on a server to its `interfaces`, and whether a new system would still be reached.
+
+The keys and their values are those of iproute2 6.1.
+"""
+
+import json
+from ipaddress import ip_address
+
+import pytest
+
+from plasmatui.inventory.loader import load
+from plasmatui.inventory.sections.interfaces import as_value
+from plasmatui.inventory.text.splice import flow
+from plasmatui.nix.reachability import Access, exposures, obstacles
+from plasmatui.nix.reproduced_network import reproduce
+from plasmatui.nix.running_network import parse_network
+from plasmatui.nix.tools import OutputError
+from tests.support.rented import unit_texts
+
+A, B = "52:54:00:12:34:56", "52:54:00:12:34:57"
+V4, GATEWAY, V6, FROM_MAC = "203.0.113.7", "198.51.100.1", "2001:db8::2", "2001:db8::5054:ff:fe12:3456"
+RULES = [{"priority": 0, "table": "local"}, {"priority": 32766, "table": "main"}]
+
+
+def address(text, **more):
+    local, _, length = text.partition("/")
+    return {"local": local, "prefixlen": int(length), "scope": "link" if "fe80" in text else "global", **more}
+
+
+def link(name, *addresses, mac=A, kind="", data=None, **more):
+    info = {"linkinfo": {"info_kind": kind, "info_data": data or {}}} if kind else {}
+    return {"ifname": name, "link_type": "ether", "address": mac, "mtu": 1500, "addr_info": addresses, **info, **more}
+
+
+def default(gateway, dev="eth0", **more):
+    return {"dst": "default", "gateway": gateway, "dev": dev, **more}
+
+
+def running(links, routes4=(), routes6=(), login=V4, gateway=GATEWAY, rules=(), dns="198.51.100.53"):
+    loopback = {"ifname": "lo", "link_type": "loopback", "addr_info": [address("127.0.0.1/8", scope="host")]}
+    sections = {"links": [loopback, *links], "routes4": routes4, "routes6": routes6, "rules4": [*RULES, *rules]}
+    sections |= {"rules6": RULES, "reply": [{"gateway": gateway} if gateway else {}]}
+    client = "2001:db8:9::9" if ":" in login.removeprefix("::ffff:") else "192.0.2.9"
+    text = "Welcome to the rescue system\n" + "".join(f"==== {k}\n{json.dumps(v)}\n" for k, v in sections.items())
+    text += f"==== connection\n{client} 50000 {login} 22\n==== resolver\nnameserver 127.0.0.53\nnameserver {dns}\n"
+    return parse_network(f"{text}==== end\n".encode())
+
+
+def bond(*addresses, **data):
+    members = [link("eno2", permaddr=B, master="bond0"), link("eno1", master="bond0")]
+    return [*members, link("bond0", *addresses, kind="bond", data={"mode": "802.3ad", **data})]
+
+
+DUAL = link("eth0", address(f"{V4}/32", address=GATEWAY), address(f"{V6}/64"), address("fe80::2/64"))
+ROUTED = running([DUAL], [default(GATEWAY)], [default("fe80::1", metric=1024)])
+ONLY_IPV6 = running([link("eth0", address(f"{V6}/64"))], [], [default("fe80::1")], V6, "fe80::1", dns="2001:db8::53")
+LEASED = running([link("eth0", address(f"{V4}/26", dynamic=True))], [default("203.0.113.1")], gateway="203.0.113.1")
+VLAN = {"kind": "vlan", "data": {"protocol": "802.1Q", "id": 4000}}
+DNS = {"dns": ["198.51.100.53"]}
+
+NETWORKS = {
+    "a routed /32 with a peer": (
+        ROUTED,
+        [{"mac": A, "addresses": [f"{V4}/32", f"{V6}/64"], "gateways": [GATEWAY, "fe80::1"], **DNS}],
+    ),
+    "IPv6 alone": (
+        ONLY_IPV6,
+        [{"mac": A, "addresses": [f"{V6}/64"], "gateways": ["fe80::1"], "dns": ["2001:db8::53"]}],
+    ),
+    "dhclient": (LEASED, [{"mac": A, "dhcp": True}]),
+    "an IPv6 gateway behind a host route": (
+        running(
+            [link("eth0", address(f"{V4}/24", dynamic=True), address(f"{V6}/128"))],
+            [default("203.0.113.254", protocol="dhcp")],
+            [{"dst": "2001:db8:0:ff::ff", "dev": "eth0"}, default("2001:db8:0:ff::ff")],
+            V6,
+            "2001:db8:0:ff::ff",
+        ),
+        [{"mac": A, "dhcp": True, "addresses": [f"{V6}/128"], "gateways": ["2001:db8:0:ff::ff"]}],
+    ),
+    "router advertisements, with a temporary and a secret address": (
+        running(
+            [
+                link(
+                    "eth0",
+                    address(f"{FROM_MAC}/64", dynamic=True),
+                    address("2001:db8::7e3/64", dynamic=True, temporary=True),
+                    address("2001:db8::5ec/64", dynamic=True),
+                )
+            ],
+            routes6=[default("fe80::1", protocol="ra")],
+            login="2001:db8::5ec",
+            gateway="fe80::1",
+        ),
+        [{"mac": A, "accept_ra": True, "addresses": ["2001:db8::5ec/64"], **DNS}],
+    ),
+    "a VLAN on a bond": (
+        running([*bond(), link("v", address(f"{V4}/24"), link="bond0", mtu=1400, **VLAN)], [default(GATEWAY, "v")]),
+        [
+            {"mac": [A, B], "bond": "802.3ad"},
+            {"mac": A, "vlan": 4000, "addresses": [f"{V4}/24"], "gateways": [GATEWAY], **DNS, "mtu": 1400},
+        ],
+    ),
+    "two default routes": (
+        running(
+            [link("eth0", address(f"{V4}/32")), link("eth1", address("10.0.0.2/24"), mac=B)],
+            [default(GATEWAY, metric=10), default("10.0.0.1", "eth1", metric=20)],
+            login=f"::ffff:{V4}",
+        ),
+        [
+            {"mac": A, "addresses": [f"{V4}/32"], "routes": [{"to": "0.0.0.0/0", "via": GATEWAY, "metric": 10}], **DNS},
+            {"mac": B, "addresses": ["10.0.0.2/24"], "routes": [{"to": "0.0.0.0/0", "via": "10.0.0.1", "metric": 20}]},
+        ],
+    ),
+    "IPv4 through an IPv6 gateway": (
+        running(
+            [link("eth0", address(f"{V4}/32"))],
+            [{"dst": "default", "via": {"family": "inet6", "host": "fe80::1"}, "dev": "eth0"}],
+            gateway="fe80::1",
+        ),
+        [{"mac": A, "addresses": [f"{V4}/32"], "routes": [{"to": "0.0.0.0/0", "via": "fe80::1"}], **DNS}],
+    ),
+}
+
+
+def generated(tmp_path, network):
+    """Return the system that the recorded interfaces give, through the inventory's text."""
+    interfaces = flow([as_value(each) for each in reproduce(network).interfaces])
+    file = tmp_path / "inventory.yaml"
+    file.write_text(f"version: 1\ncluster: {{name: c}}\nnodes:\n  n1: {{interfaces: {interfaces}}}\n")
+    return Access(unit_texts(load(file), "n1"))
+
+
+@pytest.mark.parametrize(("network", "interfaces"), NETWORKS.values(), ids=NETWORKS)
+def test_network_is_reproduced_and_the_generated_system_is_reachable(tmp_path, network, interfaces):
+    reproduced = reproduce(network)
+    assert ([as_value(each) for each in reproduced.interfaces], reproduced.omissions) == (interfaces, ())
+    assert obstacles(generated(tmp_path, network), network, "root") == []
+
+
+@pytest.mark.parametrize(
+    ("changes", "named"),
+    [
+        ({"rules": [{"priority": 100, "table": "7"}]}, "Policy routing is not reproduced: the IPv4 rule 100"),
+        ({"routes4": [default(GATEWAY, table="7")]}, "routing table 7"),
+        ({"routes4": [{"dst": "default", "nexthops": [{}, {}]}]}, "has several gateways"),
+        ({"routes4": [{"type": "blackhole", "dst": "10.0.0.0/8"}]}, "10.0.0.0/8 (blackhole)"),
+        ({"links": [DUAL, link("wg0", address("10.9.0.1/24"), kind="wireguard")]}, "wg0 with 10.9.0.1"),
+        ({"links": bond(address(f"{V4}/32"), arp_interval=100)}, "ARP monitoring"),
+        ({"links": [link("bond0", address(f"{V4}/32"), kind="bond", data={"mode": "802.3ad"})]}, "a bond of something"),
+        ({"links": [link("e", master="br0"), link("br0", address(f"{V4}/32"), kind="bridge")]}, "e gets its addresses"),
+        ({"links": [link("eth0", address(f"{V4}/32"), permaddr=B)]}, f"uses the MAC address {A}"),
+        ({"dns": "127.0.0.1"}, "No name server"),
+    ],
+)
+def test_what_cannot_be_reproduced_is_named(changes, named):
+    assert named in " ".join(reproduce(running(**{"links": [DUAL]} | changes)).omissions)
+
+
+@pytest.mark.parametrize("output", [b"", b"==== links\nOption -json is unknown\n==== end\n", b"==== links\n[]\n"])
+def test_output_that_is_no_network_is_an_error(output):
+    with pytest.raises(OutputError):
+        parse_network(output)
+
+
+def unit(*lines, match=f"MACAddress={A}"):
+    return "\n".join(("[Match]", match, "[Network]", *lines))
+
+
+ON_LINK = ("[Route]", f"Gateway={GATEWAY}", "GatewayOnLink=yes")
+WITH_PEER = unit("[Address]", f"Address={V4}/32", f"Peer={GATEWAY}/32", *ON_LINK[:2])
+GOOD = unit(f"Address={V4}/32", *ON_LINK)
+
+
+@pytest.mark.parametrize(
+    ("network", "access", "text", "is_certain"),
+    [
+        (ROUTED, {"units": {"a.network": GOOD}}, "", None),
+        (ROUTED, {"units": {"a.network": GOOD.replace(f"MACAddress={A}", "Name=enp1s0")}}, "", None),
+        (ROUTED, {"units": {"a.network": WITH_PEER}}, "", None),
+        (LEASED, {"units": {"a.network": unit("DHCP=yes", match="Type=ether")}}, "", None),
+        (ROUTED, {"units": {"a.network": GOOD.replace(A, B)}}, "does not set up the NIC", True),
+        (ROUTED, {"units": {"a.network": unit(), "b.network": GOOD}}, "would not have the address", True),
+        (ROUTED, {"units": {"a.network": GOOD.replace(V4, "203.0.113.8")}}, "203.0.113.8/32", True),
+        (ROUTED, {"units": {"a.network": unit(f"Address={V4}/32")}}, "no route back to 192.0.2.9", True),
+        (ROUTED, {"units": {"a.network": unit(f"Address={V4}/32", f"Gateway={GATEWAY}")}}, "GatewayOnLink", True),
+        (ROUTED, {"units": {"a.network": GOOD.replace(GATEWAY, "198.51.100.2")}}, "through 198.51.100.2", False),
+        (ROUTED, {"units": {"a.network": GOOD.replace("/32", "/1")}}, "answer 192.0.2.9 directly", False),
+        (ROUTED, {"units": {"a.network": unit("DHCP=ipv4")}}, "static address now", False),
+        (ONLY_IPV6, {"units": {"a.network": GOOD}}, "would choose another one", True),
+        (ONLY_IPV6, {"units": {"a.network": unit(f"Address={V6}/64")}}, "only if the network announces one", False),
+        (ONLY_IPV6, {"units": {"a.network": unit(f"Address={V6}/64", "IPv6AcceptRA=no")}}, "no route back", True),
+        (NETWORKS["a VLAN on a bond"][0], {"units": {"a.network": GOOD}}, "VLAN 4000", True),
+        (running(bond(address(f"{V4}/32"))), {"units": {"a.network": GOOD}}, "LACP", False),
+        (ROUTED, {"has_other_manager": True}, "something else than networkd", False),
+        (ROUTED, {"units": {"a.network": GOOD}, "sshd": False}, "no sshd", True),
+        (ROUTED, {"units": {"a.network": GOOD}, "ports": (2222,)}, "port 22", True),
+        (ROUTED, {"units": {"a.network": GOOD}, "open_ports": ()}, "firewall", False),
+        (ROUTED, {"units": {"a.network": GOOD}, "listens": ("10.0.0.1",)}, f"listen on {V4}", False),
+        (ROUTED, {"units": {"a.network": GOOD}, "root_login": False}, "root", True),
+    ],
+)  # fmt: skip
+def test_obstacle_is_found_and_is_certain_only_if_nothing_else_could_help(network, access, text, is_certain):
+    found = obstacles(Access(**access), network, "root")
+    assert [(text in each.text, each.is_certain) for each in found] == ([(True, is_certain)] if text else []), found
+
+
+def test_passwords_and_a_missing_firewall_are_named_only_on_a_public_address(monkeypatch):
+    access = Access(passwords=True, firewall=False)
+    assert list(exposures(access, ROUTED)) == []
+    monkeypatch.setattr(type(ip_address(V4)), "is_global", True)
+    assert (len(list(exposures(access, ROUTED))), list(exposures(Access(), ROUTED))) == (2, [])
