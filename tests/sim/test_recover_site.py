@@ -5,7 +5,7 @@ import re
 
 import pytest
 
-from plasmatui.model.operation import RecoverOrder, UndrainOrder
+from plasmatui.model.operation import BootOrder, RecoverOrder, UndrainOrder
 from plasmatui.model.words import OperationState, PowerAction
 from tests.sim.test_last_good import LONG
 from tests.support.operator import Operator, told
@@ -63,6 +63,9 @@ def test_voter_that_is_only_silent_keeps_its_protection(voters):
     freeze(voters, "node02")
     assert "--override-quorum" in Operator(voters).plan(RecoverOrder(), "node02").refused
     assert not Operator(voters).plan(RecoverOrder(), "node01").refused
+    assert Operator(voters).plan(BootOrder(disk=True), "node02").refused
+    assert not Operator(voters).plan(BootOrder(disk=True), "node01").refused
+    assert Operator(voters).plan(BootOrder(), "node01").refused
 
 
 @pytest.mark.many
@@ -138,3 +141,14 @@ def test_ignored_unit_is_left_alone_and_a_dead_disk_is_not_called_healthy(plain)
     skipped = Operator(plain).plan(RecoverOrder(), "node01").nodes[0].skipped
     assert "no restart fixes: mirror-degraded" in skipped
     assert "healthy" not in skipped
+
+
+@pytest.mark.many
+def test_unit_that_crashes_in_a_loop_is_not_called_healthy(plain):
+    plain.rack.fault("node01", "unit-crash-loop")
+    for _ in range(2):
+        plain.do(asyncio.sleep(150))
+        plain.cli("health", "node01", "--systems")
+    (plan,) = Operator(plain).plan(RecoverOrder(), "node01").nodes
+    assert "backup.service" in " ".join((plan.skipped, *plan.notes))
+    assert "it is healthy" not in plan.skipped

@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING
 from plasmatui.bmc.controller import BmcError
 from plasmatui.inventory.inventory import NO_UNIT
 from plasmatui.model.command import CommandError
-from plasmatui.model.health import IN_INSTALLER, is_no_member
-from plasmatui.model.judgement import judge
+from plasmatui.model.health import IN_INSTALLER, UNIT_FAILED, is_no_member
+from plasmatui.model.judgement import Fault, judge
 from plasmatui.model.parts import Verdict
 from plasmatui.model.words import Health, Power
 from plasmatui.nix import loader
@@ -94,6 +94,7 @@ class Condition:
         default_is_broken: it runs another generation than its default, which was seen not to boot.
         down_voters: other voters that are seen to be down, while a group of the node has no leader.
         part_faults: what no restart mends, such as a dead disk.
+        unit_faults: what monitoring last said of its units. One that crashes in a loop runs at most moments.
     """
 
     power: Power = Power.UNKNOWN
@@ -115,6 +116,7 @@ class Condition:
     default_is_broken: bool = False
     down_voters: tuple[str, ...] = ()
     part_faults: tuple[str, ...] = ()
+    unit_faults: tuple[str, ...] = ()
 
     @property
     def accepts_login(self) -> bool:
@@ -227,6 +229,7 @@ async def observe(node: str, site: Site) -> Condition:
         return Condition(power, bmc, ssh=runs, ill=ill, missed=missed, in_installer=True, in_rescue=in_rescue)
     life = (await signs_of(node, site)).life if ssh else Life.ANSWERS
     lives, disk_locked = life in (Life.LOCKED, Life.RUNS), life is Life.PASSPHRASE
+    faults = judge(site.state(node)).faults
     return Condition(
         power=power,
         bmc=bmc,
@@ -244,7 +247,8 @@ async def observe(node: str, site: Site) -> Condition:
         is_seen_working=bool(ssh) and await _is_seen_working(node, site, groups),
         default_is_broken=not ssh and await _default_is_broken(node, site),
         down_voters=await down_voters(node, site, groups),
-        part_faults=_part_faults(node, site),
+        part_faults=tuple(_describe(fault) for fault in faults if fault.verdict is Verdict.NEEDS_PART),
+        unit_faults=tuple(_describe(fault) for fault in faults if fault.finding.id == UNIT_FAILED),
     )
 
 
@@ -266,9 +270,8 @@ async def down_voters(node: str, site: Site, groups: tuple[RaftGroup, ...]) -> t
     return tuple([name for name in voters if await is_seen_down(name, site)])
 
 
-def _part_faults(node: str, site: Site) -> tuple[str, ...]:
-    faults = (fault for fault in judge(site.state(node)).faults if fault.verdict is Verdict.NEEDS_PART)
-    return tuple(f"{fault.finding.id}: {fault.describe(time.time())}" for fault in faults)
+def _describe(fault: Fault) -> str:
+    return f"{fault.finding.id}: {fault.describe(time.time())}"
 
 
 async def _default_is_broken(node: str, site: Site) -> bool:

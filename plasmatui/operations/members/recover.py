@@ -193,8 +193,8 @@ async def _look(plan: NodePlan, site: Site) -> NodePlan:
     repair = next_repair(now)
     if repair is None:
         text = f"{node}: it is healthy, so there is nothing to recover."
-        if now.part_faults:
-            text = f"{node}: its system and services run. {_needs_part(now)}"
+        if faults := (*now.part_faults, *now.unit_faults):
+            text = f"{node}: its system and services run. {_beyond_restarts(faults)}"
         return NodePlan(node, skipped=" ".join((text, *_left_out(node, site))))
     heading = "suggested" if repair in _REPAIRS else "nothing can be done"
     for line in (*now.lines(), f"{heading}: {_describe(repair, now)}"):
@@ -214,9 +214,8 @@ def _if_blank(node: str) -> str:
     return f"If its disks are blank, install it with `plasmatui provision {node}`."
 
 
-def _needs_part(now: Condition) -> str:
-    faults = "; ".join(now.part_faults)
-    return f"It has a fault that no restart fixes: {faults}."
+def _beyond_restarts(faults: tuple[str, ...]) -> str:
+    return f"It has a fault that no restart fixes: {'; '.join(faults)}."
 
 
 def _is_out_on_purpose(node: str, site: Site) -> bool:
@@ -309,9 +308,9 @@ async def recover(work: NodeWork, order: RecoverOrder) -> None:
 def _succeed(work: NodeWork, now: Condition, done: str) -> None:
     state = "well"
     remarks = [last_good.outcome(work), *_left_out(work.node, work.site)]
-    if now.part_faults:
+    if now.part_faults:  # monitoring has not read its units again yet
         state = "running"
-        remarks.append(_needs_part(now))
+        remarks.append(_beyond_restarts(now.part_faults))
     work.update(after=f"{state} after: {done}" if done else state, message=" ".join(filter(None, remarks)))
 
 

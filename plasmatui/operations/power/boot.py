@@ -149,7 +149,15 @@ async def look(order: BootOrder, plans: tuple[NodePlan, ...], site: Site) -> tup
     return order, plans if order.disk or order.image else netboot.without_installers(plans, site, "that wipes at once")
 
 
-@does(BootOrder, steps, powers=True, downloads=True, look=look, by_hand=is_by_hand)
+@does(
+    BootOrder,
+    steps,
+    powers=True,
+    downloads=True,
+    look=look,
+    by_hand=is_by_hand,
+    varies=lambda order: {"revives": order.disk},
+)
 async def boot(work: NodeWork, order: BootOrder) -> None:
     """Boot the node and watch it come up."""
     if order.disk:
