@@ -267,7 +267,11 @@ class Engine:
             self._survey,
             self._workloads.poll,
             self._looks.check_machines,
-            {"system": self._looks.why_unwatched, "hardware": self._hardware.why_unwatched},
+            {
+                "system": self._looks.why_unwatched,
+                "hardware": self._hardware.why_unwatched,
+                "disk health": self._looks.disks.why_unwatched,
+            },
         )
         self._pxe = PxeRequests(self._store, self._watch.boots, checks, in_use)
         handler = RequestHandler(

@@ -34,6 +34,7 @@ STATE_VERSION = re.compile(r'(?<!# )\bsystem\.stateVersion = "(\d\d\.\d\d)"')
 _MAC = re.compile(r'"((?:[0-9a-f]{2}:){5}[0-9a-f]{2})"')
 _SOURCE = re.compile(rf"# {GENERATED} from ([^/\n]+)\. Do not edit")
 _YIELDS = re.compile(r"\bpreference\s*=\s*lib\.mkOverride\b")
+_SMARTCTL = "# plasmatui reads the disks' health with smartctl."
 _HOST_ID = re.compile(r'\bnetworking\.hostId = "([0-9a-f]{8})"')
 
 
@@ -48,6 +49,7 @@ class Deployed:
         releases: the recorded `system.stateVersion` of each node. One that the user has put in its place wins.
         strict: the nodes of 0.7.0 and earlier, whose preferences collide with those of other modules. They keep their
             text: any rewritten file changes a system that contains its flake's revision.
+        without_smartctl: the nodes of 0.8.0 and earlier, whose systems stay as they are.
     """
 
     flake: str = ""
@@ -57,6 +59,7 @@ class Deployed:
     releases: Mapping[str, str] = field(default_factory=dict)
     password_hash: str = ""
     strict: frozenset[str] = frozenset()
+    without_smartctl: frozenset[str] = frozenset()
 
     def renames(self, inventory: Inventory) -> dict[str, str]:
         """Return the new names of the machines for which the folders were generated."""
@@ -90,8 +93,11 @@ def look(directory: Path | None) -> Deployed:
     password_hash = text_of(directory / HASH_FILE).strip()
     records = {each.name: read_record(each) for each in nodes}
     strict = frozenset(name for name, record in records.items() if _is_strict(configurations.get(name, ""), record))
+    lacking = frozenset(name for name, each in records.items() if _lacks_smartctl(configurations.get(name, ""), each))
     if not was_rendered(directory):
-        return Deployed(configurations=configurations, password_hash=password_hash, strict=strict)
+        return Deployed(
+            configurations=configurations, password_hash=password_hash, strict=strict, without_smartctl=lacking
+        )
     flake = text_of(directory / "flake.nix")
     if has_header(directory / "flake.nix") and FLEET not in flake:
         flake = converted(flake)
@@ -103,7 +109,12 @@ def look(directory: Path | None) -> Deployed:
     }
     imported = {path: text_of(directory / path) for path in imports_of(*layouts.values())}
     releases = {name: record.state_version for name, record in records.items()}
-    return Deployed(flake, configurations, layouts, imported, releases, password_hash, strict)
+    return Deployed(flake, configurations, layouts, imported, releases, password_hash, strict, lacking)
+
+
+def _lacks_smartctl(configuration: str, record: Record) -> bool:
+    was_generated = bool(configuration or record.digests)
+    return was_generated and not record.smartctl and _SMARTCTL not in configuration
 
 
 def _is_strict(configuration: str, record: Record) -> bool:

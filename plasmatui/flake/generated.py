@@ -280,6 +280,7 @@ def _records(inventory: Inventory, folders: Collection[str]) -> dict[str, Record
         if folder in records:
             records[folder].state_version = deployed.release_of(known_as[node.name])
             records[folder].yields = known_as[node.name] not in deployed.strict
+            records[folder].smartctl = known_as[node.name] not in deployed.without_smartctl
     return records
 
 

@@ -173,6 +173,7 @@ def _configuration(
         header=header(NIX, inventory.path.name, "nodes, profiles, networks and services"),
         node=node,
         yields=yields,
+        smartctl=known_as not in deployed.without_smartctl,
         preference=Quoted("preference" if yields else "lib.mkDefault"),
         domain=inventory.domain,
         netdevs=to_nix(netdevs, 6) if netdevs else "",

@@ -35,6 +35,7 @@ class Record(msgspec.Struct, omit_defaults=True):
         token_digests: the same, without what a formatter changes. Version 0.7.0 wrote none.
         copies: of files that were replaced although they may have had edits, as paths from the inventory's folder.
         yields: the node's preferences yield to other modules. An edited configuration may no longer show that.
+        smartctl: the node has had smartctl from its first configuration on.
     """
 
     network: BootNetwork | None = None
@@ -43,6 +44,7 @@ class Record(msgspec.Struct, omit_defaults=True):
     token_digests: dict[str, str] = {}
     copies: list[str] = []
     yields: bool = False
+    smartctl: bool = False
 
 
 def read_record(folder: Path, *, strict: bool = False) -> Record:

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Final
 import msgspec
 
 from plasmatui import units
+from plasmatui.model.disk_health import DiskHealth
 from plasmatui.model.findingkind import FindingKind
 from plasmatui.model.node import Finding, NodeState
 from plasmatui.model.words import Health, Lifecycle, Power, Severity
@@ -198,6 +199,7 @@ class NodeSystem(msgspec.Struct, frozen=True):
         mirrors: a line for each fault of an array or its disks. file_systems: the same for file systems.
         unreadable: a line for each source that could not be read.
         unreached: ports of voters that it needs and does not reach, each with the fault.
+        disks: their health at the last reading of SMART. Empty if that is not read.
     """
 
     node: str
@@ -219,6 +221,7 @@ class NodeSystem(msgspec.Struct, frozen=True):
     excused: tuple[str, ...] = ()
     file_systems: tuple[str, ...] = ()
     unreadable: tuple[str, ...] = ()
+    disks: tuple[DiskHealth, ...] = ()
 
     @property
     def unexcused(self) -> tuple[str, ...]:
@@ -338,6 +341,8 @@ IN_INSTALLER: Final = "in-installer"
 RESTARTED: Final = "restarted"
 KEEPS_RESTARTING: Final = "keeps-restarting"
 STORAGE_MISSING: Final = "storage-missing"
+DISK_FAILING: Final = "disk-failing"
+DISK_WARNING: Final = "disk-warning"
 UNIT_FAILED: Final = "unit-failed"
 UNIT_WARNING: Final = "unit-warning"
 

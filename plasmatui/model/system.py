@@ -4,6 +4,7 @@ from enum import StrEnum
 
 import msgspec
 
+from plasmatui.model.disk_health import DiskCondition, DiskHealth
 from plasmatui.units import first_few
 
 
@@ -16,6 +17,7 @@ class Disk(msgspec.Struct, frozen=True):
         size: bytes.
         contents: present contents, in words; empty for none.
         shared: the file system on it that several machines may mount at once; empty for none.
+        health: None if it was not asked.
     """
 
     name: str
@@ -25,6 +27,11 @@ class Disk(msgspec.Struct, frozen=True):
     serial: str = ""
     contents: str = ""
     shared: str = ""
+    health: DiskHealth | None = None
+
+    @property
+    def is_failing(self) -> bool:
+        return self.health is not None and self.health.condition is DiskCondition.FAILING
 
 
 class Mark(StrEnum):

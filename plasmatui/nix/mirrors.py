@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
 from typing import Final
 
 from plasmatui.model.command import Completed
@@ -46,6 +47,9 @@ _WITH_SERIAL: Final = re.compile(r"/dev/disk/by-id/(?!dm-|md-|lvm-|wwn-|nvme-eui
 _SERIAL: Final = re.compile(r"(?:_|/virtio-)([^_]{4,}?)(?:_\d)?(?:-\d:\d)?(?:-part\d+)?$")
 _PARTITION: Final = re.compile(r"(nvme\d+n\d+|mmcblk\d+)p\d+|([shv]d[a-z]+)\d+")
 
+_MAY_LOSE: Final = {"raid4": 1, "raid5": 1, "raid6": 2, "raid10": 1}
+"""Disks that an md array can lose, whichever they are."""
+
 _STOPPED: Final = 1000
 """The level of an array that does not work at all. Otherwise it is the number of disks that it lacks."""
 
@@ -64,6 +68,11 @@ class DiskNames:
 
     def _id(self, device: str) -> str:
         return device if _WITH_SERIAL.fullmatch(device) else self._ids.get(self._disk(device), "")
+
+    @property
+    def lasting(self) -> frozenset[str]:
+        """The names that have a serial number. They change when a disk comes or goes."""
+        return frozenset(self._ids.values())
 
     def lacks(self, disk: str) -> bool:
         """Whether a disk is known not to be there. Only names below /dev/disk/by-id can show that."""
@@ -126,6 +135,34 @@ def parse_arrays(output: str, names: DiskNames) -> dict[str, tuple[str, ...]]:
     """Return the members of each md array, from the output of `MD_ARGV`."""
     arrays = filter(None, map(_ARRAY.match, output.splitlines()))
     return {names.array(each[1]): tuple(sorted(name for name, _ in _MEMBER.findall(each[4]))) for each in arrays}
+
+
+@dataclass(frozen=True)
+class Remainder:
+    """An md array without one of its members. `survives`: its other members have all of its data."""
+
+    name: str
+    survives: bool
+
+
+def md_without(output: str, member: str) -> Remainder | None:
+    """Return what is left of the array that has this member, from the output of `MD_ARGV`. None if there is none."""
+    lines = output.splitlines()
+    for number, line in enumerate(lines):
+        array = _ARRAY.match(line)
+        marks = dict(_MEMBER.findall(array[4])).get(member) if array else None
+        if array is None or marks is None:
+            continue
+        count = _COUNT.search(" ".join(lines[number + 1 : number + 2]))
+        if count is None:
+            return Remainder(array[1], survives=False)
+        total = int(count[1])
+        left = int(count[2])
+        if "(F)" not in marks and "(S)" not in marks:
+            left -= 1
+        may_lose = total - 1 if array[3] == "raid1" else _MAY_LOSE.get(array[3], 0)
+        return Remainder(array[1], survives=total - left <= may_lose)
+    return None
 
 
 def _array_fault(array: re.Match[str], details: str, names: DiskNames) -> PartFault | None:
@@ -193,6 +230,31 @@ def _vdev_faults(vdev: re.Match[str], pool: str, names: DiskNames) -> Iterator[P
     elif {read, write, checksum} - {"0", None}:  # large counts are short: 1.20K
         counts = f"{read} read, {write} write, {checksum} checksum"
         yield _fault(part, f"{subject} had errors ({counts}); after a clean scrub, `zpool clear` resets them")
+
+
+def pool_survives(output: str, device: str) -> bool | None:
+    """Whether a pool keeps its data without a device such as `sdb1`. None if `zpool status -LP` does not list it."""
+    rows = [
+        (len(line) - len(line.lstrip("\t ")), found) for line in output.splitlines() if (found := _VDEV.match(line))
+    ]
+    place = next((index for index, (_, row) in enumerate(rows) if row[1] == f"/dev/{device}"), None)
+    if place is None:
+        return None
+    depth = rows[place][0]
+    top = next((index for index in range(place, -1, -1) if rows[index][0] < depth), None)
+    if top is None or (rows[place][1][3] is None):  # a spare has no counters, and holds no data
+        return None
+    others = []
+    for index in range(top + 1, len(rows)):
+        if rows[index][0] < depth:
+            break
+        if rows[index][0] == depth and index != place:
+            others.append(rows[index][1][2])
+    group = rows[top][1][1]
+    if group.startswith(("mirror-", "replacing-", "spare-")):
+        return "ONLINE" in others
+    parity = re.match(r"(?:raidz|draid)(\d)", group)
+    return parity is not None and sum(state != "ONLINE" for state in others) < int(parity[1])
 
 
 def btrfs_argv(mount: str) -> tuple[str, ...]:

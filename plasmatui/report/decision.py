@@ -18,6 +18,7 @@ from plasmatui.model.phases import BEFORE_THE_TURN
 from plasmatui.model.progress import Estimate, estimate, expected, rounded_time
 from plasmatui.model.system import Disk, flake_of
 from plasmatui.model.words import Power, without_node
+from plasmatui.report.disks import DISK_STYLES
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import Part, TextLine, text_line
 from plasmatui.report.plan import pace_text
@@ -331,15 +332,24 @@ def _disk(node: str, disk: Disk, *, alone: bool, whole: bool) -> Row:
         ),
         (f"serial {disk.serial or 'unknown'}  ", "bold"),
         (f"now: {disk.contents or 'empty'}  ", "role-warning"),
+        *_health_of(disk),
         (name, "role-muted"),
     ]
+
+
+def _health_of(disk: Disk) -> list[Part]:
+    if disk.health is None:
+        return []
+    return [(f"health: {disk.health.summary}  ", DISK_STYLES[disk.health.condition])]
 
 
 def _many_disks(taking: list[NodePlan]) -> Row:
     count = sum(len(node.disks) for node in taking)
     used = fold(node.node for node in taking if any(disk.contents for disk in node.disks))
+    failing = fold(node.node for node in taking if any(disk.is_failing for disk in node.disks))
     return [
         (f"{count} disks", "bold role-error"),
+        (failing and f", a disk of {failing} is failing", "bold role-error"),
         (used and f", not empty on {used}", "role-warning"),
     ]
 

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from plasmatui import units
 from plasmatui.inventory.ranges import fold
+from plasmatui.model.disk_health import DiskCondition
 from plasmatui.model.health import (
     GroupState,
     JoinSeen,
@@ -22,6 +23,7 @@ from plasmatui.model.health import (
 from plasmatui.model.node import NodeState
 from plasmatui.model.words import Health, Power, Severity
 from plasmatui.report import glyphs
+from plasmatui.report.disks import disks_summary
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import Part, TextLine, text_line
 from plasmatui.report.node import stage_words
@@ -106,7 +108,7 @@ def system(seen: NodeSystem | None) -> tuple[str, str]:
         return "unknown", "unknown"
     if any(each.state == "refused" for each in seen.joins):
         return "no join", "error"
-    if seen.mirrors or seen.file_systems:
+    if seen.mirrors or seen.file_systems or any(disk.condition is DiskCondition.FAILING for disk in seen.disks):
         return "degraded", "error"
     if seen.unreadable:
         return "unknown", "unknown"
@@ -244,7 +246,13 @@ def system_parts(glyph: Glyphs, seen: NodeSystem) -> list[Part]:
     parts += [(f" {glyph['unknown']} {glyph.text(line)} ", "role-unknown") for line in seen.unreadable]
     if seen.usage is not None:
         parts.append((f" {glyph.text(str(seen.usage))} ", "role-muted"))
+        parts += _disks_part(seen)
     return parts
+
+
+def _disks_part(seen: NodeSystem) -> list[Part]:
+    summary = disks_summary(seen.disks)
+    return [(f" {summary} ", "role-muted")] if summary else []
 
 
 def _join_part(glyph: Glyphs, join: JoinSeen) -> Part:
@@ -256,12 +264,17 @@ def _join_part(glyph: Glyphs, join: JoinSeen) -> Part:
 def systems_lines(glyph: Glyphs, systems: Iterable[NodeSystem]) -> list[TextLine]:
     """Return the systems of nodes. Nodes with the same text share a line. Then comes the usage of the busiest."""
     alike: dict[tuple[Part, ...], list[str]] = {}
-    usages: list[tuple[str, NodeUsage]] = []
+    usages: list[tuple[NodeSystem, NodeUsage]] = []
     for each in systems:
         alike.setdefault(tuple(system_parts(glyph, replace(each, usage=None))), []).append(each.node)
-        usages += [(each.node, each.usage)] if each.usage is not None else []
+        usages += [(each, each.usage)] if each.usage is not None else []
     busiest = sorted(usages, key=lambda each: -each[1].load / each[1].cpus)[:BUSIEST]
     return [
         *(text_line((f" {fold(names)} ", "bold"), *parts) for parts, names in alike.items()),
-        *(text_line((f" {node} ", "bold"), (f" {glyph.text(str(usage))}", "role-muted")) for node, usage in busiest),
+        *(_usage_line(glyph, seen, usage) for seen, usage in busiest),
     ]
+
+
+def _usage_line(glyph: Glyphs, seen: NodeSystem, usage: NodeUsage) -> TextLine:
+    text = "; ".join(filter(None, (str(usage), disks_summary(seen.disks))))
+    return text_line((f" {seen.node} ", "bold"), (f" {glyph.text(text)}", "role-muted"))

@@ -176,10 +176,12 @@ def test_every_layout_wipes_the_disks_that_it_is_given_and_no_other(tmp_path: Pa
 
 @pytest.mark.needs("nix-instantiate")
 def test_a_nodes_configuration_is_what_the_inventory_says(flake: Path) -> None:
-    call = f"import ./nodes/node01/configuration.nix {{ lib = {LIB}; options.services.chainfire = {{ }}; }}"
+    arguments = f'lib = {LIB}; options.services.chainfire = {{ }}; pkgs.smartmontools = "smartmontools";'
+    call = f"import ./nodes/node01/configuration.nix {{ {arguments} }}"
     found = evaluate(flake, f"let m = {call}; in {{ inherit (m) config; imports = map toString m.imports; }}")
     base, services = found["config"][0], [each for each in found["config"][1:] if each]
     assert base["networking"]["hostName"] == "node01"
+    assert base["environment"]["systemPackages"] == ["smartmontools"]
     networks = base["systemd"]["network"]["networks"]
     assert networks["10-provisioning"]["matchConfig"] == {"PermanentMACAddress": "52:54:00:12:34:56"}
     assert networks["20-production"]["address"] == ["10.0.200.10/24"]

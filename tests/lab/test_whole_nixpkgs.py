@@ -181,6 +181,7 @@ def test_published_installer_has_all_that_we_rely_on_and_is_like_the_stand_in(ev
     needed = {"coreutils-full", "gnugrep", "gnused", "findutils", "openssh", "systemd", "util-linux", "iproute2"}
     needed |= {"efibootmgr", "gptfdisk", "curl", "nix", "nixos-install", "nixos-generate-config"}
     needed |= {"bash-interactive", "diffutils", "nvme-cli", "hdparm", "mdadm", "lvm2"}  # for erase.sh
+    needed |= {"smartmontools"}  # for the disks' health in a plan
     assert not needed - set(it.programs)
 
 

@@ -1,4 +1,4 @@
-"""A data disk that vanishes and a unit that fails, on the simulated rack: alerts, recipes and the health gate."""
+"""Missing and failing disks and failed units on the simulated rack: alerts, recipes, plans and the health gate."""
 
 import pytest
 
@@ -78,3 +78,21 @@ def test_a_reboot_that_loses_a_disk_fails(site, messages):
     machine.on_system(lambda system: system is None and machine.faults.set("data-disk-gone"))
     (row,) = operator.ended(operator.begin(operator.plan(RebootOrder(**QUICK), "node02"))).nodes
     assert row.error == "storage-missing", row.message
+
+
+@pytest.mark.slow
+def test_a_failing_disk_shows_in_alert_json_and_the_plan_of_an_installation(site, messages):
+    serial = site.rack.rack.machines["node02"].disks[0].serial
+    site.rack.fault("node02", "disk-failing")
+    wait(site, 160)
+    assert headlines(messages) == [["PROBLEM node02: disk-failing"]]
+    assert serial in messages[0]
+    disks = site.cli("health", "--json").json()["nodes"]["node02"]["system"]["disks"]
+    assert [(disk["condition"], disk["wear"]) for disk in disks] == [("failing", 3), ("ok", 3)]
+    plans = site.cli("reprovision", "@all", "--plan", "--json").json()["nodes"]
+    assert [plans[node]["disks"][0]["health"]["condition"] for node in ("node01", "node02")] == ["ok", "failing"]
+    assert "health: failing" in " ".join(site.cli("reprovision", "node02", "--plan").out.split())
+    assert site.cli("boot", "node02", "-y").code == 0
+    done = site.cli("replace", "node02", "--confirm", "node02")
+    assert done.code == 0, done
+    assert f"({serial}) is failing" in site.cli("ops", "log", "2", "node02").out

@@ -99,6 +99,7 @@ def _disk_json(disk: Disk) -> dict[str, Any]:
         "size": disk.size or None,
         "serial": disk.serial,
         "contents": disk.contents,
+        "health": msgspec.to_builtins(disk.health),
     }
 
 

@@ -20,6 +20,21 @@ MAX_REMOVED = 64
 _EARLIER_KINDS = {PART_FAILED: PartKind.SENSOR, MIRROR_DEGRADED: PartKind.ARRAY, DISK_FULL: PartKind.FILE_SYSTEM}
 
 
+class Counter(msgspec.Struct, frozen=True, array_like=True):
+    """A disk's count of damaged sectors. `base`: before it began to grow. `grown`: Unix seconds of its last growth."""
+
+    base: int
+    last: int
+    grown: float = 0.0
+
+
+class KnownDisk(msgspec.Struct, frozen=True, omit_defaults=True):
+    """A disk that has told its SMART status. `first_seen`: Unix seconds."""
+
+    first_seen: float
+    counters: dict[str, Counter] = {}
+
+
 class NodeParts(msgspec.Struct, frozen=True, omit_defaults=True):
     """What is stored of a node's parts.
 
@@ -33,6 +48,7 @@ class NodeParts(msgspec.Struct, frozen=True, omit_defaults=True):
         inherited_units: those that had failed before a version that raises alerts for units first read the node, and
             have not recovered since. None until that is known.
         has_systemd: its units have been read.
+        disks: by serial number.
     """
 
     faults: tuple[PartFault, ...] = ()
@@ -44,6 +60,7 @@ class NodeParts(msgspec.Struct, frozen=True, omit_defaults=True):
     installation: str = ""
     inherited_units: tuple[str, ...] | None = None
     has_systemd: bool = False
+    disks: dict[str, KnownDisk] = {}
 
 
 def with_reading(known: NodeParts, reading: Reading, now: float) -> NodeParts:

@@ -58,6 +58,7 @@ class Storage:
 
     Attributes:
         disks: the usage of the system's own file systems. skipped: how many file systems were not asked for theirs.
+        disk_names: see `DiskNames.lasting`.
     """
 
     readings: tuple[Reading, ...]
@@ -66,6 +67,7 @@ class Storage:
     holdings: presence.Holdings
     boot_id: str
     skipped: int
+    disk_names: frozenset[str]
 
 
 async def read_storage(host: Host, first: Sequence[Completed | None], given: Circumstances) -> Storage:
@@ -92,7 +94,7 @@ async def read_storage(host: Host, first: Sequence[Completed | None], given: Cir
         readings.append(replace(of_file_systems, problem=why_failed(" ".join(filesystems.MOUNTS_ARGV), mount_table)))
     if not given.is_settled:
         unsettled = tuple(_ending_nothing(reading, known) for reading in readings)
-        return Storage(unsettled, disks, old_errors, known.holdings, known.boot_id, mounts.skipped)
+        return Storage(unsettled, disks, old_errors, known.holdings, known.boot_id, mounts.skipped, names.lasting)
 
     data_disks = {posixpath.normpath(path): disk for path, disk in given.data_disks.items()}
     present = presence.parse_presence((mount_table, fstab, md, links, pools), given.units)
@@ -103,7 +105,7 @@ async def read_storage(host: Host, first: Sequence[Completed | None], given: Cir
     is_complete = present.arrays is not None and present.pools is not None
     boot_id = given.boot_id if is_complete else known.boot_id
     completed = tuple(map(comparison.completed, readings))
-    return Storage(completed, disks, old_errors, comparison.holdings(), boot_id, mounts.skipped)
+    return Storage(completed, disks, old_errors, comparison.holdings(), boot_id, mounts.skipped, names.lasting)
 
 
 def _ending_nothing(reading: Reading, known: NodeParts) -> Reading:

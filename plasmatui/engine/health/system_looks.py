@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import importlib
 import time
+from collections import Counter
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
@@ -19,6 +20,8 @@ import msgspec
 from plasmatui.checks.filesystems import FULL_DISK, MAX_FILE_SYSTEMS
 from plasmatui.checks.reach import Port, needed_ports, parse_probe, probe_argv, unreached, voters_of
 from plasmatui.checks.usage import USAGE_ARGV, parse_usage, shortages
+from plasmatui.engine.health.disk_faults import SMART
+from plasmatui.engine.health.disks import DiskWatch
 from plasmatui.engine.health.examiner import QUESTIONS, Examination, Examiner
 from plasmatui.engine.health.examiner import UNREADABLE_FOR as UNREADABLE_FOR  # released under this module
 from plasmatui.engine.health.machines import Machines
@@ -40,6 +43,7 @@ from plasmatui.model.words import Health, Lifecycle, Power
 from plasmatui.remote.apart import ask_apart, output_of
 from plasmatui.remote.facts import read_facts
 from plasmatui.remote.units import is_ignored
+from plasmatui.storage.smart import PROBE_ARGV
 from plasmatui.text import clean_line
 
 if TYPE_CHECKING:  # asyncssh takes a fifth of a second
@@ -114,6 +118,8 @@ class SystemLooks:
         self._hurried = float("-inf")
         self._silences = Silences(machines)
         self._examiner = Examiner(store, inventory, machines)
+        self.disks = DiskWatch(store, inventory, machines)
+        self._asking: Counter[str] = Counter()
         self._connected: dict[str, Host] = {}
         self._first_logins: dict[str, str] = {}  # why they failed, on machines that may have no system
         self._bmcs = asyncio.Semaphore(BMCS_AT_ONCE)
@@ -126,7 +132,10 @@ class SystemLooks:
 
     async def run(self, heard: Callable[[], bool]) -> None:
         """See `Rounds.run`."""
-        await self._rounds.run(heard)
+        try:
+            await self._rounds.run(heard)
+        finally:
+            self.disks.close()
 
     def _is_wanted(self, node: str) -> bool:
         return self._runs(node) and (self._expects_login(node) or self._may_be_installed(node))
@@ -158,9 +167,9 @@ class SystemLooks:
             self._disconnect(host)
 
     def _disconnect(self, host: Host) -> None:
-        """An operation shares the connection, and may need it to roll back."""
+        """An operation shares the connection, and may need it to roll back. A reading of SMART shares it, too."""
         state = self._store.states.get(host.node)
-        if state is None or not state.operation:
+        if (state is None or not state.operation) and not self.disks.is_reading(host.node):
             host.disconnect()
 
     def _may_be_installed(self, name: str) -> bool:
@@ -230,11 +239,13 @@ class SystemLooks:
             if node in self._store.states:
                 async with self._bmcs:
                     await self._hardware(node)
+            self.disks.request(node)
             if nodes and not running:
                 await self.look(node, declared=declared)
             elif self._is_wanted(node):
                 async with self._gate:
                     await self._look_in_turn(node, stay=node in self._connected)
+            await self.disks.wait(node)
 
         await asyncio.gather(*map(check, nodes or self._store.nodes))
         self._machines.judge_all()
@@ -313,6 +324,8 @@ class SystemLooks:
             )
         if node not in self._store.nodes:  # the inventory was read again
             return
+        if not system.problem and not self._store.states[node].runs_installer:
+            system = msgspec.structs.replace(system, disks=self.disks.disks(node))
         self._store.node_system(system)
         if look.examination is None:
             self._login_failed(system, refused=look.refused)
@@ -341,7 +354,7 @@ class SystemLooks:
             self._machines.report(node, id_, lines)
         # Each question to a dead disk may leave a process behind that nothing can end.
         stays_unreadable = any(
-            each.finding == SOURCE_UNREADABLE and each.part.source != SENSORS
+            each.finding == SOURCE_UNREADABLE and each.part.source not in (SENSORS, SMART)
             for each in self._machines.parts(node).faults
         )
         has_fault = system.mirrors or system.file_systems or system.unreached or system.unreadable
@@ -366,17 +379,24 @@ class SystemLooks:
     async def _ask(self, node: str, *, stay: bool) -> _Look:
         self._release(node)  # only a new login shows that logins work
         host = self._hosts().system(node)
-        of_others = host.connected
+        of_others = host.connected and not self.disks.is_reading(node)
+
+        def release() -> None:
+            if not of_others and node not in self._connected and not self._asking[node]:
+                self._disconnect(host)
+
+        self._asking[node] += 1
         try:
-            look = await self._ask_host(node, host)
+            look = await self._ask_host(node, host, release)
             if stay:
                 self._connected[node] = host
             return look
         finally:
-            if not of_others and node not in self._connected:
-                self._disconnect(host)
+            self._asking[node] -= 1
+            release()
 
-    async def _ask_host(self, node: str, host: Host) -> _Look:
+    async def _ask_host(self, node: str, host: Host, release: Callable[[], None]) -> _Look:
+        """`release`: closes the connection, unless it is still needed."""
         async with asyncio.timeout(NODE_LIMIT):
             identity, state = await read_facts(host)
         login = time.monotonic()
@@ -390,10 +410,12 @@ class SystemLooks:
         serving = {each.name for each in healthy if not self._machines.expectations.of(each).is_out_of_service}
         ports = needed_ports(inventory, node, voters_of(inventory, serving)) if node in inventory.nodes else []
         groups = self._groups_of(node)
-        programs = (USAGE_ARGV, probe_argv(ports), _joins_argv(groups), *QUESTIONS)
-        usage, reached, joins, *answers = await ask_apart(host, programs)
+        programs = (USAGE_ARGV, probe_argv(ports), _joins_argv(groups), PROBE_ARGV, *QUESTIONS)
+        usage, reached, joins, smartctl, *answers = await ask_apart(host, programs)
         examination = await self._examiner.examine(node, host, answers, state.boot_id)
         storage = examination.storage
+        if state.kind is not SystemKind.INSTALLER and node in self._store.nodes:
+            self.disks.logged_in(host, smartctl, hash((state.boot_id, storage.disk_names)), release)
         failed = () if examination.units is None else examination.units.failed
         excused = tuple(unit for unit in failed if is_ignored(unit, inventory.policy.ignore_units))
         shown = tuple(sorted(failed, key=excused.__contains__))[:FAILED_SHOWN]

@@ -19,6 +19,7 @@ from plasmatui import __version__
 from plasmatui.engine.state.store import Store
 from plasmatui.model import wire
 from plasmatui.model.boot import BootTimeline
+from plasmatui.model.disk_health import DiskCondition
 from plasmatui.model.findings import FAILURES, FINDINGS
 from plasmatui.model.judgement import judge
 from plasmatui.model.node import NodeState
@@ -206,6 +207,7 @@ class _Standing(Collector):
     def collect(self) -> Iterator[Metric]:
         yield from self._engine()
         yield from self._nodes()
+        yield from self._disks()
         yield from self._cluster()
         yield from self._workloads()
         yield from self._logs()
@@ -260,6 +262,14 @@ class _Standing(Collector):
         faults = (fault for each in judgements for fault in each.faults if fault.verdict is Verdict.NEEDS_PART)
         parts = Count(str(fault.part.kind) for fault in faults if fault.part is not None)
         yield _family("plasmatui_parts_failed", "Parts that must be replaced or repaired.", "kind", parts)
+
+    def _disks(self) -> Iterator[Metric]:
+        disks = [disk for system in self._store.systems.values() for disk in system.disks]
+        conditions = Count(str(disk.condition) for disk in disks)
+        yield _family("plasmatui_disks", "Disks by what SMART says of them.", "health", conditions, DiskCondition)
+        wear = max((disk.wear or 0 for disk in disks), default=0)
+        text = "Share of its rated endurance that the most worn disk has used."
+        yield GaugeMetricFamily("plasmatui_disk_wear_max_ratio", text, value=wear / 100)
 
     def _cluster(self) -> Iterator[Metric]:
         services = Count(

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from plasmatui.engine.health.expected import Expected
 from plasmatui.engine.health.machines import Machines
+from plasmatui.engine.process.same_disk import repeats
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.memory import Memory
 from plasmatui.model.health import IN_INSTALLER, LOGIN_LOST, NODE_DOWN, POWER_LOST, RESTARTED
@@ -149,7 +150,9 @@ class NewsDesk:
         self, faults: Mapping[Subject, Fault], standing: Mapping[Subject, _Notified]
     ) -> dict[Subject, Fault]:
         untold = [each for each in faults if each not in standing or _change(faults[each], standing[each]) > 0]
+        of_same_disk = repeats(faults, standing) if untold else set()
         worse = [each for each in untold if self._is_certain(each) and not self._is_explained(each)]
+        worse = [each for each in worse if each not in of_same_disk]
         self._worse = _still(self._worse, worse)
         now = time.monotonic()
         return {each: faults[each] for each, since in self._worse.items() if now - since >= self._patience(each)}

@@ -174,6 +174,35 @@ findings:
     example:
       - an error has made / (/dev/sda2) read-only
 
+  - id: disk-failing
+    severity: error
+    machine: disk
+    verdict: needs-part
+    cause: A disk reports that it is failing.
+    remedy: >-
+      Back up what no mirror covers, and replace the disk while it still works:
+      `plasmatui help disks replace-a-disk-that-still-works`.
+    recipe: {page: disks, heading: Replace a disk that still works}
+    seen: >-
+      `smartctl` says that the disk's SMART status is FAILED, or an NVMe drive has a critical warning. A temperature out
+      of range does not count.
+    example:
+      - 'nvme0n1 (MODEL, serial number S4XA): its reliability is degraded; it holds / (a mirror covers it)'
+
+  - id: disk-warning
+    severity: warning
+    machine: disk
+    cause: A disk is wearing out, or is losing sectors.
+    remedy: >-
+      Check your backup, and order a spare. `smartctl -x DEVICE` on the node shows more. To replace the disk, follow
+      `plasmatui help disks replace-a-disk-that-still-works`.
+    recipe: {page: disks, heading: Replace a disk that still works}
+    seen: >-
+      It has used 90 % of its rated endurance, its count of pending or uncorrectable sectors has grown within the last
+      week, or it has 100 pending sectors.
+    example:
+      - 'sdb (MODEL, serial number ZA12): its pending sectors have grown from 0 to 8; it holds /srv (no mirror covers it)'
+
   - id: storage-missing
     severity: error
     machine: disk

@@ -8,8 +8,11 @@ import shlex
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
+from msgspec.structs import replace
+
 from plasmatui import units
 from plasmatui.model.command import CommandError
+from plasmatui.model.disk_health import DiskHealth
 from plasmatui.model.system import Disk
 from plasmatui.nix.anywhere import INSTALLER_ARGV, parse_installer
 from plasmatui.nix.disks import disks as nix_disks
@@ -28,6 +31,7 @@ from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import installer, installer_host
 from plasmatui.operations.runner.work import NodeWork
 from plasmatui.remote.asking import ask
+from plasmatui.storage import smart
 from plasmatui.text import last_lines
 
 if TYPE_CHECKING:
@@ -36,6 +40,8 @@ if TYPE_CHECKING:
 LIMIT = 30.0
 RUNNING_LIMIT = 10.0
 """Seconds for a running system to list its disks for a plan."""
+HEALTH_LIMIT = 10.0
+"""Seconds for the disks to tell their SMART status."""
 CLEAR_LIMIT = 600.0
 """Seconds to write some hundred megabytes to each disk of a machine."""
 
@@ -91,14 +97,36 @@ async def running_disks(node: str, site: Site) -> tuple[Disk, ...]:
             there = await read_disks(node, site.hosts().system(node))
     except (CommandError, NodeFailedError, TimeoutError):
         there = ()
-    return tuple(
+    disks = tuple(
         _named((name,), Match(found))[0] if (found := find_disk(name, there)) else Disk(name) for name in wanted
+    )
+    return await _with_health(site.hosts().system(node), disks) if there else disks
+
+
+async def _with_health(host: Host, disks: tuple[Disk, ...]) -> tuple[Disk, ...]:
+    """Add what SMART says of each disk that was found. No installation fails because that cannot be read."""
+    paths = [disk.path for disk in disks if disk.path]
+    try:
+        async with asyncio.timeout(HEALTH_LIMIT):
+            reports = await smart.ask_disks(host, [smart.Device(path) for path in paths])
+        found = {path: report.health for path, report in zip(paths, reports, strict=True)}
+    except (CommandError, TimeoutError):
+        found = {path: DiskHealth(smart.Device(path).name, reasons=("smartctl did not answer",)) for path in paths}
+    return tuple(replace(disk, health=found.get(disk.path)) for disk in disks)
+
+
+def _failing_disks(disks: Sequence[Disk]) -> tuple[str, ...]:
+    """Return a warning for each disk that should be replaced before a system is put on it."""
+    return tuple(
+        f"its disk {disk.model} ({disk.serial}) is failing: {'; '.join(disk.health.reasons)}. Replace that disk first"
+        for disk in disks
+        if disk.health is not None and disk.is_failing
     )
 
 
 async def installer_disks(node: str, site: Site) -> tuple[tuple[Disk, ...], tuple[str, ...]]:
     """Return the disks that an installation would wipe, read from the node's installer, for a person to confirm.
-    Also return stable names for disks whose names in the inventory may change.
+    Also return notes: on failing disks, and with stable names for disks whose names in the inventory may change.
 
     Raises:
         CommandError: the installer cannot be reached.
@@ -114,7 +142,8 @@ async def installer_disks(node: str, site: Site) -> tuple[tuple[Disk, ...], tupl
         for name, disk in zip(wanted, found.disks, strict=True)
         if not name.startswith(LASTING) and (lasting := nix_disks.lasting_name(disk))
     )
-    return _named(wanted, found), better
+    disks = await _with_health(host, _named(wanted, found))
+    return disks, (*_failing_disks(disks), *better)
 
 
 async def check_disks(
@@ -154,6 +183,8 @@ async def check_disks(
     unnamed = [disk for disk in now if not disk.name.startswith(LASTING) and not _was_seen(disk, confirmed)]
     if unnamed and not wiped:
         await _ask(work, unnamed)
+    for warning in _failing_disks(await _with_health(installer(work), now)):
+        work.log(f"Warning: {warning}.")
     return found.disks
 
 

@@ -103,6 +103,7 @@ CATALOGUE: dict[str, FaultKind] = {
         FaultKind("new-board", "another MAC, UUID and BMC certificate; a system for the old card has no network"),
         FaultKind("mirror-degraded", "a disk of the system's mirror failed"),
         FaultKind("data-disk-gone", "the disk of /srv/data has dropped off its bus, and systemd has unmounted it"),
+        FaultKind("disk-failing", "SMART says that the first disk is failing; it still works"),
         FaultKind("unit-failed", "backup.service has failed, and fails again when it is started"),
         FaultKind("unit-crash-loop", "backup.service crashes, and systemd restarts it every five seconds"),
         FaultKind("supply-failed", "the second power supply has lost its input; the machine runs on the first"),

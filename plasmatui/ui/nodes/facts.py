@@ -8,6 +8,7 @@ from plasmatui.model.node import NodeState
 from plasmatui.model.words import BmcStatus, ConsoleStatus, Health, Power
 from plasmatui.report import glyphs
 from plasmatui.report.conditions import sign_of, style_of
+from plasmatui.report.disks import disk_parts
 from plasmatui.report.faults import words_of
 from plasmatui.report.finding import finding_lines, of_node, page_line
 from plasmatui.report.lines import Part, TextLine, text_line
@@ -132,6 +133,12 @@ def _system_rows(context: Context, name: str) -> list[tuple[str, list[Part]]]:
     return rows
 
 
+def _disk_rows(context: Context, name: str) -> list[tuple[str, list[Part]]]:
+    system = context.store.systems.get(name)
+    disks = () if system is None else system.disks
+    return [("" if index else "disk health", disk_parts(disk)) for index, disk in enumerate(disks)]
+
+
 def details(context: Context, name: str) -> list[TextLine]:
     """Return all details of a node: inventory, power, BMC with its circuit breaker, console, findings with cause and
     remedy."""
@@ -142,6 +149,7 @@ def details(context: Context, name: str) -> list[TextLine]:
         ("MAC", [(", ".join(node.macs) or "-", "")]),
         ("addresses", [(f"provisioning {node.provisioning_ip or '-'}  production {node.production_ip or '-'}", "")]),
         ("disks", [(", ".join(node.disks) or "-", "")]),
+        *_disk_rows(context, name),
         ("rack", [(f"{node.rack or '-'} unit {node.unit if node.unit is not None else '-'}", "")]),
         ("tags", [(", ".join(node.tags) or "-", "")]),
     ]

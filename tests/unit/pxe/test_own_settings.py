@@ -71,6 +71,17 @@ def test_earlier_node_keeps_its_priorities_and_its_edit(tmp_path):
     assert "built with the edits" in " ".join(generate_again(load(inventory), building=["n1"]))
 
 
+def test_only_a_node_that_is_generated_for_the_first_time_gets_smartctl(tmp_path):
+    inventory = released_site(tmp_path, "0.5.0")
+    generate_again(load(inventory))
+    new = "  new: {mac: '52:54:00:00:09:09', disks: [/dev/disk/by-id/ata-NEW]}\n"
+    replace_in(inventory, "nodes:\n", f"nodes:\n{new}")
+    for _ in range(2):
+        generate_again(load(inventory))
+        assert "smartmontools" not in (inventory.parent / "flake" / CONFIGURATION).read_text()
+        assert "pkgs.smartmontools" in (inventory.parent / "flake/nodes/new/configuration.nix").read_text()
+
+
 def test_new_node_whose_file_was_rewritten_is_not_taken_for_an_earlier_one(files):
     replace_in(files.flake / CONFIGURATION, "preference", "mine")
     assert "built with the edits" in " ".join(generate_again(load(files.inventory), building=["n1"]))

@@ -20,6 +20,7 @@ from plasmatui.sim.host.commands import (
     journal,
     network,
     nixos,
+    smartctl,
     systemd,
 )
 from plasmatui.sim.host.commands.arguments import UsageError
@@ -35,6 +36,7 @@ _TABLE: dict[str, Command] = {
     **boot_partition.COMMANDS,
     **curl.COMMANDS,
     **disks.COMMANDS,
+    **smartctl.COMMANDS,
     **systemd.COMMANDS,
     **journal.COMMANDS,
     **nixos.COMMANDS,

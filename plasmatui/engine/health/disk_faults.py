@@ -1,0 +1,123 @@
+"""Decide from the present and earlier answers of a node's disks which of them have a fault. Pure functions."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from plasmatui.engine.health.part_faults import Counter, KnownDisk, NodeParts
+from plasmatui.model.disk_health import DiskCondition, DiskHealth
+from plasmatui.model.health import DISK_FAILING, DISK_WARNING
+from plasmatui.model.parts import Part, PartFault, PartKind, Reading
+from plasmatui.storage.disk_contents import Contents
+from plasmatui.storage.smart import MAX_DISKS, Answer, Report
+from plasmatui.text import clean_line
+
+SMART: Final = "smart"
+"""The name of this source."""
+
+GROWTH_SHOWN: Final = 7 * 86400.0
+"""Seconds after its last growth for which a counter is a warning."""
+
+_FINDINGS: Final = {DiskCondition.FAILING: DISK_FAILING, DiskCondition.WARNING: DISK_WARNING}
+
+
+def name_of(disk: DiskHealth) -> str:
+    """A disk keeps its serial number when it gets another name at a boot."""
+    return disk.serial or disk.device
+
+
+def answers_of(reports: Sequence[Report]) -> dict[str, Report]:
+    """Return the reports that have a status, by their disks' names. A disk with two paths answers twice, and some
+    enclosures give all their disks one serial number. So the worst answer counts."""
+    answers: dict[str, Report] = {}
+    for report in sorted(reports, key=lambda each: tuple(DiskCondition).index(each.health.condition)):
+        if report.answer is Answer.STATUS:
+            answers.setdefault(name_of(report.health), report)
+    return answers
+
+
+def with_answers(known: Mapping[str, KnownDisk], answers: Mapping[str, Report], now: float) -> dict[str, KnownDisk]:
+    """Return what is remembered of the disks after a reading. One that sleeps keeps its counters."""
+    disks = {name: disk for name, disk in known.items() if name not in answers}
+    for name, report in answers.items():
+        before = known.get(name) or KnownDisk(first_seen=now)
+        counters = {what: _counted(before.counters.get(what), count, now) for what, count in report.counts.items()}
+        disks[name] = KnownDisk(before.first_seen, counters)
+    return dict(list(disks.items())[-MAX_DISKS:])
+
+
+def _counted(before: Counter | None, count: int, now: float) -> Counter:
+    if before is None:
+        return Counter(count, count)
+    if count > before.last:
+        return Counter(before.base, count, now)
+    if count <= before.base or now - before.grown >= GROWTH_SHOWN:
+        return Counter(count, count)
+    return replace(before, last=count)
+
+
+def with_growth(disk: DiskHealth, known: KnownDisk) -> DiskHealth:
+    """Return a disk's health with a warning for each counter that has grown."""
+    grown = {what: counter for what, counter in known.counters.items() if counter.last > counter.base}
+    if not grown:
+        return disk
+    reasons = (f"its {what} have grown from {each.base} to {each.last}" for what, each in grown.items())
+    condition = DiskCondition.WARNING if disk.condition is DiskCondition.OK else disk.condition
+    return replace(disk, condition=condition, reasons=(*disk.reasons, *reasons))
+
+
+def has_fault(disk: DiskHealth) -> bool:
+    return disk.condition in _FINDINGS
+
+
+def reading_of(
+    disks: Sequence[DiskHealth],
+    known: NodeParts,
+    contents: Callable[[DiskHealth], Contents],
+    problems: Sequence[str],
+    *,
+    has_sleepers: bool,
+) -> Reading:
+    """Return the faults of the disks that have answered, and decide on the earlier faults of those that have not."""
+    faults = [_fault(disk, contents(disk)) for disk in disks if has_fault(disk)]
+    well = {name_of(disk) for disk in disks if not has_fault(disk)}
+    answered = {name_of(disk) for disk in disks}
+    absent = [each for each in known.faults if each.part.source == SMART and each.part.kind is PartKind.DISK]
+    absent = [fault for fault in absent if fault.part.name not in answered]
+    replaced = set(_replaced(absent, answered, known.disks))
+    unknown = set()
+    for fault in absent:
+        if fault.part.name in replaced:
+            continue
+        if has_sleepers or problems:  # a disk that sleeps or hangs does not tell its name
+            unknown.add(fault.part.name)
+        elif fault.finding == DISK_FAILING:
+            faults.append(_gone(fault.part))
+    return Reading(SMART, tuple(faults), frozenset(well | replaced), frozenset(unknown), problem="; ".join(problems))
+
+
+def _replaced(absent: Sequence[PartFault], answered: Collection[str], known: Mapping[str, KnownDisk]) -> Iterator[str]:
+    """Yield the names of the disks for which a new one has come since their fault began."""
+    arrivals = sorted(known[name].first_seen for name in answered)
+    for fault in sorted(absent, key=lambda each: each.part.since, reverse=True):
+        if arrivals and arrivals[-1] > fault.part.since:
+            arrivals.pop()
+            yield fault.part.name
+
+
+def _fault(disk: DiskHealth, contents: Contents) -> PartFault:
+    label = contents.name or disk.device
+    title = f"{label} ({disk.model or 'unknown model'}, serial number {disk.serial or 'unknown'})"
+    wear = f"; it is {disk.wear} % worn" if disk.wear else ""
+    text = f"{title}: {'; '.join(disk.reasons)}{wear}; {contents.text}"
+    part = Part(name_of(disk), PartKind.DISK, label=label, serial=disk.serial)
+    return PartFault(_FINDINGS[disk.condition], part, clean_line(text, 800))
+
+
+def _gone(part: Part) -> PartFault:
+    """A failing disk that no longer answers has not got better. Its name in Linux may now be another disk's."""
+    text = f"the failing disk {part.name} no longer answers, and no other disk has taken its place"
+    return PartFault(DISK_FAILING, replace(part, label=""), text)

@@ -1,0 +1,41 @@
+"""What a disk's own monitoring (SMART) says of it."""
+
+from enum import StrEnum
+
+import msgspec
+
+
+class DiskCondition(StrEnum):
+    """The worst first. `UNKNOWN`: the disk has no SMART, sleeps, or could not be asked."""
+
+    FAILING = "failing"
+    WARNING = "warning"
+    UNKNOWN = "unknown"
+    OK = "ok"
+
+
+class DiskHealth(msgspec.Struct, frozen=True):
+    """One disk.
+
+    Attributes:
+        device: its name in this boot, such as `sda`, `nvme0`, or `bus/0 megaraid,3` behind a controller.
+        reasons: why it has this condition.
+        wear: percent of its rated endurance that is used up, which may exceed 100. None if it does not say.
+    """
+
+    device: str
+    condition: DiskCondition = DiskCondition.UNKNOWN
+    model: str = ""
+    serial: str = ""
+    reasons: tuple[str, ...] = ()
+    wear: int | None = None
+
+    @property
+    def summary(self) -> str:
+        """Condition, wear and reasons in a few words: `ok, 3 % worn`."""
+        text = "not known" if self.condition is DiskCondition.UNKNOWN else str(self.condition)
+        if self.wear is not None:
+            text += f", {self.wear} % worn"
+        if self.reasons:
+            text += f" ({'; '.join(self.reasons)})"
+        return text

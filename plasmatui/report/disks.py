@@ -1,0 +1,35 @@
+"""The health of a node's disks in words."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from plasmatui.model.disk_health import DiskCondition, DiskHealth
+from plasmatui.report.lines import Part
+
+DISK_STYLES: Final = {
+    DiskCondition.FAILING: "bold role-error",
+    DiskCondition.WARNING: "role-warning",
+    DiskCondition.UNKNOWN: "role-muted",
+    DiskCondition.OK: "role-muted",
+}
+
+
+def disk_parts(disk: DiskHealth) -> list[Part]:
+    """Return a line about one disk."""
+    title = "  ".join(filter(None, (disk.device, disk.model, disk.serial)))
+    return [(f"{title}  ", ""), (disk.summary, DISK_STYLES[disk.condition])]
+
+
+def disks_summary(disks: Sequence[DiskHealth]) -> str:
+    """Return a few words about a node's disks: `2 of 2 disks ok, up to 3 % worn`; "" if none has a status."""
+    known = [disk for disk in disks if disk.condition is not DiskCondition.UNKNOWN]
+    if not known:
+        return ""
+    good = sum(disk.condition is DiskCondition.OK for disk in known)
+    text = f"{good} of {len(known)} disks ok"
+    wears = [disk.wear for disk in known if disk.wear is not None]
+    if wears:
+        text += f", up to {max(wears)} % worn"
+    return text

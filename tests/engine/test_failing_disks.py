@@ -1,0 +1,122 @@
+"""A disk that SMART calls failing raises one alert, which ends when the disk is replaced."""
+
+import asyncio
+import json
+
+import pytest
+
+from plasmatui.model.bmc import SensorReading
+from plasmatui.storage import smart
+from tests.engine import test_on_call
+from tests.engine.test_on_call import ROUND, verdict
+from tests.unit.storage.test_smart import ata
+
+pytestmark = pytest.mark.simulated_time
+site, machine = test_on_call.site, test_on_call.machine
+
+HOUR = 3600 + ROUND
+FAILING = [["PROBLEM n001: disk-failing"]]
+ASLEEP = {"smartctl": {"messages": [{"string": "Device is in STANDBY mode, exit(2)"}]}}
+
+
+def disk(serial, *, pending=0, passed=True):
+    attribute = (197, "Current_Pending_Sector", pending, "")
+    return {"model_name": "ACME 9000", "serial_number": serial, **ata(attribute, passed=passed)}
+
+
+def fit(machine, **disks):
+    """Give the machine smartctl, and these disks by their names."""
+    scan = {"devices": [{"name": f"/dev/{name}", "type": "scsi"} for name in disks]}
+    listing = [{"name": name, "children": [{"name": f"{name}1", "mountpoint": "/srv"}]} for name in disks]
+    links = (f"/dev/disk/by-id/ata-ACME_{each.get('serial_number')}\t../../{name}\n" for name, each in disks.items())
+    machine.outputs = {f"/dev/{name}": json.dumps(body) for name, body in disks.items()}
+    machine.outputs |= {smart.PROBE_ARGV[-1]: "/bin/smartctl\n0\n", "--scan": json.dumps(scan), "find": "".join(links)}
+    machine.outputs["lsblk"] = json.dumps({"blockdevices": listing})
+
+
+async def faults(site):
+    await site.looks.check_machines(("n001",))
+    return {finding.id: finding.parts for finding in site.store.states["n001"].findings}
+
+
+async def test_a_failing_disk_is_one_alert_until_another_has_taken_its_place(site, machine):
+    fit(machine, sdc=disk("SERIAL1"), sdd=disk("SERIAL2"), sdv={"model_name": "virtual"})
+    assert await site.told(ROUND) == []
+    fit(machine, sdc=disk("SERIAL1", passed=False), sdd=disk("SERIAL2"), sdv={"model_name": "virtual"})
+    assert await site.told(HOUR) == FAILING
+    for words in ("ACME 9000", "serial number SERIAL1", "it holds /srv (a mirror covers it)"):
+        assert words in site.messages[-1]
+    assert verdict(site) == "needs-part"
+    await site.restart()
+    fit(machine, sdc=ASLEEP, sdd=disk("SERIAL2"))
+    assert await site.told(ROUND) == []
+    fit(machine, sdc=disk("SERIAL2"))  # it has died, or was pulled
+    assert await site.told(ROUND) == []
+    assert verdict(site) == "needs-part"
+    fit(machine, sdc=disk("SERIAL2"), sdd=disk("SERIAL3"))
+    assert await site.told(ROUND) == [["RESOLVED n001: disk-failing SERIAL1"]]
+
+
+@pytest.mark.parametrize("first", ["smart", "md", "bmc"])
+async def test_a_disk_that_smart_md_and_the_bmc_report_is_one_alert_and_another_disk_is_another(site, machine, first):
+    drive = SensorReading("Drive 1", "drive", None, "", "critical", serial="WCC4E1234")
+    fit(machine, sdc=disk("WD-WCC4E1234"), sdd=disk("SERIAL2"))
+    reports = {
+        "smart": lambda: fit(machine, sdc=disk("WD-WCC4E1234", passed=False), sdd=disk("SERIAL2")),
+        "md": lambda: machine.failed_disks.add("sdc1"),
+        "bmc": lambda: machine.sensors.update(drive=drive),
+    }
+    for source in sorted(reports, key=first.__ne__):
+        reports[source]()
+        await faults(site)
+        await asyncio.sleep(100)
+    assert (await faults(site)).keys() == {"disk-failing", "mirror-degraded", "part-failed"}
+    assert len(site.messages) == 1
+    machine.failed_disks.add("sdd1")
+    assert await site.told(200) == [["PROBLEM n001: mirror-degraded"]]
+
+
+async def test_a_count_warns_only_for_a_week_after_it_has_grown(site, machine):
+    fit(machine, sdc=disk("SERIAL1", pending=8))
+    assert await faults(site) == {}
+    await site.restart()
+    fit(machine, sdc=disk("SERIAL1", pending=9))
+    assert await faults(site) == {"disk-warning": ("SERIAL1",)}
+    assert "grown from 8 to 9" in site.store.systems["n001"].disks[0].summary
+    assert await site.told(100) == []
+    site.stop()
+    await asyncio.sleep(7 * 86400)
+    await site.restart()
+    assert await faults(site) == {}
+
+
+async def test_disks_are_read_once_an_hour(site, machine, monkeypatch):
+    asked = []
+    ask_disks = smart.ask_disks
+    monkeypatch.setattr(smart, "ask_disks", lambda host, devices: asked.append(1) or ask_disks(host, devices))
+    fit(machine, sdc=disk("SERIAL1"))
+    machine.full.add("/srv")  # so the node is read every minute
+    await asyncio.sleep(3600 + ROUND)
+    assert len(asked) == 2
+
+
+async def test_a_disk_that_hangs_delays_no_other_reading_and_becomes_a_fault(site, machine):
+    fit(machine, sdc=disk("SERIAL1"), sdd=disk("SERIAL2", passed=False))
+    machine.hanging = {"/dev/sdc"}
+    machine.full.add("/")
+    check = asyncio.create_task(faults(site))
+    await asyncio.sleep(1)
+    assert site.store.states["n001"].finding("disk-full")
+    assert (await check).keys() == {"disk-full", "disk-failing"}
+    await asyncio.sleep(100)
+    assert await site.told(2 * ROUND) == [["PROBLEM n001: source-unreadable"]]
+
+
+@pytest.mark.parametrize(("probe", "words"), [("", "pkgs.smartmontools"), ("/bin/smartctl\n1000\n", "needs root")])
+async def test_a_node_that_cannot_use_smartctl_is_well_and_the_checklist_says_why(site, machine, probe, words):
+    fit(machine, sdc=disk("SERIAL1", passed=False))
+    machine.outputs[smart.PROBE_ARGV[-1]] = probe
+    assert await faults(site) == {}
+    assert words in site.looks.disks.why_unwatched("n001")
+    site.edit(ignored="smart")
+    assert not site.looks.disks.why_unwatched("n001")

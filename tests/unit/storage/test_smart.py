@@ -1,0 +1,146 @@
+"""What is made of smartctl's answers, and what is said of a failing disk's contents."""
+
+import json
+
+import msgspec
+import pytest
+
+from plasmatui.model.command import Completed
+from plasmatui.model.disk_health import DiskHealth
+from plasmatui.nix.mirrors import md_without, pool_survives
+from plasmatui.storage import disk_contents
+from plasmatui.storage.smart import Answer, Device, parse_scan, report_of, why_unusable
+from plasmatui.text import is_clean
+
+
+def nvme(bits=0, **log):
+    log = {"critical_warning": bits, "unsafe_shutdowns": 900, "num_err_log_entries": 4000, **log}
+    return {"smart_status": {"passed": not bits}, "nvme_smart_health_information_log": log}
+
+
+def ata(*attributes, passed=True):
+    keys = ("id", "name", "raw", "when_failed")
+    table = [dict(zip(keys, (id_, name, {"value": raw}, when), strict=True)) for id_, name, raw, when in attributes]
+    return {"smart_status": {"passed": passed}, "ata_smart_attributes": {"table": table}}
+
+
+def scsi(asc, ascq):
+    return {"smart_status": {"passed": False, "scsi": {"asc": asc, "ascq": ascq, "ie_string": "words"}}}
+
+
+def read(body, status=0):
+    return report_of(Device("/dev/sda"), Completed(status, json.dumps(body).encode()))
+
+
+@pytest.mark.parametrize(
+    ("body", "condition"),
+    [
+        (nvme(media_errors=3, percentage_used=89), "ok"),
+        (nvme(0x02), "ok"),
+        (nvme(0x06), "failing"),
+        (nvme(0x01), "failing"),
+        (nvme(0x40), "failing"),
+        (nvme(percentage_used=90), "warning"),
+        (ata((197, "Current_Pending_Sector", 8, ""), (190, "Airflow_Temperature_Cel", 60, "past")), "ok"),
+        (ata((197, "Current_Pending_Sector", 100, "")), "warning"),
+        (ata((197, "Not_In_Use", 10**9, "")), "ok"),
+        (ata((5, "Reallocated_Sector_Ct", 2000, "now"), passed=False), "failing"),
+        (ata(passed=False), "failing"),
+        (ata((194, "Temperature_Celsius", 70, "now"), passed=False), "ok"),
+        (scsi(0x5D, 0x10), "failing"),
+        (scsi(0x0B, 0x01), "ok"),
+        ({**ata(), "scsi_percentage_used_endurance_indicator": 95}, "warning"),
+        (
+            {**ata(), "ata_device_statistics": {"pages": [{"number": 7, "table": [{"offset": 8, "value": 99}]}]}},
+            "warning",
+        ),
+        ({"model_name": "QEMU HARDDISK", "smart_support": {"available": False}}, "unknown"),
+    ],
+)
+def test_verdict(body, condition):
+    assert read(body, status=64).health.condition == condition
+
+
+def test_a_disk_that_sleeps_is_not_woken():
+    report = read({"smartctl": {"messages": [{"string": "Device is in STANDBY mode, exit(2)"}]}}, status=2)
+    assert report.answer is Answer.ASLEEP
+    assert "-n standby" in " ".join(Device("/dev/sda").argv)
+
+
+@pytest.mark.parametrize("output", [b"", b"[]", b'{"smart_status": 7, "smartctl": {"messages": [1]}}', b"[" * 10**5])
+def test_output_that_is_not_understood_is_no_verdict(output):
+    assert report_of(Device("/dev/sda"), Completed(0, output)).answer is Answer.NO_STATUS
+
+
+def test_a_firmware_s_text_stays_text():
+    output = b'{"model_name": "A\\u001b[31m\\nB\xff", "smart_status": {"passed": true}}'
+    health = report_of(Device("/dev/sda"), Completed(0, output)).health
+    assert (health.condition, is_clean(health.model)) == ("ok", True)
+
+
+def test_the_scan_gives_disks_behind_controllers_and_no_options():
+    found = [("/dev/sda", "scsi"), ("/dev/bus/0", "megaraid,3"), ("--smart=off", "sat"), ("/dev/sdb", "-t")]
+    devices = parse_scan(json.dumps({"devices": [{"name": name, "type": kind} for name, kind in found]}).encode())
+    assert devices == [Device("/dev/sda"), Device("/dev/bus/0", "megaraid,3")]
+    assert parse_scan(b'{"smartctl": {}}') == []
+    assert parse_scan(b"UNRECOGNIZED OPTION: json") is None
+
+
+def test_smartctl_needs_root():
+    assert why_unusable(Completed(0, b"/bin/smartctl\n0\n")) is None
+    assert "root" in why_unusable(Completed(0, b"/bin/smartctl\n1000\n"))
+    assert "pkgs.smartmontools" in why_unusable(Completed(1, b""))
+
+
+@pytest.mark.parametrize(
+    ("array", "count", "survives"),
+    [
+        ("raid1 sda1[0] sdb1[1]", "[2/2] [UU]", True),
+        ("raid1 sda1[0] sdb1[1](F)", "[2/1] [U_]", False),
+        ("raid1 sda1[0](F) sdb1[1]", "[2/1] [_U]", True),
+        ("raid5 sda1[0] sdb1[1]", "[3/2] [UU_]", False),
+        ("raid6 sda1[0] sdb1[1] sdc1[2]", "[4/3] [UUU_]", True),
+        ("raid0 sda1[0] sdb1[1]", "512k chunks", False),
+    ],
+)
+def test_whether_an_array_outlives_a_member(array, count, survives):
+    assert md_without(f"md0 : active {array}\n      100 blocks {count}\n", "sda1").survives is survives
+
+
+POOL = """\
+\tNAME           STATE     READ WRITE CKSUM
+\ttank           DEGRADED     0     0     0
+\t  mirror-0     ONLINE       0     0     0
+\t    /dev/sda1  ONLINE       0     0     0
+\t    /dev/sdb1  ONLINE       0     0     0
+\t  raidz1-1     DEGRADED     0     0     0
+\t    /dev/sdc1  ONLINE       0     0     0
+\t    /dev/sdd1  FAULTED      0     0     0
+\t    /dev/sde1  ONLINE       0     0     0
+\t  /dev/sdf1    ONLINE       0     0     0
+"""
+
+
+def test_whether_a_pool_outlives_a_disk():
+    found = {letter: pool_survives(POOL, f"sd{letter}1") for letter in "acdfz"}
+    assert found == {"a": True, "c": False, "d": True, "f": False, "z": None}
+
+
+def test_what_a_disk_holds():
+    crypt = {"name": "md0", "children": [{"name": "crypted", "mountpoint": "/"}]}
+    parts = [
+        {"name": "sda1", "fstype": "zfs_member", "label": "tank"},
+        {"name": "sda2", "mountpoint": "/boot"},
+        {"name": "sda3", "children": [crypt]},
+        {"name": "sda4", "fstype": "btrfs", "uuid": "u"},
+    ]
+    listed = [{"name": "sda", "serial": "S1", "children": parts}, {"name": "sdb", "uuid": "u", "mountpoint": "/srv"}]
+    layout = disk_contents.Layout(
+        msgspec.convert(listed, tuple[disk_contents._Block, ...]),
+        "md0 : active raid1 sda3[0] sdc3[1]\n  9 blocks [2/2] [UU]\n",
+        POOL,
+        {"/srv": "Data, RAID0: total=1GiB\nMetadata, RAID1: total=1GiB\n"},
+    )
+    text = layout.contents(DiskHealth("sda", serial="S1")).text
+    assert text == "it holds the pool tank, / (a mirror covers it) and /boot, /srv (no mirror covers it)"
+    assert "only its controller knows" in layout.contents(DiskHealth("bus/0 megaraid,1", serial="S2")).text
