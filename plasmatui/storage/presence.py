@@ -22,7 +22,12 @@ if TYPE_CHECKING:
     from plasmatui.remote.host import Host
     from plasmatui.remote.units import Units
 
-FSTAB_ARGV: Final = ("sh", "-c", "! test -e /etc/fstab || cat /etc/fstab")
+_IN_CONTAINER: Final = "#in-a-container"
+FSTAB_ARGV: Final = (
+    "sh",
+    "-c",
+    f"test -e /run/systemd/container && echo '{_IN_CONTAINER}'; ! test -e /etc/fstab || cat /etc/fstab",
+)
 QUESTIONS: Final = (MOUNTS_ARGV, FSTAB_ARGV, mirrors.MD_ARGV, mirrors.LINKS_ARGV, mirrors.POOLS_ARGV)
 
 _MAX_PATHS: Final = 256
@@ -56,6 +61,7 @@ class Presence:
         mounted: the mount points, also under the names that fstab has for them.
         arrays: the members of each md array, by the array's lasting name.
         configured_pools: those that the node's configuration imports.
+        is_container: systemd mounts no device of fstab there (systemd-fstab-generator(8)).
     """
 
     mounted: frozenset[str] | None
@@ -63,6 +69,7 @@ class Presence:
     arrays: Mapping[str, tuple[str, ...]] | None
     pools: frozenset[str] | None
     configured_pools: frozenset[str]
+    is_container: bool
 
     def unmounted(self) -> list[FstabEntry]:
         """Return the file systems that fstab mounts at each boot, and that are known not to be mounted."""
@@ -143,7 +150,8 @@ def parse_presence(answers: Sequence[Completed | None], units: Units | None) -> 
     mounted = mount_points(output_of(table)) or None
     # Without fstab, a pool would look as if it had left the configuration.
     imported = None if entries is None else mirrors.parse_pools(pools)
-    return Presence(mounted, entries, arrays, imported, frozenset(configured))
+    is_container = output_of(fstab).startswith(_IN_CONTAINER)
+    return Presence(mounted, entries, arrays, imported, frozenset(configured), is_container)
 
 
 async def with_links_followed(host: Host, presence: Presence, further: Collection[str] = ()) -> Presence:

@@ -62,6 +62,14 @@ async def test_what_is_not_meant_to_be_mounted_always_is_quiet(site, machine):
     assert await findings(site) == {}
 
 
+async def test_in_a_container_only_what_was_mounted_before_counts(site, machine):
+    machine.fstab = f"#in-a-container\n/dev/vda1 /boot vfat defaults\n{DISK} /data xfs defaults\n"
+    machine.mounts = MOUNTS + DATA
+    assert await findings(site) == {}
+    machine.mounts = MOUNTS
+    assert await findings(site) == {"storage-missing": ("/data",)}
+
+
 async def test_a_boot_excuses_a_mount_for_ten_minutes_and_a_shutdown_ends_no_fault(site, machine):
     machine.fstab += f"{DISK} /data xfs nofail 0 2\n"
     machine.state = "starting"

@@ -1,5 +1,8 @@
 """The watch on a node with real systemd, sshd and file systems."""
 
+import os
+import time
+
 from tests.lab.node.marks import REAL_NODE
 from tests.support.watched import headlines
 
@@ -7,7 +10,7 @@ pytestmark = REAL_NODE
 
 
 def test_a_healthy_node_and_its_update_send_nothing(container):
-    """A real fault at the end shows that the hook was listening."""
+    """Real faults at the end show that the hook was listening. PLASMATUI_LAB_QUIET adds so many seconds before them."""
     lab = container.lab
     inbox = lab.directory / "inbox"
     lab.inventory.write_text(f"{lab.inventory.read_text()}\nhooks: {{notify: [tee, -a, '{inbox}']}}\n")
@@ -22,7 +25,9 @@ def test_a_healthy_node_and_its_update_send_nothing(container):
     lab.next_system()
     assert container.update() == 0
     assert read()["verdict"] in ("well", "warning")  # the test's host may be busy
-    container.ssh("mount -t tmpfs -o size=64k full /var/lib; ! cat /dev/zero >/var/lib/data")
-    assert "disk-full" in [fault["finding"] for fault in read()["faults"]]
-    lab.wait_for(lambda: inbox.exists() and inbox.read_text(), "a message")
-    assert headlines([inbox.read_text()]) == [["PROBLEM node01: disk-full"]]
+    time.sleep(float(os.environ.get("PLASMATUI_LAB_QUIET", 0)))
+    container.ssh("systemd-run --unit=db-backup false; mount -t tmpfs -o size=64k full /var/lib")
+    container.ssh("! cat /dev/zero >/var/lib/data")
+    assert {"disk-full", "unit-warning"} <= {fault["finding"] for fault in read()["faults"]}
+    lab.wait_for(lambda: inbox.exists() and "db-backup.service has failed" in inbox.read_text(), "two messages")
+    assert headlines([inbox.read_text()]) == [["PROBLEM node01: disk-full", "PROBLEM node01: unit-failed"]]

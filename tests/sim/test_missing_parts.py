@@ -2,7 +2,7 @@
 
 import pytest
 
-from plasmatui.model.operation import RebootOrder, UpdateOrder
+from plasmatui.model.operation import RebootOrder, ReprovisionOrder, UpdateOrder
 from plasmatui.model.words import OperationState
 from tests.sim import test_unattended
 from tests.sim.test_unattended import wait
@@ -92,7 +92,6 @@ def test_a_failing_disk_shows_in_alert_json_and_the_plan_of_an_installation(site
     plans = site.cli("reprovision", "@all", "--plan", "--json").json()["nodes"]
     assert [plans[node]["disks"][0]["health"]["condition"] for node in ("node01", "node02")] == ["ok", "failing"]
     assert "health: failing" in " ".join(site.cli("reprovision", "node02", "--plan").out.split())
-    assert site.cli("boot", "node02", "-y").code == 0
-    done = site.cli("replace", "node02", "--confirm", "node02")
-    assert done.code == 0, done
-    assert f"({serial}) is failing" in site.cli("ops", "log", "2", "node02").out
+    record = Operator(site).run(ReprovisionOrder(), "node02")
+    assert record.state is OperationState.DONE
+    assert f"({serial}) is failing" in site.cli("ops", "log", str(record.number), "node02").out

@@ -46,7 +46,10 @@ class Comparison:
             # A pool that has left the configuration stays imported until the next boot.
             configured = tuple(sorted(now.configured_pools | now.pools.intersection(configured)))
         seen_mounted = {*before.mounted, *(now.mounted or ())}
-        return Holdings(tuple(sorted(seen_mounted.intersection(self.data_disks))), arrays, pools, configured)
+        if_seen = set(self.data_disks)
+        if now.is_container:
+            if_seen.update(entry.path for entry in now.fstab or ())
+        return Holdings(tuple(sorted(seen_mounted & if_seen)), arrays, pools, configured)
 
     def completed(self, reading: Reading) -> Reading:
         """Return a source's reading with what is missing."""
@@ -89,7 +92,7 @@ class Comparison:
             return self._with(reading, [], None)
         missing_pools = self._missing_pools()
         by_source: dict[str, list[FstabEntry]] = {}
-        unmounted = sorted(now.unmounted(), key=lambda entry: (len(entry.path), entry.path))
+        unmounted = sorted(self._unmounted(), key=lambda entry: (len(entry.path), entry.path))
         for entry in unmounted:
             if entry.pool not in missing_pools:
                 by_source.setdefault(entry.pool or entry.source, []).append(entry)
@@ -97,6 +100,13 @@ class Comparison:
         faults += self._data_disk_faults({entry.path for entry in unmounted})
         explained = {clean_line(entry.path, 200) for entry in unmounted}
         return self._with(replace(reading, unknown=reading.unknown | explained), faults, now.mounted)
+
+    def _unmounted(self) -> list[FstabEntry]:
+        """A container may have the fstab of a machine. Only what it has mounted before counts there."""
+        entries = self.now.unmounted()
+        if self.now.is_container:
+            return [entry for entry in entries if entry.path in self.known.holdings.mounted]
+        return entries
 
     def _data_disk_faults(self, reported: Collection[str]) -> Iterator[PartFault]:
         """A data disk that is there and was never mounted is no fault. It may wait for the next installation, or be
@@ -126,7 +136,7 @@ class Comparison:
             return []
         gone = self.known.holdings.missing_pools(self.now)
         missing = {name for name in gone if not self._was_well_in_this_boot(name)}
-        missing |= {entry.pool for entry in self.now.unmounted() if entry.pool} - self.now.pools
+        missing |= {entry.pool for entry in self._unmounted() if entry.pool} - self.now.pools
         return sorted(missing)
 
     def _was_well_in_this_boot(self, array: str) -> bool:
