@@ -115,7 +115,7 @@ async def test_a_plan_shows_everything_and_what_it_leaves_out_is_not_started(rac
         assert (value["confirm"], value["phrase"], value["refused"]) == (3, "node01", "")
         assert (value["pace"].keys(), value["pace"]["parallel"]) == (set(Pace.__struct_fields__), 2)
         (disk,) = value["nodes"]["node01"]["disks"]
-        assert disk.keys() == {"name", "path", "model", "size", "serial", "contents"}
+        assert disk.keys() == {"name", "path", "model", "size", "serial", "contents", "health"}
         (wipe,) = (step for step in value["nodes"]["node01"]["steps"] if step["destroys"])
         assert value["nodes"]["node02"]["error"] is not None
         text = " ".join((await cli("provision node[01-02] --plan")).out.split())

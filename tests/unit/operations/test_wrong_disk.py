@@ -15,6 +15,7 @@ from plasmatui.nix.disks.disks import Disk
 from plasmatui.nix.disks.layout import Layout
 from plasmatui.operations.install import disks
 from plasmatui.operations.runner.endings import NodeFailedError, NodeLeftError
+from tests.unit.operations.test_install_disks import BareInstaller
 
 SIZE = 10**12
 SDA = Disk("sda", "/dev/sda", ("/dev/disk/by-id/ata-A",), "Model", "A", SIZE)
@@ -26,7 +27,7 @@ def two_disks(monkeypatch: pytest.MonkeyPatch) -> None:
     async def read_disks(*_: Any) -> tuple[Disk, ...]:
         return SDA, SDB
 
-    monkeypatch.setattr(disks, "installer", lambda _: None)
+    monkeypatch.setattr(disks, "installer", lambda _: BareInstaller())
     monkeypatch.setattr(disks, "read_disks", read_disks)
 
 
