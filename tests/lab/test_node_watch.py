@@ -26,8 +26,11 @@ def test_a_healthy_node_and_its_update_send_nothing(container):
     assert container.update() == 0
     assert read()["verdict"] in ("well", "warning")  # the test's host may be busy
     time.sleep(float(os.environ.get("PLASMATUI_LAB_QUIET", 0)))
-    container.ssh("systemd-run --unit=db-backup false; mount -t tmpfs -o size=64k full /var/lib")
-    container.ssh("! cat /dev/zero >/var/lib/data")
-    assert {"disk-full", "unit-warning"} <= {fault["finding"] for fault in read()["faults"]}
-    lab.wait_for(lambda: inbox.exists() and "db-backup.service has failed" in inbox.read_text(), "two messages")
-    assert headlines([inbox.read_text()]) == [["PROBLEM node01: disk-full", "PROBLEM node01: unit-failed"]]
+    container.ssh("systemd-run --unit=db-backup false")
+    assert "unit-warning" in [fault["finding"] for fault in read()["faults"]]
+    lab.wait_for(lambda: inbox.exists() and inbox.read_text(), "a message")
+    assert "db-backup.service has failed" in inbox.read_text()
+    container.ssh("mount -t tmpfs -o size=64k full /var/lib; ! cat /dev/zero >/var/lib/data")
+    assert "disk-full" in [fault["finding"] for fault in read()["faults"]]
+    lab.wait_for(lambda: "disk-full" in inbox.read_text(), "a second message")
+    assert headlines([inbox.read_text()]) == [["PROBLEM node01: unit-failed", "PROBLEM node01: disk-full"]]
