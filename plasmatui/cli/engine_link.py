@@ -252,8 +252,9 @@ class Watcher:
         from plasmatui.report.next_steps import Situation
 
         running = {number: record for number, record in self.operations.items() if not record.state.ended}
-        nodes = {node.name: node for node in self.client.welcome.nodes}
-        return Situation(self.states, self.groups, running, self.failed, time.time(), nodes)
+        welcome = self.client.welcome
+        nodes = {node.name: node for node in welcome.nodes}
+        return Situation(self.states, self.groups, running, self.failed, time.time(), nodes, welcome.cluster)
 
     async def wait(self, limit: float | None = None) -> None:
         """Wait for the next change, at most `limit` seconds.

@@ -21,7 +21,6 @@ from plasmatui.model.health import (
     IN_INSTALLER,
     KEEPS_RESTARTING,
     LOGIN_LOST,
-    UNIT_FAILED,
     GroupState,
     kind_of,
 )
@@ -52,13 +51,15 @@ CONSOLE: Final = Recipe("repair", "Log in on the console")
 FAILED_UNIT: Final = Recipe("repair", "Fix a failed unit")
 RESCUE: Final = Recipe("repair", "Rescue a system")
 AT_HOSTER: Final = Recipe("rented", "When a server does not come back")
+INSTALLER: Final = Recipe("repair", "Bring back a node that is in the installer")
+REPLACE: Final = Recipe("nodes", "Replace a dead node")
 FAILED_UPDATE: Final = Recipe("symptoms", "An update has failed")
 FAILED_OPERATION: Final = Recipe("symptoms", "An order is refused, or does not go on")
 
 _VERDICTS: Final = tuple(Verdict)
 _OF_QUORUM: Final = ("quorum-lost", "quorum-at-risk")
 _OF_SSH: Final = ("ssh-refused", "ssh-lost", "ssh-timeout")
-_OF_SERVICES: Final = ("service-silent", "service-unhealthy", UNIT_FAILED)
+_OF_SERVICES: Final = ("service-silent", "service-unhealthy")
 
 
 @dataclass(frozen=True)
@@ -82,8 +83,13 @@ _UNDRAIN: Final = _Repair(UndrainOrder().brief(), "undrain")
 
 @dataclass(frozen=True)
 class Situation:
-    """All that the next step depends on. `running`: the operations that have not ended, by number. `nodes`: the
-    entries of the inventory."""
+    """All that the next step depends on.
+
+    Attributes:
+        running: the operations that have not ended, by number.
+        nodes: the entries of the inventory.
+        cluster: its name, which `--override-quorum` takes.
+    """
 
     states: Mapping[str, NodeState]
     groups: Sequence[GroupState]
@@ -91,6 +97,7 @@ class Situation:
     failed: Sequence[FailedOperation]
     now: float
     nodes: Mapping[str, Node] = field(default_factory=dict)
+    cluster: str = "CLUSTER"
 
     def next_step(self, node: str, finding: str = "") -> NextStep | None:
         """Return what helps a node now, or None if nothing is wrong with it. `finding`: the id of one of its faults,
@@ -104,7 +111,9 @@ class Situation:
             return self._for_faults(state, errors)
         if not finding and (step := self._for_leftovers(state)) is not None:
             return step
-        return self._for_faults(state, faults) if faults else None
+        # The readings of a node lag behind the operation that has just changed it.
+        warnings = [each for each in faults if each.finding.id != "drain-ended" or state.is_drained]
+        return self._for_faults(state, warnings) if warnings and not state.operation else None
 
     def step_after(self, operation: int) -> NextStep | None:
         """Return what follows an operation that has failed or waits for a person, from where its nodes are now."""
@@ -128,7 +137,22 @@ class Situation:
         is_effect = not own or (own[0].finding.id in _OF_SERVICES and self._is_needed_voter(state))
         if is_effect and self._for_voters is not None:
             return self._for_voters
+        if self._is_protected(state) and isinstance(self._for_voters, Run | Wait):
+            return self._for_voters  # with the majority back, no override is needed
         return self._for_own(state, own or faults)
+
+    def _is_protected(self, state: NodeState) -> bool:
+        """Whether the quorum guard refuses to restart a voter. One that is merely silent may still vote."""
+        is_seen_down = state.power.value is Power.OFF or state.runs_installer or boot_fault(state) is not None
+        return state.finding("quorum-lost") is not None and not is_seen_down
+
+    def _with_override(self, state: NodeState) -> ByHand:
+        node = state.name
+        what = (
+            f"The majority is lost, and {node} may be hung or only cut off. Look at its console: if it still votes "
+            "with others, a restart stops the cluster. Go on only if it hangs."
+        )
+        return ByHand(what, DOWN, (node,), then=Run(_RECOVER.name, (node,), ("--override-quorum", self.cluster)))
 
     def _is_needed_voter(self, state: NodeState) -> bool:
         """Whether a node still runs in a raft group that cannot do without it."""
@@ -172,7 +196,8 @@ class Situation:
             return self._for_blank(state, faults)
         kind = None if stopped is None else kind_of(stopped.finding.id)
         if stopped is not None and kind is not None and kind.recipe is not None:  # no other generation would help
-            return ByHand(stopped.finding.cause, kind.recipe, (state.name,), then=_RECOVER.on(state.name, ""))
+            what = f"{state.name}: {stopped.finding.cause}"
+            return ByHand(what, kind.recipe, (state.name,), then=_RECOVER.on(state.name, ""))
         return self._for_outage(state)
 
     def _has_stood_still(self, state: NodeState) -> bool:
@@ -217,7 +242,10 @@ class Situation:
             what = f"{node} does not answer. Reset it at its hoster. If that does not help, start its rescue system."
             return ByHand(what, AT_HOSTER, (node,), then=_RECOVER.on(node, ""))
         if is_silent and not has_bmc:
-            return _out_of_reach(state)
+            failure = self._failure_on(node) if self._was_unreachable(state) else None
+            again = None if failure is None or failure.wipes else Run("ops retry", options=(str(failure.number),))
+            step = _out_of_reach(state)
+            return replace(step, then=step.then or again)
         if state.power.value is Power.OFF:
             last = ByHand(f"{node} does not stay on. Check its power supplies and its event log.", DOWN, (node,))
             return _first_untried(state, (_POWER_ON,), f"{node} is off.", last)
@@ -225,10 +253,12 @@ class Situation:
             return _for_installer(state)
         if state.removed_from_raft:
             what = f"Its raft group has removed {node}. It can only join again without its data."
-            return ByHand(what, Recipe("nodes", "Replace a dead node"), (node,))
+            return ByHand(what, REPLACE, (node,))
         if state.stage is not None and state.stage.outcome == "stopped":
             last = ByHand(f"`recover` has not made {node} boot. Look at its console and its disks.", RESCUE, (node,))
             return _first_untried(state, (_RECOVER,), f"The boot of {node} has stopped.", last)
+        if is_silent and self._is_protected(state):
+            return self._with_override(state)
         if is_silent:
             last = ByHand(f"{node} stays silent. Look at its console, and check its network cable.", DOWN, (node,))
             return _first_untried(state, (_RECOVER, _POWER_CYCLE), f"{node} does not answer.", last)
@@ -243,7 +273,7 @@ class Situation:
             return _retry(state, failure, _recipe_of(faults[0]))
         kind = kind_of(faults[0].finding.id)
         if faults[0] == boot_fault(state) and not (kind and kind.command):
-            last = ByHand(faults[0].finding.cause, _recipe_of(faults[0]), (state.name,))
+            last = ByHand(f"{state.name}: {faults[0].finding.cause}", _recipe_of(faults[0]), (state.name,))
             return _first_untried(state, (_Repair(BootOrder().brief(), "boot"),), faults[0].finding.cause, last)
         return self._from_catalogue(state, faults)
 
@@ -253,7 +283,9 @@ class Situation:
         node = state.name
         parts = tuple(each.part.name for each in faults if each.finding.id == fault.finding.id and each.part)
         parts = tuple(filter(None, parts))
-        what = f"{fault.finding.cause} Look at {', '.join(parts[:3])}." if parts else fault.finding.cause
+        what = f"{node}: {fault.finding.cause}"
+        if parts:
+            what += f" Look at {', '.join(parts[:3])}."
         recipe = CONSOLE if fault.finding.id == LOGIN_LOST else _recipe_of(fault)
         by_hand = ByHand(what, recipe, (node,), parts)
         kind = kind_of(fault.finding.id)
@@ -303,20 +335,37 @@ class Situation:
 
 
 def merged(steps: Iterable[NextStep | None]) -> list[NextStep]:
-    """Return these steps in their order, with one command for all nodes that need the same."""
+    """Return these steps in their order, with one step for all nodes that need the same."""
     alike: dict[object, list[NextStep]] = {}
     for step in steps:
         if step is not None:
-            alike.setdefault((step.name, step.options) if isinstance(step, Run) else step, []).append(step)
+            alike.setdefault(_without_nodes(step), []).append(step)
     return [_for_all(same) for same in alike.values()]
+
+
+def _without_nodes(step: NextStep) -> NextStep:
+    """Return what a step has in common with the same step for another node."""
+    if isinstance(step, Run):
+        return Run(step.name, options=step.options)
+    if isinstance(step, Wait) or len(step.nodes) != 1:
+        return step
+    then = None if step.then is None else Run(step.then.name, options=step.then.options)
+    return replace(step, what=step.what.replace(step.nodes[0], "NODE"), nodes=(), then=then)
 
 
 def _for_all(same: Sequence[NextStep]) -> NextStep:
     first = same[0]
-    nodes = tuple(dict.fromkeys(node for step in same if isinstance(step, Run) for node in step.nodes))
-    if isinstance(first, Run) and nodes != first.nodes:
-        return replace(first, nodes=nodes, why="", node_set=fold(nodes))
-    return first
+    nodes = tuple(dict.fromkeys(node for step in same if not isinstance(step, Wait) for node in step.nodes))
+    if isinstance(first, Wait) or nodes == first.nodes:
+        return first
+    if isinstance(first, Run):
+        return _on_all(first, nodes)
+    then = None if first.then is None else _on_all(first.then, nodes)
+    return replace(first, what=first.what.replace(first.nodes[0], fold(nodes)), nodes=nodes, then=then)
+
+
+def _on_all(step: Run, nodes: tuple[str, ...]) -> Run:
+    return replace(step, nodes=nodes, why="", node_set=fold(nodes)) if step.nodes else step
 
 
 def _effort(step: NextStep) -> int:
@@ -358,7 +407,7 @@ def _for_installer(state: NodeState) -> NextStep:
     if not state.finding(IN_INSTALLER):
         return ByHand(f"Finish the rescue of {node}.", RESCUE, (node,), then=_BOOT_DISK.on(node, ""))
     what = f"{node} does not boot from its disk. Check that the disk is there."
-    last = ByHand(what, Recipe("repair", "Bring back a node that is in the installer"), (node,))
+    last = ByHand(what, INSTALLER, (node,))
     return _first_untried(state, (_RECOVER,), f"{node} runs an installer.", last)
 
 

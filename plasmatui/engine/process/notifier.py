@@ -71,7 +71,8 @@ class Notifier:
     def _situation(self) -> Situation:
         store, operations = self._store, self._store.operations
         running = {number: operations[number] for number in operations if not operations.header(number).state.ended}
-        return Situation(store.states, store.groups, running, store.failed, time.time(), store.nodes)
+        cluster = self._inventory().cluster
+        return Situation(store.states, store.groups, running, store.failed, time.time(), store.nodes, cluster)
 
     async def deliver(self) -> None:
         """Run the hook until cancelled."""

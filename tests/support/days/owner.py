@@ -113,7 +113,8 @@ class Owner:
                 site.quick.do(site.rack.clear_faults(node, fault))
             if recipe in AT_THE_MACHINE and node in site.shape.without_bmc and not _works(site, node):
                 self._restart_at_the_machine(node)
-                return
+                if not step["then"]:
+                    return
         if any(row.answers for record in site.operations() for row in record.nodes):
             self._answer()
             return

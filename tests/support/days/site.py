@@ -132,7 +132,8 @@ class Site:
             assert self.type(f"provision {node} --confirm {node}").code == 0, self.story
         for node in self.shape.without_bmc:  # only a first login shows that such a machine has a system
             assert self._run(f"reboot {node} --plan").code == 0
-        time.sleep(30)
+        self._run("health --systems")
+        time.sleep(20)
 
     def _crashed(self, where, error):
         self.crashes.append(f"{where}\n{''.join(traceback.format_exception(error))[-1500:] if error else ''}")

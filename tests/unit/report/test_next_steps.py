@@ -1,0 +1,110 @@
+"""The next step for single situations. The drawn days show that the steps help."""
+
+import pytest
+from msgspec.structs import replace
+
+from plasmatui.base.pages import anchor_of, find_page
+from plasmatui.model.facts import NodeFacts, SystemFacts, SystemKind
+from plasmatui.model.failed import FailedOperation
+from plasmatui.model.findingkind import Recipe
+from plasmatui.model.findings import FINDINGS
+from plasmatui.model.next_step import ByHand, Run, Wait
+from plasmatui.model.node import Attempt, BmcState, Finding, NodeLock, NodeState, PowerState, StageState
+from plasmatui.model.operation import NodeRecord
+from plasmatui.model.words import BmcStatus, OperationState, Power, Stage
+from plasmatui.report import next_steps
+from plasmatui.report.advice import step_json, step_text
+from plasmatui.report.next_steps import Situation
+
+NOW = 10_000.0
+STOPPED = StageState(Stage.FIRST_BOOT, 100.0, outcome="stopped")
+
+
+def node(name, *ids, power=Power.ON, **fields):
+    findings = tuple(Finding(id_, FINDINGS[id_].severity, FINDINGS[id_].cause, "", 100.0) for id_ in ids)
+    fields = {"bmc": BmcState(BmcStatus.UP), "holds_system": True, **fields}
+    return NodeState(name, PowerState(power), findings=findings, **fields)
+
+
+def site(*states, failed=()):
+    return Situation({state.name: state for state in states}, (), {}, failed, NOW, cluster="lab")
+
+
+def failure(kind, error="timeout", **fields):
+    return FailedOperation(7, kind, kind, 200.0, (NodeRecord("n1", OperationState.FAILED, error=error),), **fields)
+
+
+def test_node_without_a_problem_has_no_step():
+    assert site(node("n1"), node("n2", power=Power.OFF)).steps() == []
+
+
+def test_nodes_that_need_the_same_share_one_step():
+    off = [node(f"n{number}", "power-lost", power=Power.OFF) for number in (1, 2, 3)]
+    dead = [node(name, "node-down", bmc=BmcState(finding="bmc-unreachable")) for name in ("n4", "n5")]
+    power_on, by_hand = site(*off, *dead).steps()
+    assert step_json(power_on)["command"] == "plasmatui power on 'n[1-3]'"
+    assert step_text(by_hand).startswith("Neither n[4-5] nor its BMC")
+
+
+def test_step_that_has_not_helped_is_followed_by_another_and_at_last_by_a_person():
+    state, lines = node("n1", "node-down"), []
+    while isinstance(step := site(state).next_step("n1"), Run):
+        lines.append(step.line)
+        state = replace(state, attempts=(*state.attempts, Attempt(step.name, 200.0, succeeded=False)))
+    assert lines == ["recover n1", "power cycle n1"]
+    assert "console" in step.what
+
+
+def test_boot_that_runs_is_waited_for_until_its_time_is_up():
+    def step(begin):
+        return site(node("n1", "login-lost", stage=StageState(Stage.FIRMWARE, begin, begin=begin))).next_step("n1")
+
+    assert step(NOW - 10) == Wait("n1 is booting.", NOW - 10 + next_steps.BOOT)
+    assert step(NOW - next_steps.BOOT).line == "recover n1"
+
+
+def test_lost_majority_is_brought_back_by_the_voter_that_is_only_off():
+    dead = node("n1", "quorum-lost", "node-down", bmc=BmcState(finding="bmc-unreachable"))
+    off = node("n2", "quorum-lost", "power-lost", power=Power.OFF)
+    situation = site(dead, off, node("n3", "quorum-lost", "service-unhealthy"))
+    assert situation.next_step("n3").line == "power on n2"
+    assert situation.steps()[0].line == "power on n2"
+
+
+def test_silent_voter_is_restarted_only_with_an_override_whose_risk_is_named():
+    hung = [node(name, "quorum-lost", "node-down") for name in ("n1", "n2")]
+    step = site(*hung, node("n3", "quorum-lost")).next_step("n3")
+    assert step.then.line == "recover 'n[1-2]' --override-quorum lab"
+    assert "a restart stops the cluster" in step.what
+
+
+@pytest.mark.parametrize("kind", ["replace", "reprovision", "install"])
+def test_wipe_is_never_retried_on_a_node_that_still_holds_its_system(kind):
+    step = site(node("n1"), failed=(failure(kind),)).next_step("n1")
+    assert (type(step), step.then) == (ByHand, None)
+    blank = node("n1", "kernel-missing", holds_system=False, stage=STOPPED)
+    assert site(blank, failed=(failure(kind),)).next_step("n1").line == "ops retry 7"
+
+
+def test_step_after_a_failed_operation_follows_from_where_the_node_is():
+    def step(state, *arguments, **fields):
+        return site(state, failed=(failure("update", *arguments, **fields),)).step_after(7)
+
+    assert step(node("n1"), went_back=("n1",)).recipe == next_steps.FAILED_UPDATE
+    assert step(node("n1", "emergency-shell", stage=STOPPED)).line == "recover n1"
+    assert step(node("n1"), "ssh-lost").line == "recover n1"
+    is_back = NodeFacts(system=SystemFacts(300.0, SystemKind.NIXOS))
+    assert step(node("n1", facts=is_back), "ssh-lost").line == "ops retry 7"
+    assert isinstance(step(node("n1"), is_retry=True), ByHand)
+
+
+def test_locked_node_needs_its_owner_first():
+    step = site(node("n1", "power-lost", power=Power.OFF, lock=NodeLock("anna", 1, "", 0.0))).next_step("n1")
+    assert "anna has locked it" in step.what
+    assert step.then.line == "power on n1"
+
+
+@pytest.mark.parametrize("recipe", [each for each in vars(next_steps).values() if isinstance(each, Recipe)], ids=str)
+def test_recipe_of_a_step_is_in_the_manual(recipe):
+    headings = (line.lstrip("# ") for line in find_page(recipe.page).path.read_text().splitlines() if line[:1] == "#")
+    assert anchor_of(recipe.heading) in map(anchor_of, headings)
