@@ -70,12 +70,7 @@ def _use(each: Generation) -> str:
 def _json(answer: wire.NodeAnswer) -> dict[str, Any]:
     problem = answer.problem
     if problem is not None:
-        return {
-            "ok": False,
-            "generations": None,
-            "other_generations": None,
-            "error": json_error(problem.id, problem.message),
-        }
+        return {"ok": False, "generations": None, "error": json_error(problem.id, problem.message)}
     import msgspec
 
     own, others = msgspec.to_builtins((answer.generations or (), answer.other_generations))
