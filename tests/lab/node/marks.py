@@ -4,8 +4,8 @@ import pytest
 
 from tests.lab.node.lab import TIMEOUT
 
-REAL_NODE = [pytest.mark.lab, pytest.mark.timeout(3 * TIMEOUT)]
-"""The longest test waits for a first boot and two updates."""
+REAL_NODE = [pytest.mark.lab, pytest.mark.timeout(6 * TIMEOUT)]
+"""The longest test waits for an update and five boots."""
 
 MORE_BOOTS = pytest.mark.on_request("PLASMATUI_MORE_BOOTS")
 ALL_RACKS = pytest.mark.on_request("PLASMATUI_LAB_ALL_RACKS")

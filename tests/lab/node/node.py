@@ -7,7 +7,7 @@ import time
 from pathlib import Path
 from typing import Any
 
-from tests.lab.node.lab import ADDRESS, PLASMATUI, TOPLEVEL, Lab, LabError
+from tests.lab.node.lab import ADDRESS, PLASMATUI, TIMEOUT, TOPLEVEL, Lab, LabError
 
 FIRST = "25.11.1"
 """The version of generation 1."""
@@ -37,7 +37,7 @@ class Node:
     def plasmatui(self, *words: str) -> int:
         """Run a command, and print it with its output for the report of a failed test. Returns the exit code."""
         begin = time.monotonic()
-        done = self.lab.run(*PLASMATUI, *words)
+        done = self.lab.run(*PLASMATUI, *words, timeout=3 * TIMEOUT)  # `recover` waits for three boots
         took, self.output = time.monotonic() - begin, done.stdout + done.stderr
         print(f"$ plasmatui {' '.join(words)}\n{self.output}[exit {done.returncode}, {took:.0f} s]")  # noqa: T201
         return done.returncode
