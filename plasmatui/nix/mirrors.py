@@ -33,6 +33,7 @@ _COUNT: Final = re.compile(r"\[(\d{1,4})/(\d{1,4})\] \[[U_]+\]")
 _CONTAINER: Final = re.compile(r"super external:(?:imsm|ddf)")
 _REBUILT: Final = re.compile(r"(?:recovery|resync|reshape) *= *([\d.]+%)")
 _POOL: Final = re.compile(r"^ *pool: (\S+)$")
+_POOL_NAME: Final = re.compile(r"[A-Za-z][\w.:-]*", re.ASCII)
 _POOL_STOPPED: Final = re.compile(r"^ *state: (FAULTED|UNAVAIL|SUSPENDED)$")
 _DATA_ERRORS: Final = re.compile(r"^errors: (?!No known data errors)(\d* ?data errors|Permanent errors)")
 _VDEV: Final = re.compile(r"^\t *(\S+) +([A-Z]+)\b(?: +(\d\S*) +(\d\S*) +(\d\S*))?(?: +was (\S+))?")
@@ -192,8 +193,11 @@ def parse_pools(done: Completed | None) -> frozenset[str] | None:
         return frozenset()
     if done.status != 0:
         return None
-    rows = (line.split() for line in done.out.decode(errors="replace").splitlines() if line != "no pools available")
-    return frozenset(clean_line(row[0], 80) for row in rows if row)
+    lines = [line for line in done.out.decode(errors="replace").splitlines() if line != "no pools available"]
+    names = [line.partition("\t")[0] for line in lines]
+    if not all(map(_POOL_NAME.fullmatch, names)):
+        return None
+    return frozenset(name[:80] for name in names)
 
 
 def parse_zfs(output: str, names: DiskNames) -> Reading:

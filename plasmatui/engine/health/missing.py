@@ -79,7 +79,7 @@ class Comparison:
         """`zpool status -x` is silent of a pool that is well, and also of one that is not imported."""
         pools = self.now.pools
         faults = [_array_fault(name, f"the pool {name} is not imported") for name in self._missing_pools()]
-        if pools is not None and reading.only_faults:
+        if pools and reading.only_faults:
             failing = {fault.part.name for fault in reading.faults}
             standing = (fault.part for fault in self.known.faults if fault.part.source == ZFS)
             of_imported_pools = {part.name for part in standing if _is_imported(part, pools, has_lost=bool(faults))}

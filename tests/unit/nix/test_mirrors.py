@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from plasmatui.nix.mirrors import DiskNames, parse_btrfs, parse_md, parse_zfs
+from plasmatui.model.command import Completed
+from plasmatui.nix.mirrors import DiskNames, parse_btrfs, parse_md, parse_pools, parse_zfs
 
 WHOLE = """\
 Personalities : [raid1]
@@ -131,3 +132,18 @@ def test_a_missing_btrfs_disk_is_named_by_its_serial_number_and_never_by_an_old_
     assert fault.part.serial == serial
     assert (path in fault.text) == bool(serial)
     assert "what is left is /dev/sdc" in fault.text
+
+
+@pytest.mark.parametrize(
+    ("done", "pools"),
+    [
+        (Completed(0, b"rpool\ntank\n"), {"rpool", "tank"}),
+        (Completed(0, b"no pools available\n"), set()),
+        (Completed(127), set()),
+        (Completed(1, err=b"cannot open: I/O error"), None),
+        (Completed(0, POOL.encode()), None),
+        (None, None),
+    ],
+)
+def test_a_list_of_pools_that_is_not_understood_does_not_say_that_a_pool_is_gone(done, pools):
+    assert parse_pools(done) == pools
