@@ -15,6 +15,7 @@ DEADLINES = {
     Harm.BMC: 300.0,
     Harm.CRASHES: 1500.0,
     Harm.DATA_DISK: 800.0,
+    Harm.FAILING_DISK: 4300.0,
     Harm.UNIT: 920.0,
     Harm.UNIT_LOOP: 920.0,
 }
@@ -23,7 +24,8 @@ DEADLINES = {
 _OF_SERVICES = {"service-silent", "service-unhealthy"}
 ALERTS = {
     Harm.SERVICE: {*_OF_SERVICES, "unit-failed"},
-    Harm.MIRROR: {"mirror-degraded"},
+    Harm.MIRROR: {"mirror-degraded", "disk-failing"},  # both faults are of one disk
+    Harm.FAILING_DISK: {"mirror-degraded", "disk-failing"},
     Harm.POWER_SUPPLY: {"part-failed"},
     Harm.BMC: {"bmc-unreachable", "node-down"},
     Harm.CRASHES: {"keeps-restarting"},
@@ -33,7 +35,7 @@ ALERTS = {
 }
 """The ids that report a harm. An outage has as many as a boot has ways to fail."""
 
-_OF_PARTS = {"mirror-degraded", "part-failed", "storage-missing", "unit-failed"}
+_OF_PARTS = {"disk-failing", "mirror-degraded", "part-failed", "storage-missing", "unit-failed"}
 _NO_OUTAGES = {"restarted", "quorum-lost", "bmc-unreachable", *_OF_PARTS}
 _OF_OUTAGES = {"node-down", "power-lost", "login-lost", "in-installer", "emergency-shell", "kernel-panic"}
 

@@ -12,7 +12,8 @@ MOST_STEPS = 16
 WIPES = ("install", "provision", "add", "replace", "reprovision", "decommission", "restore", "recover-cluster")
 
 HANDS = {
-    "replace-a-mirrors-disk": ("mirror-degraded",),
+    "replace-a-mirrors-disk": ("mirror-degraded", "disk-failing"),
+    "replace-a-disk-that-still-works": ("mirror-degraded", "disk-failing"),
     "replace-a-power-supply-or-a-fan": ("supply-failed",),
     "find-out-why-a-node-restarts": ("kernel-crashes",),
     "bring-back-a-node-that-is-in-the-installer": ("system-disk-gone",),
@@ -21,8 +22,13 @@ HANDS = {
 }
 """The faults that a person removes who follows a recipe."""
 
-AT_THE_MACHINE = ("bring-back-a-node-that-is-down", "choose-an-older-generation-by-hand")
-"""Recipes for a machine without a BMC, in which a person presses its buttons and looks at its screen."""
+AT_THE_MACHINE = (
+    "bring-back-a-node-that-is-down",
+    "choose-an-older-generation-by-hand",
+    "when-a-server-does-not-come-back",
+)
+"""Recipes for a machine without a BMC, in which a person presses its buttons and looks at its screen, or uses those
+of its hoster."""
 
 
 class Owner:
@@ -119,7 +125,7 @@ class Owner:
             self._answer()
             return
         self._done_by_hand.add(step["text"])
-        if step["then"] and self._unwell() | dict.fromkeys(self._judge.away):
+        if step["then"] and (self._unwell() or self._judge.away):
             self._type(step["then"])
 
     def _answer(self):

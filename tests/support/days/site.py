@@ -23,6 +23,7 @@ from plasmatui.sim.machine.machine import Phase
 from plasmatui.watch.sources import file as log_files
 from tests.support.plainhttp import drop_tls
 from tests.support.quicksite import quick_site
+from tests.support.rented import rent
 from tests.support.walk.terminal import Terminal
 
 SERVICES = ("chainfire", "iam")
@@ -41,12 +42,14 @@ class Shape:
         without_bmc: the nodes that have neither a BMC nor a console.
         is_installed_by_us: the last node is blank at first. All others are found running.
         has_window: the maintenance window opens in three days.
+        is_rented: the nodes without a BMC are rented servers, which are reached by SSH alone.
     """
 
     has_voters: bool = False
     without_bmc: tuple[str, ...] = ()
     is_installed_by_us: bool = False
     has_window: bool = False
+    is_rented: bool = False
 
     @property
     def nodes(self):
@@ -81,6 +84,8 @@ def open_site(shape, seed):
         rack = {"nodes": count, "on": count - shape.is_installed_by_us, "voters": 3 if shape.has_voters else 1}
         with quick_site(**rack, seed=seed, speed=1.0, protocols=True) as quick:
             quick.inventory.write_text(_inventory(quick.inventory.read_text(), shape))
+            if shape.is_rented:
+                rent(quick, *shape.without_bmc)
             site = Site(quick, shape, patch)
             try:
                 site.open()

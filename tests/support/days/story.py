@@ -17,7 +17,7 @@ CHANGES_THE_MACHINE = {"data-lost", "new-board", "other-linux", "lanzaboote", "g
 WRONG_MOUNTS = {"generation-unbootable", "unbootable-since"}
 
 LASTING = (
-    *("mirror-degraded", "supply-failed", "system-disk-gone", "data-disk-gone"),
+    *("mirror-degraded", "supply-failed", "system-disk-gone", "data-disk-gone", "disk-failing"),
     *("kernel-crashes=120", "unit-failed", "unit-crash-loop"),
 )
 """Faults that last until somebody repairs something by hand."""
@@ -25,11 +25,13 @@ LASTING = (
 
 def draw_shape(chance):
     has_voters = chance.random() < 0.35
+    without_bmc = chance.choice(((), (), (), ("node01",)))
     return Shape(
         has_voters,
-        without_bmc=chance.choice(((), (), (), ("node01",))),
+        without_bmc,
         is_installed_by_us=not has_voters and chance.random() < 0.15,
         has_window=chance.random() < 0.2,
+        is_rented=bool(without_bmc) and not has_voters and chance.random() < 0.5,
     )
 
 
@@ -229,7 +231,10 @@ class Story:
             self.order(f"update {node} --any-time")
 
     def loses_a_part(self, node):
-        self.fault(node, self._chance.choice(LASTING))
+        fault = self._chance.choice(LASTING)
+        self.fault(node, fault)
+        if fault == "disk-failing" and self._site.terminal.engine is not None and self._chance.random() < 0.8:
+            self._site.json(f"health {node} --systems")  # the hour until the next reading takes long to simulate
 
     def has_any_fault(self, node):
         faults = self._site.machines[node].faults

@@ -16,6 +16,7 @@ class Harm(Enum):
     BMC = "has a BMC that does not answer"
     CRASHES = "crashes again and again"
     DATA_DISK = "has lost its data disk"
+    FAILING_DISK = "has a disk that is failing"
     UNIT = "has a unit that has failed"
     UNIT_LOOP = "has a unit that crashes again and again"
 
@@ -26,6 +27,7 @@ FAULTS = {
     Harm.BMC: "bmc-dead",
     Harm.CRASHES: "kernel-crashes",
     Harm.DATA_DISK: "data-disk-gone",
+    Harm.FAILING_DISK: "disk-failing",
     Harm.UNIT: "unit-failed",
     Harm.UNIT_LOOP: "unit-crash-loop",
 }
