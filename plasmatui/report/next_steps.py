@@ -42,6 +42,9 @@ each."""
 RESET_AFTER_PANIC: Final = 40.0
 """Seconds for which a kernel that has panicked may restart by itself. `panic=10` and `panic=30` are usual."""
 
+ELECTION: Final = 20.0
+"""Seconds after a change of a raft group within which monitoring has read its members again."""
+
 NEXT_READING: Final = 45.0
 """Seconds after a repair or a boot within which monitoring has read the node again."""
 
@@ -229,6 +232,9 @@ class Situation:
         if stage is not None and stage.outcome == "healthy" and state.power.value is not Power.OFF:
             changes.append(stage.since)
         next_reading = max(changes, default=0.0) + NEXT_READING
+        if is_up(state):  # after an election, a member catches up and its services reconnect
+            groups = (group for group in self.groups if any(each.node == state.name for each in group.members))
+            next_reading = max([next_reading, *(group.since + ELECTION for group in groups)])
         if self.now < next_reading:
             return Wait(f"Monitoring has yet to read {state.name} again.", next_reading)
         return None

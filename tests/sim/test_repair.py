@@ -76,10 +76,10 @@ def test_node_keeps_its_system_through_a_dead_disk_a_new_board_and_a_rescue(site
         for order in ("install", "provision", "recover"):
             plan = " ".join(site.type(f"{order} node07 --plan").out.split())
             assert "for a rescue" in plan
-            assert end in plan
+            assert order == "recover" or end in plan
         site.type("install node07 --confirm node07", REFUSED)
         site.type("provision node07 --confirm node07", REFUSED)
-        site.type("recover node07 -y", FAILED)
+        assert end in site.type("recover node07 -y", FAILED).err
         assert machine.host.installer
         site.stop_engine()
         site.engine()

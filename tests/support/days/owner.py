@@ -38,6 +38,7 @@ class Owner:
         self._site, self._judge, self._closing = site, judge, closing
         self._systems = {node: site.system(node) for node in site.machines}
         self._done_by_hand = set()
+        self._findings = {}
 
     def bring_back(self):
         site = self._site
@@ -47,7 +48,7 @@ class Owner:
             if step is None and not self._end_what_was_begun():
                 break
             if step is not None:
-                site.note(f"Next: {step['text']}")
+                site.note(f"Next: {step['text']} {self._findings}")
                 {"run": self._run, "wait": self._wait, "by-hand": self._by_hand}[step["kind"]](step)
         else:
             self._judge.fail("progress", f"{MOST_STEPS} steps have not been enough")
@@ -63,8 +64,9 @@ class Owner:
         return step
 
     def _first_new_step(self):
-        steps = self._site.json("nodes")["next_steps"]
-        return next((step for step in steps if step["text"] not in self._done_by_hand), None)
+        shown = self._site.json("nodes")
+        self._findings = {name: [each["id"] for each in node["findings"]] for name, node in shown["nodes"].items()}
+        return next((step for step in shown["next_steps"] if step["text"] not in self._done_by_hand), None)
 
     def _end_what_was_begun(self):
         """End a drain or a rescue, or an operation that waits for its window. Return whether there was one."""

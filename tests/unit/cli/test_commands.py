@@ -25,6 +25,14 @@ from tests.unit.cli.program import command, environment
 from tests.unit.cli.served import DEAD, NODES, Served
 
 # --- nodes -----------------------------------------------------------------------------------------------------------
+DEAD_STEP = {
+    "kind": "by-hand",
+    "text": "node04: The BMC does not answer. See `plasmatui help symptoms the-bmc-does-not-answer`.",
+    "recipe": "plasmatui help symptoms the-bmc-does-not-answer",
+    "nodes": ["node04"],
+    "parts": [],
+    "then": None,
+}
 
 
 def test_nodes_table(cli: Cli, engine: Served) -> None:
@@ -33,7 +41,7 @@ def test_nodes_table(cli: Cli, engine: Served) -> None:
     header, *rows = (re.split(r"  +", line) for line in outcome.out.splitlines())
     assert header == ["NODE", "POWER", "STATE", "TIME", "FINDINGS", "DETAIL"], "only columns that say something"
     assert [*rows[3][:3], rows[3][4]] == ["node04", "unknown", "BMC unreachable", "bmc-unreachable"]
-    assert outcome.err == ""
+    assert outcome.err == f"Next: {DEAD_STEP['text']}\n"
 
 
 def test_nodes_json(cli: Cli, engine: Served) -> None:
@@ -44,7 +52,7 @@ def test_nodes_json(cli: Cli, engine: Served) -> None:
         "ok": True, "power": "on", "stage": None, "boot": None, "lifecycle": "enrolled", "health": "unknown",
         "flags": [], "lock": None, "notes": [], "operation": None, "findings": [], "error": None,
         "workloads": {}, "holds_system": False, "removed_from_raft": False, "verdict": "well", "faults": [],
-        "silenced": [],
+        "silenced": [], "next_step": None,
     }  # fmt: skip
     dead = outcome.json["nodes"]["node04"]
     assert (dead["ok"], dead["power"], dead["error"]) == (False, "unknown", DEAD)
@@ -150,9 +158,10 @@ def test_power_change_json(cli: Cli, engine: Served) -> None:
         "schema": 1,
         "operation": 1,
         "nodes": {
-            "node01": {"ok": True, "before": "off", "power": "on", "error": None},
-            "node04": {"ok": False, "before": "unknown", "power": "unknown", "error": DEAD},
+            "node01": {"ok": True, "before": "off", "power": "on", "error": None, "next_step": None},
+            "node04": {"ok": False, "before": "unknown", "power": "unknown", "error": DEAD, "next_step": DEAD_STEP},
         },
+        "next_steps": [DEAD_STEP],
     }
 
 
@@ -200,9 +209,11 @@ def test_bootdev(cli: Cli, engine: Served) -> None:
     assert outcome.json == {
         "schema": 1,
         "operation": 1,
+        "next_steps": [],
         "nodes": {
             "node01": {
                 "ok": True, "device": "pxe", "persistent": True, "uefi": True, "verified": True, "error": None,
+                "next_step": None,
             }
         },
     }  # fmt: skip
