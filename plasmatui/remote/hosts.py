@@ -78,6 +78,15 @@ class Hosts:
         """
         return self._host(node, _KEXEC, Pinned(frozenset((fingerprint_of(host_key),))))
 
+    def rescue(self, node: str, fingerprint: str) -> Host:
+        """Return the hoster's rescue system, whose host key a person has confirmed. Like an installer after kexec, it
+        has only root, at the address of the system. Raises as `kexec_installer`."""
+        return self._host(node, _KEXEC, Pinned(frozenset((Fingerprint(fingerprint),))))
+
+    async def offered_by_rescue(self, node: str) -> Fingerprint:
+        """Same as `offered`, where a rescue system would answer."""
+        return await self._opener.offered(await self._opener.resolve(kexec_target(self._inventory, node)))
+
     def initrd(self, node: str, host_key: str, port: int) -> Host:
         """Return the initrd of a node's system over a separate connection. Only `host_key` is trusted there, whatever
         the host-key files say. The caller must close it (`shut`).

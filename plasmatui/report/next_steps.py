@@ -244,7 +244,7 @@ class Situation:
         node = state.name
         is_silent = not is_up(state) or bool(state.finding(LOGIN_LOST)) or self._was_unreachable(state)
         has_bmc = state.bmc.status is not BmcStatus.NONE and not state.bmc.finding
-        if is_silent and not has_bmc and node in self.nodes and self.nodes[node].outside_address:
+        if is_silent and not has_bmc and self._is_rented(node):
             what = f"{node} does not answer. Reset it at its hoster. If that does not help, start its rescue system."
             return ByHand(what, AT_HOSTER, (node,), then=_RECOVER.on(node, ""))
         if is_silent and not has_bmc:
@@ -292,6 +292,9 @@ class Situation:
         what = f"{node}: {fault.finding.cause}"
         if parts:
             what += f" Look at {', '.join(parts[:3])}."
+        if fault.finding.id == LOGIN_LOST and self._is_rented(node):
+            what = f"{node} accepts no login. If that is its hoster's rescue system, `recover` goes on from there."
+            return ByHand(what, AT_HOSTER, (node,), then=_RECOVER.on(node, ""))
         recipe = CONSOLE if fault.finding.id == LOGIN_LOST else _recipe_of(fault)
         by_hand = ByHand(what, recipe, (node,), parts)
         kind = kind_of(fault.finding.id)
@@ -331,6 +334,9 @@ class Situation:
         is_silence = any(row.node == state.name and row.error in _OF_SSH for row in failure.nodes)
         last_login = state.facts.system.at if state.facts.system is not None else 0.0
         return is_silence and last_login < failure.end
+
+    def _is_rented(self, node: str) -> bool:
+        return node in self.nodes and bool(self.nodes[node].outside_address)
 
     def _failure_on(self, node: str) -> FailedOperation | None:
         return self._last_failures.get(node)

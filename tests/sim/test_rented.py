@@ -2,12 +2,17 @@
 
 from __future__ import annotations
 
+import asyncio
+import re
+
 import pytest
 
 from plasmatui.model import wire
-from plasmatui.model.operation import DrainOrder, InstallOrder, ProvisionOrder, RebootOrder, UpdateOrder
-from plasmatui.model.words import OperationState
+from plasmatui.model.bmc import Device
+from plasmatui.model.operation import DrainOrder, InstallOrder, ProvisionOrder, RebootOrder, RecoverOrder, UpdateOrder
+from plasmatui.model.words import OperationState, PowerAction
 from plasmatui.sim import toyflake
+from plasmatui.sim.bmc.boot_flags import BootFlags
 from plasmatui.sim.host.disk import Partition
 from tests.support.operator import Operator, node_of, step_of, told
 from tests.support.quicksite import quick_site
@@ -103,3 +108,53 @@ def test_monitoring_finds_a_dead_disk(site):
     site.rack.fault("node01", "mirror-degraded")
     assert "mirror-degraded" in site.cli("health", "node01", "--systems", "--json").out
     site.rack.clear("node01")
+
+
+def start_rescue(site, node):
+    """The simulated installer stands in: it runs in memory, with a host key of its own."""
+
+    async def reset_into_rescue():
+        server = machine(site, node)
+        server.flags = BootFlags.of(Device.PXE, efi=server.identity.uefi)
+        server.order(PowerAction.CYCLE)
+        is_up = asyncio.Event()
+        server.on_host(lambda host: is_up.set() if host is not None and host.installer else None)
+        await is_up.wait()
+
+    site.do(asyncio.wait_for(reset_into_rescue(), 600))
+
+
+def test_recover_goes_on_from_the_hosters_rescue_system_only_after_a_person_has_trusted_it(monkeypatch):
+    with quick_site(nodes=1, on=1, speed=40.0) as site:
+        rent(site, "node01")
+        # The hoster's boot servers are not ours.
+        site.inventory.write_text(re.sub(r"logs:\n(  - .*\n)*", "", site.inventory.read_text()))
+        site.engine()
+        operator, system = Operator(site), machine(site, "node01").system
+        assert site.cli("health", "node01", "--systems").code == 0
+        site.rack.fault("node01", "generation-unbootable")
+        start_rescue(site, "node01")
+        health = site.cli("health", "node01", "--systems")
+        assert "help rented when-a-server-does-not-come-back" in " ".join((health.out + health.err).split()), health
+
+        unattended = site.cli("recover", "node01", "-y")
+        assert (unattended.code, "without --yes" in " ".join((unattended.out + unattended.err).split())) == (4, True)
+
+        def recover(answer):
+            number = operator.start(RecoverOrder(), "node01")
+            operator.wait(number, "the question", lambda record: "SHA256:" in node_of(record, "node01").question)
+            operator.ask(wire.ReleaseOperation(number, "node01", answer))
+            return operator.ended(number, 4000)
+
+        assert (step_of(node_of(recover("stop"), "node01"), "check-rescue"), system.oneshot) == (None, None)
+        with monkeypatch.context() as patch:
+            patch.setattr("plasmatui.nix.running_network.Link.permanent_mac", "52:54:00:00:00:99")
+            assert (node_of(recover("trust"), "node01").error, system.oneshot) == ("identity-mismatch", None)
+        site.rack.fault("node01", "disko-device-busy")
+        assert ("unmount it there first" in node_of(recover("trust"), "node01").message, system.oneshot) == (True, None)
+        site.rack.clear("node01")
+        site.rack.fault("node01", "generation-unbootable")
+        record = recover("trust")
+        assert record.state is DONE, told(record)
+        assert (system.booted, system.default) == (system.generations[2].build, 2)
+        assert not any(disk.wipes for disk in machine(site, "node01").disks)

@@ -24,7 +24,8 @@ class RecoverOrder(BaseOrder, frozen=True, tag="recover"):
     Takes the smallest step that helps. Steps are: switch on, start failed units, reboot, try the previous system. Each
     is only done if the node still does not do its work, and a system that does not help is undone. Power is cut only
     if the machine is dead. If its system no longer boots, the network installer selects the last good generation for
-    one boot, and that is kept if it is healthy. Nothing is wiped.
+    one boot, and that is kept if it is healthy. On a rented server, the hoster's rescue system does that. Nothing is
+    wiped.
     """
 
 

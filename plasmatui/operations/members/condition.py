@@ -18,6 +18,7 @@ from plasmatui.model.words import Health, Power
 from plasmatui.nix import loader
 from plasmatui.nix.fallback import system_of_entry
 from plasmatui.operations.install.joining import groups_of, services_of
+from plasmatui.operations.members import hosters_rescue
 from plasmatui.operations.members.membership import groups_now
 from plasmatui.operations.members.silence import Life, is_booting, signs_of
 from plasmatui.operations.runner.down import is_seen_down
@@ -93,6 +94,7 @@ class Condition:
         is_seen_working: it accepts no login, but a raft group or a workload's cluster says that it works.
         default_is_broken: it runs another generation than its default, which was seen not to boot.
         down_voters: other voters that are seen to be down, while a group of the node has no leader.
+        in_hosters_rescue: a rented server shows another host key, as its hoster's rescue system does.
         part_faults: what no restart mends, such as a dead disk.
         unit_faults: what monitoring last said of its units. One that crashes in a loop runs at most moments.
     """
@@ -117,6 +119,7 @@ class Condition:
     down_voters: tuple[str, ...] = ()
     part_faults: tuple[str, ...] = ()
     unit_faults: tuple[str, ...] = ()
+    in_hosters_rescue: bool = False
 
     @property
     def accepts_login(self) -> bool:
@@ -173,6 +176,8 @@ def next_repair(now: Condition, tried: frozenset[Repair] = frozenset()) -> Repai
         return Repair.POWER_ON if Repair.POWER_ON not in tried else Repair.PERSON
     if now.in_rescue:
         return Repair.END_RESCUE
+    if now.in_hosters_rescue:
+        return Repair.LAST_GOOD if Repair.LAST_GOOD not in tried else Repair.PERSON
     if now.in_installer:  # from its disk first, since a person may have repaired that meanwhile
         return Repair.REBOOT if now.has_bmc and Repair.REBOOT not in tried else Repair.RESCUE
     if now.disk_locked:
@@ -227,6 +232,9 @@ async def observe(node: str, site: Site) -> Condition:
         in_rescue = state.finding(IN_INSTALLER) is None
         runs = "it runs the installer for a rescue" if in_rescue else "it runs the installer"
         return Condition(power, bmc, ssh=runs, ill=ill, missed=missed, in_installer=True, in_rescue=in_rescue)
+    if ssh and await hosters_rescue.may_run(node, site):
+        runs = "it shows another host key, as the hoster's rescue system would"
+        return Condition(power, bmc, ssh=runs, ill=ill, missed=missed, in_hosters_rescue=True)
     life = (await signs_of(node, site)).life if ssh else Life.ANSWERS
     lives, disk_locked = life in (Life.LOCKED, Life.RUNS), life is Life.PASSPHRASE
     faults = judge(site.state(node)).faults

@@ -1,15 +1,17 @@
 """Brings back a node that no longer boots: starts other generations once each, and keeps the first that is healthy.
 
 The choice is made from the network installer. Typing into the boot menu would need no boot server, but the menu may be
-hidden or on another port, and a key that serial over LAN drops would choose another entry.
+hidden or on another port, and a key that serial over LAN drops would choose another entry. On a rented server,
+the hoster's rescue system takes the installer's place.
 """
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import time
 from collections.abc import Iterator
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 import msgspec
 
@@ -25,6 +27,7 @@ from plasmatui.nix import history, trials
 from plasmatui.nix.fallback import fallback_entries, system_of_entry
 from plasmatui.nix.loader import Loader
 from plasmatui.operations.install.disks import check_installer
+from plasmatui.operations.members import hosters_rescue
 from plasmatui.operations.members.boot_menus import TIMEOUT, Menu, read_menus, select_once
 from plasmatui.operations.members.condition import why_boot_stopped
 from plasmatui.operations.members.gate import gate_step, wait_healthy
@@ -54,6 +57,9 @@ from plasmatui.operations.update.known_marks import (
 )
 from plasmatui.operations.update.method import NO_HELP, Target
 from plasmatui.operations.update.reboots import BACK_LIMIT
+
+if TYPE_CHECKING:
+    from plasmatui.remote.host import Host
 
 FIRST_STEP: Final = "check-netboot"
 
@@ -157,6 +163,8 @@ def why_impossible(node: str, site: Site) -> str:
     inventory = site.inventory()
     if inventory.installer_of(node) is not None:
         return "its profile installs another system than NixOS"  # its network boot would wipe it
+    if hosters_rescue.applies_to(node, site):
+        return ""
     if node not in inventory.bmcs and node not in inventory.power:
         return "it has no BMC"
     if not inventory.pxe.server:
@@ -187,7 +195,10 @@ async def netboot_doubt(site: Site) -> str:
     )
 
 
-def _installer_steps(node: str, site: Site) -> tuple[Step, ...]:
+def _steps_to_installer(node: str, site: Site) -> tuple[Step, ...]:
+    if hosters_rescue.applies_to(node, site):
+        first = Step(FIRST_STEP, "Go on from the hoster's rescue system", "-", 2 * LIMIT, phase=Phase.BOOT)
+        return (first, *hosters_rescue.steps(node))
     boot = (*power_steps(_INSTALLER, node, site), *watch_steps(node))
     return (
         Step(FIRST_STEP, "Check that it can boot the installer", "the boot servers", 2 * LIMIT, phase=Phase.BOOT),
@@ -195,6 +206,12 @@ def _installer_steps(node: str, site: Site) -> tuple[Step, ...]:
         Step(
             "check-installer", "Check that it runs the installer", f"ssh {node} (installer) cat /etc/os-release", LIMIT
         ),
+    )
+
+
+def _installer_steps(node: str, site: Site) -> tuple[Step, ...]:
+    return (
+        *_steps_to_installer(node, site),
         Step(
             "choose-good",
             f"Read its boot menu, and choose a generation. Up to {MAX_ATTEMPTS} are tried",
@@ -214,12 +231,13 @@ def _installer_steps(node: str, site: Site) -> tuple[Step, ...]:
 
 def last_good_steps(node: str, site: Site) -> tuple[Step, ...]:
     """Return the steps of `boot_last_good`."""
+    is_rented = hosters_rescue.applies_to(node, site)
     steps = (
         *_installer_steps(node, site),
         Step(
             "boot-good",
             "Boot it from its disk",
-            site.machines.describe(node, PowerAction.CYCLE),
+            f"ssh {node} (rescue) reboot" if is_rented else site.machines.describe(node, PowerAction.CYCLE),
             2 * ASK_LIMIT + CYCLE_LIMIT,
             delayed=True,
             proof="the installer no longer answers",
@@ -362,6 +380,8 @@ def _position(work: NodeWork, *, may_boot: bool) -> str:
     attempt = work.recall(FIRST_STEP, Attempt) or Attempt()
     if choice is not None and has_reached("wait-good"):
         return _after_failed_boots((*attempt.failed, choice))
+    if _is_rented(work):
+        return "No other generation was tried, and its data is untouched."
     if has_reached("check-installer"):
         return f"Its data is untouched, and it stays in the installer. {BY_HAND}"
     tried = "No further" if attempt.failed else "No other"
@@ -388,11 +408,15 @@ async def _select(work: NodeWork, attempt: Attempt) -> Choice:
         for step in _installer_steps(work.node, work.site):
             work.done_before(step.id)
         return earlier
-    is_allowed = await work.look(FIRST_STEP, lambda: _require_netboot(work, is_allowed=attempt.is_allowed))
-    work.keep(FIRST_STEP, Attempt(attempt.failed, is_allowed))
-    await to_installer(work, _INSTALLER)
-    await work.look("check-installer", lambda: check_installer(work))
-    work.check_identity()
+    if _is_rented(work):
+        await work.look(FIRST_STEP, lambda: asyncio.sleep(0))
+        await hosters_rescue.enter(work)
+    else:
+        is_allowed = await work.look(FIRST_STEP, lambda: _require_netboot(work, is_allowed=attempt.is_allowed))
+        work.keep(FIRST_STEP, Attempt(attempt.failed, is_allowed))
+        await to_installer(work, _INSTALLER)
+        await work.look("check-installer", lambda: check_installer(work))
+        work.check_identity()
     menus: list[Menu] = []
 
     async def read_once() -> list[Menu]:
@@ -404,18 +428,27 @@ async def _select(work: NodeWork, attempt: Attempt) -> Choice:
         return _choose(work, (await read_once())[0].loader, attempt)
 
     async def select() -> None:
-        await select_once(installer(work), await read_once(), choice.entry_id)
+        await select_once(_helper(work), await read_once(), choice.entry_id)
 
     choice = await work.remember("choose-good", choose, Choice)
     await work.act("select-good", select)
     return choice
 
 
+def _is_rented(work: NodeWork) -> bool:
+    return work.is_planned("trust-rescue")
+
+
+def _helper(work: NodeWork) -> Host:
+    """Return the system in memory from which the disks are read."""
+    return hosters_rescue.host_of(work) if _is_rented(work) else installer(work)
+
+
 async def _read_menus(work: NodeWork) -> list[Menu]:
     known = known_marks(work.node, work.site.memory)
     disks = work.site.inventory().nodes[work.node].disks
     expected = _expected_default(work.node, work.site)
-    return await read_menus(installer(work), disks, {*known.marks, *known.booted}, expected)
+    return await read_menus(_helper(work), disks, {*known.marks, *known.booted}, expected)
 
 
 def _choose(work: NodeWork, loader: Loader, attempt: Attempt) -> Choice:
@@ -454,6 +487,9 @@ async def _require_netboot(work: NodeWork, *, is_allowed: bool) -> bool:
 async def _boot_from_disk(work: NodeWork) -> None:
     """The firmware's own order leads to the node's boot loader, while the override "disk" may mean another disk. So
     that is set only on a BMC that would start the installer again."""
+    if _is_rented(work):
+        await hosters_rescue.reboot(work)
+        return
     await leave_to_disk(work)
     controller = work.controller()
     power = await controller.power()
@@ -466,7 +502,7 @@ async def _boot_from_disk(work: NodeWork) -> None:
 
 async def _has_left_installer(work: NodeWork) -> bool:
     try:
-        await installer(work).boot_id()
+        await _helper(work).boot_id()
     except CommandError:
         return True
     return False

@@ -20,7 +20,7 @@ from plasmatui.model.step import Effect, Phase
 from plasmatui.model.words import Lifecycle, Power, PowerAction, RebootRule
 from plasmatui.operations.install.provision import with_note
 from plasmatui.operations.kind import does
-from plasmatui.operations.members import last_good
+from plasmatui.operations.members import hosters_rescue, last_good
 from plasmatui.operations.members.accept import way_back
 from plasmatui.operations.members.condition import LOOK_LIMIT, Condition, Repair, next_repair, observe, why_boot_stopped
 from plasmatui.operations.members.other_voters import wait_for_voters
@@ -223,6 +223,8 @@ def _is_out_on_purpose(node: str, site: Site) -> bool:
 
 
 async def _about_last_good(node: str, site: Site) -> str:
+    if hosters_rescue.applies_to(node, site):
+        return f"{node}: if its system does not boot, start the hoster's rescue system, and run `recover` again"
     if why := await last_good.netboot_obstacle(node, site):
         return f"{node}: if its system does not boot, no other generation can be tried: {why}"
     if doubt := await last_good.netboot_doubt(site):
@@ -233,6 +235,8 @@ async def _about_last_good(node: str, site: Site) -> str:
 def _new_hardware(node: str, site: Site, now: Condition) -> str:
     """Return the way back for a silent node. From outside, a new card looks like any other dead network."""
     has_other_cause = now.lives or now.boot_has_failed or now.in_installer or now.disk_locked
+    if hosters_rescue.applies_to(node, site):
+        has_other_cause = True  # that way needs a console
     return "" if now.accepts_login or has_other_cause else way_back(node, site)
 
 
@@ -247,6 +251,8 @@ def _describe(repair: Repair, now: Condition) -> str:
     """Return the action that `recover` takes, or why it has none. What a person can do then is the next step's."""
     if repair is Repair.LAST_GOOD and now.default_is_broken:
         return "making the generation that it runs its default"
+    if repair is Repair.LAST_GOOD and now.in_hosters_rescue:
+        return "a boot of its last good generation, once you have confirmed the host key of the rescue system"
     return {
         Repair.POWER_ON: "switching it on",
         Repair.UNLOCK: "entering its disk's passphrase, from the secrets or on its console",
