@@ -81,7 +81,9 @@ def test_booted_generation_comes_back_three_updates_after_the_bad_one_and_after_
 def test_grub_gets_another_default_although_boot_is_full(vm):
     parameters, symptom = PANIC
     update(vm, parameters)
-    vm.ssh("cat /dev/zero >/boot/initrd.tmp || test $(df --output=avail /boot | tail -n 1) = 0")
+    # A large write leaves the last few clusters free.
+    vm.ssh("for size in 1M 512; do dd if=/dev/zero bs=$size >>/boot/initrd.tmp || true; done")
+    assert not vm.succeeds("echo x >/boot/probe")
     checksum = cycle_until(vm, symptom)
     assert vm.order("recover") == 0
     assert "only its default was changed" in vm.output

@@ -155,9 +155,10 @@ def test_booted_generation_is_added_again_after_garbage_collection(site, uefi):
 
 @pytest.mark.many
 @pytest.mark.parametrize("uefi", [True, False])
-def test_default_is_changed_although_boot_is_full(site, uefi):
+@pytest.mark.parametrize("fault", ["boot-full", "boot-small=1"], ids=["silently", "with an error"])
+def test_default_is_changed_although_boot_is_full(site, uefi, fault):
     node = Node(site, uefi=uefi)
-    site.rack.fault(node.name, "boot-full")
+    site.rack.fault(node.name, fault)
     node.stop_booting()
     record = node.recover()
     assert record.state is DONE, told(record)
