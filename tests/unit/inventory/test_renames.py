@@ -2,7 +2,7 @@
 
 import pytest
 
-from plasmatui.engine.identity.folders import move_folders
+from plasmatui.engine.identity.folders import Owners, move_folders
 from plasmatui.inventory.loader import load
 from plasmatui.inventory.renames import Machine, identify, new_names
 
@@ -73,5 +73,6 @@ def test_a_rename_overwrites_no_secret(tmp_path):
         (tmp_path / "secrets" / name).mkdir(parents=True)
         (tmp_path / "secrets" / name / "disk.key").write_text(name)
     (tmp_path / "inventory.yaml").write_text("version: 1\ncluster: {name: c}\nsecrets: secrets\nnodes: {new: {}}\n")
-    move_folders(load(tmp_path / "inventory.yaml"), {"old": "new"}, lambda _: ())
+    unknown = Owners(lambda _: frozenset(), lambda _: (), lambda _: frozenset(), lambda _: True)
+    move_folders(load(tmp_path / "inventory.yaml"), {"old": "new"}, unknown)
     assert {file.parent.name: file.read_text() for file in tmp_path.rglob("disk.key")} == {"old": "old", "new": "new"}
