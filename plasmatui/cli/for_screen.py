@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Final
@@ -114,7 +115,7 @@ class ScreenCommands:
         unused = (flag for flag in line.flags if flag not in line.options | _UNASKED)
         return found + [flag for flag in unused if flag.startswith("--")]
 
-    def call(self, words: Sequence[str], marked: Sequence[str]) -> Call:
+    def call(self, words: Sequence[str], marked: Sequence[str], cursor: str = "") -> Call:
         line = _read(words)
         if other := (line.options & _OTHER_RACK).difference(line.flags):
             raise ValueError(f"Leave out {min(other)}: a command of this screen is for its rack. :clusters switches.")
@@ -129,13 +130,32 @@ class ScreenCommands:
         whole = list(words) if is_for_nodes else [os.path.expanduser(word) for word in words]
         if "--no-screen" in line.flags:
             whole.append("--no-screen")
-        # The nodes of `ops` are those of an operation, which have nothing to do with the marks.
-        if not marked or not line.lacks_nodes or words[0] == "ops":
-            return Call(tuple(whole), has_dialog)
+        # A command that needs no nodes is about the whole site, such as `recover-cluster`. Only marks narrow it.
+        if not marked and cursor and line.next_argument is not None and line.next_argument.required:
+            marked = (cursor,)
+        # The nodes of `ops` are those of an operation, and `enrol` names a new one.
+        if not marked or not line.lacks_nodes or words[0] in ("ops", "enrol"):
+            return _asked_by_screen(whole) if is_for_nodes else Call(tuple(whole), has_dialog)
         if is_for_nodes:  # its own options must stay before the nodes
             whole.insert(whole.index("--") if "--" in whole else len(whole), fold(marked))
         else:
             whole.insert(line.end, fold(marked))
-        # For one node and no options, `ssh` is plain ssh, which does not ask.
-        is_plain_ssh = is_for_nodes and len(marked) == 1 and not line.options
-        return Call(tuple(whole), has_dialog, needs_question=is_plain_ssh or bool(unasked))
+        if is_for_nodes:
+            return Call(_asked_by_screen(whole).words, needs_question=line.options.isdisjoint(("--show", "--help")))
+        return Call(tuple(whole), has_dialog, needs_question=bool(unasked))
+
+
+def _asked_by_screen(words: Sequence[str]) -> Call:
+    """If `ssh` would ask before it runs a command on a set, the screen asks instead, with the keys of its dialogs."""
+    line = _read(words)
+    has_command = bool(line.arguments) and bool(words[line.end :])
+    if (
+        not has_command
+        or line.options & {*_UNASKED, "--show", "--help"}
+        or _UNASKED.intersection(words[line.end :][:1])
+    ):
+        return Call(tuple(words))
+    is_set = re.search(r"[@,*?\[]", line.arguments[0]) is not None
+    if not is_set and not line.options:  # plain ssh, which does not ask
+        return Call(tuple(words))
+    return Call((words[0], "-y", *words[1:]), needs_question=True)

@@ -143,11 +143,12 @@ class GuardName(StrEnum):
 
 class GuardRefusal(msgspec.Struct, frozen=True):
     """Why a guard refuses one node. `reason` names neither the node first nor an option. `services`: the workloads
-    that refuse, each of which can be overridden by its name."""
+    that refuse, each of which can be overridden by its name. `summary`: one sentence, if the reason has several."""
 
     guard: GuardName
     reason: str
     services: tuple[str, ...] = ()
+    summary: str = ""
 
 
 class GuardVerdict(msgspec.Struct, frozen=True, omit_defaults=True):

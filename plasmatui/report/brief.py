@@ -45,9 +45,11 @@ _NAMES = 60
 """Characters of a node set from which on the sentence only counts its nodes."""
 
 
-def brief_lines(glyph: Glyphs, plan: Plan, *, every_disk: bool = False, every_reason: bool = False) -> list[TextLine]:
+def brief_lines(
+    glyph: Glyphs, plan: Plan, *, every_disk: bool = False, every_reason: bool = False, node_notes: bool = True
+) -> list[TextLine]:
     """Return the lines. Their number does not grow with that of the nodes, unless `every_disk` is named, or
-    `every_reason` for which a node is left out."""
+    `every_reason` for which a node is left out. Without `node_notes`, the caller offers these elsewhere."""
     taking = [node for node in plan.nodes if not node.skipped]
     flake = flake_of(plan.order)
     rows: list[Row] = [
@@ -62,7 +64,7 @@ def brief_lines(glyph: Glyphs, plan: Plan, *, every_disk: bool = False, every_re
         *decision.way_back_rows(taking, whole=False),
         *_quorum(glyph, plan, taking),
         *_after("Left out: ", decision.left_out_rows(plan, whole=every_reason), "role-warning"),
-        *warning_rows(plan),
+        *(warning_rows(plan) if node_notes else _plan_notes(plan)),
     ]
     unusual = {
         "This edits the inventory file.": any(node.diff for node in taking),
@@ -76,10 +78,11 @@ def brief_lines(glyph: Glyphs, plan: Plan, *, every_disk: bool = False, every_re
 def warning_rows(plan: Plan) -> list[Row]:
     taking = [node for node in plan.nodes if not node.skipped]
     notes = [(node.node, without_node(note, node.node)) for node in taking for note in node.notes]
-    return [
-        *decision.by_kind(notes, "role-warning", len(taking)),
-        *([(note, "role-warning")] for note in plan.notes if note not in plan.routine),
-    ]
+    return [*decision.by_kind(notes, "role-warning", len(taking)), *_plan_notes(plan)]
+
+
+def _plan_notes(plan: Plan) -> list[Row]:
+    return [[(note, "role-warning")] for note in plan.notes if note not in plan.routine]
 
 
 def _after(words: str, rows: list[Row], style: str) -> list[Row]:

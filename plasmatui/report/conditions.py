@@ -183,10 +183,11 @@ def condition_of(state: NodeState, work: Work | None) -> Condition:
     workloads = state.facts.workloads
     if judged in BROKEN and not _is_retried(state, work):
         return judged
-    if (moving := _moving(state, work)) is not None:
-        return moving
-    if judged in IMPAIRED:
+    moving = _moving(state, work)
+    if judged in IMPAIRED and moving in (None, Condition.QUEUED):  # a node can wait for its turn for hours
         return judged
+    if moving is not None:
+        return moving
     if work is not None and state.health is not Health.OK and (work.installs or state.power.value is Power.ON):
         return Condition.FAILED  # its last operation failed, and nothing shows that it is well again
     if state.lifecycle is Lifecycle.DRAINED or "cordoned" in state.flags or any(each.cordoned for each in workloads):

@@ -34,6 +34,9 @@ def faults_to_show(state: NodeState) -> list[Fault]:
     """Return a node's faults, the worst first. A machine that is down has that one fault, and not another for each
     thing of it that is silent."""
     judgement = judge(state)
+    if judgement.verdict is not Verdict.DOWN and state.finding("service-silent"):
+        # A silent voter is the cause of a lost majority, and must not look like the one that still runs.
+        return sorted(judgement.faults, key=lambda fault: fault.finding.id == "quorum-lost")
     if judgement.verdict is not Verdict.DOWN:
         return list(judgement.faults)
     implied = {"service-silent"}

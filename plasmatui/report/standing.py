@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 
 from plasmatui import units
-from plasmatui.model.health import ON_PURPOSE, state_word
+from plasmatui.model.health import IN_INSTALLER, ON_PURPOSE, state_word
 from plasmatui.model.judgement import Fault, judge
 from plasmatui.model.node import NodeState, StageState
 from plasmatui.model.progress import Overdue, estimate, spent
@@ -121,7 +121,7 @@ def standing(state: NodeState, glyph: Glyphs, now: float, work: Work | None = No
     if work is not None and condition is Condition.QUEUED:
         why = work.node.message or f"{work.order}, operation {work.number}"
         return Standing(condition, "queued", "role-muted", cell(why, "muted"))
-    if state.in_rescue:
+    if state.in_rescue and not state.finding(IN_INSTALLER):
         detail = f"It runs the installer. `plasmatui boot {state.name} --disk` starts its system."
         return Standing(condition, "in rescue", "role-mark", Cell(reason(work.node) if work else detail))
     failed = condition is Condition.FAILED

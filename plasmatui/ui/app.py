@@ -28,7 +28,7 @@ from plasmatui.ui.terminal import crash
 from plasmatui.ui.terminal.ascii_filter import AsciiFilter
 from plasmatui.ui.terminal.hangup import leave_on_signals
 from plasmatui.ui.terminal.resume import resume_after_stops
-from plasmatui.ui.terminal.toasts import HeldToasts, Notice, shortened, too_many
+from plasmatui.ui.terminal.toasts import HIGHEST, HeldToasts, Notice, shortened, too_many
 
 
 class PlasmatuiApp(ContextApp, inherit_bindings=False):  # a priority ctrl+q would never reach a console
@@ -111,8 +111,18 @@ class PlasmatuiApp(ContextApp, inherit_bindings=False):  # a priority ctrl+q wou
         notification = event.notification
         self.context.notices.append(Notice(self.context.clock(), notification.severity, notification.message))
         more = f" ... {self.context.keymap.first('global.notices')}: all"
-        notification.message = shortened(notification.message, self.size.width, more)
-        for notification in too_many(self.toasts, self.size.height):
+        main = self.screen_stack[0]
+        room = None
+        if isinstance(main, MainScreen) and main.opened and not main.view.crashed:
+            room = main.view.notice_room()
+        if room is None:
+            notification.message = shortened(notification.message, self.size.width, more)
+        else:
+            lines = HIGHEST if room.width > self.size.width // 2 else HIGHEST * 2
+            notification.message = shortened(
+                notification.message, room.width - 2, more, max(1, min(lines, room.height - 2))
+            )
+        for notification in too_many(self.toasts, self.size.height if room is None else room.height):
             self.remove_toast(notification)
 
     def choose_toasts(self) -> None:

@@ -10,9 +10,12 @@ from typing import TYPE_CHECKING, cast
 from msgspec import Struct, field
 from textual.dom import DOMNode
 
+from plasmatui.model.node import NodeState
 from plasmatui.model.words import Role
-from plasmatui.report.conditions import Work, works
+from plasmatui.report.conditions import Condition, Work, condition_of, works
 from plasmatui.report.glyphs import Glyphs
+from plasmatui.report.majority import lost_majority, without_outage
+from plasmatui.report.next_steps import Situation
 from plasmatui.report.problems import Problem, problems
 from plasmatui.ui import themes
 from plasmatui.ui.commands.action import Action
@@ -30,8 +33,8 @@ if TYPE_CHECKING:
 
 
 class Context(Struct, eq=False):
-    """Shared data. `marks`: marked nodes; `current`: the node under the grid's cursor; `ordered`: the nodes of the
-    last order, until the cursor moves; `notices`: texts of past toasts; `filters`: saved filters by name."""
+    """Shared data. `marks`: marked nodes; `current`: the node under the cursor, which all views share; `notices`: texts
+    of past toasts; `filters`: saved filters by name."""
 
     options: TuiOptions
     store: Store
@@ -43,7 +46,6 @@ class Context(Struct, eq=False):
     marks: frozenset[str] = frozenset()
     hidden: frozenset[str] = frozenset()
     current: str = ""
-    ordered: tuple[str, ...] = ()
     left_out: tuple[str, ...] = ()
     """The nodes that the last confirmed plan left out."""
     started: int = 0
@@ -60,15 +62,44 @@ class Context(Struct, eq=False):
     notices: deque[Notice] = field(default_factory=lambda: deque(maxlen=KEPT))
     _work: tuple[int, Mapping[str, Work]] = field(default_factory=lambda: (-1, {}))
     _problems: tuple[int, list[Problem]] = field(default_factory=lambda: (-1, []))
+    _situation: tuple[tuple[int, int], Situation] | None = None
+    _conditions: dict[str, tuple[NodeState, Work | None, Condition]] = field(default_factory=dict)
+
+    def condition(self, name: str) -> Condition:
+        """Return a node's condition. The top line counts all after each change, so it is judged only when needed."""
+        state, work = self.store.state(name), self.work.get(name)
+        known = self._conditions.get(name)
+        if known is None or known[0] is not state or known[1] is not work:
+            known = self._conditions[name] = (state, work, condition_of(state, work))
+        return known[2]
 
     @property
     def problems(self) -> list[Problem]:
         """Return everything that is wrong, the most severe first."""
         store = self.store
         if self._problems[0] != store.changes:
-            found = problems(store.states, store.groups, store.running, store.failed, store.notices, self.clock())
+            states, groups = store.states, store.groups
+            majority = lost_majority(states, groups)
+            if majority is not None:
+                states = states | {name: without_outage(states[name]) for name in majority.nodes}
+                groups = ()
+            found = problems(states, groups, store.running, store.failed, store.notices, self.clock())
+            if majority is not None:
+                found.insert(0, majority)
             self._problems = (store.changes, found)
         return self._problems[1]
+
+    @property
+    def situation(self) -> Situation:
+        """Return what the next steps follow from. Some depend on the time, so it is good for a second."""
+        store = self.store
+        version = (store.changes, int(self.clock()))
+        if self._situation is None or self._situation[0] != version:
+            running = {record.number: record for record in store.running}
+            cluster = store.welcome.cluster if store.welcome is not None else "CLUSTER"
+            situation = Situation(store.states, store.groups, running, store.failed, self.clock(), cluster)
+            self._situation = (version, situation)
+        return self._situation[1]
 
     @property
     def work(self) -> Mapping[str, Work]:
@@ -113,12 +144,18 @@ class Context(Struct, eq=False):
         return f"{shlex.join(self.options.command)}{command.removeprefix('plasmatui')}"
 
     def targets(self) -> tuple[str, ...]:
-        """Return the nodes that an order would apply to: the marked ones in grid order, else the one under the
-        cursor."""
+        """Return the selection: the marked nodes in grid order, else the one under the cursor. It is the same in every
+        view, and for every key and command."""
         if self.marks:
             shown = [name for name in self.order if name in self.marks]
             return (*shown, *sorted(self.marks - set(shown)))
         return (self.current,) if self.current in self.store.nodes else ()
+
+    def first_target(self) -> str:
+        """Return the node for a key that takes only one: that under the cursor, unless only others are marked."""
+        if not self.marks or self.current in self.marks:
+            return self.current
+        return self.targets()[0]
 
 
 class ContextApp(TypeAheadApp, PacedApp[int]):

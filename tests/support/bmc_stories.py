@@ -25,7 +25,7 @@ SIZE = ("120", "50")
 _AGAIN = 5.0
 _START = 90.0
 """Seconds within which an engine answers."""
-_CARD = re.compile(rf"^ ▌\S {NODE} .*\n ▌(\S+(?: \S+)*)", re.M)
+_CARD = re.compile(rf"^│ ▌\S {NODE} .*\n│ ▌(\S+(?: \S+)*)", re.M)
 
 
 def ask(inventory: Path, *words: str) -> dict[str, Any]:

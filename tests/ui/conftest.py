@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shlex
 import time
 from collections.abc import AsyncIterator, Callable
@@ -31,8 +32,8 @@ from tests.support.rackworld import RackWorld, rack_world
 from tests.ui import clocks, quick
 from tests.ui.fake import FakeWorld, make_app
 
-SHOWN_WHEN_CONNECTED = ("connected  ", "quorum", " down", " unwatched")
-"""A narrow top line gives the room of "connected" to what is wrong."""
+COUNT = re.compile(r"  \S \d")
+"""The top line counts the nodes as soon as it knows them."""
 
 
 def send(app: Any, data: bytes) -> None:
@@ -171,7 +172,7 @@ def cockpit(monkeypatch: pytest.MonkeyPatch) -> Callable[..., AbstractAsyncConte
                 )
             )
             status = cockpit.main.query_one("#status", Line)
-            await cockpit.settle(lambda: world.down or any(word in status.plain for word in SHOWN_WHEN_CONNECTED))
+            await cockpit.settle(lambda: world.down or COUNT.search(status.plain))
             if not grid and not options.get("keep"):
                 cockpit.main.nodes_view.action_table()
                 await cockpit.settle()

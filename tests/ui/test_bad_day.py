@@ -9,9 +9,10 @@ from plasmatui.engine.health.part_faults import findings_of
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.health import NodeServices, ServiceState
 from plasmatui.model.node import BmcState, Finding, NodeState, PowerState, StageState
+from plasmatui.model.operation import NodeRecord
 from plasmatui.model.parts import Part, PartFault, PartKind
-from plasmatui.model.words import BmcStatus, Health, Lifecycle, Power, Stage
-from plasmatui.report.conditions import Condition, condition_of, legend
+from plasmatui.model.words import BmcStatus, Health, Lifecycle, OperationState, Power, Stage
+from plasmatui.report.conditions import Condition, Work, condition_of, legend
 from plasmatui.report.glyphs import PLAIN, Glyphs
 from plasmatui.report.node import row
 from plasmatui.report.standing import standing
@@ -86,6 +87,13 @@ def test_a_tile_names_the_part_until_the_node_boots(faults, words):
     assert condition_of(replace(state, stage=BOOTING), None) is Condition.BOOTING
 
 
+def test_a_queued_node_shows_its_fault_and_an_unwanted_installer_is_no_rescue():
+    queued = Work(1, "", NodeRecord("n1", OperationState.WAITING), "update")
+    assert standing(NodeState("n1", ON, findings=of_parts(SUPPLY)), PLAIN, NOW, queued).word == "PSU2 fault"
+    told = standing(NodeState("n1", ON, holds_system=True, stage=INSTALLER, findings=found("in-installer")), PLAIN, NOW)
+    assert (told.condition, told.word) == (Condition.DOWN, "in installer")
+
+
 async def test_down_and_needs_a_part_differ_and_the_command_agrees(cockpit):
     world = bad_day()
     async with cockpit(world, (120, 35), grid=True) as ui:
@@ -93,7 +101,7 @@ async def test_down_and_needs_a_part_differ_and_the_command_agrees(cockpit):
         lines = ui.text().splitlines()
         counts = "⊘ 1 down  ◪ 2 need a part  ▽ 1 unwatched"
         assert counts in lines[0]
-        assert counts in lines[2]
+        assert ui.text().count("1 down") == 1
         listed = [(each.subject, each.state) for each in ui.context.problems]
         assert listed == [
             ("node09", "down"),
@@ -118,10 +126,9 @@ async def test_a_fault_is_whole_and_boots_of_other_nodes_do_not_move_it(cockpit,
         panes = ui.main.nodes_view.panes
         await ui.settle(lambda: "has 1 of 2 disks" in ui.text())
         assert f"disk sdb  serial {SERIAL}  for 12m" in ui.text()
-        assert set(panes.tiles.names) <= {"node01"}
         before = (panes.detail.region[:3], panes.detail.pane.lines[:8])
         world.change("node11", stage=BOOTING)
-        await ui.settle(lambda: "1 booting" in ui.text() and "DHCP · TFTP" in ui.text() and panes.tiles.names)
+        await ui.settle(lambda: "1 booting" in ui.text() and "DHCP · TFTP" in ui.text())
         assert (panes.detail.region[:3], panes.detail.pane.lines[:8]) == before
 
 
@@ -155,7 +162,7 @@ async def test_a_wipe_is_offered_only_without_a_system_or_after_raft_has_removed
         NodeState("node12", off),
     ):
         world.states[state.name] = state
-    async with cockpit(world, grid=True) as ui:
+    async with cockpit(world, (160, 40), grid=True) as ui:
         offered = {name: dict(next_steps(ui.context, (name,))) for name in world.states}
         wiped = [name for name, steps in offered.items() if "install" in steps or "reprovision" in steps]
         assert wiped == ["node11", "node12"]

@@ -87,6 +87,7 @@ async def test_news_of_many_nodes_wait_for_each_other(cockpit, monkeypatch) -> N
     monkeypatch.setattr("plasmatui.ui.state.notifier.monotonic", lambda: now[0])
     finding = Finding("bmc-unreachable", Severity.ERROR, "The BMC does not answer.", "Check its power.", NOW)
     async with cockpit() as ui:
+        await ui.press("3")  # view 1 has room for one toast
         await ui.pilot.pause(0.4)
         for number in (2, 3, 4, 5):
             ui.world.change(f"node0{number}", findings=(finding,))

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from plasmatui.model import wire
 from plasmatui.model.facts import Identity, NodeFacts, SystemFacts, SystemKind, WorkloadFacts
+from plasmatui.model.failed import FailedOperation
 from plasmatui.model.health import GroupState, MemberState, NodeServices, ServiceState
 from plasmatui.model.node import Finding, Node, NodeState, PowerState, StageState
 from plasmatui.model.operation import (
@@ -138,12 +139,12 @@ async def test_cursor_marks_mouse_and_counts_work_in_the_grid(cockpit) -> None:
     async with cockpit(fleet(200), grid=True) as ui:
         view = ui.main.view
         await ui.press("down", "right", "space", "v", "right", "right", "v")
-        assert ui.context.marks == {"node042", "node043", "node044", "node045"}
+        assert ui.context.marks == {"node022", "node023", "node024", "node025"}
         await ui.pilot.click("#cells", offset=view.cells.cells.places["node150"])
         await ui.settle(lambda: ui.context.current == "node150")
         ui.world.change("node077", findings=(MISSING,))
         await ui.settle(lambda: "✗ 1 failed" in ui.text())
-        await ui.pilot.click("#counts", offset=(6, 0))
+        await ui.pilot.click("#status", offset=(ui.text().index("1 failed"), 0))
         await ui.settle(lambda: view.grid.order == ["node077"])
         await ui.press("tab")
         assert len(view.grid.order) == 199
@@ -165,19 +166,14 @@ async def test_the_table_shows_who_is_not_updated_and_is_kept(cockpit, tmp_path:
         assert "0badc0d 7 voter 3 pods SN2" in rows[2]
 
 
-async def test_tiles_follow_what_boots_or_fails(cockpit) -> None:
+async def test_the_console_is_that_of_the_selected_node_and_counts_the_lively_others(cockpit) -> None:
     async with cockpit(fleet(12), (120, 35), grid=True) as ui:
-        tiles = ui.main.view.panes.tiles
         ui.world.change("node005", stage=BOOTING)
-        await ui.settle(lambda: tiles.names == ("node001", "node005"))
-        ui.world.change("node003", stage=replace(BOOTING, begin=NOW - 10))
-        await ui.settle(lambda: "+1 more in view 2" in ui.text())
-        assert tiles.names == ("node001", "node005"), "a machine keeps its tile"
         ui.world.change("node009", stage=STOPPED, findings=(MISSING,))
-        await ui.settle(lambda: tiles.names == ("node001", "node009"))
-        assert tiles.tiles[1].console.has_class("failed")
-        await ui.pilot.resize_terminal(200, 60)
-        await ui.settle(lambda: set(tiles.names) == {"node001", "node003", "node005", "node009"})
+        await ui.settle(lambda: "2 +2 more" in ui.text())
+        assert set(ui.context.hub.open_nodes) == {"node001"}
+        await ui.press("n")
+        await ui.settle(lambda: set(ui.context.hub.open_nodes) == {"node009"} and "2 +1 more" in ui.text())
         await ui.press("4")
         await ui.settle(lambda: not ui.context.hub.open_nodes)
 
@@ -217,7 +213,13 @@ async def test_the_key_line_offers_what_fits_the_node(cockpit) -> None:
         await ui.settle(lambda: footer(ui).startswith(" D drain  O update  P reboot/power  R roll back"))
         ui.world.change("node001", lifecycle=Lifecycle.DRAINED)
         await ui.settle(lambda: footer(ui).startswith(" U undrain"))
-        ui.world.change("node001", lifecycle=Lifecycle.ACTIVE, health=Health.FAILED)
+        ui.world.change(
+            "node001",
+            lifecycle=Lifecycle.ACTIVE,
+            health=Health.FAILED,
+            holds_system=True,
+            findings=(replace(MISSING, id="service-unhealthy"),),
+        )
         await ui.settle(lambda: footer(ui).startswith(" F recover  s shell  R roll back"))
         await ui.press("F")
         await ui.settle(lambda: ui.world.of(wire.PlanOrder))
@@ -249,7 +251,11 @@ async def test_the_one_node_that_failed_of_forty_is_found_and_retried_by_the_key
         nodes = [NodeRecord(name, OperationState.DONE, (step,)) for name in new]
         nodes[11] = NodeRecord("node172", OperationState.FAILED, (step,), error="kernel-missing")
         ended = replace(install(), order=ProvisionOrder(), nodes=tuple(nodes), state=OperationState.FAILED, end=NOW)
-        world.push(NodeState("node172", ON, stage=STOPPED, findings=(MISSING,)), operations=(ended,))
+        world.push(
+            NodeState("node172", ON, stage=STOPPED, findings=(MISSING,)),
+            operations=(ended,),
+            failed=(FailedOperation(7, "provision", "provision", NOW, (nodes[11],)),),
+        )
         await ui.settle(lambda: "n next problem" in footer(ui))
         await ui.press("n")  # the forty are still marked
         await ui.settle(lambda: "The server has no worker/bzImage" in ui.text() and "F retry" in footer(ui))
@@ -313,7 +319,7 @@ async def test_a_scrolled_grid_names_the_group_at_its_top(cockpit) -> None:
     async with cockpit(fleet(1000), (80, 24), grid=True) as ui:
         await ui.press("b", "G")
         assert ui.main.view.cells.scroll_offset.y > 1
-        assert ui.text().splitlines()[3].split()[0] == ui.context.store.nodes[ui.context.current].profile
+        assert ui.text().splitlines()[3].split()[1] == ui.context.store.nodes[ui.context.current].profile
 
 
 async def test_the_summary_covers_every_node_and_every_service_of_an_update(cockpit) -> None:

@@ -30,14 +30,12 @@ async def test_power_opens_the_dialog_with_the_set(cockpit) -> None:
 
 
 WRONG = [
-    ("power cycle", "Missing argument 'SET'"),
     ("power on nothing01", "no node nothing01"),
     ("power off node01 -y", "Leave out -y"),
     ("replace node01 --confirm=node01", "Leave out --confirm"),
     ("backup node01 --yes", "Leave out --yes"),
     ("ops retry 1 -y", "Leave out -y"),
     ("drain node01 -i other.yaml", "Leave out -i"),
-    ("ssh uptime", "no node uptime"),
     ("power up node01", "'up' is not one of"),
     ("bootdev pxe node01 --bios --uefi", "exclude each other"),
     ("bootdev floppy node01", "'floppy' is not one of"),
@@ -67,9 +65,9 @@ HANDED = {
     "bootdev pxe --parallel 1": "bootdev pxe 'node[01-02]' --parallel 1",
     "update --batch 2 --plan": "update 'node[01-02]' --batch 2 --plan",
     "lock --reason fans": "lock 'node[01-02]' --reason fans",
-    "ssh df -i ~": "ssh 'node[01-02]' -- df -i '~'",
-    "ssh --timeout 5 -- uptime": "ssh --timeout 5 'node[01-02]' -- uptime",
-    "ssh node[03-04] uptime": "ssh 'node[03-04]' uptime",
+    "ssh df -i ~": "ssh -y 'node[01-02]' -- df -i '~'",
+    "ssh --timeout 5 -- uptime": "ssh -y --timeout 5 'node[01-02]' -- uptime",
+    "ssh node[03-04] uptime": "ssh -y 'node[03-04]' uptime",
     "ssh node99 reboot": "ssh node99 reboot",
     "ops cancel 3 --json": "ops cancel 3 --json",
     "serve pending": "serve pending",
@@ -84,6 +82,10 @@ async def test_other_lines_go_to_the_real_command_with_the_marked_nodes(cockpit,
         await ui.press("space", "space")
         for line, expected in HANDED.items():
             assert CommandLine(ui.main).run(line) == ""
+            if " -y " in expected:
+                await ui.pilot.pause(1)
+                assert not handed, "the screen asks in place of the command"
+                await ui.press("y")
             await ui.settle(lambda: handed)
             assert handed.pop() == expected
             await ui.press("escape")
@@ -91,6 +93,19 @@ async def test_other_lines_go_to_the_real_command_with_the_marked_nodes(cockpit,
             await command(ui, order)
             assert (ui.act, ui.dialog.targets) == (order, ("node01", "node02"))
             await ui.press("escape")
+
+
+async def test_the_output_of_a_command_is_searched_and_kept(cockpit):
+    async with cockpit() as ui:
+        await command(ui, "generations")
+        await ui.settle(lambda: ui.dialog.has_ended)
+        ui.dialog.output.feed(b"".join(b"generation %d\r\n" % number for number in range(300)))
+        await ui.press("slash")
+        await ui.type("generation 17$")
+        await ui.press("enter")
+        assert ("generation 17\n" in ui.text(), "generation 299" in ui.text()) == (True, False)
+        await ui.press("escape")
+        assert (ui.dialog, ui.context.notices[-1].text) == (ui.main, "plasmatui generations node01")
 
 
 async def test_a_read_only_screen_runs_read_only_commands(cockpit, handed):
@@ -118,6 +133,8 @@ async def test_the_repairs_are_found_by_their_plain_names(cockpit):
         "run command": "nodes.ssh_command",
         "replace disk": "nodes.retry",
         "theme": "global.theme",
+        "locate": "nodes.identify",
+        "serial": "nodes.console",
         "legend": "global.legend",
     }
     async with cockpit() as ui:

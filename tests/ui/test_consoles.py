@@ -22,7 +22,7 @@ async def test_only_tiles_in_sight_are_open_and_machines_that_are_off_come_last(
         await ui.press("escape")
         await ui.settle(lambda: len(ui.world.engine.open) == 4)
         await ui.press("1")
-        await ui.settle(lambda: ui.world.engine.open == {"node01"})  # the pane of Nodes
+        await ui.settle(lambda: ui.world.engine.open == {"node09"})  # the cursor has come along
 
 
 async def test_layouts(cockpit) -> None:
@@ -195,16 +195,13 @@ async def test_keys_typed_while_the_view_is_made_reach_it(cockpit) -> None:
         assert ui.main.view.zoomed
 
 
-async def test_after_an_order_the_consoles_of_its_nodes_are_shown(cockpit) -> None:
+async def test_after_an_order_the_consoles_begin_at_its_first_node(cockpit) -> None:
     async with cockpit() as ui:
         order = wire.StartOrder(PowerOrder(PowerAction.ON), ("node04", "node06"))
         ui.main.spawn(ui.main.operations._begin(order), "start")
         await ui.settle(lambda: ui.context.current == "node04")
         await ui.press("2")
-        await ui.settle(lambda: ui.world.engine.open == {"node04", "node06"})
-        await ui.press("1", "down")
-        await ui.press("2")
-        await ui.settle(lambda: "node05" in ui.world.engine.open)
+        await ui.settle(lambda: ui.world.engine.open == {"node04", "node06", "node08", "node10"})
 
 
 EMPTY_TILES = [

@@ -30,7 +30,7 @@ from plasmatui.report.operation import by_reason
 from plasmatui.report.standing import last_event
 from plasmatui.report.usual import slow
 from plasmatui.ui.dialogs.order import ANSWERED
-from plasmatui.ui.dialogs.running import ChangedDialog, RetryDialog
+from plasmatui.ui.dialogs.running import ChangedDialog
 from tests.ui.fake import NOW, FakeWorld
 
 ON = PowerState(Power.ON, NOW - 60)
@@ -84,15 +84,15 @@ async def test_an_update_goes_from_its_dialog_to_the_node_and_its_failure_stays_
         await ui.settle(lambda: store.link.online and store.link.since > store.failed[0].end, 60)
         await ui.press("escape", "T", "g", "n")
         await ui.settle(lambda: "node03  status" in ui.text())
-        top, *rest = ui.text().splitlines()
+        top = ui.text().splitlines()[0]
         assert "✗ update 1 failed" in top, "neither another order nor a restart has ended it"
         assert "no problems" not in ui.text()
-        assert rest[-2].startswith(" ✗ update 1 failed on node03")
+        assert "✗ update 1 failed on node03" in ui.main.nodes_view.problems.text
         assert "to fix" in ui.main.nodes_view.detail.pane.text
 
         await ui.press("g", "F")
-        assert isinstance(ui.dialog, RetryDialog), "also while a healthy node is selected"
-        await ui.press("escape", "exclamation_mark", "D")
+        assert ui.dialog is ui.main, "the selected node is healthy"
+        await ui.press("exclamation_mark", "D")
         await ui.settle(lambda: "No problems" in ui.text())
         assert not engines.engine._store.failed
 
@@ -230,7 +230,7 @@ async def test_silent_services_are_counted_and_80x24_shows_all_parts(cockpit):
         assert "✓ services" not in ui.text()
         row = NodeRecord("node07", OperationState.FAILED, error="timeout", message="node07: it is not healthy")
         world.push(failed=(FailedOperation(1, "update", "update", NOW, (row,), ("node07",), ("node08", "node09")),))
-        await ui.settle(lambda: "update 1 stopped at node07, which went back; 2 not begun" in ui.text())
+        await ui.settle(lambda: "update 1 stopped at node07, which went back; 2 not begun" in ui.main.view.health.text)
         ui.main.tell("word " * 100, "warning")
         await ui.settle(lambda: "ctrl+n: all" in ui.text())
         assert sum("word word" in line for line in ui.text().splitlines()) == 2
@@ -250,7 +250,7 @@ async def test_i_proposes_the_installation_that_fits_and_a_missing_console_chang
     world.states["node02"] = NodeState("node02", PowerState(Power.OFF))
     world.states["node04"] = NodeState("node04", PowerState(Power.OFF), lifecycle=Lifecycle.ACTIVE)
     async with cockpit(world) as ui:
-        await ui.settle(lambda: "node01 ◇ ready to install" in ui.text())
+        await ui.settle(lambda: "◇ ready to install" in ui.text())
         assert ui.text().splitlines()[-1].startswith(" I install  s shell  B boot")
         for order in (InstallOrder(), ProvisionOrder(), ReprovisionOrder(), ReplaceOrder()):
             await ui.press("I")

@@ -18,6 +18,7 @@ def matrix(ui):
 async def opened(ui):
     await ui.press("5")
     await ui.settle(lambda: matrix(ui).order)
+    await ui.press("home")
 
 
 async def test_problems_come_first_and_the_service_under_the_cursor_is_told(cockpit) -> None:
@@ -47,7 +48,7 @@ async def test_problems_come_first_and_the_service_under_the_cursor_is_told(cock
 async def test_certificates_clocks_systems_and_first_boots_are_told(cockpit) -> None:
     async with cockpit(cluster(), size=(200, 60)) as ui:
         await opened(ui)
-        rows = {line[2:8]: line for line in ui.text().splitlines() if line[2:6] == "node"}
+        rows = {line[3:9]: line for line in ui.text().splitlines() if line[3:7] == "node"}
         assert "89d" in rows["node02"]
         assert "✗ no join" in rows["node02"]
         assert "▲ drift" in rows["node03"]
@@ -72,10 +73,9 @@ async def test_certificates_clocks_systems_and_first_boots_are_told(cockpit) -> 
         await ui.settle(lambda: wire.LookSystems() in ui.world.of(wire.LookSystems))
 
 
-async def test_trends_are_drawn_over_all_nodes_and_for_the_service_under_the_cursor(cockpit) -> None:
+async def test_trends_are_drawn_for_the_service_under_the_cursor(cockpit) -> None:
     async with cockpit(cluster(), size=(200, 60)) as ui:
         await opened(ui)
-        assert "120 ▁▁▁▁▃▁▁█" in ui.text()
         await ui.press("down", "right", "right")
         await ui.settle(lambda: "▂▂▂▃▅▂??" in ui.text())
         asked = [body.node for body in ui.world.of(wire.AskTrend)]
@@ -111,7 +111,7 @@ async def test_a_node_in_full_tells_of_its_services_groups_and_system(cockpit) -
         await ui.settle(lambda: "raft groups" in ui.text())
         assert "✗ chainfire failed  ✓ flaredb  ✓ iam" in ui.text()
         assert "chainfire follower, unreachable" in ui.text()
-        assert "flaredb join refused: no" in ui.text()
+        assert "flaredb join refused: no" in ui.main.view.detail.pane.text
 
 
 async def test_the_journal_of_the_service_under_the_cursor(cockpit) -> None:
@@ -160,7 +160,7 @@ async def test_it_leads_to_the_node_its_console_its_logs_and_its_boot(cockpit) -
                 if ui.main.view_name != "health":
                     await ui.press("escape")
             assert ui.main.view_name == "health"
-        assert ui.main.view.targets() == ("node02",)
+        assert ui.context.targets() == ("node02",)
 
 
 async def test_filter_and_problems_narrow_it_and_escape_widens(cockpit) -> None:
@@ -214,18 +214,18 @@ async def test_nodes_that_are_alike_share_a_row_if_they_do_not_fit(cockpit) -> N
         await ui.press("end")
         off = tuple(f"node{number:02d}" for number in range(4, 61, 2))
         assert "29 nodes" in matrix(ui).text.splitlines()[-1]
-        assert ui.main.view.targets() == off
+        assert ui.context.targets() == ("node04",), "the box below describes its first node"
         await ui.press("enter")
-        assert (matrix(ui).order[-29:], ui.main.view.targets()) == (list(off), ("node04",))
+        assert (matrix(ui).order[-29:], ui.context.targets()) == (list(off), ("node04",))
         await ui.press("escape", "home")
         assert "node06" not in matrix(ui).order
-        assert ui.main.view.targets() == ("node02",)
+        assert ui.context.targets() == ("node02",)
         world.push(
             msgspec.structs.replace(world.states["node11"], name="node02"),
             services=(msgspec.structs.replace(world.services[10], node="node02"),),
         )
         await ui.settle(lambda: matrix(ui).order[0] != "node02")
-        assert ui.main.view.targets() == ("node02",), "it is like many others now, but an order is for it alone"
+        assert ui.context.targets() == ("node02",), "it is like many others now, but an order is for it alone"
 
 
 async def test_the_grid_of_nodes_tells_of_health(cockpit) -> None:

@@ -49,7 +49,7 @@ async def test_search_goes_over_everything_that_is_kept(cockpit) -> None:
         await ui.press("N")
         await ui.settle(lambda: "number 42 " in ui.text())
         assert ui.main.view.pane.current.seq == 42
-        assert any(line.rstrip().endswith("◂") for line in ui.text().splitlines())
+        assert any(line.rstrip(" │").endswith("◂") for line in ui.text().splitlines())
         await ui.press("n")
         await ui.settle(lambda: ui.main.view.pane.current.seq == 2999)
         await ui.press("escape", "escape")

@@ -24,7 +24,9 @@ async def test_views_keys_and_tabs(cockpit) -> None:
         await click(ui, ui.main.query_one("#crumbs"), "1 Nodes")
         await ui.settle(lambda: ui.main.view_name == "nodes")
         detail = ui.main.view.detail
-        await click(ui, detail.tabs, "details")
+        y, title = next((y, line) for y, line in enumerate(ui.text().splitlines()) if "details" in line)
+        await ui.pilot.click(offset=(title.index("details"), y))
+        await ui.settle()
         assert detail.tab == "details"
         await click(ui, ui.main.query_one("#keys"), "power")
         dialog = ui.dialog

@@ -118,11 +118,11 @@ async def test_freeze_holds_everything_and_counts(cockpit) -> None:
         await ui.press("equals_sign")
         ui.world.change("node02", power=PowerState(Power.ON, NOW, "ipmi"))
         await ui.settle(lambda: "FROZEN +1" in ui.text())
-        (line,) = [line for line in ui.text().splitlines() if line.startswith("  node02 ")]
+        (line,) = [line for line in ui.text().splitlines() if line.startswith("│  node02 ")]
         assert "○ off" in line
         await ui.press("equals_sign")
         await ui.settle(lambda: "FROZEN" not in ui.text())
-        (line,) = [line for line in ui.text().splitlines() if line.startswith("  node02 ")]
+        (line,) = [line for line in ui.text().splitlines() if line.startswith("│  node02 ")]
         assert "● on" in line
 
 
@@ -159,12 +159,12 @@ async def test_the_panes_are_open_where_there_is_room_and_obey_p(cockpit) -> Non
 
 async def test_the_panes_take_what_the_rows_leave(cockpit) -> None:
     async with cockpit(size=(120, 40)) as ui:
-        panes = ui.main.view.panes
-        await ui.settle(lambda: panes.size.height == 23)
+        detail = ui.main.view.detail
+        await ui.settle(lambda: detail.size.height == 20)
         ui.world.push(nodes=rack(60))
-        await ui.settle(lambda: panes.size.height == 15)
+        await ui.settle(lambda: detail.size.height == 14)
         await ui.press("plus")
-        await ui.settle(lambda: panes.size.height == 27)
+        await ui.settle(lambda: detail.size.height == 26)
 
 
 async def test_the_pane_says_what_is_behind_the_worst_finding(cockpit) -> None:
@@ -358,7 +358,7 @@ async def test_a_failed_sensor_is_in_sight_among_a_hundred(cockpit) -> None:
 
 async def test_columns_follow_the_width(cockpit) -> None:
     async with cockpit(size=(80, 24)) as ui:
-        assert ui.text().splitlines()[3].split() == ["NODE▲", "POWER", "STATE", "DETAIL", "TIME"]
+        assert ui.text().splitlines()[3].strip("│").split() == ["NODE▲", "POWER", "STATE", "DETAIL", "TIME"]
         await ui.press("w")
         assert " BMC " in ui.text()
         await ui.press("w")

@@ -118,7 +118,7 @@ async def test_the_bar_takes_no_row_from_the_grid(cockpit) -> None:
     async with cockpit(made, size=(120, 50)) as ui:
         assert ui.main.bars.jobs
         for node in made.nodes:
-            await ui.settle(lambda name=node.name: f"\n  {name} " in ui.text())
+            await ui.settle(lambda name=node.name: f"\n│  {name} " in ui.text())
 
 
 async def test_more_operations_than_lines_are_counted(cockpit) -> None:
@@ -137,7 +137,7 @@ async def test_more_operations_than_lines_are_counted(cockpit) -> None:
 async def test_held_nodes_stand_out_in_the_grid(cockpit) -> None:
     async with cockpit(world()) as ui:
         await ui.settle(lambda: "▲ needs an answer" in ui.text())
-        row = next(line for line in ui.text().splitlines() if line.lstrip().startswith("node02"))
+        row = next(line for line in ui.text().splitlines() if line.lstrip("│ ").startswith("node02"))
         assert "needs an answer" in row
         ended = msgspec.structs.replace(install(), state=FAILED, end=NOW,
                                         nodes=(NodeRecord("node02", OperationState.CANCELLED),))  # fmt: skip
@@ -380,5 +380,5 @@ async def test_a_node_is_provisioned_anew_while_others_run_only_if_its_disks_wer
     failed = pipelines.failed(pipelines.row("node01", INSTALL, NOW - 900), INSTALL, reached, "timeout", "too late")
     made.operations[7] = replace(install(), order=ProvisionOrder(), nodes=(failed, NodeRecord("node02", RUNNING)))
     async with cockpit(made) as ui:
-        await ui.press("F")
+        await ui.press("4", "F")
         assert isinstance(ui.dialog, RetryDialog) is asked

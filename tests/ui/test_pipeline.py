@@ -54,11 +54,11 @@ async def test_an_update_with_a_failure_at_80x24(cockpit) -> None:
             "✓ node[002-005] 2 ✓ 48s ✓ 6s ✓ 31s ✓ 9s ✓ 2m ✓ 45s ✓ 1s",
             "◐ node006 3 ✓ 48s ✓ 6s ✓ 31s ✓ 9s ◐ 1m · ·",
         ]
-        assert "`plasmatui rollback node007`" in ui.text()
+        assert "to fix" in ui.text()
         await ui.press("down", "down", "down")
-        assert ui.main.view.targets() == ("node002", "node003", "node004", "node005")
+        assert (ui.main.view.pane.cursor, ui.context.targets()) == ("7/@node002", ("node002",))
         await ui.press("enter")
-        assert ui.main.view.targets() == ("node002",), "the row was unfolded"
+        assert ui.main.view.pane.cursor == "7/node002", "the row was unfolded"
 
 
 async def test_a_thousand_nodes_fit_and_the_end_says_where_the_time_went(cockpit) -> None:
@@ -85,7 +85,7 @@ async def test_a_cell_has_its_own_steps_and_output_and_commands_are_one_key_away
         assert "ssh NODE" not in ui.text()
         await ui.press(*["left"] * 4)
         await ui.settle(lambda: "building x" in ui.text())
-        assert "─ node001  build ─" in ui.text()
+        assert "─ node001 build ─" in ui.text()
         assert "copying" not in ui.text()
         await ui.press("e")
         assert "ssh NODE build" in ui.text()
@@ -101,10 +101,10 @@ async def test_the_cursor_stays_with_its_node_when_the_row_is_folded(cockpit) ->
     world = world_with(operation(7, UpdateOrder(), in_waves(names, UPDATE, 2, ago=300)))
     async with cockpit(world, (80, 24)) as ui:
         await ui.press("4", "down", "down", "down")
-        assert ui.main.view.targets() == ("node003",)
+        assert ui.context.targets() == ("node003",)
         world.push(operations=(operation(7, UpdateOrder(), in_waves(names, UPDATE, 2, ago=3000)),))
-        await ui.settle(lambda: ui.main.view.targets()[1:])
-        assert "node003" in ui.main.view.targets()
+        await ui.settle(lambda: "@" in ui.main.view.pane.cursor)
+        assert ui.context.targets() == ("node003",)
 
 
 @pytest.mark.parametrize("view", ["1", "4"])

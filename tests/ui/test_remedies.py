@@ -8,52 +8,43 @@ from msgspec.structs import replace
 from plasmatui.base.pages import find_page
 from plasmatui.client.orders import parse
 from plasmatui.model import wire
+from plasmatui.model.failed import FailedOperation
 from plasmatui.model.findings import FINDINGS
-from plasmatui.model.node import BmcState, Finding, StageState
-from plasmatui.model.operation import BootOrder, NodeRecord, RebootOrder, RecoverOrder
+from plasmatui.model.health import GroupState, MemberState
+from plasmatui.model.node import BmcState, Finding, PowerState, StageState
+from plasmatui.model.operation import NodeRecord, PowerOrder
 from plasmatui.model.orders import ORDERS
 from plasmatui.model.parts import Part, PartKind
-from plasmatui.model.words import BmcStatus, OperationState, Severity, Stage
-from plasmatui.ui.nodes.remedies import RESCUE, command_of, way_out
+from plasmatui.model.words import BmcStatus, Health, Lifecycle, OperationState, Power, PowerAction, Severity, Stage
+from plasmatui.ui.nodes.remedies import RESCUE, label_of, step_for
 from plasmatui.ui.screens.docs import DocsScreen
 from tests.ui.fake import NOW, FakeWorld
-from tests.ui.test_operations import install
+from tests.ui.test_bad_day import NO_BMC
+from tests.ui.test_first_view import calm
 
 LOG = '/var/log/nginx/access.log:7: "GET /bzImage" 404'
 MISSING = Finding("kernel-missing", Severity.ERROR, "There is no kernel.", "Publish it.", NOW - 9, (LOG,))
 STOPPED = StageState(Stage.HTTP_KERNEL, NOW - 9, state="failed", outcome="stopped")
 
 
-@pytest.mark.parametrize(
-    ("finding", "command"),
-    [
-        ("rebooted-to-network", "bootdev disk node04"),
-        ("kernel-missing", ""),
-        ("wrong-arch-loader", ""),  # a choice is left
-        ("stalled", ""),
-        ("generation-drift", "rollback node04"),
-    ],
-)
-def test_the_command_of_a_remedy(finding: str, command: str) -> None:
-    kind = FINDINGS[finding]
-    assert command_of(Finding(kind.id, kind.severity, kind.cause, kind.remedy, 0.0), "node04") == command
+def way_out(context, node):
+    return label_of(step_for(context, (node,)), (node,))
 
 
 def test_every_declared_command_is_an_order_for_a_node_of_any_name() -> None:
     declared = [kind for kind in FINDINGS.values() if kind.command not in ("", "console NODE")]
     assert len(declared) > 10
     for kind in declared:
-        words = command_of(Finding(kind.id, kind.severity, kind.cause, kind.remedy, 0.0), "GPU-01").split()
+        words = kind.command.replace("NODE", "GPU-01").split()
         order = next(each for each, about in ORDERS.items() if " ".join(words).startswith(f"{about.words} "))
         assert parse(order, words[len(ORDERS[order].words.split()) :])[1] == "GPU-01", kind.id
-        assert f"`plasmatui {kind.command}" in kind.remedy, "the remedy says what the key does"
 
 
 async def test_a_small_screen_explains_in_the_lines_that_are_free(cockpit) -> None:
     async with cockpit(size=(80, 24), grid=True) as ui:
         ui.world.change("node01", stage=STOPPED, findings=(MISSING,))
         await ui.settle(lambda: "There is no kernel." in ui.text())
-        assert "F boot it again" in ui.text()
+        assert "F boot" in ui.text()
         assert 'access.log: "GET /bzImage" 404' in ui.text()
         await ui.press("F", "i")
         await ui.settle(lambda: ui.world.of(wire.PlanOrder))
@@ -66,7 +57,7 @@ async def test_the_key_runs_the_command_that_a_remedy_names(cockpit) -> None:
         finding = Finding(kind.id, kind.severity, kind.cause, kind.remedy, NOW)
         ui.world.change("node01", findings=(finding,))
         await ui.settle(lambda: "F bootdev disk node01" in ui.text())
-        assert "`plasmatui bootdev disk node01`" in ui.main.view.detail.pane.text
+        assert "plasmatui" not in ui.main.view.detail.pane.text
         await ui.press("F")
         await ui.settle(lambda: ui.world.of(wire.PlanOrder))
 
@@ -112,36 +103,65 @@ async def test_every_fault_has_a_remedy_and_none_is_a_wipe(cockpit):
         for kind in FINDINGS.values():
             for holds_system in (True, False) if kind.severity is not Severity.INFO else ():
                 states["node01"] = replace(states["node01"], findings=(found(kind.id),), holds_system=holds_system)
-                way = way_out(ui.context, "node01")
-                assert way, kind.id
-                assert way.split()[0] not in wipes, kind.id
+                lifecycle = Lifecycle.DRAINED if kind.id == "drain-ended" else Lifecycle.ACTIVE
+                states["node01"] = replace(states["node01"], lifecycle=lifecycle)
+                step = step_for(ui.context, ("node01",))
+                assert step is not None, kind.id
+                assert getattr(step, "name", "") not in wipes, kind.id
 
 
-async def test_the_remedy_follows_from_the_fault_and_from_what_has_failed(cockpit):
-    panic = {"stage": STOPPED, "findings": (found("kernel-panic"),)}
-    rescue = {"stage": StageState(Stage.SSH_READY, NOW, state="done", outcome="installer-up")}
-    down = {"findings": (found("node-down"),)}
-    cases = [
-        (None, panic, "recover"),
-        (RebootOrder(), panic, "recover"),
-        (BootOrder(disk=True), panic, "recover"),
-        (BootOrder(), panic, "retry"),
-        (RecoverOrder(), panic, "retry"),
-        (RecoverOrder(), rescue, "rescue steps"),
-        (RebootOrder(), {"findings": (DEAD_DISK,)}, "how to fix it"),
-        (None, down, "recover"),
-        (None, down | {"bmc": BmcState(BmcStatus.NONE, NOW)}, "how to fix it"),
-    ]
-    async with cockpit() as ui:
-        store = ui.context.store
-        well = store.states["node01"]
-        for number, (order, changes, expected) in enumerate(cases, 100):
-            outcome = OperationState.DONE if order is None else OperationState.FAILED
-            rows = (NodeRecord("node01", outcome),)
-            record = replace(install(), number=number, order=order or RebootOrder(), state=outcome, nodes=rows, end=NOW)
-            store.remember_operation(record)
-            store.states["node01"] = replace(well, holds_system=True, **changes)
-            assert way_out(ui.context, "node01") == expected, (order, changes)
+def without_majority():
+    """node01 is dead with its BMC, node02 is off, and node03 runs."""
+    world = calm()
+    lost = found("quorum-lost")
+    changes = {
+        "node01": {
+            "findings": (lost, found("bmc-unreachable"), found("node-down")),
+            "bmc": NO_BMC,
+            "power": PowerState(),
+        },
+        "node02": {"findings": (lost, found("power-lost")), "power": PowerState(Power.OFF)},
+        "node03": {"findings": (lost, found("service-unhealthy")), "health": Health.FAILED},
+        "node08": {"findings": (DEAD_DISK,)},
+    }
+    for name, fields in changes.items():
+        world.states[name] = replace(world.states[name], **({"holds_system": True, "health": Health.UNKNOWN} | fields))
+    members = tuple(MemberState(name, name) for name in ("node01", "node02", "node03"))
+    world.groups = (GroupState("etcd", members, "", 1, 3, 2, True),)
+    world.states["node03"] = replace(world.states["node03"], bmc=BmcState(BmcStatus.UP))
+    world.states["node02"] = replace(world.states["node02"], bmc=BmcState(BmcStatus.UP))
+    return world
+
+
+@pytest.mark.parametrize("size", [(80, 24), (120, 35)])
+async def test_a_lost_majority_is_one_problem_whose_key_switches_the_voter_on(cockpit, size):
+    async with cockpit(without_majority(), size, grid=True) as ui:
+        assert [(each.state, each.nodes) for each in ui.context.problems] == [
+            ("quorum lost", ("node01", "node02", "node03")),
+            ("sdb fault", ("node08",)),
+        ]
+        await ui.press("right", "right")
+        await ui.settle(lambda: "node03  status" in ui.text())
+        assert [" ".join(line.split()) for line in ui.main.view.detail.pane.text.splitlines()[:5]] == [
+            "✗ quorum lost etcd",
+            "node01 down",
+            "node02 power lost",
+            "node03 runs; leave it on",
+            "F power on node02",
+        ]
+        for keys in (("F",), ("end", "exclamation_mark", "F")):
+            await ui.press(*keys)
+            await ui.settle(lambda: ui.act)
+            assert (ui.dialog.order(), ui.dialog.targets) == (PowerOrder(PowerAction.ON), ("node02",))
+            await ui.press("escape")
+
+
+async def test_a_node_that_was_rolled_back_is_not_told_to_go_back_again(cockpit):
+    row = NodeRecord("node01", OperationState.FAILED, error="activation-failed", message="node01: it is unhealthy")
+    async with cockpit(calm(), grid=True) as ui:
+        ui.world.push(failed=(FailedOperation(1, "update", "update", NOW, (row,), ("node01",)),))
+        await ui.settle(lambda: "runs its previous system again" in ui.main.view.detail.pane.text)
+        assert "rollback" not in ui.main.view.detail.pane.text
 
 
 @pytest.mark.parametrize(
@@ -168,7 +188,7 @@ async def test_a_dead_disk_opens_its_recipe_for_this_node_even_when_read_only(co
         assert "node07" not in ui.dialog.pane.text
 
         await ui.press("escape")
-        ui.world.change("node01", findings=(found("power-lost"),))
+        ui.world.change("node01", findings=(found("power-lost"),), power=PowerState(Power.OFF))
         await ui.settle(lambda: "power on" in way_out(ui.context, "node01"))
         await ui.press("F", "exclamation_mark", "F")
         assert ui.dialog is ui.main

@@ -121,7 +121,9 @@ async def test_a_problem_leads_to_its_log_lines_and_back(cockpit) -> None:
         await ui.settle(lambda: "l: log lines" in ui.text())
         await ui.press("y")
         await ui.settle(lambda: (state_root() / "copied.txt").exists())
-        assert (state_root() / "copied.txt").read_text() == "Correct `bmc_defaults`.", "the first is chosen"
+        assert (state_root() / "copied.txt").read_text().endswith("To fix: Correct `bmc_defaults`."), (
+            "the first is chosen"
+        )
         await ui.press("down", "l")
         await ui.settle(lambda: ui.main.view_name == "logs" and ui.main.view.wanted.nodes == ("node09",))
         await ui.press("escape", "escape", "escape")

@@ -199,25 +199,25 @@ async def test_a_replacement_shows_how_the_inventory_changes(rack_cockpit) -> No
 
 
 async def test_a_retry_wants_the_phrase_until_the_disks_are_wiped(rack_cockpit) -> None:
-    async def retry_of(number: int) -> None:
+    async def retry_of(number: int, *keys: str) -> None:
         await ui.settle(lambda: number in ui.context.store.operations, 60)
         await ui.settle(lambda: ui.context.store.operations[number].state is OperationState.FAILED, 300)
         await rack.clear_faults("node01")
-        await ui.plan("F")
+        await ui.plan(*keys)
         assert isinstance(ui.dialog, RetryDialog)
 
     async with rack_cockpit((80, 24), nodes=1, on=0, speed=100.0) as ui:
         rack, engines = ui.world.rack, ui.world.engines
         plan = await engines.plan(ProvisionOrder(), ("node01",))
         await rack.set_fault("node01", "disko-device-missing")
-        await retry_of(engines.begin(plan))
+        await retry_of(engines.begin(plan), "F")
         assert "is not on the node" in ui.dialog.body.text
         await rack.set_fault("node01", "install-no-space")
         await ui.press("y")
         assert not ui.world.of(wire.RetryOperation)
         await phrase(ui, "node01")
 
-        await retry_of(2)
+        await retry_of(2, "4", "F")  # after a failed retry, the next step is to remove the cause
         assert (await ui.start("y")).retry_of == 2
 
 

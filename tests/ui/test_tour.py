@@ -8,6 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from plasmatui.model import wire
+from plasmatui.model.failed import FailedOperation
 from plasmatui.model.node import BmcState, Finding, StageState
 from plasmatui.model.operation import BootOrder, NodeRecord
 from plasmatui.model.words import BmcStatus, OperationState, Severity, Stage
@@ -42,7 +43,10 @@ async def test_a_boot_that_stops_is_in_sight_and_the_line_says_what_to_press(coc
         finding = Finding("kernel-missing", Severity.ERROR, "No kernel.", "Publish it.", NOW + 1)
         world.change("node08", stage=_stage(Stage.HTTP_KERNEL, "stopped"), findings=(finding,))
         failed = (NodeRecord("node08", OperationState.FAILED, error="kernel-missing"),)
-        world.push(operations=(replace(world.operations[1], state=OperationState.FAILED, nodes=failed),))
+        world.push(
+            operations=(replace(world.operations[1], state=OperationState.FAILED, nodes=failed),),
+            failed=(FailedOperation(1, "boot", "boot installer", NOW + 1, failed),),
+        )
         await ui.settle(lambda: "F boot it again" in _line(ui))
         assert "< the rack a minute ago" in _line(ui)
         assert ui.main.view.detail.tab == "status"

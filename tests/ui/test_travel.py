@@ -130,10 +130,10 @@ async def test_nothing_acts_in_the_past(cockpit, world) -> None:
                 assert "of the past; :now goes back" in ui.context.disabled(action)
         await ui.press("P", "B", "D")
         assert ui.app.screen is ui.main
-        assert sum("of the past" in toast for toast in ui.toasts()) == 3
+        assert sum("of the past" in each.text for each in ui.context.notices) == 3
         await ui.press("ctrl+r")
         await ui.press("2", "i")
-        await ui.settle(lambda: sum("of the past" in toast for toast in ui.toasts()) >= 4)
+        await ui.settle(lambda: sum("of the past" in each.text for each in ui.context.notices) >= 4)
         await go(ui, "power on node01")
         assert "of the past" in ui.text()
         await ui.press("escape")

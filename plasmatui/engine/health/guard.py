@@ -146,7 +146,10 @@ class QuorumGuard:
         hint = self._hint(groups, targets) if refused else ""
         lines = _sentences(refused[min(refused)], hint, OVERRIDE) if refused and not allowed else ()
         verdict = GuardVerdict(
-            {node: GuardRefusal(GuardName.QUORUM, _text(reason, hint)) for node, reason in refused.items()},
+            {
+                node: GuardRefusal(GuardName.QUORUM, _text(reason, hint), summary=_summary(verdicts[node]))
+                for node, reason in refused.items()
+            },
             voters_take_turns=not stay_out and not all(found.allowed for found in together.values()),
             lines=lines,
         )
@@ -421,3 +424,11 @@ def _maybe_a_cluster(unknown: tuple[str, ...]) -> str:
     some = ", ".join(unknown[:3]) + (" ..." if len(unknown) > 3 else "")
     told = f"This engine has not seen a cluster yet, but one may exist: {some}"
     return f"{told}. For a first provisioning, the voters must be off or in their installer"
+
+
+def _summary(verdict: Verdict) -> str:
+    """Return a refusal in one sentence, "" if it is not for lack of voters."""
+    if verdict.healthy_left >= verdict.needed:
+        return ""
+    left = f"{verdict.healthy_left} of {verdict.voters} voters"
+    return f"{verdict.group} would be left with {left}, and quorum needs {verdict.needed}."

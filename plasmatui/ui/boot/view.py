@@ -12,10 +12,10 @@ from plasmatui import units
 from plasmatui.model import wire
 from plasmatui.model.event import EventLine
 from plasmatui.report.lines import Part, TextLine, text_line
+from plasmatui.text import clean_line
 from plasmatui.ui.boot.lines import CLIENT, FILE, IMAGE, SERVICE, SOURCE, parse_key, section_lines, wrong_parts
-from plasmatui.ui.lines import Line, LinesPane, wrapped
-from plasmatui.ui.nodes.room import TAIL_LEAST
-from plasmatui.ui.nodes.tail import Tail
+from plasmatui.ui.lines import LinesPane, wrapped
+from plasmatui.ui.nodes.tail import TITLE, Tail
 from plasmatui.ui.prompt import PromptUse
 from plasmatui.ui.screens.base import View
 from plasmatui.ui.screens.messages import (
@@ -25,6 +25,7 @@ from plasmatui.ui.screens.messages import (
 )
 from plasmatui.ui.state.pxe_feed import PxeFeed
 from plasmatui.ui.state.store import Dirt, Topic
+from plasmatui.ui.widgets.boxes import Box
 from plasmatui.ui.widgets.drawing import Flush
 
 AGES = 5.0
@@ -37,6 +38,9 @@ BESIDE = 160
 """Screen width in columns from which on the events are beside the rest."""
 
 _ROLES = {"finding": "role-warning", "operation": "role-busy", "power": "bold"}
+
+TAIL_LEAST = 4
+"""Fewest lines of the servers' tail."""
 
 NAME = 14
 """Widest column of names."""
@@ -62,7 +66,6 @@ class BootView(View):
     def compose(self) -> ComposeResult:
         self.feed = PxeFeed(self)
         self.sections = LinesPane(wrap=True, id="services")
-        self.title = Line(id="events-title")
         self.pane = LinesPane(follow=True, wrap=True)
         self._news = Flush(self, self._redraw, EVENTS_HZ)
         self._filter = ""
@@ -70,11 +73,11 @@ class BootView(View):
         self._in_events = False
         self._starts: list[str] = []
         self.tail = Tail()
-        self.tail.display = False
-        yield Vertical(self.sections, self.tail, id="sections")
-        with Vertical(id="events"):
-            yield self.title
-            yield self.pane
+        self.tail_box = Box(TITLE, self.tail, classes="fitted")
+        self.tail_box.display = False
+        self.events_box = Box("Events", self.pane, id="events")
+        yield Vertical(Box("Boot servers", self.sections, classes="fitted"), self.tail_box, id="sections")
+        yield self.events_box
 
     def on_mount(self) -> None:
         self.set_interval(AGES, self._tick, name="boot-ages")
@@ -123,8 +126,12 @@ class BootView(View):
         sections = section_lines(self.context)
         here = max(0, self._section())
         self._starts = [next(line.key for line in section if line.key) for section in sections]
-        rows = sum(len(wrapped(line, self.app.size.width - 1)) for section in sections for line in section)
-        gap = [text_line()] if self.app.size.width >= BESIDE or rows + len(sections) <= self._share_of_sections else []
+        rows = sum(len(wrapped(line, self.inner_width - 1)) for section in sections for line in section)
+        gap = (
+            [text_line()]
+            if self.app.size.width >= BESIDE or rows + len(sections) + self.box_lines <= self._share_of_sections
+            else []
+        )
         self.sections.set_lines([line for section in sections for line in (*gap, *section)][len(gap) :])
         if not self.sections.cursor:
             self.sections.choose(self._starts[min(here, len(self._starts) - 1)])
@@ -137,26 +144,26 @@ class BootView(View):
     @property
     def _share_of_sections(self) -> int:
         """Return their lines above the events."""
-        return max(3, self._height - max(5, self._height // 3))
+        return max(3, self._height - max(5, self._height // 4))
 
     def _share(self) -> None:
         """Place sections and events side by side if the screen is wide enough. Otherwise the sections have a fixed
         share, so that an answer that comes late moves no event. The servers' tail gets the room that they leave."""
         beside = self.app.size.width >= BESIDE
         self.set_class(beside, "beside")
-        room, needed = self._height if beside else self._share_of_sections, len(self.sections.lines)
-        self.tail.display = room - needed >= TAIL_LEAST
-        self.tail.styles.height = max(0, room - needed)
-        self.sections.styles.height = needed if self.tail.display else room
-        self.tail.open() if self.tail.display and self.is_in_sight else self.tail.close()
+        room = (self._height if beside else self._share_of_sections) - self.box_lines
+        needed = len(self.sections.lines)
+        spare = room - needed - self.box_lines
+        has_tail = self.tail_box.display = spare >= TAIL_LEAST
+        self.tail.styles.height = max(0, spare)
+        self.sections.styles.height = needed if has_tail else room
+        self.tail.open() if has_tail and self.is_in_sight else self.tail.close()
         self._say_title()
 
     def _say_title(self) -> None:
-        words = f" Events {len(self.context.store.events)}"
-        self.title.say(
-            [(words, "bold role-busy" if self._in_events else "bold")]
-            + ([(f"  /{self._filter}", "role-busy")] if self._filter else [])
-        )
+        here = f"{self.context.glyphs['closed']} " if self._in_events else ""
+        pattern = f"  /{self._filter}" if self._filter else ""
+        self.events_box.entitle(clean_line(f"{here}Events {len(self.context.store.events)}{pattern}"))
 
     def _redraw(self) -> None:
         events = [line for line in self.context.store.events if self._passes(line)]
@@ -200,9 +207,6 @@ class BootView(View):
         images = self.context.store.pxe.images
         idle = () if images is not None and images.versions else ("boot.activate", "boot.verify")
         return frozenset(idle if self.context.store.unknown else (*idle, "boot.enrol"))
-
-    def targets(self) -> tuple[str, ...]:
-        return ()
 
     @property
     def _chosen(self) -> tuple[str, str]:

@@ -17,6 +17,7 @@ from plasmatui.ui.screens.messages import (
     PromptRequested,
 )
 from plasmatui.ui.state.store import Dirt, Topic
+from plasmatui.ui.widgets.boxes import Box
 
 AGES = 5.0
 """Seconds between two updates of ages."""
@@ -31,7 +32,7 @@ class ChecksView(View):
         self.pane = LinesPane(wrap=True)
         self._filter = ""
         self._asking: Worker[None] | None = None
-        yield self.pane
+        yield Box("Checklist", self.pane)
 
     def on_mount(self) -> None:
         self.set_interval(AGES, self._tick, name="check-ages")
@@ -69,9 +70,6 @@ class ChecksView(View):
         else:
             return False
         return True
-
-    def targets(self) -> tuple[str, ...]:
-        return ()
 
     # The run
 

@@ -81,14 +81,14 @@ MOVES = frozenset(("down", "up", "page_down", "page_up", "half_down", "half_up",
 """Ends of the ids of actions that only move the cursor. They are the same in every scope."""
 
 
-def order_actions(scope: str, which: str = "the marked nodes") -> tuple[Action, ...]:
+def order_actions(scope: str) -> tuple[Action, ...]:
     """Return the actions that change nodes. They are the same in every scope that has nodes."""
     return (
         *(_act(scope, act) for act in ACTS.values()),
         action(
             f"{scope}.all",
             "A",
-            f"All actions for {which} ...",
+            "All actions for the selected nodes ...",
             "all_actions",
             confirm=1,
             dialog="FinderDialog",
@@ -128,8 +128,8 @@ def step_actions(scope: str) -> tuple[Action, ...]:
             confirm=2,
             dialog="RetryDialog",
             word="ops retry NUMBER",
-            help="Retries what has failed, or plans the order that helps. If none does, such as for a dead disk, it "
-            "opens the steps of the repair.",
+            help="Plans the command that helps now, for all selected nodes that need it. For work by hand, such "
+            "as a dead disk, it opens the steps of the repair.",
         ),
         action(
             f"{scope}.cancel",

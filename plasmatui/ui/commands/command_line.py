@@ -83,12 +83,13 @@ class CommandLine:
         if name in self._own:
             self._own[name](words)
             return
-        if name == "ssh" and marked and words and self._is_program(words[0]):
+        cursor = self._context.current
+        if name == "ssh" and (marked or cursor) and words and self._is_program(words[0]):
             words = ["--", *words]
         if self._shown.show(name, words):
             return
-        call = self._real.call([name, *words], marked)
-        if not (call.has_dialog and self._shown.give_order(call.words, fold(marked))):
+        call = self._real.call([name, *words], marked, cursor)
+        if not (call.has_dialog and self._shown.give_order(call.words, fold(marked) or cursor)):
             self._hand_over(call)
 
     def _is_program(self, word: str) -> bool:
@@ -228,7 +229,7 @@ class CommandLine:
 
     def _edit(self, words: list[str]) -> None:
         file = inventory_place(
-            self._main.context, one_node(nodes_of(self._context, words)) if words else self._main.context.current
+            self._main.context, one_node(nodes_of(self._context, words)) if words else self._context.first_target()
         )
         self._main.spawn(self._main.outside.edit(*file), f"edit {file[0]}")
 

@@ -1,13 +1,15 @@
-"""The keys that work on nodes. They are the same in every view; the view only says which nodes are meant."""
+"""The keys that work on nodes. They are the same in every view, and act on the one selection."""
 
 from __future__ import annotations
 
 import shlex
+from collections.abc import Iterable
 from time import monotonic
 from typing import TYPE_CHECKING
 
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.findingkind import Recipe
+from plasmatui.model.next_step import ByHand, NextStep, Run, Wait
 from plasmatui.model.operation import BootOrder
 from plasmatui.model.orders.own import OwnOrder
 from plasmatui.model.words import Role
@@ -15,6 +17,8 @@ from plasmatui.report.operation import asks
 from plasmatui.text import shown
 from plasmatui.ui.commands.actions import BY_ID
 from plasmatui.ui.nodes import remedies
+from plasmatui.ui.nodes.facts import address_of
+from plasmatui.ui.nodes.ticket import ticket_text
 from plasmatui.ui.operations.progress import at_work
 from plasmatui.ui.prompt import PromptUse
 
@@ -33,7 +37,7 @@ class NodeActions:
         self._main = main
 
     def _targets(self) -> tuple[str, ...]:
-        return self._main.view.targets()
+        return self._main.context.targets()
 
     def action_act(self, act: str) -> None:
         targets = self._targets()
@@ -43,51 +47,44 @@ class NodeActions:
         """Open the dialog of one of the site's own commands."""
         self._main.orders.give("own", self._targets(), OwnOrder(name))
 
-    def _to_fix(self) -> str:
-        return remedies.to_fix(self._main.context, self._main.view.copy_source(), self._targets())
-
     def fix_only_reads(self) -> bool:
-        """Whether the key for faults would open the manual, which everybody may do."""
-        return isinstance(remedies.remedy_of(self._main.context, self._to_fix()), remedies.Read)
+        """Whether the key for faults would change nothing, so that everybody may press it."""
+        return not isinstance(remedies.step_for(self._main.context, self._targets()), Run)
 
     def action_retry(self) -> None:
-        """Do the next right thing for the node. If it is well, offer to retry what has failed elsewhere."""
-        context = self._main.context
-        node = self._to_fix()
-        if remedy := remedies.remedy_of(context, node):
-            self.apply(remedy, node)
-        elif number := remedies.operation_to_retry(context, node):
-            self._main.spawn(self._main.operations.retry_number(number), f"operation {number}")
-        elif node:
+        """Do the next step for the selected nodes."""
+        context, targets = self._main.context, self._targets()
+        if (step := remedies.step_for(context, targets)) is not None:
+            self.apply(step)
+        elif targets:
+            self._main.refused = monotonic()
             elsewhere = f" {context.keymap.first('global.problems')} lists all problems." if context.problems else ""
-            self._main.tell(f"{node} has no fault to fix.{elsewhere}")
+            self._main.tell(f"There is no fault to fix on {fold(targets)}.{elsewhere}")
 
-    def apply(self, remedy: remedies.Remedy, node: str) -> None:
-        """Open the recipe or the dialog of a remedy."""
-        if isinstance(remedy, remedies.Read):
-            self._open_recipe(remedy.recipe, node)
+    def apply(self, step: NextStep) -> None:
+        """Open the dialog or the recipe of a step, or say what it waits for."""
+        if isinstance(step, ByHand):
+            self._open_recipe(step.recipe, step.nodes[0], remedies.task_of(step))
+        elif isinstance(step, Wait):
+            self._main.refused = monotonic()
+            self._main.tell(f"{step.why} Wait for that.")
         elif reason := self._main.context.disabled(BY_ID["nodes.retry"]):
-            self._main.tell(f"{remedy.label}: {reason}", "warning")
-        elif isinstance(remedy, remedies.Command):
-            self._main.do(remedy.label)
-        elif isinstance(remedy, remedies.Act):
-            self._main.orders.give(remedy.id, (node,))
-        elif remedy.when_failed:
-            self._main.operations.retry_soon(remedy.record)
+            self._main.tell(f"{step.line}: {reason}", "warning")
+        elif step.name == remedies.RETRY:
+            self._main.spawn(self._main.operations.retry_number(int(step.options[0])), step.line)
         else:
-            self._main.operations.retry(remedy.record)
+            self._main.do(step.line)
 
-    def _open_recipe(self, recipe: Recipe, node: str) -> None:
+    def _open_recipe(self, recipe: Recipe, node: str, task: str = "") -> None:
         from plasmatui.ui.commands.recipes import place_of
         from plasmatui.ui.screens.docs import DocsScreen
 
-        self._main.app.push_screen(DocsScreen(place_of(self._main.context, recipe, node)))
+        self._main.app.push_screen(DocsScreen(place_of(self._main.context, recipe, node, task)))
 
     def action_silence(self) -> None:
-        """The node under the cursor is the one whose faults are in sight, also while others are marked."""
         from plasmatui.ui.commands.silencing import Silencer
 
-        node = self._main.view.copy_source()
+        node = self._main.context.first_target()
         if node in self._main.context.store.nodes:
             self._main.spawn(Silencer(self._main, node).choose(), "silence")
 
@@ -137,7 +134,7 @@ class NodeActions:
             self._main.tell("no node needs an answer", "warning")
 
     def action_reopen(self) -> None:
-        if name := self._main.view.copy_source():
+        if name := self._main.context.first_target():
             self._main.orders.reopen(name)
 
     def action_lock(self) -> None:
@@ -162,28 +159,32 @@ class NodeActions:
         self._main.app.push_screen(BiosDialog(marked if len(marked) > 1 else tuple(self._main.context.store.nodes)))
 
     def action_shell(self) -> None:
-        self._main.shells.key(self._main.view.copy_source(), self._targets())
+        self._main.shells.key(self._main.context.current, self._targets())
 
     def action_copy(self) -> None:
         from plasmatui.ui.dialogs.menu import MenuDialog, MenuItem
 
-        name = self._main.view.copy_source()
-        node = self._main.context.store.nodes.get(name)
-        if node is None:
+        context = self._main.context
+        names, name = self._targets(), context.first_target()
+        if not names:
             return
+        nodes = [context.store.nodes[each] for each in names]
+        node_set = ",".join(names)
         texts = {
-            "name": name,
-            "BMC address": node.bmc_address,
-            "address": node.provisioning_ip or node.production_ip,
-            "MAC": "\n".join(node.macs),
-            "row": self._main.view.row_text(name),
-            "CLI command: state": self._main.context.cli("nodes", name),
-            "CLI command: console": self._main.context.cli("console", name),
-            "CLI command: power on": self._main.context.cli("power", "on", ",".join(self._targets()) or name),
+            "name": node_set,
+            "BMC address": _lines(node.bmc_address for node in nodes),
+            "address": _lines(map(address_of, nodes)),
+            "MAC": _lines(mac for node in nodes for mac in node.macs),
+            "row": _lines(map(self._main.view.row_text, names)),
+            "problem, for a ticket": ticket_text(context, names),
+            "provisioning address": _lines(node.provisioning_ip for node in nodes if node.production_ip),
+            "CLI command: state": context.cli("nodes", node_set),
+            "CLI command: console": context.cli("console", name),
+            "CLI command: power on": context.cli("power", "on", node_set),
         }
-        if self._main.context.role.covers(Role.OPERATOR):
+        if context.role.covers(Role.OPERATOR):
             texts[SSH] = f"a shell on {name}"
-        items = [MenuItem(key, key, text.replace("\t", "  ")) for key, text in texts.items() if text]
+        items = [MenuItem(key, key, " ".join(text.split())) for key, text in texts.items() if text]
 
         def chosen(key: str | None) -> None:
             if key == SSH:
@@ -191,7 +192,11 @@ class NodeActions:
             elif key:
                 self._main.view.copy(texts[key])
 
-        self._main.app.push_screen(MenuDialog(f"Copy from {name}", items), chosen)
+        self._main.app.push_screen(MenuDialog(f"Copy from {fold(names)}", items), chosen)
 
     async def _copy_ssh(self, name: str) -> None:
         self._main.view.copy(shlex.join((await self._main.shells.ask(name)).argv))
+
+
+def _lines(texts: Iterable[str]) -> str:
+    return "\n".join(filter(None, texts))

@@ -34,7 +34,6 @@ class OperationActions:
         self._running: set[int] = set()
         self.followed: set[int] = set()
         """Operations whose end `look` reports."""
-        self._again = 0  # the operation that is to be tried again when it has ended
         self._held: set[tuple[int, str, str]] = set()
 
     # Beginning
@@ -62,7 +61,6 @@ class OperationActions:
             self._main.context.store.remember_operation(record)
         self._running.add(record.number)
         if isinstance(request, wire.StartOrder):
-            self._main.context.ordered = request.nodes
             self._main.end_marks(request.nodes)
         self._main.refresh_bars()
         self.look()
@@ -136,11 +134,6 @@ class OperationActions:
         if (record := await self._main.context.link.load_operation(number)) is not None:
             self.retry(record, loaded=True)
 
-    def retry_soon(self, record: OperationRecord) -> None:
-        """Do the same as soon as the operation gives up a boot that has stopped."""
-        self._again = record.number
-        self._main.tell(f"operation {record.number} will fail within seconds. Then you can confirm the retry")
-
     def undo(self, record: OperationRecord) -> None:
         """Open the order that undoes an operation, for the nodes where it succeeded."""
         done = tuple(node.node for node in record.nodes if node.state is OperationState.DONE)
@@ -202,9 +195,6 @@ class OperationActions:
             record = store.operations.get(number)
             if record is not None and record.state.ended:
                 self._running.discard(number)
-                if number == self._again:
-                    self._again = 0
-                    self.retry(record)
                 failed = record.state is not OperationState.DONE
                 text = ending(record, self._main.context.glyphs["arrow"])
                 if failed and [node.node for node in record.nodes] == [self._main.view.explained()]:

@@ -14,7 +14,7 @@ class Call(Struct, frozen=True):
     Attributes:
         words: what follows `plasmatui`, with the marked nodes in their place.
         has_dialog: it is an order that the screen can plan and confirm itself.
-        needs_question: it would act on nodes that the user has not named, and would not ask.
+        needs_question: it acts on nodes and will not ask, so the screen has to.
     """
 
     words: tuple[str, ...]
@@ -29,5 +29,7 @@ class RealCommands(Protocol):
     def following(self, words: Sequence[str], nodes: Sequence[str]) -> list[str]:
         """Return what may follow these words."""
 
-    def call(self, words: Sequence[str], marked: Sequence[str]) -> Call:
-        """Complete a line. Raises `ValueError` if it may not run from the screen."""
+    def call(self, words: Sequence[str], marked: Sequence[str], cursor: str = "") -> Call:
+        """Complete a line. Without marks, one that needs nodes gets that of the `cursor`.
+
+        Raises `ValueError` if it may not run from the screen."""

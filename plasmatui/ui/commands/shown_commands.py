@@ -94,7 +94,7 @@ class ShownCommands:
         return True
 
     def _named_or_selected(self, words: list[str]) -> tuple[str, ...]:
-        return nodes_of(self._context, words) if words else self._main.view.targets()
+        return nodes_of(self._context, words) if words else self._context.targets()
 
     def _as_key(self, action_id: str, words: list[str]) -> bool:
         if not words:
@@ -102,13 +102,16 @@ class ShownCommands:
         return not words
 
     def filter_nodes(self, words: list[str]) -> bool:
-        if problem := nodes_view(self._main).set_filter(" ".join(words)):
+        view = nodes_view(self._main)
+        if problem := view.set_filter(" ".join(words)):
             raise ValueError(problem)
+        if self._context.current not in view.grid.order:
+            self._context.current = view.grid.cursor_key or ""
         return self._as_key("global.nodes", [])
 
     def _console(self, words: list[str]) -> bool:
-        name = one_node(self._named_or_selected(words))
-        self._main.spawn(self._main.open_consoles((name,)), f"console {name}")
+        names = (one_node(nodes_of(self._context, words)),) if words else ()
+        self._main.spawn(self._main.open_consoles(names), "console")
         return True
 
     def _steal_console(self, words: list[str]) -> bool:

@@ -33,7 +33,6 @@ class Tile:
         self.console = ConsoleView(preview=True, hz=SMALL_HZ) if small else ConsoleView()
         self.console.can_focus = not small
         self._hub: ConsoleHub | None = None
-        self._others = 0
         self.node: str | None = None
         self.pattern = ""
         self.searched = ""
@@ -64,11 +63,13 @@ class Tile:
             self._hub.unsubscribe(self.node, self)
         self.node = None
 
-    def count_others(self, count: int) -> None:
-        """Say that so many more consoles deserve a tile."""
-        if count != self._others:
-            self._others = count
-            self.retitle()
+    def other_typist(self) -> str:
+        """Return who else types on this console, "" if nobody does."""
+        store = context_of(self.console).store
+        pen = store.state(self.node or "").console.pen
+        if pen is None or (store.welcome is not None and pen.client == store.welcome.client):
+            return ""
+        return f" {pen.user} ({pen.terminal}) is typing"
 
     def search(self, pattern: str, changed: Callable[[], None] = lambda: None) -> None:
         """Search the scrollback at once, and then the recording. "" ends the search. `changed` is called as it goes."""
@@ -113,22 +114,13 @@ class Tile:
         context = context_of(console)
         console.node = f"{context.glyphs['closed']} {self.node}" if self.here else self.node
         state = context.store.state(self.node)
-        pen = state.console.pen
-        welcome = context.store.welcome
-        mine = pen is not None and welcome is not None and pen.client == welcome.client
-        if console.writing:
-            console.status = f"{TYPING}, {STOP_TYPING}"
-        elif pen is not None and not mine:
-            console.status = f" {pen.user} ({pen.terminal}) is typing"
-        else:
-            console.status = ""
+        console.status = f"{TYPING}, {STOP_TYPING}" if console.writing else self.other_typist()
         told = standing(state, context.glyphs, 0.0, context.work.get(self.node))
         console.set_class(told.condition in BROKEN, "failed")
         calm = told.condition in (Condition.HEALTHY, Condition.ON)
         doing = "" if calm else f"{sign_of(told.condition, context.glyphs)} {told.word}"
         if console.preview:  # it has no lower border
-            more = f"+{self._others} more in view {context.keymap.first('global.consoles')}" if self._others else ""
-            console.status = "  ".join(filter(None, (console.status, doing, more)))
+            console.status = "  ".join(filter(None, (console.status, doing)))
         else:
             console.note = "  ".join(filter(None, (doing, console_trouble(state))))
         console.explain(([self._failed], True) if self._failed else console_notice(context, self.node))

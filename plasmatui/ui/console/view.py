@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Sequence
 
 from textual import events
 from textual.app import ComposeResult
@@ -12,6 +13,7 @@ from plasmatui.model.words import Power
 from plasmatui.report.lines import Part
 from plasmatui.ui.console.tile import Tile
 from plasmatui.ui.console.writer import COMMANDS, Writer
+from plasmatui.ui.nodes.columns import natural
 from plasmatui.ui.prompt import PromptUse
 from plasmatui.ui.screens.base import View
 from plasmatui.ui.screens.messages import (
@@ -38,6 +40,7 @@ class ConsolesView(View):
         self.first = 0
         self.focused_tile = 0
         self._picked: tuple[str, ...] = ()
+        self._widened = False
         self._off: frozenset[str] = frozenset()
         """Machines that were off when the view was opened. They come last, and keep their places when they start."""
         self.writer = Writer(self)
@@ -51,9 +54,23 @@ class ConsolesView(View):
         """Return all nodes of the view: the chosen ones, else the marked ones, else all in grid order, but those that
         are off last."""
         store = self.context.store
-        chosen = self._picked or tuple(self.context.targets() if self.context.marks else ())
-        names = chosen or sorted(self.context.order or store.nodes, key=self._off.__contains__)
+        chosen = self._chosen()
+        names = chosen or sorted(self._all_nodes(), key=self._off.__contains__)
         return tuple(name for name in names if name in store.nodes)
+
+    def _chosen(self) -> tuple[str, ...]:
+        if self._widened:
+            return ()
+        return self._picked or (self.context.targets() if self.context.marks else ())
+
+    def _all_nodes(self) -> Sequence[str]:
+        """The filters of view 1 do not apply here."""
+        order, nodes = self.context.order, self.context.store.nodes
+        return order if len(order) == len(nodes) else sorted(nodes, key=natural)
+
+    @property
+    def shows_cursor(self) -> bool:
+        return self.tile.node == self.context.current
 
     @property
     def footer(self) -> str:
@@ -72,22 +89,27 @@ class ConsolesView(View):
         return self.tiles[self.focused_tile]
 
     def begin_at_cursor(self) -> None:
-        """Show the marked nodes, else those of the last order, else those from the cursor on."""
+        """Show the marked nodes, else all from the cursor on."""
+        self._picked, self._widened = (), False
+        self._turn_to_cursor()
+        self._arrange_in_sight()
+
+    def _turn_to_cursor(self) -> None:
         context = self.context
-        if context.marks:
-            self._picked, self.first, self.focused_tile = (), 0, 0
-            self._arrange_in_sight()
-        elif context.ordered:
-            self.pick(context.ordered)
-        else:
-            self._picked = ()
-            self._off = frozenset(n for n in context.store.nodes if context.store.state(n).power.value is Power.OFF)
-            names = self.names()
-            place = names.index(context.current) if context.current in names else 0
-            running = len(names) - len(self._off.intersection(names))
-            self.first = max(0, min(place, (running if place < running else len(names)) - self.layout_size))
-            self.focused_tile = place - self.first
-            self._arrange_in_sight()
+        self._off = frozenset(n for n in context.store.nodes if context.store.state(n).power.value is Power.OFF)
+        names = self.names()
+        place = names.index(context.current) if context.current in names else 0
+        running = len(names) - len(self._off.intersection(names))
+        self.first = max(0, min(place, (running if place < running else len(names)) - self.layout_size))
+        self.focused_tile = place - self.first
+
+    def widen(self) -> None:
+        if not self._chosen():
+            return
+        self._widened = True
+        self.layout_size = max(self.layout_size, LAYOUTS[2])
+        self._turn_to_cursor()
+        self._arrange_in_sight()
 
     def _arrange_in_sight(self) -> None:
         self.zoomed = False
@@ -96,13 +118,15 @@ class ConsolesView(View):
 
     def pick(self, names: tuple[str, ...]) -> None:
         """Show these nodes. Without any, show the marked ones or those around the cursor."""
-        self._picked = names
+        self._picked, self._widened = names, False
         self.zoomed = False
         everything = self.names()
         self.layout_size = next((n for n in LAYOUTS if n >= len(everything)), 9) if names or self.context.marks else 1
         place = everything.index(self.context.current) if self.context.current in everything else 0
-        self.first = place - place % self.size_now if not names else 0
-        self.focused_tile = min(place - self.first, self.size_now - 1) if not names else 0
+        self.first = place - place % self.size_now
+        self.focused_tile = place - self.first
+        if names:
+            self.select(everything[place] if everything else "")
         if self._shown:
             self._arrange()
 
@@ -124,6 +148,11 @@ class ConsolesView(View):
             await self._came.wait()
 
     def shown(self) -> None:
+        names, place = self.names(), self.first + self.focused_tile
+        if names[place : place + 1] != (self.context.current,):  # the cursor has moved in another view
+            self._picked = self._picked if self.context.current in self._picked else ()
+            self.zoomed = False
+            self._turn_to_cursor()
         super().shown()
         self._came.set()
         self._arrange()
@@ -198,6 +227,8 @@ class ConsolesView(View):
             if tile.here != (several and place == self.focused_tile):
                 tile.here = not tile.here
                 tile.retitle()
+        if self._shown and self.tile.node and not self.context.marks:
+            self.select(self.tile.node)
 
     def crumbs(self) -> list[Part]:
         names = self.names()
@@ -206,27 +237,22 @@ class ConsolesView(View):
         wide = self.app.size.width >= 100
         if wide or not self.tile.console.writing:
             parts.append((f"  {self.size_now} tile{'s' * (self.size_now > 1)}", "role-muted"))
-        if wide and self._off and not self._picked and not self.context.marks:
+        if wide and self._off and not self._chosen():
             parts.append((", running first", "role-muted"))
         if wide and len(names) > self.size_now:
             parts += [
                 (f"  {self.context.keymap.first('consoles.next_page')}", "bold role-busy"),
                 (" next page", "role-muted"),
             ]
-        if self._picked or self.context.marks:
-            parts.append(("  chosen nodes" if self._picked else "  marked nodes", "role-mark"))
+        if self._chosen() and len(names) < len(self.context.store.nodes) and not self.tile.console.writing:
+            which = "  chosen nodes only" if self._picked else "  marked nodes only"
+            parts += [(which, "role-mark"), ("  esc", "bold role-busy"), (" all", "")]
         if self.tile.pattern:
             parts.append((f"  /{self.tile.pattern}", "role-busy"))
             parts.append((f"  hit {self.tile.console.hit_text}", "role-mark"))
         if self.tile.searched:
             parts.append((f"  searched {self.tile.searched}", "role-muted"))
         return parts + self.writer.parts()
-
-    def targets(self) -> tuple[str, ...]:
-        return (self.tile.node,) if self.tile.node else ()
-
-    def copy_source(self) -> str:
-        return self.tile.node or ""
 
     def back(self) -> bool:
         if self.tile.pattern:

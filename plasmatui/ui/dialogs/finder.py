@@ -30,12 +30,14 @@ WIDE = 110
 def score(words: list[str], action: Action) -> int:
     """Return how well an action matches, 0 if not at all. Matches at the start of a word count more."""
     text = searched(action)
-    named = f" {action.title} {SYNONYMS.get(action.id.partition('.')[2], '')}".lower()
+    synonyms = SYNONYMS.get(action.id.partition(".")[2], "")
+    named = f" {action.title} {synonyms}".lower()
     total = 1
     for word in words:
         if word not in text:
             return 0
         total += 4 if action.title.lower().startswith(word) else 2 if f" {word}" in named else 1
+        total += word in synonyms.split()
     is_named_by_all = all(f" {word}" in named for word in words)
     return total * 2 if is_named_by_all else total
 

@@ -20,12 +20,12 @@ from plasmatui.model.starting import start_request
 from plasmatui.model.words import Role
 from plasmatui.report import glyphs
 from plasmatui.report import plan as report
-from plasmatui.report.brief import brief_lines
-from plasmatui.report.decision import LABEL, decision_lines, detail_lines, target_lines
+from plasmatui.report.decision import LABEL, decision_lines, detail_lines, labelled, target_lines
 from plasmatui.report.lines import Part, TextLine, text_line
 from plasmatui.report.operation import order_words, without_store_paths
 from plasmatui.ui.dialogs.base import Confirm
 from plasmatui.ui.dialogs.option import Option
+from plasmatui.ui.dialogs.summary import refusal_sentence, summary_page
 from plasmatui.ui.paragraph import Paragraph, Unit
 from plasmatui.ui.screens.messages import BellRequested
 from plasmatui.ui.screens.work import spawn
@@ -374,7 +374,7 @@ class OrderDialog(Confirm[Outcome]):
         elif plan.refused and not self._override and not self._overriding:
             way = f" ({OVERRIDE}: override)" if cluster and self.context.role is Role.ADMIN else ""
             guard = f"guard of {', '.join(workloads)}" if workloads else "quorum guard"
-            self.question(lines, plan.confirm, blocked=f"The {guard} refuses{way}: {report.refusal(plan)}")
+            self.question(lines, plan.confirm, blocked=f"The {guard} refuses{way}: {refusal_sentence(plan)}")
         elif plan.refused and not self._override and workloads:
             self.question(lines, 3, phrase=" ".join(workloads))
             self.verdict.say(
@@ -408,7 +408,9 @@ class OrderDialog(Confirm[Outcome]):
 
     def _pages(self, plan: Plan) -> list[str]:
         count = max((len(node.steps) for node in plan.nodes), default=0)
-        options = " and options" if self.kinds() or self.options() or self._paces() else ""
+        # While a phrase is typed, the letters of the options need shift+tab, and the line above says so.
+        has_options = plan.confirm < 3 and bool(self.kinds() or self.options() or self._paces())
+        options = " and options" if has_options else ""
         return ["summary", f"details{options}", *([f"{count} step{'s' * (count != 1)}"] if count else [])]
 
     def _offer_steps(self, plan: Plan) -> None:
@@ -422,8 +424,9 @@ class OrderDialog(Confirm[Outcome]):
         if self._page == STEP_LIST:
             return self._step_lines(plan)
         if self._page == DETAILS:
-            return [*decision_lines(glyph, plan, self._now), *detail_lines(plan)]
-        return [*self.reason_lines(), *brief_lines(glyph, plan)]
+            refusal = labelled({"Refused": [[(report.refusal(plan), "role-error")]] if plan.refused else []})
+            return [*refusal, *decision_lines(glyph, plan, self._now), *detail_lines(plan)]
+        return [*self.reason_lines(), *summary_page(self.context, plan, STEPS)]
 
     def reason_lines(self) -> list[TextLine]:
         """Return why the question is asked, if the user has not just chosen the order."""

@@ -6,19 +6,24 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from msgspec.structs import replace
 from textual.widget import Widget
 
 from plasmatui import units
 from plasmatui.inventory.ranges import fold
 from plasmatui.model import wire
+from plasmatui.model.next_step import NextStep, Run
 from plasmatui.report.faults import explained
 from plasmatui.report.health import group_lines
 from plasmatui.report.lines import TextLine, text_line
+from plasmatui.report.majority import QUORUM_LOST, voter_lines
 from plasmatui.report.problems import Problem, Source
+from plasmatui.ui.advice import with_keys
 from plasmatui.ui.commands.actions import BY_ID
 from plasmatui.ui.dialogs.lists import ListDialog
 from plasmatui.ui.lines import LinesPane
-from plasmatui.ui.nodes.remedies import Remedy, remedy_of_finding
+from plasmatui.ui.nodes.remedies import step_lines, step_of_problem
+from plasmatui.ui.nodes.ticket import problem_text
 from plasmatui.ui.screens.work import spawn
 from plasmatui.ui.terminal import clipboard
 from plasmatui.ui.widgets.drawing import fit
@@ -28,25 +33,23 @@ NAMES = 18
 MANY = 10
 """Problems that fit into a dialog of their own height."""
 RETRY, DISMISS = "F", "D"
-"""Keys for a failed operation."""
+"""Keys for the next step, and for a failed operation."""
 
 
 @dataclass(frozen=True)
 class Jump:
-    """Where to go: to the problem's node or operation, to its log lines, to the retry of its operation, or
-    to its remedy."""
+    """Where to go: to the problem's node or operation, to its log lines, or to its next step."""
 
     problem: Problem
     logs: bool = False
-    retry: bool = False
-    remedy: Remedy | None = None
+    step: NextStep | None = None
 
 
 class ProblemsDialog(ListDialog[Jump]):
     """See the module."""
 
     def __init__(self) -> None:
-        super().__init__("Problems   enter: open  F: fix  l: log lines  y: copy remedy  esc: close")
+        super().__init__("Problems   enter: open  F: fix  l: log lines  y: copy  esc: close")
         self.about = LinesPane(id="about", wrap=True)
         self.about.can_focus = False
 
@@ -76,16 +79,14 @@ class ProblemsDialog(ListDialog[Jump]):
         if key == "l" and problem is not None:
             self.dismiss(Jump(problem, logs=True))
         elif key == "y" and problem is not None:
-            self.say(clipboard.copy(self.app, problem.finding.remedy or problem.finding.cause))
-        elif key in (RETRY, DISMISS) and problem is not None and problem.source is Source.FAILED:
+            self.say(clipboard.copy(self.app, problem_text(self.context, problem)))
+        elif key == DISMISS and problem is not None and problem.source is Source.FAILED:
             if refusal := self.context.disabled(BY_ID["nodes.retry"]):
                 self.say(refusal)
-            elif key == RETRY:
-                self.dismiss(Jump(problem, retry=True))
             else:
                 spawn(self, self._dismiss(problem.operation), "dismiss")
-        elif key == RETRY and problem is not None and problem.source is Source.NODE:
-            self.dismiss(Jump(problem, remedy=remedy_of_finding(self.context, problem.finding, problem.nodes[0])))
+        elif key == RETRY and problem is not None:
+            self.dismiss(Jump(problem, step=step_of_problem(self.context, problem)))
         else:
             handled = await super().pressed(key)
             self._explain()
@@ -127,15 +128,21 @@ class ProblemsDialog(ListDialog[Jump]):
         self.about.display = problem is not None
         if problem is None:
             return
-        lines = explained(glyph, problem.finding, self.context.clock(), look=problem.look(glyph))
+        step = step_of_problem(self.context, problem)
+        finding = (
+            replace(problem.finding, remedy="") if isinstance(step, Run) and not problem.operation else problem.finding
+        )
+        lines = explained(glyph, finding, self.context.clock(), look=problem.look(glyph))
+        lines[1:1] = step_lines(step, RETRY, (finding.cause,))
         if problem.source is Source.NOTICE:
             lines = [text_line((f" {problem.finding.cause}", ""), hang=1)]
         elif problem.source is Source.GROUP:
             groups = [group for group in self.context.store.groups if group.name == problem.subject]
             lines += group_lines(glyph, groups, {}, members=False)[:2]
-        if problem.nodes[1:]:
+        if problem.key == QUORUM_LOST:
+            lines[1:1] = voter_lines(problem, self.context.store.states)
+        elif problem.nodes[1:]:
             lines.append(text_line((f"   {len(problem.nodes)} nodes: {fold(problem.nodes)}", "role-muted")))
         if problem.source is Source.FAILED:
-            key = "bold role-write"
-            lines.insert(0, text_line((f" {RETRY}", key), (" retry ", ""), (f" {DISMISS}", key), (" dismiss", "")))
-        self.about.set_lines(lines)
+            lines.insert(1, text_line((f"   {DISMISS}", "bold role-write"), (" dismiss", "")))
+        self.about.set_lines(with_keys(self.context, lines))

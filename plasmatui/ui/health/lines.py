@@ -1,19 +1,17 @@
-"""Text lines of the Health view: raft groups, trends, the selected service and its node."""
+"""Text lines of the Health view: raft groups, the selected service and its node."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 
 from plasmatui import units
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.health import MemberState, NodeServices, Trend, service_of, state_word
-from plasmatui.model.words import Health
+from plasmatui.model.words import Health, Power
 from plasmatui.report import health as report
 from plasmatui.report.lines import Part, TextLine, text_line
 from plasmatui.ui.context import Context
-from plasmatui.ui.health import cells
 from plasmatui.ui.health.spark import spark
-from plasmatui.ui.widgets.gridlayout import GAP, GUTTER, Column
 
 SPARK = 20
 """Checks in the sparkline of the selected service."""
@@ -43,27 +41,6 @@ def replication_acts(context: Context) -> list[str]:
         what = "POST /v1/write" if group.name == "flaredb" else "write the key plasmatui-replication-check"
         acts.append(f"{group.name}: {what} at {leader}, then read at {', '.join(others) or 'nobody else'}")
     return [*acts, "Each check overwrites the key, or adds a point to a metric. Only plasmatui uses them."]
-
-
-def trend_line(context: Context, layout: Sequence[Column], trends: Sequence[Trend]) -> TextLine:
-    """Return the sparklines of all services above their columns: the 95th percentile over the nodes, with a mark
-    where some were not healthy. "" if there are fewer than two checks."""
-    by_name = {f"service {trend.service}": trend for trend in trends if len(trend.latencies) > 1}
-    parts: list[Part] = [(" " * GUTTER, "")]
-    if not by_name:
-        return text_line()
-    for column in layout:
-        told: list[Part] = []
-        if column.key == "node":
-            told = [("p95 ms", "role-muted")]
-        elif column.key in by_name:
-            trend = by_name[column.key]
-            number = f"{trend.latencies[-1]:.0f}" if trend.latencies[-1] else "-"
-            bars = spark(trend, min(cells.WORD, column.width) - len(number) - 1, context.glyphs)
-            told = [(f"{number} ", "role-muted"), *bars]
-        used = sum(len(text) for text, _ in told)
-        parts += [*told, (" " * (column.width - used + GAP), "")]
-    return text_line(*parts)
 
 
 def cell_lines(context: Context, services: NodeServices | None, name: str, trend: Trend | None) -> list[TextLine]:
@@ -158,6 +135,7 @@ def fact_rows(context: Context, node: str) -> list[tuple[str, list[Part]]]:
         glyph, colour = report.look(each.status, word)
         said = "" if word in ("ok", "-") else f" {word}"
         told.append((f"{context.glyphs[glyph]} {each.service}{said}  ", f"role-{colour}"))
+    is_on = state.power.value is Power.ON
     groups: list[Part] = [
         (
             f"{group.name} {_role(member)}{'' if member.healthy else f', {member.condition}'}  ",
@@ -165,7 +143,7 @@ def fact_rows(context: Context, node: str) -> list[tuple[str, list[Part]]]:
         )
         for group in context.store.groups
         for member in group.members
-        if member.node == node
+        if member.node == node and (member.voter or (is_on and not member.healthy))  # each worker is a learner
     ]
     checked = [(text.lstrip(), style) for text, style in _checked(context, services) if text.strip()]
     return [

@@ -4,32 +4,33 @@ of one service. If the nodes do not fit, those that are alike share a row."""
 from __future__ import annotations
 
 import math
-from collections import Counter
 from collections.abc import Iterable
 
 from rich.cells import cell_len
+from textual import events
 from textual.app import ComposeResult
+from textual.geometry import Region
 
 from plasmatui import units
 from plasmatui.client import EngineError, EngineUnreachableError
 from plasmatui.inventory.ranges import fold
 from plasmatui.model import wire
-from plasmatui.model.health import NodeServices, Replication, Trend, state_word
-from plasmatui.report import glyphs
+from plasmatui.model.health import NodeServices, Replication, Trend
 from plasmatui.report.health import URGENCY, group_lines
 from plasmatui.report.lines import Part, text_line
+from plasmatui.ui.advice import with_keys
 from plasmatui.ui.health import cells, folding
-from plasmatui.ui.health.lines import cell_lines, member_rows, replication_acts, service_rows, trend_line
+from plasmatui.ui.health.lines import cell_lines, member_rows, replication_acts, service_rows
 from plasmatui.ui.lines import LinesPane
 from plasmatui.ui.nodes.columns import natural
 from plasmatui.ui.nodes.summary import workload_lines
 from plasmatui.ui.screens.filtering import FilteringView
 from plasmatui.ui.screens.messages import (
-    ConsolesRequested,
     NodeRequested,
 )
 from plasmatui.ui.state.filter import Filter
 from plasmatui.ui.state.store import Dirt, Topic
+from plasmatui.ui.widgets.boxes import Box
 from plasmatui.ui.widgets.grid import NodeGrid
 from plasmatui.ui.widgets.gridlayout import Cell, Column, Row
 
@@ -37,10 +38,10 @@ AGES = 5.0
 """Seconds between two updates of ages."""
 
 TALL = 20
-"""Screen height in lines from which on trends and the selected node are shown."""
+"""Screen height in lines from which on the selected service has more lines."""
 
-AROUND = 3
-"""Lines of the matrix that are no node: trends, titles, and one that stays free."""
+AROUND = 2
+"""Lines of the matrix that are no node: the titles, and one that stays free."""
 
 REST = 0.2
 """Seconds that the cursor must rest on a node before its trends are requested."""
@@ -63,22 +64,19 @@ class HealthView(FilteringView):
         self._known: dict[str, dict[str, Cell]] = {}
         self._nodes_of: dict[str, list[str]] = {}
         self._unfolded: frozenset[str] = frozenset()
-        self._moved = False
+        self._apart = ""
         self._layout: list[Column] = []
         self._trends: tuple[str, tuple[Trend, ...]] = ("", ())
         self._trends_asked = ("", 0.0)
         self._replications: dict[str, tuple[float, Replication]] = {}
         self.groups = LinesPane(id="groups", wrap=True)
         self.groups.can_focus = False
-        self.trends = LinesPane(id="trends")
-        self.trends.can_focus = False
         self.grid = NodeGrid((), mark=self.context.glyphs["mark"], id="matrix")
         self.cell = LinesPane(id="cell", wrap=True)
         self.cell.can_focus = False
-        yield self.groups
-        yield self.trends
-        yield self.grid
-        yield self.cell
+        yield Box("Cluster", self.groups, classes="fitted")
+        yield Box("Services", self.grid)
+        yield Box("Selected service", self.cell, classes="fitted")
 
     def on_mount(self) -> None:
         self.set_interval(AGES, self._tick, name="health-ages")
@@ -87,8 +85,22 @@ class HealthView(FilteringView):
         self._lay_out()
         self._fill()
         self._show_groups()
-        self._show_trends()
         self._show_cell()
+
+    def shown(self) -> None:
+        self._apart = self.context.current
+        super().shown()
+        self._arrange()
+        self._show_cell()
+
+    @property
+    def shows_cursor(self) -> bool:
+        return self._selected() == [self.context.current]
+
+    def notice_room(self) -> Region | None:
+        """The box below the matrix explains a fault."""
+        matrix = self.grid.region.grow((1, 1, 1, 1)).translate(-self.region.offset)
+        return matrix if self.grid.size.height >= 2 else None
 
     def focus_view(self) -> None:
         self.grid.focus()
@@ -99,7 +111,6 @@ class HealthView(FilteringView):
         if Topic.HEALTH in dirt.topics or Topic.NODES in dirt.topics:
             self._show_groups()
             self._fill()
-            self._show_trends()
             self.refresh_bars()
         elif names := dirt.names & self._known.keys():
             self._known |= {name: self._cells_of(name) for name in names}
@@ -119,7 +130,7 @@ class HealthView(FilteringView):
     def _lay_out(self) -> None:
         names = self.context.store.services
         longest = max((cell_len(name) for name in names), default=0) + folding.WIDER * self._crowded
-        self._layout = cells.columns(self._columns, self.app.size.width, longest, self._told)
+        self._layout = cells.columns(self._columns, self.inner_width, longest, self._told)
         self._words = cells.worded(self._layout)
         self.grid.set_columns(self._layout)
 
@@ -149,19 +160,24 @@ class HealthView(FilteringView):
             self.grid.update_cells(node.node, self._cells(node.node))
 
     def _arrange(self) -> None:
-        """A node under the cursor keeps its own row, so that an order never goes to more nodes than were selected."""
+        """The selected node keeps a row of its own, also when it becomes like others."""
         order, here = self._order(self._known), self.grid.cursor_key or ""
-        apart = self._unfolded | ({here} if self._moved and len(self._selected()) == 1 else set())
+        apart = self._unfolded | {self._apart}
         self._nodes_of = folding.folded(order, self._known, apart if self._crowded else self._known)
         self.grid.set_rows(Row(name, self._cells(name)) for name in self._nodes_of)
-        if not self._moved:  # no row was selected yet: use the worst one
-            self.grid.action_first()
+        self.grid.move_to(next((row for row, names in self._nodes_of.items() if self.context.current in names), ""))
         for name in {here, self.grid.cursor_key or ""} & self._nodes_of.keys():  # the brackets go with the cursor
             self.grid.update_cells(name, self._cells(name))
 
     def _selected(self) -> list[str]:
         """Return the nodes of the row under the cursor."""
         return self._nodes_of.get(self.grid.cursor_key or "", [])
+
+    def _select_row(self) -> None:
+        """The user has moved the cursor. A shared row selects its first node, which the box below describes."""
+        if names := self._selected():
+            self.select(names[0])
+            self._apart = "" if names[1:] else names[0]
 
     def _order(self, running: Iterable[str]) -> list[str]:
         """Return the nodes that match the filter, problems first."""
@@ -194,9 +210,12 @@ class HealthView(FilteringView):
         return row | worst | {"node": node, "changed": Cell()}
 
     def _show_groups(self) -> None:
-        width = self.app.size.width
+        width = self.inner_width
         lines = group_lines(
-            self.context.glyphs, self.context.store.groups, self._replications, members=width >= cells.ROOMY
+            self.context.glyphs,
+            self.context.store.groups,
+            self._replications,
+            members=self.app.size.width >= cells.ROOMY,
         )
         lines += workload_lines(self.context, width)
         if not self._serving():
@@ -222,11 +241,6 @@ class HealthView(FilteringView):
             f"{key} asks them now.",
         ]
 
-    def _show_trends(self) -> None:
-        line = trend_line(self.context, self._layout, self.context.store.look.trends)
-        self.trends.display = bool(line.parts) and bool(self._services) and self.app.size.height >= TALL
-        self.trends.set_lines([line])
-
     def _show_cell(self) -> None:
         services = self.context.store.services.get(self.grid.cursor_key or "")
         known = services is not None and self._trends[0] == services.node and self.context.store.past is None
@@ -236,13 +250,13 @@ class HealthView(FilteringView):
             key: Part = (f" {self.context.keymap.first('health.open')}", "bold role-busy")
             alike: Part = (f" lists {len(names)} nodes that are alike: ", "")
             lines.insert(0, text_line(key, alike, (fold(names), "bold"), cut=True))
-        least = 6 if self.app.size.height >= TALL else 3
-        spare = self.size.height - len(self.groups.lines) - len(self._nodes_of) - AROUND
+        least = 5 if self.app.size.height >= TALL else 3
+        spare = self.size.height - len(self.groups.lines) - len(self._nodes_of) - AROUND - 3 * self.box_lines
         if services is not None and spare >= 2 * least:  # few nodes: the room is for the selected one
             lines += [text_line()] * (least - 1 - len(lines))
             lines += service_rows(self.context, services, trends) + member_rows(self.context)
         self.cell.styles.height = spare if spare >= 2 * least else least
-        self.cell.set_lines(lines)
+        self.cell.set_lines(with_keys(self.context, lines))
 
     def _want_trends(self) -> None:
         """Request the trends of the selected node once per check, when the cursor rests there."""
@@ -282,8 +296,9 @@ class HealthView(FilteringView):
     def on_node_grid_marks_changed(self, event: NodeGrid.MarksChanged) -> None:
         event.stop()
 
-    def on_click(self) -> None:
-        self._moved = True
+    def on_click(self, event: events.Click) -> None:
+        if event.widget is self.grid:
+            self._select_row()
 
     def on_node_grid_row_opened(self, event: NodeGrid.RowOpened) -> None:
         event.stop()
@@ -292,31 +307,18 @@ class HealthView(FilteringView):
     # What it says
 
     def crumbs(self) -> list[Part]:
-        store, glyph = self.context.store, self.context.glyphs
-        running = self._serving()
-        words = Counter(state_word(store.state(name)) for name in running)
+        store, running = self.context.store, self._serving()
         shown = sum(map(len, self._nodes_of.values()))
-        parts: list[Part] = [(f" {shown} of {len(running)}", "bold")] if shown != len(running) else []
-        for health, (name, role) in reversed(glyphs.HEALTH.items()):
-            if words[health]:
-                parts.append((f"  {glyph[name]} {words[health]} {health}", f"role-{role}"))
+        parts: list[Part] = [(f" {shown} of {len(running)} nodes", "bold")] if shown != len(running) else []
         if self.filter:
             parts.append((f"  /{self.filter.text}", "role-busy"))
         if self.only_problems:
             parts.append(("  problems only", "role-warning"))
-        if self.context.marks:
-            parts.append((f"  {len(self.context.marks)} marked", "bold role-mark"))
+        if shown != len(running):
+            parts += [("  esc", "bold role-busy"), (" show more", "")]
         if store.look.at and self.app.size.width >= cells.ROOMY:
             parts.append((f"  checked {units.clock(store.look.at)}", "role-muted"))
         return parts
-
-    def targets(self) -> tuple[str, ...]:
-        if self.context.marks:
-            return self.context.targets()
-        return tuple(name for name in self._selected() if name in self.context.store.nodes)
-
-    def copy_source(self) -> str:
-        return self.grid.cursor_key or ""
 
     def row_text(self, name: str) -> str:
         services = self.context.store.services.get(name)
@@ -387,7 +389,7 @@ class HealthView(FilteringView):
         elif self.only_problems:
             self.action_problems_only()
         elif self._unfolded:
-            self._unfolded, self._moved = frozenset(), False
+            self._unfolded, self._apart = frozenset(), ""
             self._use(self.filter)
         else:
             return False
@@ -396,21 +398,19 @@ class HealthView(FilteringView):
     # Looking
 
     def action_move(self, rows: int) -> None:
-        self._moved = True
         self.grid.action_move(rows)
+        self._select_row()
 
     def action_ends(self, direction: int) -> None:
-        self._moved = True
-        self.grid.action_first() if direction < 0 else self.grid.action_last()
+        self.action_move(direction * len(self._nodes_of))
 
     def action_page(self, pages: float) -> None:
-        self._moved = True
-        self.grid.action_move(int(pages * max(2, self.grid.size.height - 2)))
+        self.action_move(int(pages * max(2, self.grid.size.height - 2)))
 
     def action_column(self, step: int) -> None:
         if self.column not in self._services:
             return
-        self._moved = self._picked = True
+        self._picked = True
         place = self._services.index(self.column) + step
         self.column = self._services[max(0, min(place, len(self._services) - 1))]
         name = self.grid.cursor_key or ""
@@ -420,18 +420,13 @@ class HealthView(FilteringView):
 
     def action_open(self) -> None:
         if len(names := self._selected()) > 1:
-            self._unfolded, self._moved = self._unfolded.union(names), True
+            self._unfolded = self._unfolded.union(names)
             self._use(self.filter)
         elif names:
             self.request(NodeRequested(names[0]))
 
-    def action_console(self) -> None:
-        if targets := self.targets():
-            self.request(ConsolesRequested(targets))
-
     def action_boot_tab(self) -> None:
-        if self.grid.cursor_key:
-            self.request(NodeRequested(self.grid.cursor_key, "boot"))
+        self.request(NodeRequested(self.context.first_target(), "boot"))
 
     def action_problems_only(self) -> None:
         self.only_problems = not self.only_problems
@@ -440,5 +435,7 @@ class HealthView(FilteringView):
     def _use(self, new: Filter) -> None:
         super()._use(new)
         self._fill()
+        if self.context.current in self._known:  # the filter may have hidden it
+            self._select_row()
         self._show_cell()
         self.refresh_bars()

@@ -35,6 +35,7 @@ from plasmatui.ui.state.log_feed import LogFeed
 from plasmatui.ui.state.log_save import save_logs, write_logs
 from plasmatui.ui.state.log_search import LogSearch, Place, next_place, wrong
 from plasmatui.ui.state.store import Dirt, Topic
+from plasmatui.ui.widgets.boxes import Box
 from plasmatui.ui.widgets.logpane import LogPane
 
 PERIOD = 0.2
@@ -77,8 +78,9 @@ class LogsView(View):
         self.columns = [LogColumn(Lane("", self.wanted), self.feed, self._parts)]
         self.side = Horizontal(*self.columns)
         self.about = LinesPane(id="logabout", wrap=True)
+        self.about.border_title = "Line"
         self.about.can_focus = self.about.display = False
-        yield self.side
+        yield Box("Logs", self.side)
         yield self.about
 
     @property
@@ -320,6 +322,8 @@ class LogsView(View):
 
     def action_move(self, steps: int) -> None:
         self.pane.move(steps)
+        if (here := self.pane.current) is not None and not self.pane.following:
+            self.select(here.node)
         self.spawn(self._read(self.column.read_on()), "newer log lines")
 
     def action_page(self, pages: float) -> None:
@@ -375,14 +379,7 @@ class LogsView(View):
         self.use(msgspec.structs.replace(self.wanted, nodes=nodes, kinds=kinds))
 
     def action_nodes(self) -> None:
-        here = self.pane.current
-        chosen = (
-            self.context.targets() if self.context.marks else (here.node,) if here is not None and here.node else ()
-        )
-        if not chosen and not self.wanted.nodes:
-            self.tell("this line belongs to no node. Move to a node's line, or mark nodes", "warning")
-            return
-        self.only(() if self.wanted.nodes else chosen)
+        self.only(() if self.wanted.nodes else self.context.targets())
 
     def _ask_pattern(self, mark: str, field: str) -> None:
         def accept(text: str) -> str:
@@ -524,16 +521,6 @@ class LogsView(View):
         self.use(self.wanted)
 
     # Taking away
-
-    def copy_source(self) -> str:
-        here = self.pane.current
-        return here.node if here is not None else ""
-
-    def targets(self) -> tuple[str, ...]:
-        if self.context.marks:
-            return self.context.targets()
-        name = self.copy_source()
-        return (name,) if name in self.context.store.nodes else ()
 
     def action_copy_line(self) -> None:
         if (here := self.pane.current) is not None:

@@ -5,9 +5,9 @@ from __future__ import annotations
 from plasmatui import units
 from plasmatui.model.judgement import judge
 from plasmatui.report.conditions import IMPAIRED, MOVING, URGENT, Condition, sign_of, style_of
-from plasmatui.report.faults import serials_of
+from plasmatui.report.faults import fault_words, faults_to_show, serials_of
 from plasmatui.report.standing import silenced_words, standing
-from plasmatui.report.systems import load_of, revision_of, role_of
+from plasmatui.report.systems import load_of, role_of
 from plasmatui.ui.context import Context
 from plasmatui.ui.nodes.fault_lines import duty_of
 from plasmatui.ui.widgets.cell_grid import Face
@@ -40,5 +40,28 @@ def face_of(context: Context, name: str, condition: Condition, *, card: bool) ->
         role = ""
     if silenced := silenced_words(state):
         return Face(sign, style, loud, told.word, (silenced, ""))
-    runs = "" if condition in (Condition.OFF, Condition.READY) else load_of(state) or revision_of(state)
+    runs = "" if condition in (Condition.OFF, Condition.READY) else load_of(state)
     return Face(sign, style, loud, role, word, runs)
+
+
+def shown_words(context: Context, name: str) -> str:
+    """Return what the screen says about a node, for the filter: its state, role, faults and their serial numbers."""
+    node, state = context.store.nodes[name], context.store.state(name)
+    condition = context.condition(name)
+    judgement = judge(state)
+    words = [
+        condition.words(),
+        condition.words(2),
+        standing(state, context.glyphs, 0.0, context.work.get(name)).word,
+        role_of(node, context.store.groups),
+        duty_of(context, name),
+        load_of(state),
+        *node.disks,
+        *(identity.model for identity in state.facts.identities),
+    ]
+    words += ["leader" for group in context.store.groups if group.leader == name]
+    for fault in (*faults_to_show(state), *judgement.silenced):
+        words += [fault_words(state, (fault,)), serials_of((fault,))]
+        if fault.part is not None:
+            words += [fault.part.name, fault.part.short_name, fault.part.kind]
+    return "\n".join(words)

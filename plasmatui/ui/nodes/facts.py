@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from plasmatui import units
 from plasmatui.model.facts import SystemKind
-from plasmatui.model.node import NodeState
+from plasmatui.model.node import Node, NodeState
 from plasmatui.model.words import BmcStatus, ConsoleStatus, Health, Power
 from plasmatui.report import glyphs
 from plasmatui.report.conditions import sign_of, style_of
@@ -74,6 +74,11 @@ def console_notice(context: Context, name: str) -> tuple[list[str], bool]:
     return [f"The console is not open ({console.finding or state.bmc.finding or console.status}).", *why, then], True
 
 
+def address_of(node: Node) -> str:
+    """Return the address that the screen shows and copies."""
+    return node.production_ip or node.provisioning_ip or node.outside_address
+
+
 def overview(context: Context, name: str) -> list[TextLine]:
     """Return a node's state in the first line, then what it is and runs."""
     node, state = context.store.nodes[name], context.store.state(name)
@@ -88,20 +93,7 @@ def overview(context: Context, name: str) -> list[TextLine]:
         *_system_rows(context, name),
         *(row for row in healthlines.fact_rows(context, name) if row[0] not in left_out),
         ("machine", [("  ".join(filter(None, (node.profile, place, model, state.facts.serial))) or "-", "")]),
-        (
-            "address",
-            [
-                (
-                    "  ".join(
-                        filter(
-                            None, (node.production_ip or node.provisioning_ip or node.outside_address, *node.macs[:1])
-                        )
-                    )
-                    or "-",
-                    "",
-                )
-            ],
-        ),
+        ("address", [("  ".join(filter(None, (address_of(node), *node.macs[:1]))) or "-", "")]),
         *_bmc(context, name),
         *(("note", [(f"{note.by}: ", "role-muted"), (note.text, "")]) for note in state.notes),
     ]

@@ -4,13 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
+from msgspec.structs import replace
+
 from plasmatui.model.judgement import judge
+from plasmatui.model.next_step import ByHand
 from plasmatui.model.parts import Verdict
 from plasmatui.model.words import Health, Power
 from plasmatui.report.faults import by_finding, explained, explanation, faults_to_show, headlines, remarks_of
 from plasmatui.report.finding import of_node
 from plasmatui.report.lines import TextLine, text_line
+from plasmatui.report.majority import EFFECTS, QUORUM_LOST, voter_lines
 from plasmatui.ui.context import Context
+from plasmatui.ui.nodes.remedies import fix_key, step_for, step_lines
 
 _SENTENCES = {
     "off": "The machine is off.",
@@ -38,23 +43,40 @@ def duty_of(context: Context, name: str) -> str:
 
 
 def fault_lines(context: Context, name: str, *, without: Collection[str] = (), whole: bool = False) -> list[TextLine]:
-    """Return all headlines before the first explanation, so that a low pane cuts off no part and no serial number.
+    """Return all headlines and the next step before the first explanation, so that a low pane cuts off neither a part
+    with its serial number, nor the key.
 
     `without`: the ids of findings that stand elsewhere. `whole`: with all evidence."""
     state = context.store.state(name)
     glyph = context.glyphs
     now = context.clock()
+    majority = next((each for each in context.problems[:1] if each.key == QUORUM_LOST and name in each.nodes), None)
+    if majority is not None and not whole:
+        without = {*without, *EFFECTS}
     groups = by_finding([fault for fault in faults_to_show(state) if fault.finding.id not in without])
     silenced = by_finding(judge(state).silenced)
     lines = [line for faults in groups + silenced for line in headlines(glyph, state, faults, now)]
+    if majority is not None and not whole:
+        lines.append(text_line((f" {glyph['error']} {majority.state}  ", "bold role-error"), (majority.subject, "")))
+        lines += voter_lines(majority, context.store.states)
     if duty := duty_of(context, name):
         lines.append(text_line((f"   {_SENTENCES[duty]}", "bold")))
+    step = step_for(context, (name,))
+    if groups or majority is not None:
+        lines += step_lines(step, fix_key(context, name), [finding.cause for finding in state.findings])
     for index, faults in enumerate(groups + silenced if whole else groups):
         finding = of_node(faults[0].finding, name)
         if index:
             lines.append(text_line())
+        elif step is not None and not isinstance(step, ByHand) and not whole:  # the step is the advice
+            finding = replace(finding, remedy="")
         lines += explanation(glyph, finding, now, whole=whole)
     for finding in remarks_of(state):
         if finding.id not in without:
             lines += explained(glyph, of_node(finding, name), now, whole=whole)
     return lines
+
+
+def shows_step(context: Context, name: str, without: Collection[str]) -> bool:
+    """Whether `fault_lines` has the node's next step."""
+    return any(fault.finding.id not in without for fault in faults_to_show(context.store.state(name)))

@@ -13,7 +13,7 @@ from plasmatui.model.words import Health, Power
 from plasmatui.report.conditions import BROKEN, IMPAIRED, URGENT, Condition, Work, condition_of
 from plasmatui.report.operation import asks
 from plasmatui.ui.context import Context
-from plasmatui.ui.nodes.remedies import to_fix, way_out
+from plasmatui.ui.nodes.remedies import label_of, step_for
 
 Step = tuple[str, str]
 """The end of an action's id, and a word for it."""
@@ -36,12 +36,13 @@ _SAMPLE: Final = 50
 """Marked nodes that are looked at."""
 
 
-def next_steps(context: Context, nodes: Sequence[str], selected: str = "") -> list[Step]:
-    """Return what fits these nodes, the most likely first. `selected`: the node under the cursor."""
+def next_steps(context: Context, nodes: Sequence[str]) -> list[Step]:
+    """Return what fits these nodes, the most likely first."""
+    sample = sorted(nodes, key=lambda name: name != context.current)[:_SAMPLE]
     steps = [step for name in nodes[:_SAMPLE] for step in _steps(context, name, context.work.get(name))]
-    name = to_fix(context, selected, nodes[:_SAMPLE])
-    if name and not (steps and steps[0][0] == "answer") and (way := way_out(context, name)):
-        steps.insert(0, ("retry", way.partition(f" {name}")[0]))
+    fix = label_of(step_for(context, sample), nodes)
+    if fix and not (steps and steps[0][0] == "answer"):
+        steps.insert(0, ("retry", fix))
     return list(dict(steps).items())
 
 

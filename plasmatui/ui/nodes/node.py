@@ -10,32 +10,37 @@ from plasmatui.report import glyphs
 from plasmatui.report.lines import Part
 from plasmatui.ui.nodes.pane import NodeDetail
 from plasmatui.ui.screens.base import View
-from plasmatui.ui.screens.messages import (
-    ConsolesRequested,
-)
 from plasmatui.ui.state.store import Dirt
+from plasmatui.ui.widgets.boxes import Frames
 
 
 class NodeView(View):
     """The detail pane, as large as the view."""
 
     SCOPE = "node"
+    SHOWS_CURSOR = True
     can_focus = True
 
     def compose(self) -> ComposeResult:
         self.detail = NodeDetail()
         self.detail.add_class("full")
-        self.node_name = ""
-        yield self.detail
+        self.frames = Frames(self.detail)
+        yield self.frames
+
+    @property
+    def node_name(self) -> str:
+        return self.context.current
+
+    def on_resize(self) -> None:
+        self.frames.place({self.detail: self.size.region})
 
     def focus_view(self) -> None:
         self.focus()
 
     def show(self, name: str, tab: str = "") -> None:
         """Show this node."""
-        self.node_name = name
+        self.select(name)
         self.detail.show(name, tab)
-        self.refresh_bars()
 
     def shown(self) -> None:
         super().shown()
@@ -61,20 +66,11 @@ class NodeView(View):
             parts.append((f"  {self.context.glyphs[glyph]} {finding.id}", f"role-{role}"))
         return parts
 
-    def targets(self) -> tuple[str, ...]:
-        return (self.node_name,) if self.node_name in self.context.store.nodes else ()
-
     def place(self) -> str:
         return f"node {self.node_name}"
 
     def explained(self) -> str:
         return self.node_name if self.detail.tab == "status" else ""
-
-    def copy_source(self) -> str:
-        return self.node_name
-
-    def action_console(self) -> None:
-        self.request(ConsolesRequested(self.targets()))
 
     def action_move(self, steps: int) -> None:
         self.detail.pane.move(steps)
@@ -91,7 +87,7 @@ class NodeView(View):
     def file_shown(self) -> tuple[Path, int] | None:
         from plasmatui.ui.commands.outside import inventory_place
 
-        return inventory_place(self.context, self.copy_source())
+        return inventory_place(self.context, self.node_name)
 
     def ask_again(self) -> bool:
         return self.detail.ask_again()

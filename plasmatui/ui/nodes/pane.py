@@ -13,12 +13,14 @@ from plasmatui.model import wire
 from plasmatui.report.audit import audit_lines
 from plasmatui.report.hardware import answer_lines, faults_first
 from plasmatui.report.lines import Part, TextLine, text_line
+from plasmatui.ui.advice import with_keys
 from plasmatui.ui.context import Context, context_of
-from plasmatui.ui.lines import Clicked, Line, LinesPane, wrapped
+from plasmatui.ui.lines import Clicked, LinesPane, wrapped
 from plasmatui.ui.nodes import facts
 from plasmatui.ui.nodes.status_lines import status_lines
 from plasmatui.ui.screens.work import spawn
 from plasmatui.ui.state.store import Dirt, Topic
+from plasmatui.ui.widgets.boxes import entitle
 
 if TYPE_CHECKING:
     from plasmatui.ui.console.tile import Tile
@@ -48,7 +50,6 @@ class NodeDetail(Vertical):
         self.name_shown = ""
         self.tab = TABS[0]
         self.offered: tuple[str, ...] = TABS
-        self.tabs = Line()
         self.pane = LinesPane(wrap=True)
         self.pane.can_focus = False
         self.tile: Tile | None = None
@@ -63,7 +64,6 @@ class NodeDetail(Vertical):
         return context_of(self)
 
     def compose(self) -> ComposeResult:
-        yield self.tabs
         yield self.pane
 
     def on_mount(self) -> None:
@@ -137,31 +137,20 @@ class NodeDetail(Vertical):
         elif self.tab == "status":
             self._ask_once(wire.AskTimeline(name))
             boots, size = self.context.store.boots.get(name, ()), (self.size.width, self.size.height)
-            lines = status_lines(self.context, name, boots, size, self.evidence)
+            lines = with_keys(self.context, status_lines(self.context, name, boots, size, self.evidence), name)
             self.pane.set_lines(lines)
             if self.evidence or self.context.store.state(name).findings:
-                is_cut = sum(len(wrapped(line, self.size.width - 1)) for line in lines) >= self.size.height
+                is_cut = sum(len(wrapped(line, self.size.width - 1)) for line in lines) > self.size.height
         elif self.tab == "history":
             self._ask_once(wire.ListEvents(node=name))
             self._ask_once(wire.ListAudit(nodes=(name,)))
             self.pane.set_lines(self._history(name))
         elif self.tab == "details":
-            self.pane.set_lines(facts.details(self.context, name))
+            self.pane.set_lines(with_keys(self.context, facts.details(self.context, name), name))
         else:
             self.pane.set_lines(self._hardware(name))
-        self.tabs.say(self._tab_parts(self._more_parts() if is_cut else []))
-
-    def _tab_parts(self, more: list[Part]) -> list[Part]:
-        rule = self.context.glyphs["line"]
-        parts: list[Part] = [(f"{rule} ", "role-muted"), (f"{self.name_shown} ", "bold")]
-        parts += [(f" {tab} ", "reverse" if tab == self.tab else "role-muted") for tab in self.offered]
-        keys = [self.context.keymap.first(f"nodes.{way}_tab") for way in ("previous", "next")]
-        parts += [(f" {key}", "bold role-busy") for key in keys]
-        rest = self.size.width - sum(len(text) for text, _ in parts) - 1
-        length = sum(len(text) for text, _ in more)
-        if length >= rest:
-            return [*parts, (f" {rule * rest}", "role-muted")]
-        return [*parts, (f" {rule * (rest - length)}", "role-muted"), *more]
+        tabs = [(f" {tab} ", "reverse" if tab == self.tab else "role-muted") for tab in self.offered]
+        entitle(self, [(f" {self.name_shown} ", "bold"), *tabs], self._more_parts() if is_cut else [])
 
     def _more_parts(self) -> list[Part]:
         """In view 1 the pane has no scrollbar. Name the key that shows the lines that do not fit."""

@@ -25,11 +25,11 @@ from plasmatui.report.usual import slow
 from plasmatui.ui.context import Context
 from plasmatui.ui.lines import wrapped
 from plasmatui.ui.nodes import facts
-from plasmatui.ui.nodes.fault_lines import fault_lines
-from plasmatui.ui.nodes.remedies import way_out
+from plasmatui.ui.nodes.fault_lines import fault_lines, shows_step
+from plasmatui.ui.nodes.remedies import fix_key, label_of, step_for, step_lines
 from plasmatui.ui.operations.progress import last_work, parts_of
 
-ROOMY = 22
+ROOMY = 20
 """Lines from which on each stage of a boot and each step of an operation has its own."""
 EVENTS_LEAST = 4
 _BLANK = text_line()
@@ -40,15 +40,18 @@ def status_lines(
 ) -> list[TextLine]:
     """`size`: of the pane. `evidence`: show the log lines that prove findings and stages."""
     state, (width, height) = context.store.state(name), size
-    short, way = height < ROOMY and not evidence, way_out(context, name)
+    short = height < ROOMY and not evidence
+    step, key = step_for(context, (name,)), fix_key(context, name)
+    way = label_of(step, (name,)) if key else ""
     boot = boot_lines(context, boots, way, width, evidence, short=short) if boots else []
     of_boot = {finding.id for finding in boots[0].findings} if boots else set()
     found = fault_lines(context, name, without=of_boot, whole=evidence)
-    if found and way:
-        found.append(text_line((f"   {context.keymap.first('nodes.retry')}", "bold role-busy"), (f" {way}", "bold")))
     last = last_work(context.store, name)
     of_operations = [each for each in context.problems if each.operation and name in each.nodes]
-    found += [line for each in of_operations for line in _operation_lines(context, each, name)]
+    failures = [line for each in of_operations for line in _operation_lines(context, each, name)]
+    if not of_boot and not shows_step(context, name, of_boot):
+        failures[1:1] = step_lines(step, key) if failures or not state.operation else []
+    found += failures
     listed = {each.operation for each in of_operations}
     told = last is not None and (last[1].error in of_boot or last[0].number in listed)
     work = part_lines(context, name, short=short, cause=not told) if last is not None else []
@@ -65,7 +68,7 @@ def status_lines(
         repeats_fault = condition_of(state, None) in URGENT and judge(state).worst is not None and not state.in_rescue
         sections = [found, overview[1:] if repeats_fault else overview, work[:1], boot[:1] if short else boot]
     lines = [line for section in sections if section for line in (_BLANK, *section)][1:]
-    lines += _last_events(context, name, height - sum(len(wrapped(line, width - 1)) for line in lines) - 4)
+    lines += _last_events(context, name, height - sum(len(wrapped(line, width - 1)) for line in lines) - 3)
     return lines
 
 
@@ -77,6 +80,8 @@ def _operation_lines(context: Context, problem: Problem, name: str) -> list[Text
         return explained(context.glyphs, problem.finding, context.clock())
     failure = next(each for each in context.store.failed if each.number == problem.operation)
     own = finding_of([row for row in failure.nodes if row.node == name], failure.number, failure.end)
+    if name in failure.went_back:  # the advice was written before the rollback
+        own = replace(own, remedy="")
     head = text_line((f" {problem.subject} {problem.state} ", "bold role-error"), (problem.scope, ""), cut=True)
     return [head, *explained(context.glyphs, own, context.clock())]
 

@@ -1,28 +1,32 @@
-"""The whole rack in a few lines: counts by condition above the grid, and its health beside it."""
+"""The whole rack in a few lines: counts by condition for the top line, and its health and problems beside the grid."""
 
 from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable
+from itertools import zip_longest
 
+from msgspec.structs import replace
 from rich.cells import cell_len
 
 from plasmatui import units
-from plasmatui.model.event import OF_FINDINGS
 from plasmatui.model.facts import SystemKind, WorkloadFacts, total_load
 from plasmatui.model.health import PART_SILENCED, GroupState
 from plasmatui.model.judgement import judge
 from plasmatui.model.node import NodeState
 from plasmatui.model.parts import Verdict
-from plasmatui.model.words import Health, Lifecycle, Power, without_node
+from plasmatui.model.words import Health, Lifecycle, Power
 from plasmatui.report import glyphs
 from plasmatui.report.conditions import URGENT, Condition, sign_of, style_of
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import Part, TextLine, text_line
-from plasmatui.report.problems import Source
+from plasmatui.report.majority import QUORUM_LOST, voter_lines
+from plasmatui.report.problems import Problem, Source
 from plasmatui.report.standing import silenced_words
 from plasmatui.report.systems import revision_of, revisions
 from plasmatui.ui.context import Context
+from plasmatui.ui.lines import wrapped
+from plasmatui.ui.nodes.remedies import step_for, step_lines, step_of_problem
 
 _NAME = 11
 """Width of the first column beside the grid."""
@@ -30,48 +34,83 @@ _REVISIONS = 3
 _OURS = (SystemKind.NIXOS, SystemKind.INSTALLER)
 _PROBLEMS_LEAST = 4
 """Lines that problems get before any other row."""
-_EVENTS_LEAST = 6
-_ROOMY = 44
-"""Width from which on causes and events are shown."""
+_CAUSE_LINES = 2
+"""Most lines of a problem's cause in the box of problems."""
 
 
-def count_parts(glyph: Glyphs, conditions: Iterable[Condition], chosen: Condition | None, room: int) -> list[Part]:
+def count_parts(glyph: Glyphs, conditions: Iterable[Condition], room: int) -> list[Part]:
     """Return the number of nodes in each condition. If they do not fit, the calm ones lose their words first."""
     counts = Counter(conditions)
-    present = [each for each in Condition if counts[each] or each is chosen]
+    present = [each for each in Condition if counts[each]]
     parts: list[Part] = []
     for worded in range(len(present), -1, -1):
         parts = []
         for index, each in enumerate(present):
-            word = f" {each.words(counts[each])}" if index < worded or each is chosen else ""
-            style = f"reverse {style_of(each)}" if each is chosen else style_of(each) if each in URGENT else ""
-            parts += [(f" {sign_of(each, glyph)} ", style_of(each)), (f"{counts[each]}{word}", style), (" ", "")]
+            word = f" {each.words(counts[each])}" if index < worded else ""
+            style = style_of(each) if each in URGENT else ""
+            parts += [(f"  {sign_of(each, glyph)} ", style_of(each)), (f"{counts[each]}{word}", style)]
         if sum(cell_len(text) for text, _ in parts) <= room:
             break
     return parts
 
 
 def health_lines(context: Context, width: int, height: int) -> list[TextLine]:
-    """Return raft groups, services, workloads and systems, and below them the problems, the worst first. Rows make
-    room for the first problems, and those that do not fit are counted."""
-    problems = _problems(context, width)
+    """Return raft groups, services, workloads and systems. If they do not fit, those that are well go first."""
     lines = [_group(context.glyphs, group, width) for group in context.store.groups]
     lines += [*_services(context), *workload_lines(context, width)]
-    wanted = min(_PROBLEMS_LEAST, len(problems))
-    lines += _systems(context, height - len(lines) - wanted)
-    while lines and len(lines) + wanted > height:
+    lines += _systems(context, height - len(lines))
+    while len(lines) > height:
         well = [line for line in lines if line.parts[0][1] == "role-ok"]
         lines.remove((well or lines)[-1])
-    room = max(1, height - len(lines))
-    if len(problems) > room:
+    return lines
+
+
+def problem_lines(context: Context, width: int, height: int) -> list[TextLine]:
+    """Return the problems, the worst first. Spare lines explain them, and those that do not fit are counted."""
+    headlines = _headlines(context, width)
+    if context.problems and context.problems[0].key == QUORUM_LOST:
+        entry = [headlines[0], *_majority_lines(context, context.problems[0])]
+        if len(entry) + len(headlines[1:2]) <= height:
+            return entry + _fitted(context, headlines[1:], context.problems[1:], width, height - len(entry))
+    return _fitted(context, headlines, context.problems, width, height)
+
+
+def _majority_lines(context: Context, majority: Problem) -> list[TextLine]:
+    step = step_of_problem(context, majority)
+    keys = context.keymap.first("nodes.retry")
+    if step != step_for(context, (context.first_target(),)):  # the list of problems has it for any selection
+        keys = f"{context.keymap.first('global.problems')} F"
+    advice = [replace(line, cut=True) for line in step_lines(step, keys)[-1:]]
+    return [*voter_lines(majority, context.store.states), *advice]
+
+
+def _fitted(
+    context: Context, headlines: list[TextLine], problems: list[Problem], width: int, height: int
+) -> list[TextLine]:
+    if len(headlines) > height:
         key = context.keymap.first("global.problems")
-        rest = f" {len(problems) - room + 1} more problems" if room > 1 else f" {len(problems)} problems"
-        problems[room - 1 :] = [text_line((f" {key}", "bold role-busy"), (rest, ""))]
-    problems += _silenced(context)
-    if lines and len(problems) < room:
-        lines.append(text_line())
-    lines += problems[:room]
-    return lines + (_events(context, height - len(lines) - 1) if width >= _ROOMY else [])
+        rest = f" {len(headlines) - height + 1} more problems" if height > 1 else f" {len(headlines)} problems"
+        return [*headlines[: height - 1], text_line((f" {key}", "bold role-busy"), (rest, ""))]
+    silenced = _silenced(context)
+    spare = height - len(headlines) - len(silenced)
+    lines = []
+    for headline, problem in zip_longest(headlines, problems):
+        lines.append(headline)
+        if problem is not None and problem.state:
+            cause = wrapped(text_line((f"   {problem.finding.cause}", "role-muted"), hang=3), width)
+            if len(cause) <= min(spare, _CAUSE_LINES):
+                lines += cause
+                spare -= len(cause)
+    return [*lines, *silenced][:height]
+
+
+def summary_lines(context: Context, width: int, height: int) -> list[TextLine]:
+    """Return health and problems for one small box. The health makes room for the first problems."""
+    wanted = min(_PROBLEMS_LEAST, height, len(_headlines(context, width)))
+    if context.problems and context.problems[0].key == QUORUM_LOST:  # it says more than the rows of its groups
+        wanted = height
+    lines = health_lines(context, width, height - wanted)
+    return lines + problem_lines(context, width, max(1, height - len(lines)))
 
 
 def _silenced(context: Context) -> list[TextLine]:
@@ -116,27 +155,6 @@ def _systems(context: Context, room: int) -> list[TextLine]:
         parts: list[Part] = [(revision, style), (f" on {count}", "role-muted")]
         lines.append(_row((" ", ""), "", *parts) if index else _row(sign, "system", *parts))
     return lines
-
-
-def _events(context: Context, room: int) -> list[TextLine]:
-    """Return the last events of all nodes, if there is room to spare. A full list drops a quarter of its lines at
-    once, so that most events only add a line and move no other."""
-    events = context.store.events
-    if room < _EVENTS_LEAST or not events:
-        return []
-    first, step = events[-1].number - room + 1, max(1, room // 4)
-    shown = [event for event in list(events)[-room:] if event.number >= first + -first % step]
-    lines = [
-        text_line(
-            (f" {units.clock(event.wall, zone=False)} ", "role-muted"),
-            (f"{event.node} " if event.node else "", ""),
-            (without_node(event.text, event.node), "role-muted"),
-            cut=True,
-        )
-        for event in shown
-        if event.kind not in OF_FINDINGS
-    ]
-    return [text_line(), *lines]
 
 
 def _row(sign: Part, name: str, *parts: Part) -> TextLine:
@@ -195,12 +213,15 @@ def workload_lines(context: Context, width: int) -> list[TextLine]:
     return lines
 
 
-def _problems(context: Context, width: int) -> list[TextLine]:
+def _headlines(context: Context, width: int) -> list[TextLine]:
     lines = []
     day_ago = context.clock() - 24 * 3600
     for problem in context.problems:
         sign, style = problem.look(context.glyphs)
         who = problem.subject
+        if problem.key == QUORUM_LOST:
+            lines.append(text_line((f" {sign} {problem.state}  ", f"bold {style}"), (who, ""), cut=True))
+            continue
         if problem.source is Source.NODE and problem.nodes[1:] and len(who) + len(problem.state) + 5 >= width:
             who = f"{len(problem.nodes)} nodes"
         parts: list[Part] = [(f" {sign} ", style), (f"{who} ", "bold"), (problem.state, style)]
@@ -211,8 +232,8 @@ def _problems(context: Context, width: int) -> list[TextLine]:
                 parts.append((f"  {detail}", "role-muted"))
         if not problem.state:
             parts.append((problem.finding.cause, "role-muted"))
-        elif problem.condition is None and width >= _ROOMY + len(who):
-            parts.append((f"  {problem.finding.cause}", "role-muted"))
+        elif problem.scope:
+            parts.append((f" {problem.scope}", ""))
         lines.append(text_line(*parts, cut=True))
     if lines or any(group.health is not Health.OK for group in context.store.groups):
         return lines

@@ -4,16 +4,25 @@ from __future__ import annotations
 
 import contextlib
 from collections import deque
+from dataclasses import replace
+from itertools import islice
 from typing import TYPE_CHECKING
 
+from rich.cells import cell_len
+
+from plasmatui import units
 from plasmatui.client import EngineError, EngineUnreachableError
 from plasmatui.model.boot import LogFilter, LogLine, SignalKind
+from plasmatui.model.event import OF_FINDINGS
+from plasmatui.model.words import without_node
 from plasmatui.report.lines import TextLine, text_line
 from plasmatui.ui.context import context_of
 from plasmatui.ui.lines import LinesPane, shorter
+from plasmatui.ui.nodes.tiles import shows_stopped_boot
 from plasmatui.ui.screens.work import spawn
 from plasmatui.ui.state.log_feed import LogFeed
 from plasmatui.ui.terminal.pacing import in_background
+from plasmatui.ui.widgets.boxes import Frames, entitle
 
 if TYPE_CHECKING:
     from plasmatui.ui.logs.events import EventReader
@@ -24,6 +33,7 @@ KEPT, READ = 100, 300
 """Events in memory, and the newest lines that one update reads. In a flood, more would delay keys."""
 START_UP = 5.0
 """Seconds around the start of a server in which it describes its configuration."""
+TITLE = "DHCP · TFTP · HTTP"
 WANTED = LogFilter(kinds=("dhcp", "tftp", "http"))
 
 
@@ -60,12 +70,22 @@ class Tail(LinesPane, can_focus=False):
 
     def __init__(self, *, id: str | None = None) -> None:  # noqa: A002 - Textual's word
         super().__init__(id=id)
-        self.border_title = " DHCP · TFTP · HTTP "
+        self.is_idle = False
+        self._selected = ""
         self._events: deque[LogLine] = deque(maxlen=KEPT)
         self._feed: LogFeed | None = None
         self._reader: EventReader | None = None
         self._since = (0.0, 0.0)
         self._known: frozenset[int] = frozenset()
+
+    def on_mount(self) -> None:
+        entitle(self, [(f" {TITLE} ", "bold")])
+
+    def keep_error_of(self, node: str) -> None:
+        """While this node's boot has stopped, the lines of other machines do not push its last error out."""
+        if node != self._selected:
+            self._selected = node
+            self.redraw()
 
     def open(self) -> None:
         """Follow the logs. Start again after a new connection, or for another moment."""
@@ -121,19 +141,41 @@ class Tail(LinesPane, can_focus=False):
 
         width, height = self.size
         in_order = sorted(self._events, key=lambda line: line.wall)
-        events = _without_repeats(_without_start_up(in_order))[-max(1, height) :]
+        events = self._last(_without_repeats(_without_start_up(in_order)), max(1, height))
         name = max((len(line.node) or 1 for line, _ in events), default=1)
         look = Look(millis=False, narrow=True, width=width, name=name)
-        lines = [
-            shorter(TextLine((*line_parts(line, look, ""), (f" {count}x" * (count > 1), "role-muted"))), width)
-            for line, count in events
-        ]
-        self.set_lines(lines or [shorter(text_line((f" {self._why_empty()}", "role-muted")), width)])
+        lines = []
+        for line, count in events:
+            shown = TextLine((*line_parts(line, look, ""), (f" {count}x" * (count > 1), "role-muted")))
+            if not line.node and cell_len(shown.plain) > width:  # an unknown machine's MAC says more than the time
+                shown = TextLine((*line_parts(line, replace(look, stamps="none", node=False), ""), shown.parts[-1]))
+            lines.append(shorter(shown, width))
+        self.is_idle = not lines
+        entitle(self, [(f" {TITLE} ", "bold"), ("idle " if self.is_idle else "", "role-muted")])
+        self.set_lines(lines or [shorter(line, width) for line in self._instead(height)])
 
-    def _why_empty(self) -> str:
+    def _last(self, events: list[tuple[LogLine, int]], room: int) -> list[tuple[LogLine, int]]:
+        if shows_stopped_boot(context_of(self).store.state(self._selected)):
+            errors = [each for each in events if each[0].node == self._selected and each[0].severity]
+            if errors and errors[-1] not in events[-room:]:
+                return [errors[-1], *events[len(events) - room + 1 :]]
+        return events[-room:]
+
+    def _instead(self, room: int) -> list[TextLine]:
+        """Return why the servers cannot be heard. If they are only idle, the room is for the rack's last events."""
         store = context_of(self).store
         sources = [source for source in store.sources.values() if source.kind in WANTED.kinds]
         if not sources and store.past is None:
-            return "The inventory names no logs: add `logs` to see them."
-        broken = next((source for source in sources if source.status != "running"), None)
-        return f"{broken.name}: {broken.message}" if broken else "No machine has asked for anything."
+            return [text_line((" The inventory names no logs: add `logs`.", "role-muted"))]
+        if broken := next((source for source in sources if source.status != "running"), None):
+            return [text_line((f" {broken.name}: {broken.message}", "role-muted"))]
+        if not isinstance(self.parent, Frames):  # view 6 has the events beside it
+            return []
+        newest = (event for event in reversed(store.events) if event.kind not in OF_FINDINGS)
+        return [
+            text_line(
+                (f" {units.clock(event.wall, zone=False)} {event.node} ".rstrip(), "role-muted"),
+                (f" {without_node(event.text, event.node)}", "role-muted"),
+            )
+            for event in reversed(list(islice(newest, room)))
+        ]

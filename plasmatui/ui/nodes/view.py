@@ -4,23 +4,23 @@ of the boot servers."""
 from __future__ import annotations
 
 import time
-from collections import Counter
 from collections.abc import Collection, Mapping
 from pathlib import Path
 
 from textual.app import ComposeResult
-from textual.containers import Horizontal
+from textual.geometry import Region
 from textual.timer import Timer
+from textual.widget import Widget
 
-from plasmatui.report.conditions import URGENT, Condition, Work, condition_of, sign_of
+from plasmatui.report.conditions import URGENT, Condition, Work, condition_of
 from plasmatui.report.lines import Part, text_line
 from plasmatui.report.systems import revision_of
-from plasmatui.ui.lines import Clicked, Line, LinesPane
+from plasmatui.ui.lines import LinesPane
 from plasmatui.ui.nodes import columns
 from plasmatui.ui.nodes.faces import face_of
 from plasmatui.ui.nodes.panes import Panes
-from plasmatui.ui.nodes.room import NARROWEST, WIDE
-from plasmatui.ui.nodes.summary import count_parts, health_lines
+from plasmatui.ui.nodes.room import HIGH, PANES_LEAST, TALL, WIDE, Room, Wishes, divide, is_wide, room_for_nodes
+from plasmatui.ui.nodes.summary import health_lines, problem_lines, summary_lines
 from plasmatui.ui.nodes.table import Table
 from plasmatui.ui.noengine import no_engine_lines
 from plasmatui.ui.screens.filtering import FilteringView
@@ -29,24 +29,14 @@ from plasmatui.ui.state.filter import Filter
 from plasmatui.ui.state.keeping import Kept, usable_order
 from plasmatui.ui.state.store import Dirt, Topic
 from plasmatui.ui.terminal.pacing import in_background
+from plasmatui.ui.widgets.boxes import Frames
 from plasmatui.ui.widgets.cell_grid import CellGrid, Face
 from plasmatui.ui.widgets.cell_layout import Group, arrange
 from plasmatui.ui.widgets.grid import NodeGrid
 
 GROUPINGS = ("rack", "profile", "state", "system")
-PANE_LEAST = 20
-"""Terminal height in lines below which there are only the nodes."""
-PANE_SHORTEST = 6
-SIDE_LEAST, SIDE_MOST, SIDE_LINES = 29, 90, 8
-"""Width of the health pane, and its fewest lines."""
-LOW, LOW_GRID = 30, 5
-"""On a terminal with fewer lines, the grid gets only so many if every node keeps its name or number in them."""
-TALL = 48
-"""Terminal height from which on cards have a third line."""
-ROOMY = 150
-"""Columns from which on the health pane has a quarter."""
-AROUND, KEPT_FREE = 4, 2
-"""Lines of the bars and the counts, and those that running operations may take."""
+LOW_GRID = 5
+"""Lines that the grid tries to do with in the compact layout, as long as every node keeps its name or number."""
 FEW = 100
 """Nodes up to which the health pane follows each change at once."""
 TICK = 1.0
@@ -64,6 +54,7 @@ class NodesView(FilteringView):
     """Order, cursor and marks are those of `grid`, the table, also while `cells` is shown in its place."""
 
     SCOPE = "nodes"
+    SHOWS_CURSOR = True
 
     def __init__(self, *, id: str | None = None) -> None:  # noqa: A002 - Textual's word
         super().__init__(id=id)
@@ -81,11 +72,12 @@ class NodesView(FilteringView):
         self._order: list[str] = []
         self._groups: list[Group] = []
         self._room = (0, 0)
+        self._boxes = Room(Region())
         self._zoomed = False
         self._steered = False
         self._summary_due = False
         self._moved_at = 0.0
-        self._started, self._led_to = 0, ""
+        self._started = 0
         self._detail_timer: Timer | None = None
 
     def compose(self) -> ComposeResult:
@@ -93,17 +85,16 @@ class NodesView(FilteringView):
         self.grid = self.table.grid
         self.grid.display = False
         self.cells = CellGrid(self._face, self.context.glyphs, id="cells")
-        self.counts = Line(id="counts")
-        self.health = LinesPane(wrap=True, id="health-beside")
-        self.health.can_focus = False
+        self.health = LinesPane(wrap=True, id="health-box")
+        self.problems = LinesPane(wrap=True, id="problems-box")
+        self.health.can_focus = self.problems.can_focus = False
         self.unknown = LinesPane(wrap=True, id="unknown")
-        self.top = Horizontal(self.cells, self.grid, self.health, id="top")
-        self.panes = Panes(self.conditions, id="below")
+        self.panes = Panes(self.conditions)
         self.detail = self.panes.detail
+        contents = (self.cells, self.grid, self.health, self.problems, self.detail, self.panes.console, self.panes.tail)
+        self.frames = Frames(*contents, id="boxes")
         yield self.unknown
-        yield self.counts
-        yield self.top
-        yield self.panes
+        yield self.frames
 
     def on_mount(self) -> None:
         self.set_interval(TICK, self._tick, name="times")
@@ -116,8 +107,22 @@ class NodesView(FilteringView):
         (self.grid if self.as_table else self.cells).focus()
 
     def shown(self) -> None:
+        selected = self.context.current
+        self._started = self.context.started
         super().shown()
+        self._come_to(selected)
         self._show_panes()
+
+    def _come_to(self, name: str) -> None:
+        """Put the cursor on the node that was selected in another view. A filter that would hide it ends."""
+        if name not in self.context.store.nodes:
+            return
+        if name not in self._order:
+            self.filter, self.only_condition = Filter(), None
+            self.only_problems = self.only_marked = False
+            self._arrange()
+        self._steered = self._steered or name != self.grid.cursor_key
+        self._go(name)
 
     def hidden(self) -> None:
         super().hidden()
@@ -139,74 +144,68 @@ class NodesView(FilteringView):
         self.pane_wanted, self.as_table = kept.pane is not False, kept.table
         self.grouping = kept.grouping if kept.grouping in GROUPINGS else GROUPINGS[0]
         self._set_nodes()
-        self.grid.move_to(kept.node)
+        self._go(kept.node)
         if self.is_in_sight:
             self.focus_view()
 
     # Room
 
     def _share(self) -> None:
-        """Give the nodes the lines that they need, up to about half, and the panes the rest. Filters and changing
-        states move no pane."""
+        """Place the boxes. Filters, the cursor and changing states move none."""
         width, height = self.app.size
-        lines = height - AROUND
-        panes = self.pane_wanted and height >= PANE_LEAST
-        side = max(SIDE_LEAST, width // 4 * (width >= ROOMY)) if width >= WIDE and not self.as_table else 0
-        most = lines - KEPT_FREE
-        if panes:
-            most = (
-                lines // 4
-                if self._zoomed
-                else min(most - PANE_SHORTEST, lines * (45 if width >= WIDE and not self.as_table else 60) // 100)
-            )
-        names = list(self.context.store.nodes)
-        needed, left = len(names) + 1, width
-        groups = self._grouped(names, "rack" if self.grouping == "state" else self.grouping)
-        if panes and (compact := self._compact_lines(groups, min(most, LOW_GRID) if height < LOW else most)):
-            side, needed, left = SIDE_LEAST, compact, width - SIDE_LEAST
-        elif not self.as_table:
-            whole = arrange(
-                groups,
-                width - side,
-                most,
-                tall=height >= TALL,
-            )
-            free = 0 if whole.shape.is_card or (side and self.grouping == "state") else width - whole.width - 1
-            side = min(SIDE_MOST, max(side, free)) if side or free >= SIDE_LEAST else 0
-            needed, left = (
-                max(whole.height + 1, SIDE_LINES if side else 0, most * (self.grouping == "state")),
-                width - side,
-            )
-        top = min(needed, most) if panes else most
-        self._room = (left, top)
-        self.cells.display, self.grid.display, self.health.display = not self.as_table, self.as_table, bool(side)
-        self.health.styles.width = side
-        self.top.styles.height = top if panes else "1fr"
-        self.panes.display = panes
-        self.panes.share(width, lines - top)
+        wishes = Wishes(self.as_table, self.pane_wanted, self._zoomed, self.detail.evidence)
+        room = self._boxes = divide(
+            width, height, wishes, self._lines_for_nodes(*room_for_nodes(width, height, wishes))
+        )
+        self._room = (room.nodes.width - 2, room.nodes.height - 2)
+        wanted: dict[Widget, Region | None] = {
+            self.grid if self.as_table else self.cells: room.nodes,
+            self.health: room.health,
+            self.problems: room.problems,
+            self.detail: room.node,
+            self.panes.console: room.console,
+            self.panes.tail: room.logs,
+        }
+        self.frames.place(_cut_off(wanted, self.size.height or height))
+        self.detail.offer_console(not (is_wide(width, height) and self.panes.console.display))
         self._place()
         self._summarise()
         self._show_panes()
 
-    def _compact_lines(self, groups: list[Group], most: int) -> int:
-        """On a small terminal, return the lines for the grid with the health beside it. Return 0 if that would leave
-        only a sign of each node."""
-        width, height = self.app.size
-        if self.as_table or self.grouping == "state" or width < NARROWEST or (width >= WIDE and height >= LOW):
-            return 0
-        most = min(most, (height - AROUND) // 3)
-        layout = arrange(groups, width - SIDE_LEAST, most, tall=False)
-        return 0 if layout.shape.is_sign or layout.height > most else max(layout.height, min(most, SIDE_LINES))
+    def _lines_for_nodes(self, columns: int, most: int) -> int:
+        names = list(self.context.store.nodes)
+        if self.as_table:
+            return len(names) + 1
+        if self.grouping in ("state", "system") or is_wide(*self.app.size):  # such groups come and go
+            return most
+        groups = self._grouped(names, self.grouping)
+        lines = min(most, LOW_GRID) if self.app.size.height < HIGH else most * 2 // 3
+        low = arrange(groups, columns, lines, tall=False)
+        if low.shape.is_sign:
+            return arrange(groups, columns, most, tall=False).height
+        return low.height
 
     def _place(self) -> None:
         if self.as_table:
-            self.table.lay_out(self.app.size.width)
+            self.table.lay_out(self._room[0])
         else:
             self.cells.set_layout(arrange(self._groups, *self._room, tall=self.app.size.height >= TALL))
+
+    def notice_room(self) -> Region | None:
+        """Notices stand over the logs, and in the compact layout also over the console."""
+        logs, console = self.frames.boxes.get(self.panes.tail), self.frames.boxes.get(self.panes.console)
+        if logs is None or console is None:
+            return None
+        return logs.union(console) if logs.y == console.y else logs
+
+    @property
+    def lists_problems(self) -> bool:
+        return self.problems.display
 
     def _show_panes(self) -> None:
         """The first frame does not wait for them."""
         self._detail_timer = None
+        self._summary_due = True  # the key for a lost majority depends on the selection
         if self.is_in_sight and self.panes.display and self.context.drawn:
             self.panes.show(self.grid.cursor_key or "")
         else:
@@ -232,7 +231,7 @@ class NodesView(FilteringView):
         changed = self._judge(names)
         if Topic.NODES in dirt.topics:
             self._set_nodes()
-        elif names:
+        elif names or (self.filter and Topic.HEALTH in dirt.topics):
             by_state = not self.as_table and (self.grouping == "system" or (changed and self.grouping == "state"))
             if by_state or self.table.order_by != "node" or self.filter or self.only_problems or self.only_condition:
                 self._arrange()
@@ -241,8 +240,8 @@ class NodesView(FilteringView):
         self.cells.renew(names)
         self._summary_due = True
         of_all = not dirt.topics.isdisjoint((Topic.HEALTH, Topic.FAILED, Topic.NOTICES))
-        if changed or of_all:
-            self._summarise(health=of_all or len(self.conditions) <= FEW)
+        if of_all or (changed and len(self.conditions) <= FEW):
+            self._summarise()
         self.panes.update(dirt, conditions_changed=changed)
         if changed:  # the footer depends on the conditions, and the timer of the bars may have run before ours
             self.refresh_bars()
@@ -256,7 +255,6 @@ class NodesView(FilteringView):
             ordered = {node.node for node in record.nodes} if record is not None else set()
             listed = [name for name in self._order if name in ordered]
             if listed and self.grid.cursor_key not in ordered:
-                self._led_to = listed[0]
                 self._go(listed[0])
 
     def _look_at_work(self) -> frozenset[str]:
@@ -292,26 +290,34 @@ class NodesView(FilteringView):
             self.table.update(self.grid.in_sight())
         elif self.cells.cells.shape.is_card:
             self.cells.renew(self._order)
-        self.panes.tiles.retitle(self.conditions)
+        self.panes.console.redraw()
 
-    def _summarise(self, *, health: bool = True) -> None:
-        """Update the counts, and with `health` everything else that concerns all nodes."""
-        first, width = self.context.keymap.first, self.app.size.width
-        hints: list[Part] = [
-            (f" {first('nodes.table')}", "bold role-busy"),
-            (" grid " if self.as_table else " table ", "role-muted"),
-        ]
-        if not self.as_table and width >= WIDE:
-            hints[:0] = [(f" {first('nodes.group')}", "bold role-busy"), (f" by {self.grouping} ", "role-muted")]
-        room = width - sum(len(text) for text, _ in hints)
-        self.counts.say(count_parts(self.context.glyphs, self.conditions.values(), self.only_condition, room), hints)
-        if not health:
-            return
+    def _summarise(self) -> None:
+        """Update what concerns all nodes."""
         self._summary_due = False
+        self._entitle()
         if self.as_table:
-            self.table.lay_out(width)
-        elif self.health.display:
-            self.health.set_lines(health_lines(self.context, width - self._room[0] - 1, self._room[1])[: self._room[1]])
+            self.table.lay_out(self._room[0])
+        health, problems = self.frames.boxes.get(self.health), self.frames.boxes.get(self.problems)
+        if health is not None:
+            lines_of = summary_lines if problems is None else health_lines
+            self.health.set_lines(lines_of(self.context, health.width - 2, health.height - 2))
+        if problems is not None:
+            self.problems.set_lines(problem_lines(self.context, problems.width - 3, problems.height - 2))
+
+    def _entitle(self) -> None:
+        first = self.context.keymap.first
+        hints: list[Part] = []
+        if not self.as_table and self.app.size.width >= WIDE:
+            hints += [(f" {first('nodes.group')}", "bold role-busy"), (f" by {self.grouping} ", "role-muted")]
+        other_form = " grid " if self.as_table else " table "
+        hints += [(f" {first('nodes.table')}", "bold role-busy"), (other_form, "role-muted")]
+        self.frames.entitle(self.grid if self.as_table else self.cells, [(" Nodes ", "bold")], hints)
+        whole_list: list[Part] = []
+        if self.context.problems:
+            whole_list = [(f" {first('global.problems')}", "bold role-busy"), (" list ", "role-muted")]
+        self.frames.entitle(self.health, [(" Health ", "bold")], [] if self.lists_problems else whole_list)
+        self.frames.entitle(self.problems, [(" Problems ", "bold")], whole_list)
 
     def _face(self, name: str, card: bool) -> Face:
         return face_of(self.context, name, self.conditions.get(name, Condition.UNKNOWN), card=card)
@@ -367,8 +373,9 @@ class NodesView(FilteringView):
         self._mark_range()
         context.marks = self.grid.marks
         context.hidden = context.marks.difference(self._order) if context.marks else frozenset()
-        context.current = self.grid.cursor_key or ""
-        self.cells.point(context.current, context.marks)
+        if self.is_in_sight or context.current not in context.store.nodes:  # else another view has the cursor
+            context.current = self.grid.cursor_key or ""
+        self.cells.point(self.grid.cursor_key or "", context.marks)
 
     def crumbs(self) -> list[Part]:
         context = self.context
@@ -383,13 +390,10 @@ class NodesView(FilteringView):
             parts += [("  evidence", "bold"), ("  esc", "bold role-busy"), (" less", "")]
         if self.only_problems:
             parts.append(("  problems only", "role-warning"))
-        if not self._order and context.store.nodes:
+        if len(self._order) != len(context.store.nodes) and not self._shows_evidence:
             parts += [("  esc", "bold role-busy"), (" show more", "")]
-        if context.marks:
-            hidden = f" ({len(context.hidden)} hidden)" if context.hidden else ""
-            parts.append((f"  {len(context.marks)} marked{hidden}", "bold role-mark"))
         if self.only_marked:
-            parts.append((" only", "bold role-mark"))
+            parts.append(("  marked only", "role-warning"))
         if self.range_from:
             parts.append((f"  range from {self.range_from}: move, then an order or v", "role-mark"))
         return parts
@@ -398,20 +402,11 @@ class NodesView(FilteringView):
         """Show only the nodes in the next condition that any has; after the last one, all."""
         present = {*self.conditions.values(), self.only_condition}
         choices = [None, *(each for each in Condition if each in present)]
-        self._only(choices[(choices.index(self.only_condition) + step) % len(choices)])
+        self.show_only(choices[(choices.index(self.only_condition) + step) % len(choices)])
 
-    def _only(self, condition: Condition | None) -> None:
+    def show_only(self, condition: Condition | None) -> None:
         self.only_condition = condition
         self._arrange()
-        self._summarise(health=False)
-
-    def on_clicked(self, event: Clicked) -> None:
-        """A click on a count shows only those nodes, or all again."""
-        counts = Counter(self.conditions.values())
-        for each in Condition:
-            if event.text in (sign_of(each, self.context.glyphs), f"{counts[each]} {each.words(counts[each])}"):
-                event.stop()
-                self._only(None if each is self.only_condition else each)
 
     def action_table(self) -> None:
         self.as_table = not self.as_table
@@ -435,7 +430,7 @@ class NodesView(FilteringView):
             if ids is not None:
                 self._use_columns(ids, everything=False)
 
-        self.table.lay_out(self.app.size.width)
+        self.table.lay_out(self._room[0])
         self.app.push_screen(ColumnsDialog(tuple(field.id for field in self.table.fields)), chosen)
 
     def action_wide(self) -> None:
@@ -473,8 +468,6 @@ class NodesView(FilteringView):
     def on_node_grid_cursor_moved(self, event: NodeGrid.CursorMoved) -> None:
         event.stop()
         self._remember()
-        if self.grid.cursor_key != self._led_to:
-            self.context.ordered = ()
         self._moved_at = time.monotonic()
         if self._detail_timer is not None:
             self._detail_timer.stop()
@@ -515,6 +508,8 @@ class NodesView(FilteringView):
 
     def _go(self, name: str) -> None:
         self.grid.move_to(name)
+        if name == self.grid.cursor_key:
+            self.context.current = name
         self._remember()  # at once: the next key may be an order
 
     def action_open(self) -> None:
@@ -628,7 +623,7 @@ class NodesView(FilteringView):
         """Write the table, also while the grid is shown."""
         from plasmatui.ui.terminal.outside import shown_text, write_text
 
-        self.table.lay_out(self.app.size.width)
+        self.table.lay_out(self._room[0])
         await write_text(shown_text(self) if self.as_table else f"{self.grid.text}\n\n{shown_text(self)}")(path)
 
     # The panes
@@ -642,8 +637,8 @@ class NodesView(FilteringView):
         )
 
     def action_pane(self) -> None:
-        if self.app.size.height < PANE_LEAST:
-            self.tell(f"the panes need {PANE_LEAST} lines; enter opens the node in full", "warning")
+        if self.app.size.height < PANES_LEAST:
+            self.tell(f"the panes need {PANES_LEAST} lines; enter opens the node in full", "warning")
             return
         self.pane_wanted = not self.pane_wanted
         self._share()
@@ -657,12 +652,12 @@ class NodesView(FilteringView):
             self.action_pane()
         if self.panes.display:
             self.detail.toggle_evidence()
-            self._show_panes()
+            self._share()
 
     def file_shown(self) -> tuple[Path, int] | None:
         from plasmatui.ui.commands.outside import inventory_place
 
-        return inventory_place(self.context, self.copy_source())
+        return inventory_place(self.context, self.context.current)
 
     def ask_again(self) -> bool:
         return self.panes.display and not self.context.marks and self.detail.ask_again()
@@ -682,7 +677,7 @@ class NodesView(FilteringView):
         elif self.filter:
             self._use(Filter())
         elif self.only_condition is not None:
-            self._only(None)
+            self.show_only(None)
         elif self.only_problems:
             self.action_problems_only()
         elif self.only_marked:
@@ -692,3 +687,16 @@ class NodesView(FilteringView):
         else:
             return False
         return True
+
+
+def _cut_off(boxes: Mapping[Widget, Region | None], lines: int) -> dict[Widget, Region]:
+    """Return the boxes within so many lines. Running operations take theirs from the lowest boxes alone."""
+    shown = {content: box for content, box in boxes.items() if box is not None and box.y + 3 <= lines}
+    end = min(lines, max((box.bottom for box in boxes.values() if box is not None), default=0))
+
+    def is_lowest(box: Region) -> bool:
+        return not any(
+            other.y > box.y and other.x < box.right - 1 and box.x < other.right - 1 for other in shown.values()
+        )
+
+    return {content: box._replace(height=end - box.y) if is_lowest(box) else box for content, box in shown.items()}

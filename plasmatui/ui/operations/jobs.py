@@ -1,5 +1,5 @@
-"""The bar of running operations: one line for each of the most urgent ones, in every view. A pending plan and the
-newest failed operation have a line there, too."""
+"""The bar of running operations: one line for each of the most urgent ones, in every view. A pending plan has a
+line there, too."""
 
 from __future__ import annotations
 
@@ -22,10 +22,8 @@ from plasmatui.report.operation import (
     watches_boot,
 )
 from plasmatui.report.pipeline import outlook
-from plasmatui.report.problems import Source
 from plasmatui.report.usual import slow
 from plasmatui.ui.context import Context
-from plasmatui.ui.nodes.remedies import operation_to_retry
 
 JOBS_SHOWN = 2
 CELLS = 10
@@ -78,18 +76,6 @@ def pending_lines(context: Context) -> list[tuple[list[Part], list[Part]]]:
         left = [(f" {title} ", "bold role-busy"), (state, "")]
         keys = _keys((first("global.operations"), "output"), (first("nodes.cancel"), "cancel"))
     return [(left, [(f"  and {len(plans) - 1} more" if plans[1:] else "", "role-muted"), *keys])]
-
-
-def failed_lines(context: Context, node: str) -> list[tuple[list[Part], list[Part]]]:
-    """Return the line of the newest failed operation. `node`: the one that the retry key is for."""
-    problem = next((each for each in context.problems if each.source is Source.FAILED), None)
-    if problem is None:
-        return []
-    first = context.keymap.first
-    retries = operation_to_retry(context, node) == problem.operation
-    keys = _keys((first("nodes.retry") * retries, "retry"), (first("global.problems"), "why"))
-    head: Part = (f" {context.glyphs['error']} {problem.subject} {problem.state} ", "bold role-error")
-    return [([head, (problem.scope, ""), (f": {problem.finding.cause}", "role-muted")], keys)]
 
 
 def _keys(*named: tuple[str, str]) -> list[Part]:

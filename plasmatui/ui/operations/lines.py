@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from plasmatui import units
+from plasmatui.model.next_step import Run
 from plasmatui.model.node import Finding
 from plasmatui.model.operation import NodeRecord, OperationRecord
 from plasmatui.model.step import Phase
@@ -18,11 +19,14 @@ from plasmatui.report.lines import Part, TextLine, text_line
 from plasmatui.report.operation import counts, is_held, order_text
 from plasmatui.report.pipeline import Row
 from plasmatui.ui.context import Context
+from plasmatui.ui.nodes.remedies import RETRY, step_for, step_lines
 from plasmatui.ui.operations.jobs import bar_parts
 from plasmatui.ui.widgets.drawing import fit
 
 NARROW = 100
 """Screen width in columns below which optional words are left out."""
+LOG_LINES = 10
+"""Lines of evidence below a failure, such as the end of a failed unit's journal."""
 FEWEST_ROWS = 3
 """Rows that an operation may have before its nodes share any."""
 
@@ -162,8 +166,9 @@ def about_lines(context: Context, record: OperationRecord, node: NodeRecord) -> 
     if node.state is OperationState.FAILED:
         remedy = report.remedy(record, node)
         evidence = tuple(line for line in node.evidence if line not in node.message)
-        found = Finding(node.error or "failed", Severity.ERROR, report.reason(node), remedy, record.begin, evidence)
-        return finding_lines(context.glyphs, found)
+        found = Finding(node.error or "failed", Severity.ERROR, report.reason(node), remedy, record.begin)
+        log = [text_line((f"   {context.glyphs['sep']} ", "role-muted"), (line, ""), cut=True) for line in evidence]
+        return [*finding_lines(context.glyphs, found), *_next_step(context, record, node), *log[-LOG_LINES:]]
     if node.question:
         key = context.keymap.first("operations.answer")
         return [
@@ -172,3 +177,11 @@ def about_lines(context: Context, record: OperationRecord, node: NodeRecord) -> 
         ]
     outcome = report.outcome(context.glyphs, node)
     return [text_line((" ", ""), *outcome, hang=3)] if outcome else []
+
+
+def _next_step(context: Context, record: OperationRecord, node: NodeRecord) -> list[TextLine]:
+    """Return what follows a failure that is still open. The key line already offers its retry."""
+    if all(failure.number != record.number for failure in context.store.failed):
+        return []
+    step = step_for(context, (node.node,))
+    return [] if isinstance(step, Run) and step.name == RETRY else step_lines(step, key="")

@@ -17,8 +17,10 @@ from plasmatui.report import pipeline
 from plasmatui.report.lines import Part, TextLine, text_line
 from plasmatui.report.operation import asks, by_urgency, counts, foremost, is_held, steps, watches_boot
 from plasmatui.report.pipeline import Row
+from plasmatui.ui.advice import with_keys
 from plasmatui.ui.console.tile import Tile
 from plasmatui.ui.lines import Line, LinesPane
+from plasmatui.ui.nodes.room import BARS
 from plasmatui.ui.operations.lines import Opened, about_lines, key_of, operation_lines, parse_key
 from plasmatui.ui.operations.log_panel import OperationLogPanel
 from plasmatui.ui.operations.output import StepOutput
@@ -26,33 +28,25 @@ from plasmatui.ui.operations.plan_output import PlanOutput
 from plasmatui.ui.prompt import PromptUse
 from plasmatui.ui.screens.base import View
 from plasmatui.ui.screens.messages import (
-    ConsolesRequested,
     NodeRequested,
     OperationRequested,
     PendingRequested,
     PromptRequested,
 )
 from plasmatui.ui.state.store import AUDIT_KEPT, OPERATIONS_KEPT, Dirt, Topic
+from plasmatui.ui.widgets.boxes import BORDER, CLOSED, Box, title_parts
 
 TICK = 1.0
 """Seconds between two updates of the duration of running steps."""
 
-AROUND = 4
-"""Lines of the screen outside of the list and the cell below it."""
-
 LIST_SHARE = 0.55
-"""Of these lines, the list takes at most this part."""
-
-ROOMY = 22
-"""Lines below the list from which on a failure leaves room for the times of the other nodes."""
+"""The part of the view that the list takes at most."""
 
 BOOT_STEPS = 2
 """Steps above the console of a node that boots."""
 
 LOG_DELAY = 0.2
 """Seconds that the cursor must rest before the engine is asked for what it selects."""
-
-"""Past operations to fetch."""
 
 
 class OperationsView(View):
@@ -81,7 +75,9 @@ class OperationsView(View):
         self._asked: set[int] = set()
         self._fetched = -1.0
         self._resting: Timer | None = None
-        yield from (self.pane, self.title, self.about, self.output, self.tile.console, self.log_panel)
+        self.cell = Box("", self.about, self.output, self.tile.console, self.log_panel, id="opcell")
+        self.list_box = Box("Operations", self.pane, id="oplist-box")
+        yield from (self.list_box, self.title, self.cell)
         self.plan_output = PlanOutput()
         yield self.plan_output
 
@@ -158,18 +154,23 @@ class OperationsView(View):
 
     def _redraw(self, cursor: str = "") -> None:
         """`cursor`: the line to select instead of the present one."""
-        most = int((self.app.size.height - AROUND) * LIST_SHARE)
+        most = int((self._lines) * LIST_SHARE)
         operations = self.context.store.operations
         self._rows = self.opened.rows(operations, most - min(2, len(operations) - 1))
         cursor = self._keep(cursor or self.pane.cursor)
         row = self._row(cursor)
         chosen = (row, self._phase or pipeline.current(row.nodes[0])) if row is not None else None
-        self.pane.set_lines(operation_lines(self.context, self._rows, chosen, self.app.size.width))
+        self.pane.set_lines(operation_lines(self.context, self._rows, chosen, self.inner_width))
         if cursor != self.pane.cursor:
             self.pane.choose(cursor)
         self._fit(most)
         self._explain()
         self.refresh_bars()
+
+    @property
+    def _lines(self) -> int:
+        """Return the lines that the list and the cell share."""
+        return self.app.size.height - BARS - 2 * self.box_lines
 
     def _keep(self, cursor: str) -> str:
         """Return the line to select: that of the user, else the last order of this screen, else the most urgent."""
@@ -192,7 +193,9 @@ class OperationsView(View):
         """Leave what the list does not need to the cell. Shared rows come and go, so they get all room at once."""
         shared = any(row.nodes[1:] for each in self.context.store.running for row in self._rows.get(each.number, ()))
         self._height = most if shared else len(self.pane.lines)
-        self.pane.styles.height = min(self._height, most) if self.context.store.operations else "1fr"
+        has_operations = bool(self.context.store.operations)
+        self.list_box.styles.height = min(self._height, most) + self.box_lines if has_operations else "1fr"
+        self.title.display = self.cell.display = has_operations
 
     def _explain(self) -> None:
         """Show the selected cell."""
@@ -205,12 +208,10 @@ class OperationsView(View):
             self.about.display = False
             self._close_cell()
             return
-        phase, rows = self._phase or pipeline.current(node), self.app.size.height - AROUND
+        phase, rows = self._phase or pipeline.current(node), self._lines
         below = rows - min(self._height, int(rows * LIST_SHARE))
-        self.title.say(self._title(node, phase), self._keys())
-        self.about.set_lines(
-            self._commands(record, node, phase) if self.in_commands else self._about(record, node, below)
-        )
+        self.title.say(self._title(node, phase))
+        self.about.set_lines(self._commands(record, node, phase) if self.in_commands else self._about(record, node))
         self.about.display = bool(self.about.lines) and not self.in_log
         most = below if node.state is OperationState.DONE else max(4, below - 4)
         self.about.styles.height = "1fr" if self.in_commands else min(len(self.about.lines), most)
@@ -257,17 +258,17 @@ class OperationsView(View):
         assert isinstance(reply, wire.Audit)
         self.context.store.remember_audit(reply.lines)
 
-    def _about(self, record: OperationRecord, node: NodeRecord, room: int) -> list[TextLine]:
-        """Explain the node. Where the time went follows if it is done, or if there is `room` beside its failure."""
+    def _about(self, record: OperationRecord, node: NodeRecord) -> list[TextLine]:
+        """Explain the node. Where the time went follows only if it is done: a failure needs the room for its log."""
         row = self._row(self.pane.cursor) if parse_key(self.pane.cursor)[1] else None
-        lines = about_lines(self.context, record, node)
-        if self._phase is None and (node.state is OperationState.DONE or (record.state.ended and room >= ROOMY)):
+        lines = with_keys(self.context, about_lines(self.context, record, node), node.node)
+        if self._phase is None and node.state is OperationState.DONE:
             return [*lines, *self._times(row.nodes if row is not None else record.nodes)]
         return lines
 
     def _times(self, nodes: tuple[NodeRecord, ...]) -> list[TextLine]:
         done = [node for node in nodes if node.state is OperationState.DONE]
-        chart = pipeline.time_chart(self.context.glyphs, done, self.app.size.width)
+        chart = pipeline.time_chart(self.context.glyphs, done, self.inner_width)
         whose = f"  median of {len(done)} nodes" if done[1:] else ""
         return (
             [text_line((" Where the time went", "bold"), (whose, "role-muted")), *chart, text_line()]
@@ -276,10 +277,10 @@ class OperationsView(View):
         )
 
     def _title(self, node: NodeRecord, phase: Phase | None) -> list[Part]:
-        rule = self.context.glyphs["line"]
-        parts: list[Part] = [(f"{rule} ", "role-muted"), (f"{node.node} ", "bold"), (f" {phase} " if phase else "", "")]
-        rest = self.app.size.width - sum(len(text) for text, _ in (*parts, *self._keys()))
-        return [*parts, (rule * rest, "role-muted")]
+        """Return the top border of the cell. It is a line of its own, so that its keys can be clicked."""
+        words: list[Part] = [(f" {node.node} ", "bold"), (f"{phase} " if phase else "", "")]
+        left, right = ("╭", "╮") if self.app.size.width >= CLOSED else ("─", "─")
+        return [(left, BORDER), *title_parts(words, self._keys(), self.app.size.width - 2), (right, BORDER)]
 
     def _keys(self) -> list[Part]:
         named = (
@@ -327,16 +328,6 @@ class OperationsView(View):
             self.log_panel.show(record.number, node.node, over=record.state.ended)
         else:
             self.log_panel.show(0, "", over=True)
-
-    def targets(self) -> tuple[str, ...]:
-        record = self.record()
-        row = self._row(self.pane.cursor) if parse_key(self.pane.cursor)[1] else None
-        nodes = row.nodes if row is not None else record.nodes if record is not None else ()
-        return tuple(node.node for node in nodes if node.node in self.context.store.nodes)
-
-    def copy_source(self) -> str:
-        node = self.node()
-        return node.node if node is not None else ""
 
     def log_filter(self) -> str:
         record = self.record()
@@ -419,6 +410,11 @@ class OperationsView(View):
             self._resting.stop()
         self._resting = self.set_timer(LOG_DELAY, rested, name="oplog-follow")
         self._redraw()
+        self._select_shown_node()
+
+    def _select_shown_node(self) -> None:
+        if (node := self.node()) is not None:
+            self.select(node.node)
 
     def choose(self, number: int, node: str = "", *, log: bool = False) -> None:
         """Select an operation or one of its nodes. With `log`, show its log on top."""
@@ -428,6 +424,7 @@ class OperationsView(View):
         if node and (row := self._row(self.pane.cursor)) is not None and row.nodes[1:]:
             self.opened.unfold(number, row)
             self._redraw(f"{number}/{node}")
+        self.select(node)
         self._bring(log=log)
 
     def action_open(self) -> None:
@@ -514,13 +511,8 @@ class OperationsView(View):
 
     # Other views of the node
 
-    def action_console(self) -> None:
-        if (node := self.node()) is not None:
-            self.request(ConsolesRequested((node.node,)))
-
     def action_boot_tab(self) -> None:
-        if (node := self.node()) is not None:
-            self.request(NodeRequested(node.node, "boot"))
+        self.request(NodeRequested(self.context.first_target(), "boot"))
 
     # Acting
 

@@ -7,8 +7,7 @@ from textual.screen import Screen
 
 from plasmatui.ui.context import Context
 from plasmatui.ui.lines import Line
-from plasmatui.ui.nodes.remedies import to_fix
-from plasmatui.ui.operations.jobs import JOBS_SHOWN, failed_lines, job_lines, pending_lines
+from plasmatui.ui.operations.jobs import JOBS_SHOWN, job_lines, pending_lines
 from plasmatui.ui.screens import bars
 from plasmatui.ui.screens.base import View
 
@@ -42,21 +41,31 @@ class Bars:
 
     def say_view(self, context: Context, view: View) -> None:
         """Update the lines that depend on cursor, marks and filters. Their cost does not grow with the rack."""
-        # On the toasts alone: a class of the screen makes Textual style all widgets again.
-        self._screen.query_children("ToastRack").set_class(view.newest_below, "above")
+        self._place_toasts(view)
         width = self._screen.size.width
-        crumbs = view.crumbs()
+        crumbs = [*view.crumbs(), *bars.selection_parts(context, shows_cursor=view.shows_cursor)]
         room = width - sum(cell_len(text) for text, _ in crumbs)
         self._crumbs.say(bars.view_parts(context, view.SCOPE, room), [*crumbs, (" ", "")])
-        self.keys.say(bars.key_parts(context, view.footer, width, view.idle(), view.targets(), view.copy_source()))
+        self.keys.say(bars.key_parts(context, view.footer, width, view.idle(), context.targets()))
+
+    def _place_toasts(self, view: View) -> None:
+        # On the toasts alone: a class of the screen makes Textual style all widgets again.
+        room = view.notice_room()
+        for rack in self._screen.query_children("ToastRack"):
+            rack.set_class(view.newest_below, "above")
+            rack.set_class(room is not None, "confined")
+            if room is None:
+                rack.styles.margin = rack.styles.padding = None
+                continue
+            below = self._screen.size.height - view.region.y - room.bottom
+            rack.styles.margin = (0, 0, max(0, below + 1), 0)
+            rack.styles.padding = (0, 1, 0, max(0, room.x + 1))
 
     def say_jobs(self, context: Context, view: View) -> None:
         """Show the running operations, the most urgent first. The view of operations has them itself."""
         lines = pending_lines(context)
         if view.SCOPE != "operations":
             lines += job_lines(context, self._screen.size.width)
-            if len(lines) < JOBS_SHOWN:
-                lines += failed_lines(context, to_fix(context, view.copy_source(), view.targets()))
         for place, line in enumerate(self.jobs):
             line.set_class(place < len(lines), "on")
             line.say(*(lines[place] if place < len(lines) else ([], [])))

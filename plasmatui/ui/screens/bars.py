@@ -9,8 +9,8 @@ from rich.cells import cell_len
 
 from plasmatui import units
 from plasmatui.model.health import GroupState
-from plasmatui.model.words import Role, Severity
-from plasmatui.report.conditions import Condition
+from plasmatui.model.words import Role
+from plasmatui.report.conditions import BROKEN, Condition, sign_of
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import Part
 from plasmatui.report.problems import Source
@@ -19,19 +19,23 @@ from plasmatui.ui.commands.action import Action
 from plasmatui.ui.commands.actions import ACTIONS, BY_ID, PREFIX, TYPING
 from plasmatui.ui.context import Context
 from plasmatui.ui.nodes.next_steps import next_steps
+from plasmatui.ui.nodes.summary import count_parts
 from plasmatui.ui.operations.jobs import held_chip
 
 WIDE = 100
 """Columns from which on optional words are shown."""
+ROOM_FOR_ALL = 55
+"""Cells from which on a failed operation is named beside the counts of an outage."""
+NAME: Part = (" plasmatui ", "bold role-busy")
 CONNECTED: Part = (" connected ", "role-muted")
 
 
 def status_parts(context: Context, fresh: int, width: int) -> tuple[list[Part], list[Part]]:
-    """Return the top line: cluster, environment, quorum, problems; connection and clock at the right. Only what is
+    """Return the top line: cluster, environment, quorum, counts; connection and clock at the right. Only what is
     unusual has a colour."""
     store = context.store
     welcome = store.welcome
-    left: list[Part] = [(" plasmatui ", "bold role-busy")] if width >= WIDE else [(" ", "")]
+    left: list[Part] = [NAME] if width >= WIDE else [(" ", "")]
     if welcome is not None:
         left.append((f"{clean_line(welcome.cluster, 32)} ", "bold"))
         if welcome.environment:
@@ -54,48 +58,53 @@ def status_parts(context: Context, fresh: int, width: int) -> tuple[list[Part], 
     elif store.link.seen:  # else nothing is shown that could be outdated
         right.append((f" STALE {units.age(store.clock() - store.link.seen)} ", "reverse role-error"))
     right.append((f" {units.clock(context.clock(), seconds=False)} ", ""))
-    room = width - sum(cell_len(text) for text, _ in (*left, *right))
-    if CONNECTED in right:
-        room += len(CONNECTED[0])
-    problems = problem_parts(context, room)
-    if sum(cell_len(text) for text, _ in (*problems, CONNECTED)) > room:
+    # The counts take the room of these two before they lose a word.
+    spare = [part for part in (CONNECTED, NAME) if part in (*left, *right)]
+    counts = problem_parts(context, width - _length(*left, *right) + _length(*spare) - (NAME in spare))
+    if _length(*left, *counts, *right) > width:
         right = [part for part in right if part is not CONNECTED]
-    return [*left, *problems], right
+    if _length(*left, *counts, *right) > width:
+        left[0] = (" ", "")
+    return [*left, *counts], right
+
+
+def _length(*parts: Part) -> int:
+    return sum(cell_len(text) for text, _ in parts)
 
 
 def problem_parts(context: Context, room: int) -> list[Part]:
-    """Name the newest failed operation, and count the other problems, the worst first. The mildest lose their words
-    if there is no `room`. Quorum and holds have their own places."""
+    """Count the nodes by their condition, the worst first. No other place of the screen does. Before that, name the
+    newest failed operation, and count the engine's notices. Quorum and holds have their own places."""
     glyph = context.glyphs
-    named: list[Part] = []
-    numbers = Counter[Condition | Severity]()
-    looks: dict[Condition | Severity, tuple[str, str]] = {}
-    counted: set[str] = set()
-    for problem in context.problems:
-        kind = problem.condition or problem.finding.severity
-        looks.setdefault(kind, problem.look(glyph))
-        if problem.source is Source.FAILED and not named:
-            named.append((f"  {glyph['error']} {problem.subject} {problem.state}", "bold role-error"))
-        elif problem.source is Source.NODE:
-            # As in the grid, a node has only the worst of its conditions.
-            numbers[kind] += len(set(problem.nodes) - counted) if problem.condition else len(problem.nodes)
-            if problem.finding.id != "quorum-lost":
-                counted.update(problem.nodes)
-        elif problem.source not in (Source.GROUP, Source.HELD):
-            numbers[kind] += 1
-    counts = [(*looks[kind], count, _words(kind, count)) for kind, count in numbers.items() if count]
-    parts = [(f"  {sign} {count} {words}", f"bold {style}") for sign, style, count, words in counts]
-    for index, (sign, style, count, _) in reversed(list(enumerate(counts))):
-        if sum(cell_len(text) for text, _ in (*named, *parts)) > room:
-            parts[index] = (f"  {sign} {count}", f"bold {style}")
-    place = 1 if next(iter(numbers), None) is Condition.DOWN else 0
-    return [*parts[:place], *named, *parts[place:]]
+    conditions = [context.condition(name) for name in context.store.nodes]
+    others: list[Part] = []
+    failed = next((each for each in context.problems if each.source is Source.FAILED), None)
+    has_outage = not BROKEN.isdisjoint(conditions)
+    if failed is not None and (room >= ROOM_FOR_ALL or not has_outage):
+        others.append((f"  {glyph['error']} {failed.subject} {failed.state}", "bold role-error"))
+    if notices := len(context.store.notices):
+        others.append((f"  {glyph['warning']} {notices} notice{'s' * (notices > 1)}", "bold role-warning"))
+    counts = count_parts(glyph, conditions, room - _length(*others))
+    return [*others, *counts]
 
 
-def _words(kind: Condition | Severity, count: int) -> str:
-    if isinstance(kind, Condition):
-        return kind.words(count)
-    return f"{kind}s" if count > 1 and kind is not Severity.INFO else str(kind)
+def counted_condition(context: Context, text: str) -> Condition | None:
+    """Return the condition whose sign or count in the top line is this text."""
+    counts = Counter(context.condition(name) for name in context.store.nodes)
+    for each, count in counts.items():
+        if text in (sign_of(each, context.glyphs), f"{count} {each.words(count)}"):
+            return each
+    return None
+
+
+def selection_parts(context: Context, *, shows_cursor: bool) -> list[Part]:
+    """Return which nodes the keys act on, unless the view shows that."""
+    if context.marks:
+        hidden = f" ({len(context.hidden)} hidden)" if context.hidden else ""
+        return [(f"  {len(context.marks)} marked{hidden}", "bold role-mark")]
+    if shows_cursor or not context.current:
+        return []
+    return [(f"  {context.glyphs['closed']} {context.current}", "bold")]
 
 
 def quorum_parts(glyph: Glyphs, groups: Sequence[GroupState]) -> list[Part]:
@@ -199,14 +208,13 @@ def key_parts(
     width: int,
     idle: frozenset[str] = frozenset(),
     nodes: Sequence[str] = (),
-    selected: str = "",
 ) -> list[Part]:
     """Return the footer: what fits these `nodes` now, the keys of the scope as far as there is room, then the global
     ones. Unavailable ones are dim, `idle` actions are left out. While the user types on a console: the keys after the
     prefix, and the key that lists them all."""
     parts: list[Part] = []
     last = _keys_of(context, "global")
-    steps = _steps(context, scope, nodes, selected)
+    steps = _steps(context, scope, nodes)
     entries = [*steps, *(entry for entry in _keys_of(context, scope, idle) if entry not in steps)]
     if scope == "writing":
         parts = [(f" {TYPING} ", "reverse role-write"), (f" {PREFIX}, then ", "bold role-write")]
@@ -226,13 +234,12 @@ def key_parts(
     return [*parts, *(part for entry in last for part in entry)]
 
 
-def _steps(context: Context, scope: str, nodes: Sequence[str], selected: str) -> list[list[Part]]:
+def _steps(context: Context, scope: str, nodes: Sequence[str]) -> list[list[Part]]:
     """Return the keys for what can be done with these nodes. The view of operations has its own."""
     if not nodes or scope == "operations" or f"{scope}.all" not in BY_ID:
         return []
     steps = [
-        (BY_ID.get(f"{scope}.{name}") or BY_ID.get(f"global.{name}"), word)
-        for name, word in next_steps(context, nodes, selected)
+        (BY_ID.get(f"{scope}.{name}") or BY_ID.get(f"global.{name}"), word) for name, word in next_steps(context, nodes)
     ]
     return [_entry(context, action, word) for action, word in steps if action and context.keymap.first(action.id)]
 

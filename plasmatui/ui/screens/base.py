@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import ClassVar
 
 from textual.containers import Vertical
+from textual.geometry import Region
 from textual.message import Message
 from textual.timer import Timer
 from textual.worker import Worker
@@ -16,6 +17,7 @@ from plasmatui.ui.screens import work
 from plasmatui.ui.screens.messages import BarsChanged
 from plasmatui.ui.state.store import Dirt, Watcher
 from plasmatui.ui.terminal.pacing import in_background
+from plasmatui.ui.widgets.boxes import CLOSED
 
 PERIOD = 0.1
 """Shortest time in seconds between two updates of a view."""
@@ -25,6 +27,7 @@ class View(Vertical):
     """A view of the main screen. Hidden views draw nothing and are updated when they are shown."""
 
     SCOPE: ClassVar[str] = ""
+    SHOWS_CURSOR: ClassVar[bool] = False
 
     def __init__(self, *, id: str | None = None) -> None:  # noqa: A002 - Textual's word
         super().__init__(id=id)
@@ -130,13 +133,39 @@ class View(Vertical):
         """Handle a click on a key while the user types on a console. Return True if it is a key after the prefix."""
         return False
 
-    def targets(self) -> tuple[str, ...]:
-        """Return the nodes that an order from this view applies to."""
-        return self.context.targets()
+    def widen(self) -> None:
+        """Show all nodes again. Called if `back` has nothing to undo, and there is no view to return to."""
 
-    def copy_source(self) -> str:
-        """Return the node for the copy menu."""
-        return self.context.current
+    def select(self, name: str) -> None:
+        """Move the cursor of all views to a node."""
+        if name in self.context.store.nodes:
+            self.context.current = name
+            self.refresh_bars()
+
+    @property
+    def shows_cursor(self) -> bool:
+        """Return whether the view shows which node is under the cursor. If not, the second line names it."""
+        return self.SHOWS_CURSOR
+
+    @property
+    def lists_problems(self) -> bool:
+        """Return whether a new problem appears in the view, and so needs no toast."""
+        return False
+
+    def notice_room(self) -> Region | None:
+        """Return the part of the view that toasts may cover, None for their usual place."""
+        return None
+
+    @property
+    def inner_width(self) -> int:
+        """Return the columns inside a `Box` that is as wide as the view."""
+        width = self.app.size.width
+        return width - 2 if width >= CLOSED else width
+
+    @property
+    def box_lines(self) -> int:
+        """Return the lines that the borders of a `Box` take."""
+        return 2 if self.app.size.width >= CLOSED else 1
 
     def row_text(self, name: str) -> str:
         """Return the node's row as text, "" if the view has none."""

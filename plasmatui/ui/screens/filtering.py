@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from plasmatui.report.conditions import condition_of
+from plasmatui.ui.nodes.faces import shown_words
 from plasmatui.ui.prompt import PromptUse
 from plasmatui.ui.screens.base import View
 from plasmatui.ui.screens.messages import (
@@ -25,7 +25,10 @@ class FilteringView(View):
 
     def condition(self, name: str) -> str:
         """Return a node's condition in a word."""
-        return condition_of(self.context.store.state(name), self.context.work.get(name))
+        return self.context.condition(name)
+
+    def _shown_words(self, name: str) -> str:
+        return shown_words(self.context, name)
 
     def action_filter(self) -> None:
         before = self.filter
@@ -70,7 +73,9 @@ class FilteringView(View):
 
         nodes = tuple(self.context.store.nodes.values())
         try:
-            self._use(parse_filter(text, lambda words: frozenset(resolve(words, nodes)), self.condition))
+            self._use(
+                parse_filter(text, lambda words: frozenset(resolve(words, nodes)), self.condition, self._shown_words)
+            )
         except FilterError as error:
             return str(error)
         return ""

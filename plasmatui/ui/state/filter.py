@@ -1,8 +1,8 @@
 """The `/` filter of the grid. All words must match; `!word` inverts a word.
 
 A word is `field=value` (a regular expression on one field), `on` or `off` (the power), a node set (`node[01-03]`,
-`@worker`), or a regular expression on the whole row. An invalid regular expression is searched as plain text. Case does
-not matter.
+`@worker`), or a regular expression on all fields and on the words that the screen shows for the node.
+An invalid regular expression is searched as plain text. Case does not matter.
 """
 
 from __future__ import annotations
@@ -38,6 +38,9 @@ FIELDS: Mapping[str, Callable[[Node, NodeState], str]] = {
     "serial": lambda node, state: state.facts.serial,
 }
 
+_PRESENT_STATES = ("down", "healthy")
+"""Words that mean a node's state alone. They also occur in "shutdown", "unhealthy", and a stage that is long past."""
+
 _NODE_SET = r"(?=@|[\w.-]+\[\d[\d,-]*\])[\w.:@,!&^*\[\]-]+"
 
 Resolve = Callable[[str], frozenset[str]]
@@ -61,8 +64,14 @@ class Filter(msgspec.Struct, frozen=True):
         return all(test(node, state) is not inverse for inverse, test in self.tests)
 
 
-def parse_filter(text: str, resolve: Resolve, condition: Callable[[str], str] | None = None) -> Filter:
-    """Parse a filter text. Several names of nodes mean any of them. `condition` returns the field `state` of a node.
+def parse_filter(
+    text: str,
+    resolve: Resolve,
+    condition: Callable[[str], str] | None = None,
+    shown: Callable[[str], str] | None = None,
+) -> Filter:
+    """Parse a filter text. Several names of nodes mean any of them. `condition` returns the field `state` of a node,
+    and `shown` the words that the screen shows for it.
 
     Raises:
         FilterError: the field is unknown or the node set is invalid.
@@ -71,8 +80,8 @@ def parse_filter(text: str, resolve: Resolve, condition: Callable[[str], str] | 
     words = text.split()
     names = [word for word in words if _is_name(word, resolve)] if words[1:] else []
     if len(names) < 2:
-        return Filter(text.strip(), tuple(_word(word, resolve, fields) for word in words))
-    others = (_word(word, resolve, fields) for word in words if word not in names)
+        return Filter(text.strip(), tuple(_word(word, resolve, fields, shown) for word in words))
+    others = (_word(word, resolve, fields, shown) for word in words if word not in names)
     return Filter(text.strip(), ((False, lambda node, state: node.name in names), *others))
 
 
@@ -84,7 +93,10 @@ def _is_name(word: str, resolve: Resolve) -> bool:
 
 
 def _word(
-    word: str, resolve: Resolve, fields: Mapping[str, Callable[[Node, NodeState], str]]
+    word: str,
+    resolve: Resolve,
+    fields: Mapping[str, Callable[[Node, NodeState], str]],
+    shown: Callable[[str], str] | None,
 ) -> tuple[bool, Callable[[Node, NodeState], bool]]:
     inverse = word.startswith("!") and len(word) > 1
     body = word[1:] if inverse else word
@@ -101,7 +113,9 @@ def _word(
         return inverse, lambda node, state: node.name in names
     if body.lower() in (Power.ON, Power.OFF):  # they occur in many other fields
         return inverse, _field(FIELDS["power"], f"^{body}$")
-    return inverse, _row(_pattern(body))
+    if body.lower() in _PRESENT_STATES and "state" in fields:
+        return inverse, _field(fields["state"], f"^{body}$")
+    return inverse, _row(_pattern(body), shown)
 
 
 def _field(
@@ -112,9 +126,11 @@ def _field(
     return lambda node, state: pattern.search(field(node, state)) is not None
 
 
-def _row(pattern: re.Pattern[str]) -> Callable[[Node, NodeState], bool]:
+def _row(pattern: re.Pattern[str], shown: Callable[[str], str] | None) -> Callable[[Node, NodeState], bool]:
     def test(node: Node, state: NodeState) -> bool:
-        return any(pattern.search(field(node, state)) for field in FIELDS.values())
+        if any(pattern.search(field(node, state)) for field in FIELDS.values()):
+            return True
+        return shown is not None and any(map(pattern.search, shown(node.name).splitlines()))
 
     return test
 

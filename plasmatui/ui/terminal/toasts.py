@@ -52,14 +52,14 @@ class HeldToasts:
             shown.add(replace(each, timeout=left, raised_at=time(), identity=str(uuid4())))
 
 
-def shortened(text: str, width: int, more: str) -> str:
-    """Return the text for a toast on a terminal of this width. If some is left out, it ends with `more`."""
+def shortened(text: str, width: int, more: str, most: int = HIGHEST) -> str:
+    """Return the text for a toast in this width, in at `most` lines. If some is left out, it ends with `more`."""
     room = max(len(more) + 10, min(WIDEST, width - AROUND))
     lines = [piece for line in text.splitlines() for piece in textwrap.wrap(line, room, break_on_hyphens=False)]
-    if len(lines) <= HIGHEST:
+    if len(lines) <= most:
         return text
-    last = textwrap.wrap(lines[HIGHEST - 1], room - len(more), break_on_hyphens=False)[0]  # half a serial misleads
-    return "\n".join((*lines[: HIGHEST - 1], f"{last}{more}"))
+    last = textwrap.wrap(lines[most - 1], room - len(more), break_on_hyphens=False)[0]  # half a serial misleads
+    return "\n".join((*lines[: most - 1], f"{last}{more}"))
 
 
 def too_many(shown: Notifications, height: int) -> list[Notification]:

@@ -502,6 +502,9 @@ class ConsoleView(Widget, can_focus=True):
         if not self.preview:
             top = self._place.top(self.vt, height)  # while following, a wrapped line may begin above the widget
             return list(range(top, top + height))
+        if self.vt.is_menu:  # a page is read from its top, and its last lines only list keys
+            page = range(self.vt.top_line, self.vt.top_line + self.vt.rows)
+            return [number for number in page if any(map(str.isalnum, self.vt.line_text(number)))][:height]
         numbers: list[int] = []
         last = self.vt.top_line + self.vt.rows - 1
         for number in range(last, max(self.vt.first_line, last - _PREVIEW_DEPTH) - 1, -1):

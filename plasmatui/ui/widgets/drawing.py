@@ -2,11 +2,8 @@
 
 from __future__ import annotations
 
-import math
 import time
 from collections.abc import Callable
-from functools import partial
-from itertools import count
 from typing import Final, Literal
 
 from rich.cells import cell_len, set_cell_size
@@ -21,8 +18,6 @@ from plasmatui.text import ELLIPSIS, clean_line, is_clean
 
 SOONEST: Final = 0.01
 """Shortest time in seconds between a change and its drawing, so that several changes are drawn together."""
-TURN: Final = 0.05
-"""Seconds between two widgets that take turns."""
 
 Align = Literal["left", "right", "center"]
 
@@ -73,28 +68,12 @@ def _is_coming(widget: Widget) -> bool:
     )
 
 
-class Turns:
-    """Lets widgets draw one after the other. A key waits for a whole frame, so many short ones answer it sooner."""
-
-    def __init__(self) -> None:
-        self._taken: set[int] = set()
-
-    def wait(self, least: float) -> float:
-        """Reserve the first free turn after `least` seconds, and return the seconds until then."""
-        now = time.monotonic()
-        self._taken = {turn for turn in self._taken if turn * TURN > now}
-        turn = next(each for each in count(math.ceil((now + least) / TURN)) if each not in self._taken)
-        self._taken.add(turn)
-        return turn * TURN - now
-
-
 class Flush:
     """Calls `draw` soon after changes, at most `hz` times a second. Hidden widgets are only marked `stale` and
     redrawn when shown."""
 
     def __init__(self, widget: Widget, draw: Callable[[], None], hz: float) -> None:
         self.stale = False
-        self.set_timer: Callable[[float, Callable[[], None]], Timer] = partial(widget.set_timer, name="flush")
         self._widget = widget
         self._draw = draw
         self._period = 1 / hz
@@ -110,7 +89,7 @@ class Flush:
         """Schedule a call after a change. Use `at_once` for the effect of a key press."""
         if self._timer is None and self._widget.is_running:
             wait = SOONEST if at_once else max(SOONEST, self._at + self._period - time.monotonic())
-            self._timer = self.set_timer(wait, self._call)
+            self._timer = self._widget.set_timer(wait, self._call, name="flush")
 
     def now(self) -> None:
         """Call without delay, in place of a scheduled call."""

@@ -1,0 +1,76 @@
+"""A lost majority as one problem. Its voters' outages are its cause, and their unhealthy services are its effect."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from plasmatui.model.health import GroupState
+from plasmatui.model.judgement import is_up, judge
+from plasmatui.model.node import NodeState
+from plasmatui.model.parts import Verdict
+from plasmatui.model.words import Power
+from plasmatui.report.faults import fault_words, faults_to_show, words_of
+from plasmatui.report.lines import TextLine, text_line
+from plasmatui.report.problems import Problem, Source
+
+QUORUM_LOST: Final = "quorum-lost"
+EFFECTS: Final = frozenset((QUORUM_LOST, "quorum-at-risk", "service-unhealthy"))
+"""What a voter reports because the majority is lost, although nothing is wrong with its machine."""
+
+
+def lost_majority(states: Mapping[str, NodeState], groups: Sequence[GroupState]) -> Problem | None:
+    """Return the problem, whose nodes are all voters. None if no majority is lost."""
+    findings = {
+        name: found for name, state in states.items() if state.findings and (found := state.finding(QUORUM_LOST))
+    }
+    if not findings:
+        return None
+    lost = [group for group in groups if group.lost]
+    members = {member.node for group in lost for member in group.members if member.voter}
+    voters = tuple(sorted(findings.keys() | (members & states.keys())))
+    finding = min(findings.values(), key=lambda each: each.since)
+    subject = ", ".join(group.name for group in lost) or "raft"
+    # The next step takes the place of the catalogue's remedy.
+    return Problem(
+        QUORUM_LOST,
+        Source.NODE,
+        subject,
+        words_of(QUORUM_LOST),
+        replace(finding, remedy=""),
+        voters,
+        verdict=Verdict.FAILED,
+    )
+
+
+def without_outage(state: NodeState) -> NodeState:
+    """Return a voter with only those faults that have nothing to do with the lost majority, such as a dead fan."""
+    unrelated = (Verdict.NEEDS_PART, Verdict.UNWATCHED, Verdict.WARNING)
+    kept = {fault.finding.id for fault in faults_to_show(state) if fault.verdict in unrelated} - EFFECTS
+    return replace(state, findings=tuple(finding for finding in state.findings if finding.id in kept))
+
+
+def voter_lines(majority: Problem, states: Mapping[str, NodeState]) -> list[TextLine]:
+    """Return a line for each voter: why it is missing, or that it must stay on."""
+    width = max(map(len, majority.nodes))
+    return [
+        text_line((f"   {name:<{width}}  ", "bold"), _voter_words(states[name]), cut=True) for name in majority.nodes
+    ]
+
+
+def _voter_words(state: NodeState) -> tuple[str, str]:
+    own = [fault for fault in judge(state).faults if fault.finding.id not in EFFECTS]
+    outages = [fault for fault in own if fault.verdict in (Verdict.DOWN, Verdict.FAILED)]
+    if outages:
+        return fault_words(state, outages[:1]), "role-error"
+    if state.power.value is Power.OFF:
+        return "off", "role-error"
+    if state.is_drained:
+        return "drained", "role-warning"
+    if state.stage is not None and state.stage.outcome == "running":
+        return "booting", "role-busy"
+    if not is_up(state):
+        return "does not answer", "role-error"
+    return "runs; leave it on", ""

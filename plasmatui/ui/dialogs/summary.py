@@ -1,0 +1,50 @@
+"""The first page of an operation's dialog: why, what will happen, and what is at risk. All else is behind a key."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from plasmatui.model.operation import Plan, RecoverOrder
+from plasmatui.model.orders import ORDERS
+from plasmatui.model.words import without_node
+from plasmatui.report import decision
+from plasmatui.report.brief import brief_lines
+from plasmatui.report.conditions import URGENT
+from plasmatui.report.lines import TextLine, text_line
+from plasmatui.report.standing import standing
+from plasmatui.ui.advice import with_keys
+from plasmatui.ui.context import Context
+
+_WITH_MANY_NOTES: Final = ("install", "reprovision", "recover")
+"""Actions whose plans have a block of notes for every node, which would bury the risk."""
+
+
+def summary_page(context: Context, plan: Plan, details_key: str) -> list[TextLine]:
+    has_many_notes = ORDERS[type(plan.order)].act.id in _WITH_MANY_NOTES
+    lines = brief_lines(context.glyphs, plan, node_notes=not has_many_notes)
+    taking = [node for node in plan.nodes if not node.skipped]
+    if isinstance(plan.order, RecoverOrder) and taking:
+        method = "It tries the gentlest repair first, may drain and reboot, and erases nothing."
+        lines[1:1] = [*_why_recover(context, plan), text_line((method, ""), hang=2)]
+    notes = {without_node(note, node.node) for node in taking for note in node.notes}
+    if has_many_notes and notes:
+        count = "1 note" if len(notes) == 1 else f"{len(notes)} notes"
+        lines.append(text_line((details_key, "bold role-busy"), (f" shows {count}.", "role-warning")))
+    return with_keys(context, lines)
+
+
+def _why_recover(context: Context, plan: Plan) -> list[TextLine]:
+    faults = []
+    for node in plan.nodes:
+        told = standing(context.store.state(node.node), context.glyphs, context.clock())
+        if told.condition in URGENT and not node.skipped:
+            faults.append((node.node, f"{told.word} {told.time}".rstrip()))
+    return [text_line(("Why: ", ""), *row, hang=2) for row in decision.by_kind(faults, "role-error", len(plan.nodes))]
+
+
+def refusal_sentence(plan: Plan) -> str:
+    """Return why a guard refuses the plan. The details have the rest."""
+    if not plan.verdict.refused:
+        return plan.refused
+    refusal = plan.verdict.refused[min(plan.verdict.refused)]
+    return refusal.summary or refusal.reason

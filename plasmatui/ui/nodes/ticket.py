@@ -1,0 +1,42 @@
+"""Problems as plain text, for a ticket or a chat. It stands by itself: absolute times, places and serial numbers."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from plasmatui import units
+from plasmatui.report.problems import Problem
+from plasmatui.ui.context import Context
+
+
+def ticket_text(context: Context, nodes: Collection[str]) -> str:
+    """Return all problems of these nodes, "" if they have none."""
+    own = (problem for problem in context.problems if not set(nodes).isdisjoint(problem.nodes))
+    return "\n\n".join(problem_text(context, problem) for problem in own)
+
+
+def problem_text(context: Context, problem: Problem) -> str:
+    finding, welcome = problem.finding, context.store.welcome
+    rows = [
+        ("Cluster", welcome.cluster if welcome is not None else ""),
+        *(("Machine", _machine(context, name)) for name in problem.nodes if name in context.store.nodes),
+        ("Part serial", problem.serials),
+        ("Since", units.dated(finding.since) if finding.since else ""),
+        ("Cause", finding.cause),
+        *(("Evidence", line) for line in finding.evidence),
+        ("To fix", finding.remedy),
+    ]
+    headline = " ".join(filter(None, (problem.subject, problem.state, problem.scope, f"({finding.id})")))
+    return "\n".join((headline, *(f"{label}: {text}" for label, text in rows if text)))
+
+
+def _machine(context: Context, name: str) -> str:
+    node, facts = context.store.nodes[name], context.store.state(name).facts
+    details = {
+        "rack": node.rack,
+        "unit": "" if node.unit is None else str(node.unit),
+        "model": next((each.model for each in facts.identities if each.model), ""),
+        "serial": facts.serial,
+        "BMC": node.bmc_address,
+    }
+    return ", ".join((name, *(f"{label} {text}" for label, text in details.items() if text)))

@@ -1,0 +1,160 @@
+"""Titled boxes. `Frames` puts boxes at fixed places, where they may share borders. `Box` is one in a flowing layout."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+from rich.cells import cell_len
+from rich.segment import Segment
+from textual import events
+from textual.containers import Vertical
+from textual.content import Content
+from textual.geometry import Region
+from textual.strip import Strip
+from textual.widget import Widget
+
+from plasmatui.report.lines import Part, TextLine, clean_parts
+from plasmatui.ui.lines import Clicked, shorter
+from plasmatui.ui.widgets.drawing import Styles
+
+CLOSED: Final = 100
+"""Columns from which on a `Box` has sides. Below that, logs and pipelines need the whole width of the terminal."""
+
+BORDER: Final = "role-muted"
+
+_UP, _DOWN, _LEFT, _RIGHT = 1, 2, 4, 8
+_JOINTS: Final = {
+    0: " ",
+    _UP | _DOWN: "│",
+    _LEFT | _RIGHT: "─",
+    _DOWN | _RIGHT: "╭",
+    _DOWN | _LEFT: "╮",
+    _UP | _RIGHT: "╰",
+    _UP | _LEFT: "╯",
+    _UP | _DOWN | _RIGHT: "├",
+    _UP | _DOWN | _LEFT: "┤",
+    _DOWN | _LEFT | _RIGHT: "┬",
+    _UP | _LEFT | _RIGHT: "┴",
+    _UP | _DOWN | _LEFT | _RIGHT: "┼",
+}
+Title = tuple[tuple[Part, ...], tuple[Part, ...]]
+"""The words at the left and at the right end of a top border."""
+
+
+def title_parts(left: Sequence[Part], right: Sequence[Part], width: int) -> list[Part]:
+    """Return a top border without its corners. The right words are left out if both do not fit."""
+    title = shorter(TextLine(tuple(left)), width - 2).parts
+    rest = width - 2 - sum(cell_len(text) for text, _ in title)
+    length = sum(cell_len(text) for text, _ in right)
+    if length > rest:
+        right, length = (), 0
+    return [("─", BORDER), *title, ("─" * (rest - length), BORDER), *right, ("─", BORDER)]
+
+
+class Frames(Widget):
+    """Draws the borders around its children, and places these inside."""
+
+    DEFAULT_CSS = "Frames { height: 1fr; width: 1fr; overflow: hidden hidden; } Frames > * { position: absolute; }"
+
+    def __init__(self, *children: Widget, id: str | None = None) -> None:  # noqa: A002 - Textual's word
+        super().__init__(*children, id=id)
+        self.boxes: dict[Widget, Region] = {}
+        """The outer regions of the children that are shown."""
+        self._contents = children
+        self._titles: dict[Widget, Title] = {}
+        self._borders: dict[int, str] = {}
+        self._styles = Styles(self)
+
+    def place(self, boxes: Mapping[Widget, Region]) -> None:
+        """Show these children in these boxes, and hide the others."""
+        if boxes == self.boxes:
+            return
+        self.boxes = dict(boxes)
+        self._borders.clear()
+        for child in self._contents:
+            child.display = child in boxes
+        for child, box in boxes.items():
+            child.styles.offset = (box.x + 1, box.y + 1)
+            child.styles.width = box.width - 2
+            child.styles.height = box.height - 2
+        self.refresh()
+
+    def entitle(self, child: Widget, left: Sequence[Part], right: Sequence[Part] = ()) -> None:
+        title = (clean_parts(left), clean_parts(right))
+        if title != self._titles.get(child):
+            self._titles[child] = title
+            if box := self.boxes.get(child):
+                self.refresh(Region(box.x, box.y, box.width, 1))
+
+    def _title_of(self, child: Widget) -> list[Part]:
+        return title_parts(*self._titles.get(child, ((), ())), self.boxes[child].width - 2)
+
+    def on_click(self, event: events.Click) -> None:
+        """A click on a title goes to the content of its box."""
+        x, y = event.screen_offset - self.region.offset
+        for child, box in self.boxes.items():
+            if y == box.y and box.x < x < box.right - 1:
+                child.post_message(Clicked(self._title_of(child), x - box.x - 1))
+
+    def notify_style_update(self) -> None:
+        super().notify_style_update()
+        self._styles.clear()
+
+    def render_line(self, y: int) -> Strip:
+        if y not in self._borders:
+            self._borders[y] = _border_line(tuple(self.boxes.values()), y)
+        borders = self._borders[y]
+        parts: list[Part] = []
+        end = 0
+        for child, box in sorted(self.boxes.items(), key=lambda each: each[1].x):
+            if box.y == y:
+                parts += [(borders[end : box.x + 1], BORDER), *self._title_of(child)]
+                end = box.right - 1
+        parts.append((borders[end:], BORDER))
+        base = self._styles.base()
+        segments = [Segment(text, self._styles[style] if style else base) for text, style in parts]
+        return Strip(segments).crop_extend(0, self.size.width, base)
+
+
+def _border_line(boxes: Sequence[Region], y: int) -> str:
+    """Return the borders that cross a line, joined where they meet."""
+    arms = [0] * max((box.right for box in boxes), default=0)
+    for box in boxes:
+        last_x, last_y = box.right - 1, box.bottom - 1
+        if y in (box.y, last_y):
+            for x in range(box.x, last_x):
+                arms[x] |= _RIGHT
+                arms[x + 1] |= _LEFT
+        for x in (box.x, last_x):
+            if box.y < y <= last_y:
+                arms[x] |= _UP
+            if box.y <= y < last_y:
+                arms[x] |= _DOWN
+    return "".join(_JOINTS[each] for each in arms)
+
+
+def entitle(content: Widget, left: Sequence[Part], right: Sequence[Part] = ()) -> None:
+    """Set the title of the box in which a widget stands, if that is one of `Frames`."""
+    if isinstance(content.parent, Frames):
+        content.parent.entitle(content, left, right)
+
+
+class Box(Vertical):
+    """A titled frame around widgets. Its title is never markup."""
+
+    def __init__(self, title: str, *children: Widget, id: str | None = None, classes: str | None = None) -> None:  # noqa: A002 - Textual's word
+        super().__init__(*children, id=id, classes=classes)
+        self._words = title
+        self._shown = ""
+
+    def on_resize(self) -> None:
+        self.entitle(self._words)
+
+    def entitle(self, title: str) -> None:
+        self._words = title
+        # Textual puts a space beside a title only where the border has a corner.
+        shown = f" {title} " if self.is_attached and self.app.size.width < CLOSED else title
+        if shown != self._shown:
+            self._shown = shown
+            self.border_title = Content(shown)

@@ -1,0 +1,89 @@
+"""View 1 has closed, titled boxes that stay where they are."""
+
+import itertools
+
+import pytest
+from msgspec.structs import astuple, replace
+from textual.geometry import Region
+
+from plasmatui.model.node import PowerState
+from plasmatui.model.words import Power
+from plasmatui.report.lines import text_line
+from plasmatui.ui.advice import with_keys
+from plasmatui.ui.nodes.room import BARS, Wishes, divide
+from tests.ui.test_bad_day import DISK, found, of_parts
+from tests.ui.test_cockpit import BOOTING, MISSING, STOPPED
+from tests.ui.test_first_view import calm
+
+SIZES = [(80, 24), (120, 35), (200, 50)]
+CORNERS = frozenset("╭╮╰╯├┤┬┴┼")
+
+
+def corners(ui):
+    rows = enumerate(ui.text().splitlines())
+    return {(x, y, sign) for y, row in rows for x, sign in enumerate(row) if sign in CORNERS}
+
+
+def test_boxes_fill_the_view_and_their_contents_never_overlap():
+    sizes = itertools.product((60, 76, 80, 109, 110, 200, 300), (15, 20, 24, 29, 30, 48, 70))
+    for (width, height), flags, needed in itertools.product(sizes, itertools.product((False, True), repeat=4), (1, 99)):
+        boxes = [box for box in astuple(divide(width, height, Wishes(*flags), needed)) if box is not None]
+        assert Region.from_union(boxes) == Region(0, 0, width, height - BARS)
+        assert all(box.height >= 3 for box in boxes), (width, height, flags)
+        for one, other in itertools.permutations(boxes, 2):
+            assert not one.shrink((1, 1, 1, 1)).overlaps(other)
+
+
+@pytest.mark.parametrize("size", SIZES)
+async def test_neither_the_cursor_nor_a_fault_moves_a_box(cockpit, size):
+    world = calm()
+    async with cockpit(world, size, grid=True) as ui:
+        await ui.settle(lambda: all(title in ui.text() for title in ("Nodes", "Health", "Console", "DHCP", "status")))
+        before = corners(ui)
+        world.change("node02", findings=of_parts(*DISK))
+        world.change("node03", stage=STOPPED, findings=(MISSING,))
+        world.change("node04", stage=BOOTING)
+        for name in ("node02", "node03", "node04"):
+            await ui.press("right")
+            await ui.settle(lambda name=name: f"{name}  status" in ui.text())
+            assert corners(ui) == before
+        assert ui.text().count("1 failed") == 1
+
+
+@pytest.mark.parametrize("size", SIZES)
+async def test_a_notice_covers_neither_the_selected_node_nor_the_problems(cockpit, size):
+    async with cockpit(calm(), size, grid=True) as ui:
+        view = ui.main.view
+        for _ in range(3):
+            ui.main.tell("word " * 100, "warning")
+        await ui.settle(lambda: "ctrl+n: all" in ui.text())
+        [toast] = ui.main.query("Toast")
+        assert not any(toast.region.overlaps(each.region) for each in (view.detail, view.health, view.problems))
+
+
+async def test_the_error_of_the_selected_node_stays_in_the_tail(cockpit):
+    world = calm()
+    world.states["node01"] = replace(world.states["node01"], stage=STOPPED, findings=(MISSING,))
+    request = '10.0.0.9 - - [14/Nov/2023:22:13:00 +0000] "GET /boot/worker/{} HTTP/1.1" {} 153'
+    world.log(request.format("bzImage", 404), node="node01", kind="http")
+    for number in range(20):
+        world.log(request.format(f"part{number}", 200), node="node02", kind="http")
+    world.logs = [replace(line, source="http nginx", severity="error" * (" 404 " in line.text)) for line in world.logs]
+    async with cockpit(world, (120, 35), grid=True) as ui:
+        tail = ui.main.view.panes.tail
+        await ui.settle(lambda: "part19" in tail.text)
+        assert "404" in tail.text
+        await ui.press("right")
+        await ui.settle(lambda: "404" not in tail.text)
+
+
+async def test_advice_names_a_key_only_if_that_would_act_on_the_node_alone(cockpit):
+    world = calm()
+    world.states["node01"] = replace(world.states["node01"], power=PowerState(Power.OFF), findings=found("power-lost"))
+    advice = [text_line(("Run `plasmatui console node01`, then `plasmatui sel node01`.", ""))]
+    async with cockpit(world, grid=True) as ui:
+        await ui.settle(lambda: "power lost" in ui.main.view.detail.pane.text)
+        assert "plasmatui" not in ui.main.view.detail.pane.text
+        assert with_keys(ui.context, advice, "node01")[0].plain == "Run c (console), then `:sel node01`."
+        await ui.press("space", "space")
+        assert with_keys(ui.context, advice, "node01")[0].plain == "Run `:console node01`, then `:sel node01`."

@@ -1,0 +1,153 @@
+"""There is one selection: the marked nodes, or else the cursor. Search and copy use what the screen shows."""
+
+import random
+
+import pytest
+from msgspec.structs import replace
+
+from plasmatui.model.facts import Identity, NodeFacts
+from plasmatui.model.health import GroupState, MemberState
+from plasmatui.model.node import BmcState, PowerState
+from plasmatui.model.operation import UpdateOrder
+from plasmatui.model.words import BmcStatus, Health, Power
+from plasmatui.paths import state_root
+from plasmatui.ui.commands.actions import ACTIONS
+from plasmatui.ui.commands.command_line import CommandLine
+from plasmatui.ui.commands.orders import Orders
+from tests.ui.clusters import cluster
+from tests.ui.fake import NOW
+from tests.ui.pipelines import UPDATE, in_waves, operation
+from tests.ui.test_bad_day import SERIAL, bad_day, found
+
+VIEWS = {"1": "nodes", "2": "consoles", "3": "logs", "4": "operations", "5": "health", "6": "boot", "enter": "node"}
+
+
+@pytest.fixture
+def given(monkeypatch):
+    """The nodes of each dialog that a key or a command would open."""
+    targets = []
+    monkeypatch.setattr(Orders, "give", lambda _, act, nodes, order=None: targets.append(nodes))
+    return targets
+
+
+def busy_cluster():
+    """Each view has another node than node07 in front."""
+    world = cluster()
+    world.operations[1] = operation(1, UpdateOrder(), in_waves(["node03", "node05", "node11"], UPDATE, 1, 300))
+    world.log("DHCPACK", node="node09")
+    return world
+
+
+@pytest.mark.parametrize("marked", [(), ("node04", "node08")])
+async def test_every_key_and_command_of_every_view_acts_on_the_selection(cockpit, given, handed, marked):
+    async with cockpit(busy_cluster(), grid=True) as ui:
+        await ui.press(*["right"] * 6)
+        ui.main.nodes_view.mark(marked)
+        selection = marked or ("node07",)
+        for key, scope in VIEWS.items():
+            await ui.press("1", key)
+            assert scope == ui.main.view.SCOPE
+            for action in ACTIONS:
+                if action.scope == scope and action.call.startswith("act("):
+                    await ui.main.run(action)
+                    assert given.pop() == selection, action.id
+            for line in ("drain", "power on", "update"):
+                assert CommandLine(ui.main).run(line) == ""
+                assert given.pop() == selection, (scope, line)
+            assert ("2 marked" if marked else "node07") in ui.text()
+        CommandLine(ui.main).run("generations")
+        await ui.settle(lambda: handed)
+        assert handed == ["generations 'node[04,08]'" if marked else "generations node07"]
+
+
+async def test_a_command_for_the_whole_site_is_not_narrowed_by_the_cursor(cockpit, handed):
+    async with cockpit() as ui:
+        CommandLine(ui.main).run("setup flake")
+        await ui.settle(lambda: handed)
+        assert handed == ["setup flake"]
+
+
+@pytest.mark.parametrize("seed", range(2))
+async def test_only_a_move_of_the_user_changes_the_cursor_and_view_one_follows_it(cockpit, seed):
+    chance, world = random.Random(seed), busy_cluster()
+    async with cockpit(world, grid=True) as ui:
+        moved_to = set()
+        for _ in range(12):
+            before = ui.context.targets()
+            await ui.press(chance.choice("123456"))
+            world.change(chance.choice(world.nodes).name, health=chance.choice(list(Health)))
+            await ui.pilot.pause(0.3)
+            assert ui.context.targets() == before
+            await ui.press(chance.choice(("down", "right", "up")))
+            moved_to.add(ui.context.current)
+        selected = ui.context.current
+        await ui.press("1")
+        assert (ui.main.view.grid.cursor_key, len(moved_to) > 1) == (selected, True)
+
+
+async def test_a_filter_of_view_one_ends_if_it_hides_the_node_that_was_selected_elsewhere(cockpit):
+    async with cockpit(cluster(), grid=True) as ui:
+        ui.main.nodes_view.set_filter("node01")
+        await ui.press("5", "end")
+        selected = ui.context.current
+        await ui.press("1")
+        assert (selected != "node01", ui.main.view.grid.cursor_key) == (True, selected)
+
+
+async def test_consoles_say_that_they_show_only_the_marked_nodes_and_esc_shows_all(cockpit):
+    async with cockpit(grid=True) as ui:
+        await ui.press("space", "space", "2")
+        assert "marked nodes only  esc all" in ui.text()
+        await ui.press("escape")
+        assert (len(ui.main.view.names()), ui.context.targets()) == (12, ("node01", "node02"))
+
+
+async def test_f_takes_all_selected_nodes_that_need_the_same_step(cockpit, given):
+    world = bad_day()
+    for name in ("node05", "node06", "node07"):
+        world.states[name] = replace(
+            world.states[name],
+            power=PowerState(Power.OFF),
+            findings=found("power-lost"),
+            bmc=BmcState(BmcStatus.UP),
+            holds_system=True,
+        )
+    async with cockpit(world, grid=True) as ui:
+        ui.main.nodes_view.mark(("node05", "node06", "node08"))
+        await ui.press("F")
+        assert given == [("node05", "node06")], "neither the cursor's node01 nor the unmarked node07"
+
+
+async def test_the_filter_finds_the_words_that_the_screen_shows(cockpit):
+    world = bad_day()
+    world.groups = (GroupState("etcd", (MemberState("a", "node03", "leader", healthy=True),), "node03", 1, 1, 1, True),)
+    world.states["node05"] = replace(world.states["node05"], last_event="shutdown was ordered")
+    expected = {
+        "down": ["node09"],
+        "leader": ["node03"],
+        "PSU2": ["node02", "node04"],
+        SERIAL: ["node01"],
+        "needs a part": ["node01", "node02"],
+        "unwatched": ["node03"],
+        "!healthy": ["node01", "node02", "node03", "node09"],
+        "shutdown": ["node05"],
+    }
+    async with cockpit(world, grid=True) as ui:
+        for text, names in expected.items():
+            ui.main.view.set_filter(text)
+            assert ui.main.view.grid.order == names, text
+
+
+async def test_y_copies_the_shown_address_and_a_problem_for_a_ticket(cockpit):
+    world = bad_day()
+    facts = NodeFacts((Identity("bmc", NOW, serial="CHASSIS7"),))
+    world.states["node01"] = replace(world.states["node01"], facts=facts)
+    async with cockpit(world, grid=True) as ui:
+        copied = state_root() / "copied.txt"
+        await ui.press("y", "down", "down", "enter")
+        assert copied.read_text() == "10.0.200.10"
+        await ui.press("y", *["down"] * 5, "enter")
+        ticket = copied.read_text()
+        assert ticket.startswith("node01 sdb fault (mirror-degraded)\n")
+        assert "node01, rack r1, unit 1, serial CHASSIS7" in ticket
+        assert f"Part serial: {SERIAL}" in ticket
