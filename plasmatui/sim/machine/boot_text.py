@@ -10,6 +10,7 @@ import re
 from collections.abc import Iterator
 
 from plasmatui.model.bmc import Device
+from plasmatui.sim.host.builds import codename
 from plasmatui.sim.machine import crashes
 from plasmatui.sim.machine.boot import Boot
 from plasmatui.sim.machine.ipxe import Loaded
@@ -199,7 +200,8 @@ def _stage2(facts: Boot) -> Scene[bool]:
     )
     yield line(0.1, f"[{6.118:12.6f}] systemd[1]: Detected architecture x86-64.")
     name = identity.name if facts.device is Device.DISK else "nixos"
-    yield line(0.2, f"\r\nWelcome to \x1b[0;38;2;126;186;228mNixOS {RELEASE[:5]} (Warbler)\x1b[0m!\r\n")
+    version = _version(facts)
+    yield line(0.2, f"\r\nWelcome to \x1b[0;38;2;126;186;228mNixOS {version[:5]} ({codename(version)})\x1b[0m!\r\n")
     yield line(0.1, f"[{6.132:12.6f}] systemd[1]: Hostname set to <{name}>.")
     for entry in _UNITS:
         verb, _, unit = entry.partition("|")
@@ -253,8 +255,12 @@ def services(profile: str) -> tuple[str, ...]:
     )
 
 
+def _version(facts: Boot) -> str:
+    return RELEASE if facts.host is None else facts.host.version
+
+
 def banner(facts: Boot) -> bytes:
-    text = f"<<< Welcome to NixOS {RELEASE} (x86_64) - {_port(facts)} >>>\r\n"
+    text = f"<<< Welcome to NixOS {_version(facts)} (x86_64) - {_port(facts)} >>>\r\n"
     if facts.device is not Device.DISK:
         text += '\r\nThe "nixos" and "root" accounts have empty passwords.\r\n'
     return text.encode() + b"\r\n"
