@@ -97,7 +97,9 @@ class Context(Struct, eq=False):
         if self._situation is None or self._situation[0] != version:
             running = {record.number: record for record in store.running}
             cluster = store.welcome.cluster if store.welcome is not None else "CLUSTER"
-            situation = Situation(store.states, store.groups, running, store.failed, self.clock(), cluster)
+            situation = Situation(
+                store.states, store.groups, running, store.failed, self.clock(), nodes=store.nodes, cluster=cluster
+            )
             self._situation = (version, situation)
         return self._situation[1]
 
