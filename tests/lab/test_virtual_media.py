@@ -83,7 +83,8 @@ def test_a_server_without_dhcp_reaches_the_installer(lab: CdLab) -> None:
     assert f"inet {ADDRESS}/24" in network
     assert f"default via {GATEWAY} dev eth1 proto static" in network
     if not lab.setup.stick:
-        assert re.search(rb"/initrd\.\.\.[^\n]* ok\r\n.", lab.console_at_eject(), re.DOTALL)
+        shown = lab.console_at_eject().replace(b"\r\n", b"")  # SeaBIOS wraps lines at 80 columns
+        assert re.search(rb"/initrd\.\.\.[^/]* ok.", shown, re.DOTALL)
         # The BMCs' network gets the ISO, and nothing else.
         from_bmc = ("ip", "netns", "exec", "bmc", "curl", "-s", "-o", "/dev/null", "-w", "%{http_code} ")
         for path, status in {"boot/iso/node01.iso": "200 ", "boot.ipxe": "404 ", f"ipxe?mac={MACS[1]}": "404 "}.items():
