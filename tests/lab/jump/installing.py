@@ -18,7 +18,7 @@ SOURCES = Path("/opt/sources")
 VARIABLES = {"nixos-anywhere": "PLASMATUI_NIXOS_ANYWHERE", "nixpkgs": "PLASMATUI_NIXPKGS", "disko": "PLASMATUI_DISKO"}
 
 _LIBRARIES = DEBIAN / "root/usr/lib/x86_64-linux-gnu"
-_NIX = f'{_LIBRARIES}/ld-linux-x86-64.so.2 --library-path {_LIBRARIES} --argv0 "${{0##*/}}" {DEBIAN}/root/usr/bin/nix'
+NIX = f'{_LIBRARIES}/ld-linux-x86-64.so.2 --library-path {_LIBRARIES} --argv0 "${{0##*/}}" {DEBIAN}/root/usr/bin/nix'
 _ADAPT_FLAKE = f"""\
 cd ~/.config/plasmatui/flake
 sed -i -E 's#"github:[^/]*/(nixpkgs|disko)[^"]*"#"path:{SOURCES}/\\1"#' flake.nix
@@ -37,7 +37,7 @@ def checkouts() -> dict[str, str]:
 def prepare(root: Path) -> None:
     """Give the jump host the node's nix, nixos-anywhere, and `adapt-flake`, which points a generated flake here."""
     # nix would take the loader for itself, and start it as its hook for remote builds. It ignores that key of nix.conf.
-    programs = dict.fromkeys(("nix", "nix-store", "nix-instantiate"), f'exec {_NIX} --option build-hook "" "$@"')
+    programs = dict.fromkeys(("nix", "nix-store", "nix-instantiate"), f'exec {NIX} --option build-hook "" "$@"')
     programs["nixos-anywhere"] = f'exec bash {SOURCES}/nixos-anywhere/src/nixos-anywhere.sh "$@"'
     programs["adapt-flake"] = _ADAPT_FLAKE
     for name, text in programs.items():

@@ -1,0 +1,1 @@
+"""A rented server in QEMU, behind a router of the lab."""
