@@ -67,7 +67,7 @@ def step_lines(step: NextStep | None, key: str, known: Collection[str] = ()) -> 
         until = f" Wait, at most until {units.clock(step.until, zone=False)}." if step.until else ""
         return [text_line((f"   {step.why}{until}", "bold"), hang=3)]
     lines = []
-    if isinstance(step, ByHand) and not step.parts and step.what not in known:
+    if isinstance(step, ByHand) and not step.parts and not step.what.endswith(tuple(filter(None, known))):
         lines.append(text_line((f"   {task_of(step)}", "bold"), hang=3))
     if key:
         lines.append(text_line((f"   {key}", "bold role-busy"), (f" {label_of(step)}", "bold"), hang=5))
