@@ -121,7 +121,7 @@ class Situation:
     def step_after(self, operation: int) -> NextStep | None:
         """Return what follows an operation that has failed or waits for a person, from where its nodes are now."""
         if operation in self.running:
-            return _while_running(self.running[operation])
+            return self._of_running[operation]
         failure = next((each for each in self.failed if each.number == operation), None)
         if failure is None:
             return None
@@ -218,10 +218,8 @@ class Situation:
 
     def _waiting(self, state: NodeState) -> NextStep | None:
         """Return the step for a node on which something is under way, or None."""
-        record = self.running.get(state.operation)
-        row = next((each for each in record.nodes if each.node == state.name), None) if record else None
-        if record is not None and row is not None and (record.held or not is_queued(row)):
-            return _while_running(record)
+        if (state.operation, state.name) in self._occupied:
+            return self._of_running[state.operation]
         stage = state.stage
         if stage is not None and state.power.value is not Power.OFF and not state.bmc.finding:
             if stage.outcome == "running" and self.now < stage.begin + BOOT:
@@ -307,8 +305,7 @@ class Situation:
     def _for_leftovers(self, state: NodeState) -> NextStep | None:
         """Return the step for a node without a fault, where an operation has failed, is held or has left a cordon."""
         node = state.name
-        if (record := self.running.get(state.operation)) is not None:
-            step = _while_running(record)
+        if (step := self._of_running.get(state.operation)) is not None:
             return None if isinstance(step, Wait) else step
         if state.in_rescue:
             return _for_installer(state)
@@ -340,6 +337,16 @@ class Situation:
 
     def _failure_on(self, node: str) -> FailedOperation | None:
         return self._last_failures.get(node)
+
+    @cached_property
+    def _of_running(self) -> dict[int, NextStep]:
+        return {number: _while_running(record) for number, record in self.running.items()}
+
+    @cached_property
+    def _occupied(self) -> set[tuple[int, str]]:
+        """Each operation with the nodes that it works on or holds. One that only waits for its turn can be repaired."""
+        records = self.running.values()
+        return {(each.number, row.node) for each in records for row in each.nodes if each.held or not is_queued(row)}
 
     @cached_property
     def _last_failures(self) -> dict[str, FailedOperation]:

@@ -15,6 +15,7 @@ import msgspec
 
 from plasmatui.model.command import Completed
 from plasmatui.nix import mirrors
+from plasmatui.remote.answers import is_silent, until_answered
 from plasmatui.remote.apart import ask_apart, output_of
 from plasmatui.storage.mount_table import MOUNTS_ARGV, mount_points, unescape
 
@@ -174,4 +175,11 @@ async def with_links_followed(host: Host, presence: Presence, further: Collectio
 
 async def read_presence(host: Host, units: Units) -> Presence:
     """Ask a node what it has. Raises `CommandError`."""
-    return await with_links_followed(host, parse_presence(await ask_apart(host, QUESTIONS), units))
+
+    async def ask() -> Presence:
+        answers = await ask_apart(host, QUESTIONS)
+        if any(answer is not None and is_silent(answer) for answer in answers):  # it is believed the second time
+            answers = await ask_apart(host, QUESTIONS)
+        return await with_links_followed(host, parse_presence(answers, units))
+
+    return await until_answered(ask)

@@ -134,8 +134,8 @@ def test_rebuilt_states_are_those_that_were(told: list[tuple[str, Any]], recalle
             assert found == were
 
 
-FLEETING = {"name", "last_event", "last_event_at", "last_event_kind"}
-"""Fields of a state that the journal does not keep as such."""
+FLEETING = {"name", "last_event", "last_event_at", "last_event_kind", "attempts"}
+"""Fields of a state that the journal does not keep as such. The past gets no advice, so it needs no attempts."""
 
 
 def test_no_field_of_a_state_is_forgotten() -> None:

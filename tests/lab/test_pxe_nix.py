@@ -115,7 +115,7 @@ def test_only_modules_of_the_platform_are_set_and_read(tmp_path: Path) -> None:
     flake = put(tmp_path, inventory(services).replace("p-single: {", f"p-single: {{services: {names}, "))
     options = "".join(f"options.services.{name} = {{ }}; " for name in names)
     lib = "lib = { mkMerge = x: x; optionalAttrs = is: x: if is then x else { }; };"
-    parts = f"builtins.tail (import ./nodes/single/configuration.nix {{ {lib} {options} }}).config"
+    parts = f"builtins.tail (import ./nodes/single/configuration.nix {{ {lib} {options} pkgs = {{ }}; }}).config"
     (part,) = filter(None, evaluate(flake, parts))
     assert list(part["services"]) == ["iam"]
     text = (flake / "nodes/single/configuration.nix").read_text()
