@@ -61,20 +61,6 @@ def rotated(rack: Site, operator: Operator, record: OperationRecord, old: str) -
     assert status.code == 0, status.out
 
 
-def test_authorized_keys_behind_a_link_are_not_replaced(rack: Site, operator: Operator) -> None:
-    files, path = rack.rack.rack.nodes["node02"].machine.system.files, "/root/.ssh/authorized_keys"
-    old, keys = key_in_use(rack), let_in(rack, "node02")
-    files.rename(path, "/root/managed_keys")
-    files.link(path, "/root/managed_keys")
-    try:
-        record = operator.run(SshKeysRotateOrder(), *NODES)
-        assert "is a link" in node_of(record, "node02").message, told(record)
-        assert (key_in_use(rack), let_in(rack, "node02")) == (old, keys)
-    finally:
-        files.remove(path)
-        files.rename("/root/managed_keys", path)
-
-
 def test_a_node_that_cannot_be_reached_keeps_everything_as_it_is(rack: Site, operator: Operator) -> None:
     old = key_in_use(rack)
     before = rack.inventory.read_bytes()
@@ -169,3 +155,17 @@ async def _blank(rack: Site, node: str) -> None:
     machine = rack.rack.rack.nodes[node].machine
     machine.order(PowerAction.OFF)
     machine.installed = False
+
+
+def test_authorized_keys_behind_a_link_are_not_replaced(rack: Site, operator: Operator) -> None:
+    files, path = rack.rack.rack.nodes["node02"].machine.system.files, "/root/.ssh/authorized_keys"
+    old, keys = key_in_use(rack), let_in(rack, "node02")
+    files.rename(path, "/root/managed_keys")
+    files.link(path, "/root/managed_keys")
+    try:
+        record = operator.run(SshKeysRotateOrder(), "node02")
+        assert "is a link" in node_of(record, "node02").message, told(record)
+        assert (key_in_use(rack), let_in(rack, "node02")) == (old, keys)
+    finally:
+        files.remove(path)
+        files.rename("/root/managed_keys", path)
