@@ -55,7 +55,7 @@ FAILED_UNIT: Final = Recipe("repair", "Fix a failed unit")
 RESCUE: Final = Recipe("repair", "Rescue a system")
 AT_HOSTER: Final = Recipe("rented", "When a server does not come back")
 INSTALLER: Final = Recipe("repair", "Bring back a node that is in the installer")
-REPLACE: Final = Recipe("nodes", "Replace a dead node")
+REPLACE: Final = Recipe("tasks/nodes", "Replace a dead node")  # `help nodes` is the command's help
 FAILED_UPDATE: Final = Recipe("symptoms", "An update has failed")
 FAILED_OPERATION: Final = Recipe("symptoms", "An order is refused, or does not go on")
 

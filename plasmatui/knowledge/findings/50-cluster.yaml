@@ -225,7 +225,7 @@ findings:
     cause: The node has more file systems than are monitored.
     remedy: >-
       Each disk and pool is read before any further dataset, so a full pool is still noticed. To monitor the quotas of
-      the other datasets, add a check of your own: `plasmatui help health add-a-check-of-your-own`.
+      the other datasets, add a check of your own: `plasmatui help tasks/health add-a-check-of-your-own`.
     seen: More than 256 local, writable file systems are mounted.
     example:
       - 44 file systems beyond the first 256 are not read
