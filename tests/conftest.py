@@ -37,7 +37,7 @@ providers._get_local_constants = providers.Constants
 
 REQUIRE_LAB = os.environ.get("PLASMATUI_REQUIRE_LAB") == "1"
 
-pytest_plugins = ("tests.support.collecting", "tests.support.hangs", "tests.support.leaks", "tests.support.tiers")
+pytest_plugins = tuple(f"tests.support.{name}" for name in ("collecting", "hangs", "leaks", "slowest", "tiers"))
 
 
 def pytest_configure(config: pytest.Config) -> None:

@@ -14,7 +14,6 @@ SETTLE = 60
 """An emulated processor needs some of this time to start etcd."""
 
 
-# A worker takes its next test before it runs this longest one, so a test that is skipped follows it.
 @pytest.mark.vm(entry_limit=2)
 def test_systemd_boot_starts_a_new_system_once_and_keeps_only_a_good_one(vm: Node) -> None:
     """Both on one machine, since a boot takes a minute. The rejected generation would push the first one out of the

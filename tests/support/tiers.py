@@ -1,18 +1,30 @@
-"""Which tests `tests/run` takes. A test is in the default run unless a mark or a path below leaves it out.
+"""Which run takes which test. Each test is in exactly one tier:
 
-The default run has five minutes on two processors for what protects machines: every order on the simulated rack, the
-guards, survival of a killed engine, the dialogs, and the code that sends something to a machine.
+    default   `tests/run`: what protects machines. Each operation, guard and refusal, and a few drawn days.
+    rest      every `.ci/run`: the groups of `LEFT_OUT`, and what `tests/tiers.toml` lists under `rest`.
+    more      `.ci/run more`: the tests on request, and what `tests/tiers.toml` lists under `more` or samples.
+
+A test that nothing names is in the default tier.
 """
 
 from __future__ import annotations
 
 import functools
+import tomllib
+from collections import defaultdict
+from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
 
 import pytest
 
+from tests.support.sampling import sample
+
 TESTS = Path(__file__).parents[1]
+TIERS = ("default", "rest", "more")
+
+LISTS = tomllib.loads((TESTS / "tiers.toml").read_text())
+WHOLE_FILE = "*"
 
 
 class Group(NamedTuple):
@@ -127,23 +139,66 @@ def _belongs(item: pytest.Item, group: Group) -> bool:
     return not marks.isdisjoint(group.marks) or _is_below(item.path, group)
 
 
+@functools.cache
+def _names(section: str, path: Path) -> frozenset[str]:
+    """Return what a section of `tiers.toml` lists for a file."""
+    return frozenset(LISTS[section].get(str(path).removeprefix(f"{TESTS}/"), ()))
+
+
+def _function(item: pytest.Item) -> str:
+    return item.name.partition("[")[0]
+
+
+def _is_listed(item: pytest.Item, section: str) -> bool:
+    return not _names(section, item.path).isdisjoint((WHOLE_FILE, _function(item), item.name))
+
+
+def _tier_by_name(item: pytest.Item) -> str:
+    if item.get_closest_marker("on_request") or _is_listed(item, "more"):
+        return "more"
+    if _is_listed(item, "rest") or any(_belongs(item, group) for group in LEFT_OUT):
+        return "rest"
+    return "default"
+
+
+def _outside_of_samples(items: list[pytest.Item]) -> Iterator[pytest.Item]:
+    tables = defaultdict(list)
+    for item in items:
+        if hasattr(item, "callspec") and _is_listed(item, "sampled"):
+            tables[item.path, _function(item)].append(item)
+    for cases in tables.values():
+        chosen = sample([tuple(map(repr, case.callspec.params.values())) for case in cases])
+        yield from (case for position, case in enumerate(cases) if position not in chosen)
+
+
+def tiers_of(items: list[pytest.Item]) -> dict[pytest.Item, str]:
+    tiers = {item: _tier_by_name(item) for item in items}
+    in_rest = [item for item in items if tiers[item] == "rest"]
+    return tiers | dict.fromkeys(_outside_of_samples(in_rest), "more")
+
+
 def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption("--tier", choices=("default", "rest"), help="default: the tests of `tests/run`; rest: all others")
+    parser.addoption("--tier", choices=TIERS, help="run only this tier; tests/support/tiers.py explains them")
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    if config.option.tier == "default" and any(_is_below(collection_path, group) for group in LEFT_OUT):
+    """Each worker imports every file that is collected, so a file of a later tier is not."""
+    tier = config.option.tier
+    if tier in ("default", "rest") and WHOLE_FILE in _names("more", collection_path):
+        return True
+    if tier == "default" and WHOLE_FILE in _names("rest", collection_path):
+        return True
+    if tier == "default" and any(_is_below(collection_path, group) for group in LEFT_OUT):
         return True
     return None
 
 
+@pytest.hookimpl(tryfirst=True)  # a sample is drawn from the whole table, before -k and -m choose
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    if config.option.tier:
-        tiers: dict[str, list[pytest.Item]] = {"default": [], "rest": []}
-        for item in items:
-            tiers["rest" if any(_belongs(item, group) for group in LEFT_OUT) else "default"].append(item)
-        items[:] = tiers.pop(config.option.tier)
-        config.hook.pytest_deselected(items=tiers.popitem()[1])
+    if wanted := config.option.tier:
+        tiers = tiers_of(items)
+        config.hook.pytest_deselected(items=[item for item in items if tiers[item] != wanted])
+        items[:] = [item for item in items if tiers[item] == wanted]
     index = {path: number for number, path in enumerate(LONGEST)}
     items.sort(key=lambda item: index.get(item.path, len(index)))
 
@@ -153,3 +208,9 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: p
         terminalreporter.section("left out; ./tests/run --all runs these too, and the linters")
         for group in LEFT_OUT:
             terminalreporter.line(group.title)
+        terminalreporter.line("further stories of the same operations and dialogs, which tests/tiers.toml lists")
+    if config.option.tier == "rest":
+        terminalreporter.section("left out; .ci/run more runs these")
+        terminalreporter.line("the tests on request, which docs/develop/testing.md lists with their variables")
+        terminalreporter.line(f"tests of {len(LISTS['more'])} files, which tests/tiers.toml lists under `more`")
+        terminalreporter.line("the cases outside of the samples of the tables that it lists under `sampled`")
