@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass
+from itertools import takewhile
 from typing import Final
 
 LABEL: Final = "NixOS (plasmatui)"
@@ -18,7 +19,16 @@ _ESP: Final = "c12a7328-f81f-11d2-ba4b-00a0c93ec93b"
 _ENTRY: Final = re.compile(r"^Boot([0-9A-F]{4})[* ] (.*)$", re.MULTILINE)
 _ORDER: Final = re.compile(r"^BootOrder: ([0-9A-F,]*)", re.MULTILINE)
 _PARTITION: Final = re.compile(rf"^\S*?([0-9]+) {_ESP} ([0-9a-f-]{{36}})$", re.MULTILINE)
-_NETWORK: Final = re.compile(r"\bMAC\(")
+_INACTIVE: Final = re.compile(r"^Boot([0-9A-F]{4})  ", re.MULTILINE)
+_CURRENT: Final = re.compile(r"^BootCurrent: ([0-9A-F]{4})", re.MULTILINE)
+
+# Nodes of device paths (UEFI specification, "Device Path Protocol"), as efivar prints them.
+_NETWORK: Final = re.compile(r"\b(MAC|Uri)\(")
+_PARTITION_PATH: Final = re.compile(r"\bHD\(")
+_DISK: Final = re.compile(r"\b(NVMe|Sata|SAS|SCSI|Ata|eMMC|SD)\(|\bBBS\(HD,")
+_REMOVABLE: Final = re.compile(r"\b(USB|CDROM)\(|\bBBS\((USB|CDROM|Floppy),|\b(CD|DVD)\b")
+_FIRMWARE_PROGRAM: Final = re.compile(r"(?i)\bEFI (Internal )?Shell\b|\bUEFI Shell\b")
+"""A shell waits for a person for ever. Its device path differs between vendors, and its label does not."""
 
 
 @dataclass(frozen=True)
@@ -32,10 +42,16 @@ class SystemPartition:
 
 @dataclass(frozen=True)
 class BootEntries:
-    """The firmware's entries, each as label and device path by its number, and the order in which it tries them."""
+    """The firmware's entries, each as label and device path by its number, and the order in which it tries them.
+
+    Attributes:
+        inactive: the entries that it skips. current: the one that it has booted last.
+    """
 
     entries: dict[str, str]
     order: tuple[str, ...]
+    inactive: frozenset[str] = frozenset()
+    current: str = ""
 
     def of(self, partition: SystemPartition) -> list[str]:
         """Return the numbers of the entries that boot from a partition."""
@@ -53,8 +69,13 @@ def parse_partitions(disk: str, output: str) -> list[SystemPartition]:
 
 def parse_entries(output: str) -> BootEntries:
     """Parse the output of `LIST_ARGV`."""
-    order = _ORDER.search(output)
-    return BootEntries(dict(_ENTRY.findall(output)), tuple(filter(None, order[1].split(","))) if order else ())
+    order, current = _ORDER.search(output), _CURRENT.search(output)
+    return BootEntries(
+        entries=dict(_ENTRY.findall(output)),
+        order=tuple(filter(None, order[1].split(","))) if order else (),
+        inactive=frozenset(_INACTIVE.findall(output)),
+        current=current[1] if current else "",
+    )
 
 
 def entry_commands(now: BootEntries, partitions: Sequence[SystemPartition], arch: str) -> list[tuple[str, ...]]:
@@ -70,15 +91,26 @@ def entry_commands(now: BootEntries, partitions: Sequence[SystemPartition], arch
 
 
 def wanted_order(now: BootEntries, partitions: Sequence[SystemPartition]) -> tuple[str, ...]:
-    """Return the order with the partitions' entries before all disks. Network cards that are first stay first: a
-    machine without a BMC reaches its installer only that way. Numbers without an entry are dropped, since efibootmgr
-    refuses an order that has one."""
+    """Return the order with the partitions' entries before the first entry that would keep them from booting.
+
+    Every other entry before that one keeps its place. It may be a network boot, by which a provider starts its rescue
+    system, and many firmwares do not show that in the device path. Numbers without an entry are dropped, since
+    efibootmgr refuses an order that has one.
+    """
     ours = [number for partition in partitions for number in now.of(partition)]
     alive = [number for number in now.order if number in now.entries]
-    others = [number for number in alive if number not in ours]
-    is_network = [bool(_NETWORK.search(now.entries[number])) for number in alive]
-    leading = is_network.index(False) if False in is_network else len(others)
-    return (*others[:leading], *ours, *others[leading:])
+    ahead = list(takewhile(lambda number: number not in ours and not _boots_locally(now, number), alive))
+    return (*ahead, *ours, *(number for number in alive[len(ahead) :] if number not in ours))
+
+
+def _boots_locally(now: BootEntries, number: str) -> bool:
+    """Whether an entry is known to start something on the machine itself, so that later entries are never tried."""
+    text = now.entries[number]
+    if number in now.inactive or _NETWORK.search(text):
+        return False
+    if _REMOVABLE.search(text) and not _PARTITION_PATH.search(text):  # such a drive is usually empty
+        return number == now.current
+    return bool(_DISK.search(text) or _PARTITION_PATH.search(text) or _FIRMWARE_PROGRAM.search(text))
 
 
 def order_argv(order: Sequence[str]) -> tuple[str, ...]:

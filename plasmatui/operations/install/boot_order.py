@@ -26,6 +26,7 @@ from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.ssh import installer
 from plasmatui.operations.runner.work import NodeWork
 from plasmatui.remote.answers import NoAnswerError, until_answered
+from plasmatui.text import clean_line
 
 TIMEOUT: Final = 60.0
 """Seconds for one command. Some firmware takes seconds to write a variable."""
@@ -107,6 +108,8 @@ async def _order_firmware(work: NodeWork, disks: Sequence[str], configuration: C
     if order != before.order:
         work.audit("boot the new disk before other disks", before=",".join(before.order), after=",".join(order))
     work.log(f"The firmware boots {', '.join(disks)} before other disks.")
+    for number in order[: order.index(now.of(partitions[0])[0])]:
+        work.log(f"This boot entry keeps its place before them: {clean_line(now.entries[number], 200)}")
     return ()
 
 

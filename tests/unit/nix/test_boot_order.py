@@ -45,3 +45,42 @@ def test_entry_that_the_boot_loader_made_itself_is_kept():
 def test_new_disk_comes_before_other_disks_and_after_leading_network_cards(before, after):
     now = parse_entries(f"BootCurrent: 0001\nBootOrder: {before}\n{ENTRIES}{OURS.format('0004', NEW)}")
     assert ",".join(wanted_order(now, PARTITIONS)) == after
+
+
+DISK = f"HD(1,GPT,{OLD},0x800,0x100000)/File(\\EFI\\ubuntu\\shimx64.efi)"
+# Labels and device paths as they stand in public outputs of `efibootmgr -v`, from Dell, AMI and OVMF firmware.
+FIRMWARE = {
+    "dell-pxe": "* Embedded NIC 1 Port 1 Partition 1\tVenHw(3a191845-5f86-4e78-8fce-c4cff59f9daa)",
+    "option-rom": "* IBA GE Slot 0400 v1585\tBBS(128,IBA GE Slot 0400 v1585,0x0)........B....",
+    "legacy-nic": "* Onboard NIC\tBBS(Network,IBA CL Slot 00FE v0112,0x0)0000424f",
+    "ami-network": "* UEFI:Network Device\tBBS(131,,0x0)",
+    "pxe": "* Onboard NIC(IPV4)\tPciRoot(0x0)/Pci(0x1d,0x5)/Pci(0x0,0x0)/MAC(3c2c30bc61b0,0)/IPv4(0.0.0.00.0.0.0,0,0)",
+    "dvd": "* CD/DVD/CD-RW Drive\tBBS(CDROM,CD/DVD/CD-RW Drive,0x0)..BO",
+    "stick": "* Cruzer Fit\tPcieRoot(0x0)/Pci(0x1d,0x0)/USB(0,0)/USB(7,0)",
+    "ubuntu": f"* ubuntu\t{DISK}",
+    "switched-off": f"  Windows Boot Manager\t{DISK}",
+    "raid": f"* EFI Fixed Disk Boot Device 1\tPcieRoot(0x0)/Pci(0x1,0x0)/Pci(0x0,0x0)/Ctrl(0x0)/SCSI(0,0)/{DISK}",
+    "legacy-disk": "* P0: ST1000DM010-2EP102\tBBS(HD,P0: ST1000DM010-2EP102,0x0)..BO",
+    "shell": "* EFI Internal Shell\tFvFile(7c04a583-9e3e-4f1c-ad65-e05268d0b4d1)",
+}
+
+
+@pytest.mark.parametrize(
+    ("order", "booted"),
+    [
+        ("dell-pxe OURS ubuntu", "dell-pxe"),
+        ("dell-pxe OURS raid option-rom", "raid"),
+        ("option-rom legacy-nic ami-network OURS legacy-disk", "option-rom"),
+        ("OURS ubuntu dell-pxe", "ubuntu"),
+        ("dvd stick dell-pxe OURS ubuntu", "dell-pxe"),
+        ("switched-off pxe OURS ubuntu", "pxe"),
+        ("pxe OURS shell", "pxe"),
+        ("OURS stick pxe", "stick"),
+    ],
+)
+def test_only_entries_that_are_known_to_boot_locally_lose_their_place(order, booted):
+    numbers = {name: f"{index:04X}" for index, name in enumerate(FIRMWARE)} | {"OURS": "00FF"}
+    before = ",".join(numbers[name] for name in order.split() if name != "OURS")
+    entries = "".join(f"Boot{numbers[name]}{text}\n" for name, text in FIRMWARE.items())
+    now = parse_entries(f"BootCurrent: {numbers[booted]}\nBootOrder: {before}\n{entries}{OURS.format('00FF', NEW)}")
+    assert wanted_order(now, PARTITIONS) == tuple(numbers[name] for name in order.split())
