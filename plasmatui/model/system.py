@@ -18,6 +18,7 @@ class Disk(msgspec.Struct, frozen=True):
         contents: present contents, in words; empty for none.
         shared: the file system on it that several machines may mount at once; empty for none.
         health: None if it was not asked.
+        uuids: those of the file systems and other signatures on it; None if they were not read.
     """
 
     name: str
@@ -28,6 +29,7 @@ class Disk(msgspec.Struct, frozen=True):
     contents: str = ""
     shared: str = ""
     health: DiskHealth | None = None
+    uuids: tuple[str, ...] | None = None
 
     @property
     def is_failing(self) -> bool:

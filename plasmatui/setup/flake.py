@@ -19,6 +19,7 @@ from plasmatui.flake.git import tell_git
 from plasmatui.flake.own_modules import FIRST_MODULE, write_first_module
 from plasmatui.inventory.secret_paths import console_password_file
 from plasmatui.inventory.secrets import SecretError
+from plasmatui.nix.disks.blank import Occupancy, occupancy_of
 from plasmatui.nix.disks.disks import LINKS_ARGV, LSBLK_ARGV, SMALLEST, Disk, GroupKind, lasting_name, parse_disks
 from plasmatui.nix.tools import OutputError
 from plasmatui.paths import is_there, make_private
@@ -48,27 +49,34 @@ class Candidate:
 
 async def read_candidates(ssh: Sequence[str]) -> list[Candidate]:
     """Return the disks that could hold a system, read with a node's `ssh` command. Raises DisksError."""
+
+    async def succeeds(argv: Sequence[str]) -> bool:
+        command = shlex.join(argv)
+        as_root = f'if [ "$(id -u)" = 0 ]; then {command}; else sudo -n {command}; fi'
+        return (await process.run((*ssh, shlex.join(("sh", "-c", as_root))), timeout=SSH_TIMEOUT)).code == 0
+
     try:
         listed = await process.run((*ssh, shlex.join(LSBLK_ARGV)), timeout=SSH_TIMEOUT)
         if listed.code:
             raise DisksError(clean_line(listed.err.decode(errors="replace").strip(), 300) or f"exit {listed.code}")
         links = await process.run((*ssh, shlex.join(LINKS_ARGV)), timeout=SSH_TIMEOUT)
         disks = parse_disks(listed.out, links.out.decode(errors="replace"))
+        usable = [disk for disk in disks if disk.size >= SMALLEST and not (disk.read_only or disk.virtual)]
+        return [_candidate(disk, await occupancy_of(disk.whole, succeeds)) for disk in usable]
     except TimeoutError:
         raise DisksError(f"no answer within {SSH_TIMEOUT:g} s") from None
     except (OSError, OutputError) as error:
         raise DisksError(str(error)) from None
-    return [
-        Candidate(lasting_name(disk) or disk.path, disk.title, disk.contents, _pairing(disk))
-        for disk in disks
-        if disk.size >= SMALLEST and not (disk.read_only or disk.virtual)
-    ]
 
 
-def _pairing(disk: Disk) -> tuple[str, ...]:
-    if not (disk.parts or disk.signature or disk.mounted):
-        return (str(disk.size),)
-    return tuple(sorted(group.id for group in disk.groups if group.kind is GroupKind.MD and group.id))
+def _candidate(disk: Disk, occupancy: Occupancy) -> Candidate:
+    name = lasting_name(disk) or disk.path
+    if occupancy is Occupancy.BLANK:
+        return Candidate(name, disk.title, disk.contents, (str(disk.size),))
+    if occupancy is Occupancy.UNKNOWN:
+        return Candidate(name, disk.title, "no signature, but not known to be blank")
+    arrays = sorted(group.id for group in disk.groups if group.kind is GroupKind.MD and group.id)
+    return Candidate(name, disk.title, disk.contents, tuple(arrays))
 
 
 def generate(files: Files, *, emergency_access: bool = False, new_password: bool = False) -> list[str]:

@@ -10,12 +10,14 @@ what lsblk and pvs printed in rows.jsonl of its directory; tests/unit/nix/captur
 
 import json
 import re
+from types import SimpleNamespace
 
 import pytest
 
 from plasmatui.nix.disks.disks import LSBLK_ARGV, PVS_ARGV
+from plasmatui.operations.install.data_disks import confirm_formatting, read_formatted
 from plasmatui.operations.install.disks import check_other_disks, clear_disks, read_disks
-from plasmatui.operations.runner.endings import NodeFailedError
+from plasmatui.operations.runner.endings import NodeFailedError, NodeLeftError
 from tests.lab.disko.guest import LAYOUTS, boot, evaluate
 
 VARIABLE = "PLASMATUI_LAB_DISKS"
@@ -115,6 +117,38 @@ async def test_contents_without_a_partition_table_do_not_come_back(tmp_path, nam
         await install(guest, *evaluate(MODULES[name]))
         await guest.shell("touch /mnt/from-the-first-attempt")
         await install(guest, *evaluate(MODULES[name]))
+
+
+UNSIGNED = (
+    "truncate -s 16M /tmp/header; cryptsetup luksFormat -q --pbkdf pbkdf2 --pbkdf-force-iterations 1000 --header "
+    "/tmp/header /dev/vdb /tmp/disk.key; cryptsetup open --header /tmp/header -d /tmp/disk.key /dev/vdb secret; "
+    "ext4 /dev/mapper/secret",
+    "mkfs.xfs -qfK /dev/vdb; dd if=/dev/zero of=/dev/vdb bs=512 count=1",
+    "ext4 /dev/vdb; dd if=/dev/zero of=/dev/vdb bs=4096 count=1",
+)
+
+
+async def test_data_disk_without_a_signature_keeps_its_bytes_until_it_is_made_blank(tmp_path):
+    layout, script = evaluate(f'import {LAYOUTS}/data.nix {{ disks."/srv" = "/dev/vdb"; }}')
+
+    async def nobody_answers(*_, **__):
+        return "stop"
+
+    async def format_data_disk():
+        formatted = await read_formatted(guest.host, layout, await read_disks("node01", guest.host))
+        await confirm_formatting(SimpleNamespace(node="node01", ask=nobody_answers, log=print), formatted)
+        await guest.shell(script)
+
+    async with boot(tmp_path, "AB") as guest:
+        for history in UNSIGNED:
+            await prepare(guest, f"blkdiscard -f /dev/vdb; blockdev --rereadpt /dev/vdb; {history}; stop")
+            before = guest.checksum("B")
+            with pytest.raises(NodeLeftError, match="virtio-B") as refusal:
+                await format_data_disk()
+            assert guest.checksum("B") == before
+        await guest.shell(re.search("run `(.*?)`", str(refusal.value))[1])
+        await format_data_disk()
+        assert await guest.shell("findmnt -no FSTYPE /mnt/srv") == "xfs\n"
 
 
 async def test_disko_alone_keeps_old_files(tmp_path):

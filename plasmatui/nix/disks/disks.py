@@ -78,6 +78,15 @@ class FileSystem(msgspec.Struct, frozen=True):
     kind: str
 
 
+class Device(msgspec.Struct, frozen=True):
+    """A whole disk or a partition. `is_recognised`: it has a signature, a partition table, a holder or a mount."""
+
+    path: str
+    size: int
+    is_recognised: bool
+    label: str = ""
+
+
 class Disk(msgspec.Struct, frozen=True):
     """A whole disk.
 
@@ -91,6 +100,7 @@ class Disk(msgspec.Struct, frozen=True):
         parts: label and signature of each partition.
         transport: as lsblk names it ("sata", "usb", "fc"); "" for volumes of most RAID controllers.
         shared: the name of a file system on it that several machines may mount at once; "" for none.
+        uuids: those of the signatures on the disk and on its partitions. They tell disks without serial numbers apart.
     """
 
     name: str
@@ -112,6 +122,12 @@ class Disk(msgspec.Struct, frozen=True):
     wwn: str = ""
     groups: tuple[Group, ...] = ()
     file_systems: tuple[FileSystem, ...] = ()
+    partitions: tuple[Device, ...] = ()
+    uuids: tuple[str, ...] = ()
+
+    @property
+    def whole(self) -> Device:
+        return Device(self.path, self.size, bool(self.signature or self.table or self.parts or self.mounted))
 
     @property
     def title(self) -> str:
@@ -214,6 +230,7 @@ def _disk(block: _Block, names: dict[str, tuple[str, ...]], volumes: dict[str, t
     path = clean_line(block.path or f"/dev/{block.name}", 120)
     model = clean_line((block.model or "").strip(), 80)
     parts = list(_below(block))
+    partitions = [child for child in block.children if child.type == "part"]
     marks = ((mark or "").lower() for part in (block, *parts) for mark in (part.fstype, part.parttype))
     return Disk(
         name=clean_line(block.name, 80),
@@ -241,7 +258,15 @@ def _disk(block: _Block, names: dict[str, tuple[str, ...]], volumes: dict[str, t
             for part in parts
             if part.path and part.fstype
         ),
+        partitions=tuple(map(_partition, partitions)),
+        uuids=tuple(sorted({clean_line(each.uuid, 80) for each in (block, *partitions) if each.uuid})),
     )
+
+
+def _partition(block: _Block) -> Device:
+    path = clean_line(block.path or f"/dev/{block.name}", 120)
+    is_recognised = bool(block.fstype or block.children or any(block.mountpoints))
+    return Device(path, _number(block.size), is_recognised, clean_line(block.partlabel or "", 80))
 
 
 def _below(block: _Block) -> Iterator[_Block]:

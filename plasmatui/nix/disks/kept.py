@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from plasmatui.nix.disks.disks import Disk
+from plasmatui.nix.disks.disks import Device, Disk
 from plasmatui.nix.disks.layout import Part
 
 _SIGNATURES: Final = {
@@ -23,7 +23,7 @@ _SIGNATURES: Final = {
 
 
 def objection(name: str, layout: Part, disk: Disk) -> str:
-    """Return why the disk's data may not survive, or "" if it will, or if the disk is blank.
+    """Return why the disk's data may not survive, or "" if it will. For what has no signature, see `to_format`.
 
     Args:
         name: of the disk in the layout.
@@ -41,12 +41,32 @@ def objection(name: str, layout: Part, disk: Disk) -> str:
     return ""
 
 
+def to_format(name: str, layout: Part, disk: Disk) -> list[Device]:
+    """Return the disk, or those of its partitions, that disko would format because it finds no signature there.
+
+    A device that is open or mounted counts too: the installer will not have opened it.
+    """
+    content = layout.content
+    if content is None:
+        return []
+    if not (disk.signature or disk.table):
+        return [disk.whole]
+    partitions = content.partitions if isinstance(content.partitions, dict) else {}
+    filled = {_label(name, key, partition) for key, partition in partitions.items() if partition.content is not None}
+    unsigned = {label for label, signature in disk.parts if not signature}
+    return [partition for partition in disk.partitions if partition.label in filled & unsigned]
+
+
+def _label(disk: str, key: str, partition: Part) -> str:
+    return partition.label or f"disk-{disk}-{key}"
+
+
 def _partitioned(name: str, partitions: dict[str, Part], disk: Disk) -> str:
     if disk.table != "gpt":
         return f"it holds {disk.contents}, where the layout has partitions"
     there = dict(disk.parts)
     for key, partition in partitions.items():
-        label = partition.label or f"disk-{name}-{key}"
+        label = _label(name, key, partition)
         if label not in there:
             return f"it has no partition {label}, but: {', '.join(filter(None, there)) or 'some without a name'}"
         wanted = _signature(partition.content)

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import asyncio
 import shlex
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
@@ -17,14 +17,15 @@ from plasmatui.model.system import Disk
 from plasmatui.nix.anywhere import INSTALLER_ARGV, parse_installer
 from plasmatui.nix.disks import disks as nix_disks
 from plasmatui.nix.disks import erasing
+from plasmatui.nix.disks.blank import Occupancy
 from plasmatui.nix.disks.clearing import clear_arguments
 from plasmatui.nix.disks.disks import LASTING, LINKS_ARGV, LSBLK_ARGV, DiskProblem, Match, find_disk, match, parse_disks
 from plasmatui.nix.disks.groups import disks_in_arguments, group_clashes
-from plasmatui.nix.disks.kept import objection
 from plasmatui.nix.disks.labels import label_clashes
 from plasmatui.nix.disks.layout import Layout
+from plasmatui.nix.disks.room import shortage
 from plasmatui.nix.tools import OutputError
-from plasmatui.operations.install.needs import check_room
+from plasmatui.operations.install.data_disks import confirm_formatting, kept_disks, read_formatted, read_occupancy
 from plasmatui.operations.runner.endings import LEAVE, STOP, NodeFailedError, NodeLeftError
 from plasmatui.operations.runner.facts import observe_installer
 from plasmatui.operations.runner.site import Site
@@ -158,10 +159,13 @@ async def check_disks(
         NodeFailedError: with the finding that explains why they must not be wiped.
         NodeLeftError: a person declined.
     """
-    there = await read_disks(work.node, installer(work))
-    kept = _kept(work.node, layout, there)
-    for name, spared in kept.items():
-        work.log(f"leaves alone: {name} ({spared.title}, {spared.contents})")
+    host = installer(work)
+    there = await read_disks(work.node, host)
+    kept = kept_disks(work.node, layout, there)
+    formatted = [] if wiped else await read_formatted(host, layout, there)
+    for name, data in kept.items():
+        if all(each.disk != data for each in formatted):
+            work.log(f"leaves alone: {name} ({data.title}, {data.contents})")
     named = work.site.inventory().nodes[work.node].disks
     wanted = tuple(name for name in named if not any(disk in kept.values() for disk in find_disk(name, there)))
     found = match(wanted, there, layout.devices)
@@ -169,7 +173,9 @@ async def check_disks(
     check_other_disks(work.node, layout, there)
     check_room(work.node, layout, {name: disk.size for disk in there for name in (disk.path, disk.serial, *disk.links)})
     now = _named(wanted, found)
-    for disk in now:
+    spared = [disk for disk in there if disk not in found.disks]
+    unnamed = []
+    for disk, present in zip(now, found.disks, strict=True):
         seen = next((each for each in confirmed if each.name == disk.name), None)
         if seen is None or (
             seen.model and (seen.model, seen.size, seen.serial) != (disk.model, disk.size, disk.serial)
@@ -180,10 +186,12 @@ async def check_disks(
                 f"{work.node}: {disk.name} is {disk.model} ({disk.serial}), which is not what was confirmed: {was}. "
                 "Nothing was wiped. Run the command again.",
             )
-    unnamed = [disk for disk in now if not disk.name.startswith(LASTING) and not _was_seen(disk, confirmed)]
-    if unnamed and not wiped:
+        if not wiped and not disk.name.startswith(LASTING) and not await _was_seen(host, present, seen, spared):
+            unnamed.append(disk)
+    if unnamed:
         await _ask(work, unnamed)
-    for warning in _failing_disks(await _with_health(installer(work), now)):
+    await confirm_formatting(work, formatted)
+    for warning in _failing_disks(await _with_health(host, now)):
         work.log(f"Warning: {warning}.")
     return found.disks
 
@@ -235,23 +243,16 @@ async def clear_disks(host: Host, layout: Layout, confirmed: Sequence[nix_disks.
         )
 
 
-def _kept(node: str, layout: Layout, there: tuple[nix_disks.Disk, ...]) -> dict[str, nix_disks.Disk]:
-    """Return the disks that the layout does not touch, by its device names.
+def check_room(node: str, layout: Layout, sizes: Mapping[str, int]) -> None:
+    """Check that the layout fits on disks of known size: bytes by device name.
 
     Raises:
-        NodeFailedError: "data-disk-differs": data on a disk might be lost.
+        NodeFailedError: "install-no-space".
     """
-    wiped = {disk.path for device in layout.devices if device.destroy for disk in find_disk(device.device, there)}
-    kept: dict[str, nix_disks.Disk] = {}
-    for device in layout.devices:
-        found = () if device.destroy else find_disk(device.device, there)
-        for disk in found:
-            problem = "the disk layout would wipe it under another name" if disk.path in wiped else ""
-            if problem := problem or objection(device.name, layout.disk[device.name], disk):
-                text = f"{node}: {device.device} ({disk.title}) must not be changed, but {problem}. Nothing was wiped."
-                raise NodeFailedError("data-disk-differs", text)
-            kept[device.device] = disk
-    return kept
+    known = {device.name: sizes[device.device] for device in layout.devices if device.device in sizes}
+    if problem := shortage(layout, known):
+        text = f"{node}: its disk layout does not fit: {problem}. Nothing was wiped"
+        raise NodeFailedError("install-no-space", f"{text}. Choose smaller sizes, or another layout.")
 
 
 def about_names(names: Sequence[str]) -> str:
@@ -260,12 +261,27 @@ def about_names(names: Sequence[str]) -> str:
     return f"which disk is meant by {', '.join(names)}. {remedy}" if names else ""
 
 
-def _was_seen(disk: Disk, confirmed: tuple[Disk, ...]) -> bool:
-    return any(each.name == disk.name and each.serial == disk.serial and each.model for each in confirmed)
+async def _was_seen(host: Host, disk: nix_disks.Disk, seen: Disk, spared: Sequence[nix_disks.Disk]) -> bool:
+    """Whether a disk whose name may have changed is the one that a person has seen. `spared`: all that are not wiped.
+
+    VMware's disks have no serial numbers. If a spared one looks the same, only their contents tell them apart.
+    """
+    if not seen.model:
+        return False
+    twins = [each for each in spared if (each.model, each.size, each.serial) == (disk.model, disk.size, disk.serial)]
+    if not twins:
+        return True
+    if seen.uuids != disk.uuids:
+        return False
+    if all(twin.uuids != disk.uuids for twin in twins):
+        return True
+    return await read_occupancy(host, disk.whole) is Occupancy.BLANK
 
 
 async def _ask(work: NodeWork, disks: list[Disk]) -> None:
-    listed = "; ".join(f"{disk.name} is {disk.model} ({disk.serial}) {units.size(disk.size)}" for disk in disks)
+    listed = "; ".join(
+        f"{disk.name} is {disk.model} ({disk.serial}) {units.size(disk.size)}, now: {disk.contents}" for disk in disks
+    )
     answer = await work.ask(
         f"{work.node}: the inventory uses disk names that may change at a reboot: {listed}",
         {WIPE: "wipe them", **LEAVE},
@@ -291,4 +307,4 @@ def _named(wanted: tuple[str, ...], found: Match) -> tuple[Disk, ...]:
 
 
 def _told(name: str, disk: nix_disks.Disk) -> Disk:
-    return Disk(name, disk.path, disk.model, disk.size, disk.serial, disk.contents)
+    return Disk(name, disk.path, disk.model, disk.size, disk.serial, disk.contents, uuids=disk.uuids)

@@ -34,7 +34,7 @@ from plasmatui.operations.install.disks import (
 from plasmatui.operations.install.flake import BUILD_LIMIT, Tools, build, check_steps, find_tools, read_configuration
 from plasmatui.operations.install.hardware import Seen, before_build, check_hardware, doubts, look_at, note, take_in
 from plasmatui.operations.install.kexec import RunningSystem, kexec_steps, look_at_running, start_installer
-from plasmatui.operations.install.needs import check_login, read_secrets, script_text, with_needs
+from plasmatui.operations.install.needs import Running, check_login, read_secrets, script_text, with_needs
 from plasmatui.operations.install.nix_calls import Nix, PlanProgress
 from plasmatui.operations.install.reachable import check_card
 from plasmatui.operations.install.same_address import check_reachable, plan_notes
@@ -133,7 +133,8 @@ async def look(order: InstallOrder, plans: tuple[NodePlan, ...], site: Site) -> 
         )
 
     # The run writes the hardware first, without which a system may not evaluate.
-    return _confirmed(order, await with_needs(looked, site, boots=False, system=False, doubts=hardware))
+    checked = await with_needs(looked, site, boots=False, system=False, doubts=hardware, running=Running.INSTALLER)
+    return _confirmed(order, checked)
 
 
 async def _look_at_running_systems(plans: tuple[NodePlan, ...], site: Site) -> tuple[NodePlan, ...]:
@@ -150,7 +151,7 @@ async def _look_at_running_systems(plans: tuple[NodePlan, ...], site: Site) -> t
         return (*plan_notes(plan.node, configuration, running.connection), *unbootable)
 
     looked = await asyncio.gather(*(look_at_running(plan, site, running_systems) for plan in plans))
-    return await with_needs(looked, site, boots=False, doubts=notes)
+    return await with_needs(looked, site, boots=False, doubts=notes, running=Running.SYSTEM)
 
 
 def _confirmed(order: InstallOrder, plans: tuple[NodePlan, ...]) -> tuple[Order, tuple[NodePlan, ...]]:

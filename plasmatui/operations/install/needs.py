@@ -7,7 +7,8 @@ The plan checks what it can within a short time. Everything is checked again bef
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable
+from enum import Enum, auto
 from typing import TYPE_CHECKING
 
 import msgspec
@@ -19,13 +20,16 @@ from plasmatui.model.command import CommandError
 from plasmatui.model.consequences import DiskLayout
 from plasmatui.model.operation import NodePlan
 from plasmatui.nix.configuration import Configuration
+from plasmatui.nix.disks.disks import Disk, find_disk, is_lasting
 from plasmatui.nix.disks.layout import Layout
-from plasmatui.nix.disks.room import shortage
 from plasmatui.nix.hidden_networks import hidden_warnings
+from plasmatui.operations.install.data_disks import Formatted, doubt_about, read_formatted
+from plasmatui.operations.install.disks import RUNNING_LIMIT, check_room, read_disks
 from plasmatui.operations.install.flake import read_configuration
 from plasmatui.operations.install.nix_calls import Nix, PlanProgress
 from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.site import Site
+from plasmatui.operations.runner.ssh import installer_host
 
 if TYPE_CHECKING:  # it imports cryptography, which is slow
     from plasmatui.nix.extrafiles import Source
@@ -38,8 +42,21 @@ PLAN_LIMIT, WATCHED_PLAN_LIMIT = 20.0, 180.0
 Doubts = Callable[[NodePlan, Configuration], tuple[str, ...]]
 
 
+class Running(Enum):
+    """What runs on a machine while its plan is made, and can be asked about its disks."""
+
+    INSTALLER = auto()
+    SYSTEM = auto()
+
+
 async def with_needs(
-    plans: Iterable[NodePlan], site: Site, *, boots: bool, system: bool = True, doubts: Doubts = lambda *_: ()
+    plans: Iterable[NodePlan],
+    site: Site,
+    *,
+    boots: bool,
+    system: bool = True,
+    doubts: Doubts = lambda *_: (),
+    running: Running | None = None,
 ) -> tuple[NodePlan, ...]:
     """Return the plans, and leave out nodes whose installation could not succeed.
 
@@ -49,11 +66,13 @@ async def with_needs(
     """
     end = asyncio.get_running_loop().time() + (PLAN_LIMIT if site.progress is None else WATCHED_PLAN_LIMIT)
     progress = PlanProgress(site)
-    checks = (_with_needs(plan, Nix(plan.node, site, progress), end, doubts, boots, system) for plan in plans)
+    checks = (_with_needs(plan, Nix(plan.node, site, progress), end, doubts, boots, system, running) for plan in plans)
     return tuple(await asyncio.gather(*checks))
 
 
-async def _with_needs(plan: NodePlan, nix: Nix, end: float, doubts: Doubts, boots: bool, system: bool) -> NodePlan:
+async def _with_needs(
+    plan: NodePlan, nix: Nix, end: float, doubts: Doubts, boots: bool, system: bool, running: Running | None
+) -> NodePlan:
     if plan.skipped:
         return plan
     site, configuration = nix.site, None
@@ -77,7 +96,7 @@ async def _with_needs(plan: NodePlan, nix: Nix, end: float, doubts: Doubts, boot
         if configuration is not None:
             sizes = {name: disk.size for disk in plan.disks for name in (disk.name, disk.path) if disk.size}
             check_room(plan.node, configuration.layout, sizes)
-            plan = _spared(plan, configuration.layout)
+            plan = await _with_data_disks(plan, configuration.layout, site, running)
             notes = (*plan.notes, *doubts(plan, configuration), *hidden_warnings(configuration.options))
             plan = msgspec.structs.replace(plan, notes=notes)
     except NodeFailedError as error:
@@ -98,15 +117,43 @@ async def _with_layout(plan: NodePlan, site: Site, configuration: Configuration 
     return msgspec.structs.replace(plan, consequences=msgspec.structs.replace(plan.consequences, layout=layout))
 
 
-def _spared(plan: NodePlan, layout: Layout) -> NodePlan:
-    """Remove the disks that the layout does not touch from the plan's disks to wipe, and name them in a note."""
+async def _with_data_disks(plan: NodePlan, layout: Layout, site: Site, running: Running | None) -> NodePlan:
+    """Remove the disks that the layout keeps from the plan's disks to wipe, and say what becomes of each."""
     kept = {device.device: device.name for device in layout.devices if not device.destroy}
     if not kept:
         return plan
-    named = ", ".join(f"{device} ({name})" for device, name in kept.items())
-    text = f"these disks are kept: {named}. Their contents are compared with the layout before anything is wiped"
+    there, formatted = await _read_data_disks(plan.node, layout, site, running)
+    changed = [each.disk for each in formatted]
+    untouched = [device for device in kept if not any(disk in changed for disk in find_disk(device, there))]
+    notes = [f"the blank data disk {each.title} will be formatted" for each in formatted if each.is_blank]
+    notes += [f"it will ask, because {doubt_about(each)}" for each in formatted if not each.is_blank]
+    if untouched:
+        named = ", ".join(f"{device} ({kept[device]})" for device in untouched)
+        text = f"these disks are kept: {named}. Their contents are compared with the layout before anything is wiped"
+        if not all(find_disk(device, there) for device in untouched):
+            text += ". One that is blank is formatted. If that is in doubt, the operation asks"
+        notes.append(text)
+    asks = "; and ".join(f"for a confirmation, because {doubt_about(each)}" for each in formatted if not each.is_blank)
     disks = tuple(disk for disk in plan.disks if disk.name not in kept and disk.path not in kept)
-    return msgspec.structs.replace(plan, disks=disks, notes=(*plan.notes, text))
+    return msgspec.structs.replace(plan, disks=disks, notes=(*plan.notes, *notes), asks=asks)
+
+
+async def _read_data_disks(
+    node: str, layout: Layout, site: Site, running: Running | None
+) -> tuple[list[Disk], list[Formatted]]:
+    """Return the disks that could be read, and what would be formatted. The installer reads them again."""
+    if running is None:
+        return [], []
+    host = installer_host(site, node, "plan") if running is Running.INSTALLER else site.hosts().system(node)
+    try:
+        async with asyncio.timeout(RUNNING_LIMIT):
+            there = list(await read_disks(node, host))
+            if running is Running.SYSTEM:  # other names may mean other disks in the installer
+                lasting = [device.device for device in layout.devices if is_lasting(device.device)]
+                there = [disk for name in lasting for disk in find_disk(name, there)]
+            return there, await read_formatted(host, layout, there)
+    except (CommandError, NodeFailedError, TimeoutError):
+        return [], []
 
 
 async def with_ignored_keys(plan: NodePlan, site: Site, *, boots: bool) -> NodePlan:
@@ -183,15 +230,3 @@ def script_text(script: str) -> str:
             return file.read(LARGEST_SCRIPT)
     except OSError:
         return ""
-
-
-def check_room(node: str, layout: Layout, sizes: Mapping[str, int]) -> None:
-    """Check that the layout fits on disks of known size: bytes by device name.
-
-    Raises:
-        NodeFailedError: "install-no-space".
-    """
-    known = {device.name: sizes[device.device] for device in layout.devices if device.device in sizes}
-    if problem := shortage(layout, known):
-        text = f"{node}: its disk layout does not fit: {problem}. Nothing was wiped"
-        raise NodeFailedError("install-no-space", f"{text}. Choose smaller sizes, or another layout.")

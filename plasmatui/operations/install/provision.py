@@ -20,7 +20,7 @@ from plasmatui.operations.install.first_boot import join_note
 from plasmatui.operations.install.hardware import running_hardware
 from plasmatui.operations.install.intact import intact_until_wiped
 from plasmatui.operations.install.joining import groups_of, join_steps, see_join
-from plasmatui.operations.install.needs import with_needs
+from plasmatui.operations.install.needs import Running, with_needs
 from plasmatui.operations.install.system import system_steps, wait_system
 from plasmatui.operations.kind import does
 from plasmatui.operations.members.drain import drain_steps, take_out, with_vms
@@ -95,10 +95,10 @@ async def installable(plans: Iterable[NodePlan], site: Site) -> tuple[NodePlan, 
     return await _checked([with_disks(plan, _named(plan.node, site), site) for plan in plans], site)
 
 
-async def _checked(plans: Sequence[NodePlan], site: Site) -> tuple[NodePlan, ...]:
+async def _checked(plans: Sequence[NodePlan], site: Site, running: Running | None = None) -> tuple[NodePlan, ...]:
     others = [plan for plan in plans if not plan.skipped and site.inventory().installer_of(plan.node)]
     found = {plan.node: await unattended.with_answers(plan, site) for plan in others}
-    nixos = await with_needs((plan for plan in plans if plan.node not in found), site, boots=True)
+    nixos = await with_needs((plan for plan in plans if plan.node not in found), site, boots=True, running=running)
     found |= {plan.node: _with_question(plan) for plan in nixos}
     return tuple(found[plan.node] for plan in plans)
 
@@ -107,7 +107,7 @@ def _with_question(plan: NodePlan) -> NodePlan:
     """If no disk has a lasting name, a person is asked before the wipe. Otherwise the layout may keep the others."""
     names = [disk.name for disk in plan.disks]
     lasting = any(name.startswith(LASTING) for name in names)
-    return plan if lasting else msgspec.structs.replace(plan, asks=about_names(names))
+    return plan if lasting or plan.asks else msgspec.structs.replace(plan, asks=about_names(names))
 
 
 def _moves_vms(step: Step, site: Site) -> bool:
@@ -122,7 +122,7 @@ async def look_again(
     off = await is_off([plan.node for plan in plans if any(_moves_vms(step, site) for step in plan.steps)], site)
     plans = await with_vms(plans, site)
     disks = await asyncio.gather(*(running_disks(plan.node, site) for plan in plans))
-    plans = await _checked([with_disks(*each, site) for each in zip(plans, disks, strict=True)], site)
+    plans = await _checked([with_disks(*each, site) for each in zip(plans, disks, strict=True)], site, Running.SYSTEM)
     plans = tuple(await asyncio.gather(*(_with_hardware(plan, site) for plan in plans)))
     notes = await asyncio.gather(*(join_note(plan.node, site) for plan in plans))
     return order, tuple(

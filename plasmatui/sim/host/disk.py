@@ -38,6 +38,7 @@ class Disk:
         system: the installed system.
         wipes: how often it was wiped.
         unwritable: an erase fails.
+        has_unsigned_data: it holds data that no signature shows, such as LUKS with a detached header.
     """
 
     by_id: str
@@ -50,6 +51,7 @@ class Disk:
     system: InstalledSystem | None = None
     wipes: int = 0
     unwritable: bool = False
+    has_unsigned_data: bool = False
 
     @property
     def path(self) -> str:
@@ -69,6 +71,7 @@ class Disk:
         """Delete everything."""
         self.partitions.clear()
         self.system = None
+        self.has_unsigned_data = False
         self.wipes += 1
 
     def lay_out(self, name: str = "main") -> None:

@@ -1,19 +1,24 @@
 """Which disks `setup -y` chooses without asking."""
 
 import json
+import os
 
 import pytest
 
 from plasmatui.cli.setup.disks import usual_disks
 from plasmatui.setup.flake import read_candidates
 
+SIZE = 10**10
+LOGIN = 'id() { echo 0; }; case $1 in lsblk*) printf %s "$0";; sh*) eval "set -- $1"; eval "$3";; esac'
 
-@pytest.mark.parametrize(("mountpoint", "chosen"), [(None, ["/dev/vda", "/dev/vdb"]), ("/srv", [])])
-async def test_a_mounted_disk_is_not_blank_although_lsblk_cannot_read_it(mountpoint, chosen):
-    disks = [
-        {"name": name, "type": "disk", "size": 10**11, "mountpoints": [at]}
-        for name, at in (("vda", None), ("vdb", mountpoint))
-    ]
-    ssh = ("sh", "-c", 'printf %s "$0"', json.dumps({"blockdevices": disks}))
 
-    assert [disk.name for disk in usual_disks(await read_candidates(ssh))] == chosen
+@pytest.mark.parametrize(("second", "chosen"), [("blank", 2), ("mounted", 0), ("data", 0), ("unreadable", 0)])
+async def test_two_disks_make_a_mirror_only_if_both_were_seen_to_be_blank(tmp_path, second, chosen):
+    disks = [{"name": name, "path": str(tmp_path / name), "type": "disk", "size": SIZE} for name in ("vda", "vdb")]
+    for disk in disks[: 1 if second == "unreadable" else 2]:
+        (tmp_path / disk["name"]).write_bytes(b"data" if second == "data" and disk["name"] == "vdb" else b"")
+        os.truncate(disk["path"], SIZE)
+    disks[1]["mountpoints"] = ["/srv" if second == "mounted" else None]
+    ssh = ("sh", "-c", LOGIN, json.dumps({"blockdevices": disks}))
+
+    assert len(usual_disks(await read_candidates(ssh))) == chosen

@@ -200,6 +200,14 @@ async def _umount(call: Call) -> int:
     return 0
 
 
+async def _cmp(call: Call) -> int:
+    """`cmp -s [OPTIONS] DISK /dev/zero`."""
+    disk = next((each for each in call.host.visible_disks if [each.path, "/dev/zero"] == call.arguments[-2:]), None)
+    if disk is None or call.user != "root":
+        return 2
+    return int(bool(disk.partitions) or disk.has_unsigned_data)
+
+
 COMMANDS: dict[str, Command] = {
-    "lsblk": _lsblk, "findmnt": _findmnt, "df": _df, "blkid": _blkid, "umount": _umount,
+    "lsblk": _lsblk, "findmnt": _findmnt, "df": _df, "blkid": _blkid, "umount": _umount, "cmp": _cmp,
 }  # fmt: skip

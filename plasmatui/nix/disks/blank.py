@@ -1,0 +1,50 @@
+"""Decide whether a disk or a partition is blank.
+
+A missing signature does not show that. LUKS with a detached header has none, and neither has a file system whose
+superblock is damaged. So the start and the end of the device must also read as zeros.
+"""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Awaitable, Callable, Sequence
+from enum import Enum, auto
+from typing import Final
+
+from plasmatui.nix.disks.disks import Device
+
+EDGE: Final = 32 << 20
+"""Bytes that are read at each end. The data of LUKS2 begins after 16 MiB (cryptsetup-luksFormat(8))."""
+
+Succeeds = Callable[[Sequence[str]], Awaitable[bool]]
+"""Runs a program as root on the machine, and returns whether it has ended with 0."""
+
+
+class Occupancy(Enum):
+    BLANK = auto()
+    IN_USE = auto()
+    UNKNOWN = auto()
+
+
+async def occupancy_of(device: Device, succeeds: Succeeds) -> Occupancy:
+    """Return whether a device is blank. One that cannot be read is `UNKNOWN`, like one with unrecognised data."""
+    if device.is_recognised:
+        return Occupancy.IN_USE
+    if device.size == 0:
+        return Occupancy.UNKNOWN
+    for offset, length in _edges(device):
+        if not await succeeds(("cmp", "-s", "-n", str(length), "-i", f"{offset}:0", device.path, "/dev/zero")):
+            return Occupancy.UNKNOWN
+    return Occupancy.BLANK
+
+
+def blanking_command(device: Device, name: str) -> str:
+    """Return the shell command with which a person makes a device blank on purpose. `name`: a path of the device."""
+    commands = (("blkdiscard", "-fz", "-o", str(offset), "-l", str(length), name) for offset, length in _edges(device))
+    return " && ".join(map(shlex.join, commands))
+
+
+def _edges(device: Device) -> list[tuple[int, int]]:
+    if device.size <= 2 * EDGE:
+        return [(0, device.size)]
+    return [(0, EDGE), (device.size - EDGE, EDGE)]

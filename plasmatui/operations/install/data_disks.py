@@ -1,0 +1,115 @@
+"""Protects the disks that a layout keeps (`destroy = false`). disko formats whatever has no signature on them."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Final
+
+from plasmatui.nix.disks.blank import Occupancy, blanking_command, occupancy_of
+from plasmatui.nix.disks.disks import Device, Disk, find_disk, lasting_name
+from plasmatui.nix.disks.kept import objection, to_format
+from plasmatui.nix.disks.layout import Layout
+from plasmatui.operations.runner.endings import LEAVE, STOP, NodeFailedError, NodeLeftError
+from plasmatui.operations.runner.work import NodeWork
+from plasmatui.remote.asking import ask
+
+if TYPE_CHECKING:
+    from plasmatui.remote.host import Host
+
+READ_TIMEOUT: Final = 60.0
+"""Seconds to read one end of a disk. A hard disk in standby takes up to 30 s to spin up."""
+
+FORMAT: Final = "format"
+"""Answer that allows formatting a data disk which is not known to be blank."""
+
+
+@dataclass(frozen=True)
+class Formatted:
+    """A data disk, or a partition of it, that disko would format. `name`: a path that lasts, if it has one."""
+
+    name: str
+    disk: Disk
+    device: Device
+    is_blank: bool
+
+    @property
+    def title(self) -> str:
+        return f"{self.name} ({self.disk.title})"
+
+
+async def read_occupancy(host: Host, device: Device) -> Occupancy:
+    """Raises CommandError."""
+
+    async def succeeds(argv: Sequence[str]) -> bool:
+        return (await ask(host, argv, limit=READ_TIMEOUT, sudo=True)).status == 0
+
+    return await occupancy_of(device, succeeds)
+
+
+def kept_disks(node: str, layout: Layout, there: Sequence[Disk]) -> dict[str, Disk]:
+    """Return the disks that the layout does not wipe, by its device names.
+
+    Raises:
+        NodeFailedError: "data-disk-differs": data on a disk might be lost.
+    """
+    wiped = {disk.path for device in layout.devices if device.destroy for disk in find_disk(device.device, there)}
+    kept: dict[str, Disk] = {}
+    for device in layout.devices:
+        found = () if device.destroy else find_disk(device.device, there)
+        for disk in found:
+            problem = "the disk layout would wipe it under another name" if disk.path in wiped else ""
+            if problem := problem or objection(device.name, layout.disk[device.name], disk):
+                text = f"{node}: {device.device} ({disk.title}) must not be changed, but {problem}. Nothing was wiped."
+                raise NodeFailedError("data-disk-differs", text)
+            kept[device.device] = disk
+    return kept
+
+
+async def read_formatted(host: Host, layout: Layout, there: Sequence[Disk]) -> list[Formatted]:
+    """Return what disko would format on the disks that the layout keeps. Raises CommandError."""
+
+    async def read(disk: Disk, device: Device) -> Formatted:
+        is_blank = await read_occupancy(host, device) is Occupancy.BLANK
+        return Formatted(_path_of(disk, device), disk, device, is_blank)
+
+    kept = [(name, part) for name, part in layout.disk.items() if not part.destroy]
+    found = [
+        (disk, device)
+        for name, part in kept
+        for disk in find_disk(part.device, there)
+        for device in to_format(name, part, disk)
+    ]
+    return list(await asyncio.gather(*(read(disk, device) for disk, device in found)))
+
+
+async def confirm_formatting(work: NodeWork, formatted: Sequence[Formatted]) -> None:
+    """Ask a person about each device that is not known to be blank.
+
+    Raises:
+        NodeLeftError: the person declined, or nobody answers.
+    """
+    for each in formatted:
+        if not each.is_blank:
+            question = f"{work.node}: {doubt_about(each)}"
+            answer = await work.ask(question, {FORMAT: "format it, and lose its data", **LEAVE}, destroying=(FORMAT,))
+            if answer == STOP:
+                raise NodeLeftError(f"nothing was wiped, because {doubt_about(each)}")
+        work.log(f"formats: {each.title}, which {'is blank' if each.is_blank else 'a person has confirmed'}")
+
+
+def doubt_about(formatted: Formatted) -> str:
+    return (
+        f"the data disk {formatted.title} has no signature, but is not known to be blank. It may hold encrypted data "
+        "or a damaged file system. To format it without a question, first run "
+        f"`{blanking_command(formatted.device, formatted.name)}` on the machine"
+    )
+
+
+def _path_of(disk: Disk, device: Device) -> str:
+    name = lasting_name(disk)
+    if not name:
+        return device.path
+    number = device.path.removeprefix(disk.path).lstrip("p")
+    return f"{name}-part{number}" if number else name

@@ -1,0 +1,133 @@
+"""A data disk without a signature is formatted only if it is blank, or a person says so. Files stand for the disks."""
+
+import json
+import subprocess
+from types import SimpleNamespace
+
+import msgspec
+import pytest
+
+from plasmatui.model.command import Completed
+from plasmatui.model.node import Node
+from plasmatui.model.operation import NodePlan
+from plasmatui.model.system import Disk as Confirmed
+from plasmatui.nix.disks.disks import LSBLK_ARGV
+from plasmatui.nix.disks.layout import Layout
+from plasmatui.operations.install import disks, needs
+from plasmatui.operations.runner.endings import NodeLeftError
+
+SIZE = 10**10
+XFS = {"type": "filesystem", "format": "xfs"}
+
+
+class Machine:
+    """An installer with the system disk sda and the data disk sdb, which have no serial numbers. cmp is real."""
+
+    def __init__(self, folder, monkeypatch):
+        self.folder, self.questions, self.answer, self.content = folder, [], "stop", XFS
+        self.sda, self.sdb = self.device("sda"), self.device("sdb")
+        monkeypatch.setattr(disks, "installer", lambda _: self)
+        monkeypatch.setattr(needs, "installer_host", lambda *_: self)
+
+    def device(self, name, **more):
+        with (self.folder / name).open("wb") as file:
+            file.truncate(SIZE)
+        return {"name": name, "path": str(self.folder / name), "type": "disk", "size": SIZE, "model": "Virtual"} | more
+
+    def write(self, name, offset):
+        with (self.folder / name).open("r+b") as file:
+            file.seek(offset)
+            file.write(b"\x01")
+
+    async def run(self, argv, **_):
+        if argv == LSBLK_ARGV:
+            return Completed(0, json.dumps({"blockdevices": [self.sda, self.sdb]}).encode())
+        return Completed(subprocess.call(argv) if argv[0] == "cmp" else 127)  # noqa: ASYNC221
+
+    async def ask(self, question, *_, **__):
+        self.questions.append(question)
+        return self.answer
+
+    @property
+    def layout(self):
+        data = {"device": self.sdb["path"], "destroy": False, "content": self.content}
+        return msgspec.convert({"disk": {"main": {"device": self.sda["path"]}, "data": data}}, Layout)
+
+    async def check(self, confirmed_uuids=()):
+        path = self.sda["path"]
+        site = SimpleNamespace(inventory=lambda: SimpleNamespace(nodes={"n1": Node("n1", disks=(path,))}))
+        work = SimpleNamespace(node="n1", site=site, log=print, ask=self.ask)
+        confirmed = Confirmed(path, path, "Virtual", SIZE, uuids=confirmed_uuids)
+        await disks.check_disks(work, self.layout, (confirmed,), wiped=False)
+
+    async def plan(self, running=needs.Running.INSTALLER):
+        return await needs._with_data_disks(NodePlan("n1"), self.layout, None, running)
+
+
+@pytest.fixture
+def machine(tmp_path, monkeypatch):
+    return Machine(tmp_path, monkeypatch)
+
+
+async def test_blank_data_disk_is_named_in_the_plan_and_needs_no_answer(machine):
+    plan = await machine.plan()
+    assert plan.notes == (f"the blank data disk {machine.sdb['path']} (Virtual 10 GB) will be formatted",)
+    await machine.check()
+    assert (plan.asks, machine.questions) == ("", [])
+
+
+@pytest.mark.parametrize("offset", [0, 512, 4096, 16 << 20, SIZE - 1])
+async def test_data_without_a_signature_stops_the_installation(machine, offset):
+    machine.write("sdb", offset)
+    plan = await machine.plan()
+    assert "not known to be blank" in plan.asks
+    assert not any("are kept" in note for note in plan.notes)
+    with pytest.raises(NodeLeftError, match=r"nothing was wiped.*blkdiscard"):
+        await machine.check()
+    machine.answer = "format"
+    await machine.check()
+
+
+async def test_unreadable_data_disk_is_not_blank(machine):
+    (machine.folder / "sdb").unlink()
+    with pytest.raises(NodeLeftError):
+        await machine.check()
+
+
+async def test_partition_without_a_signature_is_checked_too(machine):
+    machine.content = {"type": "gpt", "partitions": {"boot": {}, "srv": {"content": XFS}}}
+    parts = [
+        machine.device(f"sdb{n}", type="part", partlabel=f"disk-data-{key}") for n, key in enumerate(("boot", "srv"), 1)
+    ]
+    machine.sdb |= {"pttype": "gpt", "children": parts}
+    machine.write("sdb1", 0)
+    await machine.check()
+    machine.write("sdb2", 4096)
+    with pytest.raises(NodeLeftError, match="sdb2"):
+        await machine.check()
+
+
+async def test_plan_for_a_machine_that_is_off_says_that_a_blank_disk_is_formatted(machine):
+    assert "One that is blank is formatted" in (await machine.plan(None)).notes[0]
+
+
+@pytest.mark.parametrize(
+    ("confirmed", "sda", "sdb", "has_data", "asks"),
+    [
+        (("root",), "root", "data", True, False),
+        (("root",), "data", "root", True, True),
+        ((), None, "data", False, False),
+        ((), "data", None, True, True),
+        ((), None, None, True, True),
+        (("clone",), "clone", "clone", True, True),
+        (None, "root", "data", True, True),
+    ],
+)
+async def test_disks_without_serial_numbers_are_told_apart_by_content(machine, confirmed, sda, sdb, has_data, asks):
+    for disk, uuid in ((machine.sda, sda), (machine.sdb, sdb)):
+        disk.update({"uuid": uuid, "fstype": "xfs"} if uuid else {})
+    if has_data:
+        machine.write("sda", 0)
+    machine.answer = "wipe"
+    await machine.check(confirmed)
+    assert bool(machine.questions) == asks
