@@ -105,7 +105,9 @@ def _older(one: Entry, other: Entry) -> bool:
 
 
 def mark_argv(system: str, mark: Mark) -> tuple[str, ...]:
-    """Mark a system. "untried" replaces no other mark, and fails then."""
+    """Mark a system, or remove its mark. "untried" replaces no other mark, and fails then."""
+    if mark is Mark.NONE:
+        return ("rm", "-f", _mark_path(system))
     flags = "-sn" if mark is Mark.UNTRIED else "-sfn"
     return ("sh", "-c", f'mkdir -p -m 755 {MARKS} && ln {flags} "$1" "$2"', "sh", str(mark), _mark_path(system))
 

@@ -6,7 +6,7 @@ import re
 from enum import Enum
 from typing import TYPE_CHECKING, Final
 
-from plasmatui.remote.apart import ask_apart
+from plasmatui.remote.apart import ask_apart, output_of
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
@@ -16,6 +16,11 @@ SHUTDOWN_MESSAGE: Final = "98268866d1d54a499c4e98921d93bc40"
 whereas systemd reaches shutdown.target also without logind."""
 
 _JOURNAL: Final = ("journalctl", "--quiet", "--no-pager", "--output=cat", "--lines=1")
+_INFORMATIONAL: Final = ("_PID=1", "PRIORITY=6")
+"""A journal that lacks systemd's messages of this level has also dropped the one that ends a shutdown."""
+
+_PERSISTENT: Final = "/var/log/journal"
+FILE_SYSTEM_ARGV: Final = ("findmnt", "--noheadings", "--output=FSTYPE", "--target", _PERSISTENT)
 
 
 class Shutdown(Enum):
@@ -23,18 +28,37 @@ class Shutdown(Enum):
     MISSING = "missing"
 
     UNKNOWN = "unknown"
-    """The journal does not outlast a boot, or the login may not read it."""
+    """The journal does not outlast a boot, keeps no informational messages, or may not be read by the login."""
+
+
+def _of_boot(boot_id: str) -> str | None:
+    digits = boot_id.replace("-", "")
+    return f"_BOOT_ID={digits}" if re.fullmatch(r"[0-9a-f]{32}", digits) else None
 
 
 async def ask_shutdown(host: Host, boot_id: str) -> Shutdown:
     """Raises `CommandError` if the connection fails."""
-    digits = boot_id.replace("-", "")
-    if not re.fullmatch(r"[0-9a-f]{32}", digits):
+    boot = _of_boot(boot_id)
+    if boot is None:
         return Shutdown.UNKNOWN
-    boot = f"_BOOT_ID={digits}"
-    of_systemd = (*_JOURNAL, boot, "_PID=1")
     of_shutdown = (*_JOURNAL, boot, "UNIT=shutdown.target", "+", boot, f"MESSAGE_ID={SHUTDOWN_MESSAGE}")
-    any_entry, shutdown = await ask_apart(host, (of_systemd, of_shutdown))
-    if any_entry is None or shutdown is None or shutdown.status or not any_entry.out.strip():
+    informational, shutdown = await ask_apart(host, ((*_JOURNAL, boot, *_INFORMATIONAL), of_shutdown))
+    if shutdown is None or shutdown.status:
         return Shutdown.UNKNOWN
-    return Shutdown.CLEAN if shutdown.out.strip() else Shutdown.MISSING
+    if shutdown.out.strip():
+        return Shutdown.CLEAN
+    return Shutdown.MISSING if output_of(informational).strip() else Shutdown.UNKNOWN
+
+
+async def why_shutdown_is_not_recorded(host: Host) -> str:
+    """Return why the journal will not show how the present boot has ended, or "". Raises `CommandError`."""
+    of_this_boot = (*_JOURNAL, "--boot", *_INFORMATIONAL)
+    questions = (of_this_boot, (*of_this_boot, f"--directory={_PERSISTENT}"), FILE_SYSTEM_ARGV)
+    anywhere, persistent, file_system = await ask_apart(host, questions)
+    if anywhere is None or persistent is None:
+        return "journalctl does not answer"
+    if not anywhere.out.strip():
+        return "its journal keeps no informational messages, or the login may not read it"
+    if not persistent.out.strip() or output_of(file_system).strip() in ("tmpfs", "ramfs"):
+        return "its journal does not outlast a boot"
+    return ""

@@ -19,7 +19,8 @@ if TYPE_CHECKING:
 
 FAILED_ARGV: Final = ("systemctl", "list-units", "--state=failed", "--output=json", "--no-pager")
 
-_PROPERTIES: Final = "Id,Names,LoadState,ActiveState,SubState,Result,NRestarts,InvocationID"
+_PROPERTIES: Final = "Id,Names,LoadState,ActiveState,SubState,Result,NRestarts,InvocationID,Restart"
+_MULTI_USER: Final = "multi-user.target"
 _SUFFIX: Final = re.compile(r"\.(service|socket|target|mount|timer|path|slice|scope)$")
 _OF_SESSIONS: Final = re.compile(
     r".*\.scope|(?:user|user-runtime-dir|sshd?|systemd-coredump)@.*\.service|run-[upr][0-9a-f]+(?:-i\d+)?\.service"
@@ -30,7 +31,7 @@ _OF_SESSIONS: Final = re.compile(
 @dataclass(frozen=True)
 class Unit:
     """A unit that systemd has loaded. `restarts`: how often systemd has restarted it by itself. `run`: an id
-    that changes at each start. `id`: its main name."""
+    that changes at each start. `id`: its main name. `restart_policy`: its `Restart=`."""
 
     active: str
     sub: str = ""
@@ -38,6 +39,7 @@ class Unit:
     restarts: int = 0
     run: str = ""
     id: str = ""
+    restart_policy: str = ""
 
     @property
     def waits_to_restart(self) -> bool:
@@ -65,6 +67,14 @@ class Units:
     loaded: Mapping[str, Unit] = field(default_factory=dict)
     stopping: bool = False
 
+    @property
+    def waits_for_passphrase(self) -> bool:
+        """Its services have started, and an optional disk keeps the boot unfinished until a person unlocks it."""
+        target = self.loaded.get(_MULTI_USER)
+        starting = (name for name, unit in self.loaded.items() if unit.active == "activating")
+        is_unlocking = any(name.startswith("systemd-cryptsetup@") for name in starting)
+        return is_unlocking and target is not None and target.active == "active"
+
     def get(self, name: str) -> Unit | None:
         """Return a unit by its name as systemctl takes it. None if the node has no such unit."""
         return self.loaded.get(name if _SUFFIX.search(name) else f"{name}.service")
@@ -89,7 +99,7 @@ def parse_failed(output: bytes) -> tuple[str, ...]:
 
 def units_argv(wanted: Iterable[str]) -> tuple[str, ...]:
     """Print what `parse_units` reads. `wanted` are named, because a pattern matches only units in memory."""
-    show = ("systemctl", "show", f"--property={_PROPERTIES}", "--", "*.service", *wanted)
+    show = ("systemctl", "show", f"--property={_PROPERTIES}", "--", "*.service", _MULTI_USER, *wanted)
     return ("sh", "-c", "; echo --; ".join(("systemctl is-system-running", shlex.join(FAILED_ARGV), shlex.join(show))))
 
 
@@ -136,6 +146,7 @@ def parse_units(output: bytes) -> Units:
             int(restarts) if restarts.isdecimal() else 0,
             clean_line(values.get("InvocationID", ""), 32),
             clean_line(values.get("Id", ""), 120),
+            clean_line(values.get("Restart", ""), 40),
         )
         loaded |= {clean_line(name, 120): unit for name in f"{values.get('Id', '')} {values.get('Names', '')}".split()}
     booting = state.strip() in (b"initializing", b"starting")

@@ -16,6 +16,6 @@ def unescape(field: str) -> str:
     return re.sub(r"\\(040|011|012|134)", lambda code: chr(int(code[1], 8)), field)
 
 
-def mount_points(output: str) -> frozenset[str]:
-    """Return all mount points, from the output of `MOUNTS_ARGV`."""
-    return frozenset(unescape(found[3]) for found in MOUNT.finditer(output))
+def mount_sources(output: str) -> dict[str, str]:
+    """Return the device of each mount point, from the output of `MOUNTS_ARGV`."""
+    return {unescape(found[3]): unescape(found[6]) for found in MOUNT.finditer(output)}

@@ -1,23 +1,19 @@
-"""Which file systems, arrays and pools a node has, and which of those that it should have are missing.
-
-Monitoring and the health gate both ask here. Formats: fstab(5), systemd.mount(5), zpool-list(8).
-"""
+"""Which file systems, arrays and pools a node has, and which its configuration names."""
 
 from __future__ import annotations
 
-import posixpath
 import re
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Final
-
-import msgspec
 
 from plasmatui.model.command import Completed
 from plasmatui.nix import mirrors
 from plasmatui.remote.answers import is_silent, until_answered
 from plasmatui.remote.apart import ask_apart, output_of
-from plasmatui.storage.mount_table import MOUNTS_ARGV, mount_points, unescape
+from plasmatui.storage.fstab import FstabEntry, parse_fstab
+from plasmatui.storage.mount_origin import ask_mounted_by_hand
+from plasmatui.storage.mount_table import MOUNTS_ARGV, mount_sources
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
@@ -32,26 +28,11 @@ FSTAB_ARGV: Final = (
 QUESTIONS: Final = (MOUNTS_ARGV, FSTAB_ARGV, mirrors.MD_ARGV, mirrors.LINKS_ARGV, mirrors.POOLS_ARGV)
 
 _MAX_PATHS: Final = 256
-_DEVICE: Final = re.compile(r"/dev/|(?:UUID|LABEL|PARTUUID|PARTLABEL|ID)=")
-_NOT_ALWAYS: Final = frozenset(("noauto", "x-systemd.automount", "comment=systemd.automount"))
-_NOT_LOCAL: Final = frozenset(("_netdev", "bind", "rbind"))
 _IMPORT_UNIT: Final = re.compile(r"zfs-import[-@](?!cache\.|scan\.)(.+)\.service")
 """NixOS has such a unit for each pool of its configuration."""
 
-
-@dataclass(frozen=True)
-class FstabEntry:
-    """A local file system of fstab. `always`: it is mounted at each boot, and not on demand or by hand."""
-
-    source: str
-    path: str
-    kind: str
-    always: bool
-
-    @property
-    def pool(self) -> str:
-        """Its ZFS pool, or ""."""
-        return self.source.partition("/")[0] if self.kind == "zfs" else ""
+_IMPORT_ALL: Final = ("zfs-import-cache.service", "zfs-import-scan.service")
+"""Other distributions have these instead."""
 
 
 @dataclass(frozen=True)
@@ -59,80 +40,35 @@ class Presence:
     """What a node has now. None stands for a list that could not be read.
 
     Attributes:
-        mounted: the mount points, also under the names that fstab has for them.
+        mounted: the device of each mount point, also under the names that fstab has for them.
         arrays: the members of each md array, by the array's lasting name.
-        configured_pools: those that the node's configuration imports.
+        configured_pools: those that the node's configuration imports. None: a boot imports all that it had before.
         is_container: systemd mounts no device of fstab there (systemd-fstab-generator(8)).
+        mounted_by_hand: the mount points of `optional_paths` that the boot has not brought up.
     """
 
-    mounted: frozenset[str] | None
+    mounted: Mapping[str, str] | None
     fstab: tuple[FstabEntry, ...] | None
     arrays: Mapping[str, tuple[str, ...]] | None
     pools: frozenset[str] | None
-    configured_pools: frozenset[str]
+    configured_pools: frozenset[str] | None
     is_container: bool
+    mounted_by_hand: frozenset[str] = frozenset()
 
     def unmounted(self) -> list[FstabEntry]:
-        """Return the file systems that fstab mounts at each boot, and that are known not to be mounted."""
+        """Return the file systems that each boot tries to mount, and that are known not to be mounted."""
         if self.mounted is None or self.fstab is None:
             return []
         return [entry for entry in self.fstab if entry.always and entry.path not in self.mounted]
 
+    def optional_paths(self, data_disks: Collection[str]) -> set[str]:
+        """Return the mount points that a boot may or may not bring up. `data_disks`: those of the inventory."""
+        entries = self.fstab or ()
+        optional = {entry.path for entry in entries if entry.always and (entry.is_optional or self.is_container)}
+        return optional | set(data_disks).difference(entry.path for entry in entries)
 
-class Holdings(msgspec.Struct, frozen=True, omit_defaults=True):
-    """What a node has had, and is expected to have again. For the attributes, see `Presence`."""
-
-    mounted: tuple[str, ...] = ()
-    arrays: dict[str, tuple[str, ...]] = {}
-    pools: tuple[str, ...] = ()
-    configured_pools: tuple[str, ...] = ()
-
-    def missing_arrays(self, now: Presence) -> list[str]:
-        # An array without a name of its own may get another number at each boot.
-        if now.arrays is None or len(now.arrays) >= len(self.arrays):
-            return []
-        return sorted(self.arrays.keys() - now.arrays.keys())
-
-    def missing_pools(self, now: Presence) -> list[str]:
-        if now.pools is None:
-            return []
-        removed_on_purpose = set(self.configured_pools) - now.configured_pools
-        return sorted(set(self.pools) - now.pools - removed_on_purpose)
-
-
-def holdings_of(now: Presence) -> Holdings:
-    """Return what a node has now, and should keep through a change. Only the mounts of fstab count."""
-    mounted = (entry.path for entry in now.fstab or () if entry.path in (now.mounted or ()))
-    pools = now.pools or frozenset()
-    if now.configured_pools:  # the others were imported by hand, so no boot brings them back
-        pools &= now.configured_pools
-    return Holdings(tuple(mounted), dict(now.arrays or {}), tuple(sorted(pools)), tuple(sorted(now.configured_pools)))
-
-
-def lost(before: Holdings, now: Presence) -> dict[str, str]:
-    """Return a sentence for each thing that a node had before a change, should still have, and lacks, by its name."""
-    found = {name: f"the array {name} is not assembled any more" for name in before.missing_arrays(now)}
-    found |= {name: f"the pool {name} is not imported any more" for name in before.missing_pools(now)}
-    for entry in now.unmounted():
-        if entry.path in before.mounted and entry.pool not in found:
-            found[entry.path] = f"{entry.path} ({entry.source}) is not mounted any more"
-    return found
-
-
-def parse_fstab(text: str) -> Iterator[FstabEntry]:
-    for line in text.splitlines():
-        fields = line.split()
-        if len(fields) < 3 or fields[0].startswith("#"):
-            continue
-        source, path, kind = map(unescape, fields[:3])
-        options = set(fields[3].split(",")) if len(fields) > 3 else set()
-        is_local = (kind == "zfs" or _DEVICE.match(source)) and options.isdisjoint(_NOT_LOCAL)
-        if is_local and kind not in ("swap", "ignore") and path.startswith("/") and "\ufffd" not in path:
-            yield FstabEntry(source, _normal(path), kind, always=options.isdisjoint(_NOT_ALWAYS))
-
-
-def _normal(path: str) -> str:
-    return posixpath.normpath("/" + path.lstrip("/"))
+    def imports_at_boot(self, pool: str) -> bool:
+        return self.configured_pools is None or pool in self.configured_pools
 
 
 def parse_presence(answers: Sequence[Completed | None], units: Units | None) -> Presence:
@@ -144,42 +80,71 @@ def parse_presence(answers: Sequence[Completed | None], units: Units | None) -> 
     arrays = None
     if md is not None and md.status == 0 and links is not None:
         arrays = mirrors.parse_arrays(output_of(md), mirrors.DiskNames(output_of(links)))
-    configured = {entry.pool for entry in entries or () if entry.pool and entry.always}
-    for name in units.loaded if units is not None else ():
-        if found := _IMPORT_UNIT.fullmatch(name):
-            configured.add(found[1])
-    mounted = mount_points(output_of(table)) or None
+    mounted = mount_sources(output_of(table)) or None
     # Without fstab, a pool would look as if it had left the configuration.
     imported = None if entries is None else mirrors.parse_pools(pools)
     is_container = output_of(fstab).startswith(_IN_CONTAINER)
-    return Presence(mounted, entries, arrays, imported, frozenset(configured), is_container)
+    return Presence(mounted, entries, arrays, imported, _configured_pools(entries or (), units), is_container)
 
 
-async def with_links_followed(host: Host, presence: Presence, further: Collection[str] = ()) -> Presence:
-    """The kernel lists a mount point by its real path, which fstab may name through a symbolic link. `further`: other
-    paths that should be mount points. Raises `CommandError`."""
+def _configured_pools(fstab: Sequence[FstabEntry], units: Units | None) -> frozenset[str] | None:
+    if units is None or any(name in units.loaded for name in _IMPORT_ALL):
+        return None
+    with_unit = {found[1] for name in units.loaded if (found := _IMPORT_UNIT.fullmatch(name))}
+    # NixOS also has a unit for a pool whose file systems are all `noauto`, but no boot starts it.
+    only_on_demand = with_unit.intersection(entry.pool for entry in fstab)
+    return frozenset(with_unit - only_on_demand | {entry.pool for entry in fstab if entry.pool and entry.always})
+
+
+async def with_details(
+    host: Host, presence: Presence, *, data_disks: Collection[str] = (), came_up: Collection[str] = ()
+) -> Presence:
+    """Find out which mount points are links, and which were mounted by hand. Raises `CommandError`.
+
+    Args:
+        data_disks: mount points that the inventory names.
+        came_up: those that this boot is known to have brought up, even if a person has mounted them again since.
+    """
     if presence.mounted is None:
         return presence
-    wanted = [*(entry.path for entry in presence.unmounted()), *further]
-    doubtful = [path for path in wanted if path not in presence.mounted and "\n" not in path]
-    doubtful = doubtful[:_MAX_PATHS]
-    if not doubtful:
-        return presence
-    (done,) = await ask_apart(host, [("realpath", "--canonicalize-missing", "--", *doubtful)])
+    wanted = [*(entry.path for entry in presence.unmounted()), *data_disks]
+    real_paths = await _real_paths(host, [path for path in wanted if path not in presence.mounted])
+    real_paths |= {path: path for path in presence.mounted}
+    mounted = {path: presence.mounted[real] for path, real in real_paths.items() if real in presence.mounted}
+    doubtful = sorted(presence.optional_paths(data_disks).intersection(mounted).difference(came_up))[:_MAX_PATHS]
+    by_hand = await ask_mounted_by_hand(host, {real_paths[path]: mounted[path] for path in doubtful})
+    mounted_by_hand = frozenset(path for path in doubtful if real_paths[path] in by_hand)
+    return replace(presence, mounted=mounted, mounted_by_hand=mounted_by_hand)
+
+
+async def _real_paths(host: Host, paths: Sequence[str]) -> dict[str, str]:
+    """The kernel lists a mount point by its real path, which fstab may name through a symbolic link."""
+    asked = [path for path in paths if "\n" not in path][:_MAX_PATHS]
+    if not asked:
+        return {}
+    (done,) = await ask_apart(host, [("realpath", "--canonicalize-missing", "--", *asked)])
     targets = output_of(done).splitlines()
-    if len(targets) != len(doubtful):
-        return presence
-    through_links = {path for path, target in zip(doubtful, targets, strict=True) if target in presence.mounted}
-    return replace(presence, mounted=presence.mounted | through_links)
+    return dict(zip(asked, targets, strict=True)) if len(targets) == len(asked) else {}
 
 
-async def read_presence(host: Host, units: Units) -> Presence:
-    """Ask a node what it has. Raises `CommandError`."""
+async def read_presence(host: Host, units: Units, came_up: Collection[str] = ()) -> Presence:
+    """Ask a node what it has. For `came_up`, see `with_details`. Raises `CommandError`."""
 
     async def ask() -> Presence:
         answers = await ask_apart(host, QUESTIONS)
         if any(answer is not None and is_silent(answer) for answer in answers):  # it is believed the second time
             answers = await ask_apart(host, QUESTIONS)
-        return await with_links_followed(host, parse_presence(answers, units))
+        return await with_details(host, parse_presence(answers, units), came_up=came_up)
 
     return await until_answered(ask)
+
+
+if not TYPE_CHECKING:
+
+    def __getattr__(name: str) -> object:
+        """These names were released under this module."""
+        if name not in ("Holdings", "lost"):
+            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+        from plasmatui.storage import expected
+
+        return getattr(expected, name)

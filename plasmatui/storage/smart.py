@@ -45,13 +45,15 @@ WORN: Final = 90
 PENDING: Final = "pending sectors"
 UNCORRECTABLE: Final = "uncorrectable sectors"
 UNCORRECTED: Final = "uncorrectable errors"
+REALLOCATED: Final = "reallocated sectors"
 MANY_PENDING: Final = 100
 """So many sectors that cannot be read are a warning even if their number does not grow."""
 
 _NVME_TEMPERATURE: Final = 0x02
+_NVME_RELIABILITY: Final = 0x04
 _NVME_WARNINGS: Final = {
     0x01: "its spare capacity is nearly used up",
-    0x04: "its reliability is degraded",
+    _NVME_RELIABILITY: "its reliability is degraded",
     0x08: "it has become read-only",
     0x10: "the backup of its volatile memory has failed",
     0x20: "its persistent memory is unreliable",
@@ -59,6 +61,7 @@ _NVME_WARNINGS: Final = {
 _SCSI_TEMPERATURE: Final = frozenset((0x0B, qualifier) for qualifier in (0x01, 0x0A, 0x0B, 0x0C, 0x0D))
 _ATA_TEMPERATURE: Final = frozenset((190, 194))
 _ATA_COUNTS: Final = {
+    5: ("Reallocated_Sector", REALLOCATED),
     187: ("Uncorrect", UNCORRECTED),
     197: ("Pending_Sector", PENDING),
     198: ("Uncorrect", UNCORRECTABLE),
@@ -67,6 +70,8 @@ _ATA_COUNTS: Final = {
 
 _TEMPERATURE: Final = "its temperature is out of range"
 _ASLEEP: Final = re.compile(r"Device is in .{1,40} mode")
+_NEEDS_DISK_NUMBER: Final = re.compile(r"requires option '-d ")
+_VIRTUAL: Final = re.compile(r"QEMU|VBOX|VMware|Virtual|PersistentDisk", re.IGNORECASE)
 _PATH: Final = re.compile(r"/dev/[\w/.:-]{1,100}", re.ASCII)
 _TYPE: Final = re.compile(r"\w[\w+,/]{0,40}", re.ASCII)
 
@@ -105,11 +110,19 @@ class Answer(Enum):
 
 @dataclass(frozen=True)
 class Report:
-    """One disk's answer. `counts`: its counters of damaged sectors, by their names in words."""
+    """One disk's answer.
+
+    Attributes:
+        counts: its counters of damaged sectors, by their names in words.
+        is_only_worn_out: it calls itself failed for no other reason than that its rated endurance is used up.
+        hides_disks: it is the volume of a controller whose disks smartctl does not find by itself.
+    """
 
     answer: Answer
     health: DiskHealth
     counts: dict[str, int] = field(default_factory=dict)
+    is_only_worn_out: bool = False
+    hides_disks: bool = False
 
 
 def why_unusable(probe: Completed) -> str | None:
@@ -175,7 +188,8 @@ def report_of(device: Device, done: Completed | None) -> Report:
     failures, remarks = _verdict(body)
     if not failures and not remarks and _at(body, "smart_status", "passed") is not True:
         reason = messages[-1] if messages else "it reports no SMART status"
-        return Report(Answer.NO_STATUS, DiskHealth(device.name, DiskCondition.UNKNOWN, model, serial, (reason,)))
+        health = DiskHealth(device.name, DiskCondition.UNKNOWN, model, serial, (reason,))
+        return Report(Answer.NO_STATUS, health, hides_disks=any(map(_NEEDS_DISK_NUMBER.search, messages)))
     wear = _wear(body)
     counts = dict(_counts(body))
     warnings = []
@@ -189,7 +203,25 @@ def report_of(device: Device, done: Completed | None) -> Report:
     elif warnings:
         condition = DiskCondition.WARNING
     health = DiskHealth(device.name, condition, model, serial, (*failures, *warnings, *remarks), wear)
-    return Report(Answer.STATUS, health, counts)
+    # Some drives, such as Samsung's, set this warning at 100 % wear, and then work for years.
+    is_only_worn_out = failures == [_NVME_WARNINGS[_NVME_RELIABILITY]] and wear is not None and wear >= 100
+    return Report(Answer.STATUS, health, counts, is_only_worn_out=is_only_worn_out)
+
+
+def why_unreadable(reports: Sequence[Report]) -> str | None:
+    """Return why a node's real disks tell no status, or None.
+
+    Beside a disk that does, one without a status is usually a controller's volume, a card reader or a BMC's drive.
+    """
+    silent = [each for each in reports if each.answer is Answer.NO_STATUS and not _VIRTUAL.search(each.health.model)]
+    if any(each.answer in (Answer.STATUS, Answer.ASLEEP) for each in reports):
+        silent = [each for each in silent if each.hides_disks]
+    if not silent:
+        return None
+    first = max(silent, key=lambda each: each.hides_disks)
+    if first.hides_disks:
+        return f"smartctl does not find the disks behind the RAID controller of {first.health.device}"
+    return f"no disk tells its SMART status ({first.health.device}: {first.health.reasons[0]})"
 
 
 def _unknown(device: Device, answer: Answer, reason: str) -> Report:
@@ -232,15 +264,20 @@ def _wear(body: object) -> int | None:
 
 
 def _counts(body: object) -> Iterator[tuple[str, int]]:
+    is_ssd = _number(body, "rotation_rate") == 0  # it retires blocks as part of its normal wear
     for attribute in _items(body, "ata_smart_attributes", "table"):
         word, meaning = _ATA_COUNTS.get(_number(attribute, "id") or 0, ("", ""))
         count = _number(attribute, "raw", "value")
+        if meaning == REALLOCATED and is_ssd:
+            continue
         if meaning and word in _text(attribute, "name") and count is not None:
             yield meaning, count
     if (count := _number(body, "nvme_smart_health_information_log", "media_errors")) is not None:
         yield UNCORRECTED, count
     if (count := _number(body, "scsi_pending_defects", "count")) is not None:
         yield PENDING, count
+    if (count := _number(body, "scsi_grown_defect_list")) is not None and not is_ssd:
+        yield REALLOCATED, count
     log = _at(body, "scsi_error_counter_log")
     if log is not None:
         ways = ("read", "write", "verify")

@@ -10,6 +10,7 @@ from plasmatui.model.event import FindingRaised
 from plasmatui.model.node import Finding
 from plasmatui.model.parts import Part, PartKind
 from plasmatui.model.words import Severity
+from plasmatui.remote.unit_endings import ENDED_BADLY, ENDED_WELL
 from plasmatui.remote.units import units_argv
 from tests.engine import test_on_call
 from tests.engine.test_on_call import ROUND, verdict
@@ -24,8 +25,10 @@ def fail(machine, *names):
     machine.failed_units = json.dumps([{"unit": name} for name in names])
 
 
-async def restart_every(machine, seconds, count, **properties):
+async def restart_every(machine, seconds, count, ending=ENDED_BADLY, **properties):
+    """`ending`: the journal's message about each run, or None if it has none."""
     for number in range(1, count + 1):
+        machine.endings["app.service"] = [ending] * min(number, 20) if ending else []
         machine.units["app.service"] = {"NRestarts": 40 + number, **properties}
         await asyncio.sleep(seconds)
 
@@ -113,9 +116,30 @@ async def test_old_restarts_a_burst_and_a_repeating_job_are_quiet(site, machine)
     assert verdict(site) == "well"
     await restart_every(machine, 5, 10)
     assert await site.told(2 * ROUND) == []
-    await restart_every(machine, 60, 20, ActiveState="activating", SubState="auto-restart")
+    await restart_every(machine, 60, 20, None, ActiveState="activating", SubState="auto-restart")
     assert site.messages == []
     assert verdict(site) == "well"
+
+
+@pytest.mark.parametrize(("ending", "expected"), [(ENDED_WELL, "well"), (None, "warning")])
+async def test_restarts_raise_no_alert_unless_the_runs_are_known_to_end_badly(site, machine, ending, expected):
+    await restart_every(machine, 20, 70, ending, Restart="always")
+    assert (site.messages, verdict(site)) == ([], expected)
+
+
+async def test_a_crash_loop_ends_with_a_run_that_ends_well(site, machine):
+    await restart_every(machine, 20, 45)
+    machine.endings["app.service"].append(ENDED_WELL)
+    machine.units["app.service"]["NRestarts"] += 1
+    assert await site.told(200) == [["RESOLVED n001: unit-failed app.service"]]
+
+
+@pytest.mark.parametrize(("ports", "messages"), [((), []), (("/dev/ttyS0",), FAILED)])
+async def test_a_getty_that_fails_counts_only_if_its_serial_port_exists(site, machine, ports, messages):
+    machine.serial_ports = ports
+    crashed = {"ActiveState": "activating", "SubState": "auto-restart", "Result": "exit-code", "NRestarts": 9}
+    machine.units["serial-getty@ttyS0.service"] = crashed
+    assert await site.told(ROUND + 120) == messages
 
 
 async def test_the_unit_of_a_silent_service_raises_no_second_alert(site, machine):

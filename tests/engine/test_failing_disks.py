@@ -120,3 +120,66 @@ async def test_a_node_that_cannot_use_smartctl_is_well_and_the_checklist_says_wh
     assert words in site.looks.disks.why_unwatched("n001")
     site.edit(ignored="smart")
     assert not site.looks.disks.why_unwatched("n001")
+
+
+@pytest.mark.parametrize(
+    ("counts", "finding"),
+    [
+        ((0, 624), "disk-failing"),
+        ((0, 1, 2, 3), "disk-failing"),
+        ((0, 8, 16), "disk-warning"),
+        ((0, 1, 0, 1, 0, 1), "disk-warning"),
+    ],
+)
+async def test_a_disk_that_keeps_losing_sectors_is_failing_and_a_quiet_week_does_not_end_that(
+    site, machine, counts, finding
+):
+    for count in counts:
+        fit(machine, sdc=disk("SERIAL1", pending=count))
+        found = await faults(site)
+    assert found == {finding: ("SERIAL1",)}
+    assert await site.told(100) == (FAILING if finding == "disk-failing" else [])
+    site.stop()
+    await asyncio.sleep(8 * 86400)
+    await site.restart()
+    assert (await faults(site)).keys() == {finding} - {"disk-warning"}
+
+
+def worn(warning):
+    log = {"critical_warning": warning, "percentage_used": 104}
+    return {"serial_number": "S4XA", "smart_status": {"passed": False}, "nvme_smart_health_information_log": log}
+
+
+@pytest.mark.parametrize("later", [{"nvme0": worn(0x0D)}, {}], ids=["read-only", "vanished"])
+async def test_a_silence_for_wear_does_not_hide_the_later_failure(site, machine, later):
+    site.edit(ignored="S4XA")
+    fit(machine, nvme0=worn(0x04), sdd=disk("SERIAL2"))
+    assert await faults(site) == {"part-silenced": ("S4XA",)}
+    fit(machine, sdd=disk("SERIAL2"), **later)
+    for _ in range(2):
+        assert await faults(site) == {"part-silenced": ("S4XA",), "disk-failing": ("S4XA failure",)}
+    assert await site.told(100) == FAILING
+    fit(machine, nvme0=disk("SERIAL3"), sdd=disk("SERIAL2"))
+    assert await faults(site) == {}
+    assert await site.told(200) == [["RESOLVED n001: disk-failing S4XA failure"]]
+
+
+SMART_ARRAY = {"smartctl": {"messages": [{"string": "/dev/sda: requires option '-d cciss,N'"}]}}
+
+
+@pytest.mark.parametrize(
+    ("disks", "words"),
+    [
+        ({"sda": SMART_ARRAY}, "behind the RAID controller of sda"),
+        ({"sda": SMART_ARRAY, "sdb": disk("SERIAL1")}, "behind the RAID controller of sda"),
+        ({"sda": {"model_name": "LOGICAL VOLUME"}}, "no disk tells its SMART status"),
+        ({"sda": {"model_name": "PERC H730"}, "sdb": disk("SERIAL1")}, ""),
+        ({"sda": {"model_name": "QEMU HARDDISK"}}, ""),
+        ({"sda": ASLEEP}, ""),
+    ],
+)
+async def test_the_checklist_names_a_node_whose_real_disks_cannot_be_read(site, machine, disks, words):
+    fit(machine, **disks)
+    assert await faults(site) == {}
+    why = site.looks.disks.why_unwatched("n001")
+    assert words in why if words else not why

@@ -5,6 +5,7 @@ import pytest
 from plasmatui.checks.filesystems import EXT4_ARGV
 from plasmatui.model.bmc import STORAGE, SensorReading
 from plasmatui.nix import mirrors
+from plasmatui.storage.mount_origin import FINISH_ARGV
 from tests.engine import test_on_call
 from tests.engine.test_on_call import FAULTED_POOL, ROUND, verdict
 from tests.support.watched import HEALTHY_POOLS, MOUNTS
@@ -62,6 +63,60 @@ async def test_what_is_not_meant_to_be_mounted_always_is_quiet(site, machine):
     assert await findings(site) == {}
 
 
+def mount_data(machine, *, second):
+    """The boot has finished after 20 seconds."""
+    machine.mounts = MOUNTS + DATA
+    machine.outputs[FINISH_ARGV[-1]] = "20000000\n"
+    machine.outputs["multi-user.target"] = (
+        "Id=multi-user.target\nActiveEnterTimestampMonotonic=19000000\n\n"
+        f"Where=/data\nId=data.mount\nInactiveExitTimestampMonotonic=1\nActiveEnterTimestampMonotonic={second}000000\n"
+    )
+
+
+async def test_an_optional_disk_only_warns_unless_the_last_boot_has_brought_it_up(site, machine):
+    machine.fstab += f"{DISK} /data xfs nofail 0 2\n"
+    machine.failed_units = '[{"unit": "data.mount"}]'
+    assert await findings(site) == {"storage-not-mounted": ("/data",)}
+    machine.state = "starting"
+    assert await site.told(900) == []
+    machine.state = "running"
+    machine.failed_units = "[]"
+    for boots, second, when_gone in (
+        (0, 500, "storage-not-mounted"),
+        (1, 5, "storage-missing"),
+        (1, 500, "storage-missing"),  # it was mounted again after a repair
+        (2, 500, "storage-not-mounted"),
+    ):
+        machine.boots = boots
+        await findings(site)
+        mount_data(machine, second=second)
+        assert await findings(site) == {}
+        machine.mounts = MOUNTS
+        assert await findings(site) == {when_gone: ("/data",)}
+
+
+@pytest.mark.parametrize(
+    ("unit", "fstab", "is_missing"),
+    [
+        ("zfs-import-rpool.service", "", False),
+        ("sshd.service", "", False),
+        ("zfs-import-backup.service", "backup/all /backup zfs noauto\n", False),
+        ("zfs-import-backup.service", "", True),
+        ("zfs-import-cache.service", "", True),
+    ],
+)
+async def test_a_pool_is_missing_after_a_boot_only_if_the_configuration_imports_it(
+    site, machine, unit, fstab, is_missing
+):
+    machine.units = {unit: {}}
+    machine.fstab += fstab
+    machine.imported = {"backup"}
+    assert await findings(site) == {}
+    machine.boots += 1
+    machine.imported = set()
+    assert await findings(site) == ({"storage-missing": ("backup",)} if is_missing else {})
+
+
 async def test_in_a_container_only_what_was_mounted_before_counts(site, machine):
     machine.fstab = f"#in-a-container\n/dev/vda1 /boot vfat defaults\n{DISK} /data xfs defaults\n"
     machine.mounts = MOUNTS + DATA
@@ -71,7 +126,7 @@ async def test_in_a_container_only_what_was_mounted_before_counts(site, machine)
 
 
 async def test_a_boot_excuses_a_mount_for_ten_minutes_and_a_shutdown_ends_no_fault(site, machine):
-    machine.fstab += f"{DISK} /data xfs nofail 0 2\n"
+    machine.fstab += f"{DISK} /data xfs defaults 0 2\n"
     machine.state = "starting"
     assert await findings(site) == {}
     assert await site.told(500) == []
@@ -118,7 +173,7 @@ async def test_a_pool_that_is_exported_or_leaves_the_configuration_is_quiet(site
 
 
 async def test_a_lost_pool_is_one_fault_for_all_its_datasets(site, machine):
-    machine.fstab = "".join(f"big/d{n} /big/d{n} zfs nofail\n" for n in range(60))
+    machine.fstab = "".join(f"big/d{n} /big/d{n} zfs defaults\n" for n in range(60))
     assert await findings(site) == {"storage-missing": ("big",)}
     machine.imported.add("big")
     assert await findings(site) == {"storage-missing": ("/big/d0",)}

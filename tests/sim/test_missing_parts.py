@@ -3,7 +3,7 @@
 import pytest
 
 from plasmatui.model.operation import RebootOrder, ReprovisionOrder, UpdateOrder
-from plasmatui.model.words import OperationState
+from plasmatui.model.words import OperationState, RebootRule
 from tests.sim import test_unattended
 from tests.sim.test_unattended import wait
 from tests.support import manual
@@ -15,10 +15,14 @@ site, messages = test_unattended.site, test_unattended.messages
 QUICK = {"settle": 6, "soak": 1}
 
 
-def update(site, day):
+def newest_mark(site):
+    return site.cli("generations", "node02", "--json").json()["nodes"]["node02"]["generations"][0]["mark"]
+
+
+def update(site, day, **options):
     release(site, day, system_of(site, "node02").booted.kernel)
     operator = Operator(site)
-    return operator.ended(operator.begin(operator.plan(UpdateOrder(**QUICK), "node02")))
+    return operator.ended(operator.begin(operator.plan(UpdateOrder(**QUICK, **options), "node02")))
 
 
 def faults(site):
@@ -28,6 +32,7 @@ def faults(site):
 
 @pytest.mark.slow
 def test_a_data_disk_that_vanishes_raises_one_alert_and_so_does_its_return(site, messages):
+    assert faults(site) == []
     site.rack.fault("node02", "data-disk-gone")
     wait(site, 160)
     assert faults(site) == [("storage-missing", "/srv/data")]
@@ -54,6 +59,7 @@ def test_the_recipe_for_a_failed_unit(site, messages):
 @pytest.mark.slow
 @pytest.mark.parametrize("fault", ["unit-failed", "unit-crash-loop", "data-disk-gone"])
 def test_a_node_with_such_a_fault_can_be_updated_and_that_raises_no_further_alert(site, messages, fault):
+    assert faults(site) == []
     site.rack.fault("node02", fault)
     wait(site, 300)
     assert len(messages) == 1
@@ -69,6 +75,16 @@ def test_the_gate_rejects_a_system_that_has_lost_a_file_system(site, messages):
     assert (row.error, "/srv/data" in row.message) == ("storage-missing", True), row.message
     assert system_of(site, "node02").current == before
     assert faults(site) == []
+    assert "healthy again" in row.message
+
+
+@pytest.mark.parametrize("fault", ["data-disk-gone", pytest.param("unit-crash-loop", marks=pytest.mark.slow)])
+def test_a_system_is_not_rejected_for_a_fault_that_the_old_one_has_too(site, messages, fault):
+    machine = site.rack.rack.machines["node02"]
+    machine.on_system(lambda system: system is None and machine.faults.set(fault))
+    (row,) = update(site, 1, reboot=RebootRule.INSTEAD).nodes
+    assert "the update was not the cause" in row.message
+    assert newest_mark(site) == ""
 
 
 @pytest.mark.slow

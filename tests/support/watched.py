@@ -1,6 +1,7 @@
 """The engine's watch and its hook, over machines in memory whose answers a test sets."""
 
 import asyncio
+import json
 import re
 from types import SimpleNamespace
 from unittest.mock import Mock
@@ -60,7 +61,9 @@ class Machine:
         self.pools = HEALTHY_POOLS
         self.failed_units = "[]"
         self.state = "running"
-        self.units = {}  # the properties of each
+        self.units = {"zfs-import-tank.service": {}}  # the properties of each
+        self.endings = {}  # for each unit, the ids of the journal's messages about its runs
+        self.serial_ports = ()
         self.imported = {"tank"}
         self.mounts = MOUNTS
         self.fstab = "/dev/sda2 / ext4 defaults 0 1\n"
@@ -83,11 +86,17 @@ class Machine:
         if self.hanging.intersection(argv):
             await asyncio.sleep(limit)
             raise CommandError("ssh-timeout", "it did not end")
+        if argv[0] == "stty":
+            return Completed(int(argv[-1] not in self.serial_ports), b"")
         return Completed(0, self._output(tuple(argv)).encode())
 
     def _output(self, argv):
         for word in self.outputs.keys() & argv:
             return self.outputs[word]
+        for unit, endings in self.endings.items():
+            if f"UNIT={unit}" in argv:
+                count = int(re.search(r"--lines=(\d+)", " ".join(argv))[1])
+                return "".join(json.dumps({"MESSAGE_ID": each}) + "\n" for each in endings[-count:])
         if "df" in argv:
             return f"1000 {0 if argv[-1] in self.full else 500} 100 50\n"
         if argv == mirrors.MD_ARGV:

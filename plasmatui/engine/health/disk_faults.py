@@ -21,6 +21,11 @@ SMART: Final = "smart"
 GROWTH_SHOWN: Final = 7 * 86400.0
 """Seconds after its last growth for which a counter is a warning."""
 
+LOST_SECTORS: Final = 32
+LOSSES: Final = 3
+"""A disk keeps losing sectors if a counter has grown by that much, or that often. One damaged physical sector may count
+as eight logical ones, and many disks live for years with one."""
+
 _FINDINGS: Final = {DiskCondition.FAILING: DISK_FAILING, DiskCondition.WARNING: DISK_WARNING}
 
 
@@ -45,7 +50,8 @@ def with_answers(known: Mapping[str, KnownDisk], answers: Mapping[str, Report], 
     for name, report in answers.items():
         before = known.get(name) or KnownDisk(first_seen=now)
         counters = {what: _counted(before.counters.get(what), count, now) for what, count in report.counts.items()}
-        disks[name] = KnownDisk(before.first_seen, counters)
+        is_only_worn_out = report.is_only_worn_out and not any(map(_keeps_growing, counters.values()))
+        disks[name] = KnownDisk(before.first_seen, counters, before.was_worn_out or is_only_worn_out, is_only_worn_out)
     return dict(list(disks.items())[-MAX_DISKS:])
 
 
@@ -53,19 +59,27 @@ def _counted(before: Counter | None, count: int, now: float) -> Counter:
     if before is None:
         return Counter(count, count)
     if count > before.last:
-        return Counter(before.base, count, now)
-    if count <= before.base or now - before.grown >= GROWTH_SHOWN:
+        return Counter(before.base, count, now, before.steps + 1)
+    # A disk that has kept losing sectors does not get better by a week in which nobody reads them.
+    is_over = now - before.grown >= GROWTH_SHOWN and not _keeps_growing(before)
+    if count <= before.base or is_over:
         return Counter(count, count)
     return replace(before, last=count)
 
 
+def _keeps_growing(counter: Counter) -> bool:
+    return counter.last - counter.base >= LOST_SECTORS or counter.steps >= LOSSES
+
+
 def with_growth(disk: DiskHealth, known: KnownDisk) -> DiskHealth:
-    """Return a disk's health with a warning for each counter that has grown."""
+    """Return a disk's health with each counter that has grown. That is a warning, or a failure if it keeps growing."""
     grown = {what: counter for what, counter in known.counters.items() if counter.last > counter.base}
     if not grown:
         return disk
     reasons = (f"its {what} have grown from {each.base} to {each.last}" for what, each in grown.items())
     condition = DiskCondition.WARNING if disk.condition is DiskCondition.OK else disk.condition
+    if any(map(_keeps_growing, grown.values())):
+        condition = DiskCondition.FAILING
     return replace(disk, condition=condition, reasons=(*disk.reasons, *reasons))
 
 
@@ -82,42 +96,65 @@ def reading_of(
     has_sleepers: bool,
 ) -> Reading:
     """Return the faults of the disks that have answered, and decide on the earlier faults of those that have not."""
-    faults = [_fault(disk, contents(disk)) for disk in disks if has_fault(disk)]
-    well = {name_of(disk) for disk in disks if not has_fault(disk)}
+    faults = []
+    for disk in filter(has_fault, disks):
+        faults += _faults(disk, contents(disk), known.disks[name_of(disk)])
     answered = {name_of(disk) for disk in disks}
-    absent = [each for each in known.faults if each.part.source == SMART and each.part.kind is PartKind.DISK]
-    absent = [fault for fault in absent if fault.part.name not in answered]
+    earlier = [each for each in known.faults if each.part.source == SMART and each.part.kind is PartKind.DISK]
+    absent = [fault for fault in earlier if _disk_of(fault) not in answered]
     replaced = set(_replaced(absent, answered, known.disks))
     unknown = set()
     for fault in absent:
-        if fault.part.name in replaced:
+        name = _disk_of(fault)
+        if name in replaced:
             continue
         if has_sleepers or problems:  # a disk that sleeps or hangs does not tell its name
             unknown.add(fault.part.name)
         elif fault.finding == DISK_FAILING:
-            faults.append(_gone(fault.part))
-    return Reading(SMART, tuple(faults), frozenset(well | replaced), frozenset(unknown), problem="; ".join(problems))
+            faults.append(_gone(fault.part, name))
+            if fault.part.serial and name in known.disks and known.disks[name].was_worn_out:
+                faults.append(_gone(replace(fault.part, name=_failure_of(name)), name))
+    accounted_for = answered | replaced
+    well = accounted_for | {fault.part.name for fault in earlier if _disk_of(fault) in accounted_for}
+    well -= {fault.part.name for fault in faults}
+    return Reading(SMART, tuple(faults), frozenset(well), frozenset(unknown), problem="; ".join(problems))
+
+
+def _disk_of(fault: PartFault) -> str:
+    return fault.part.serial or fault.part.name
+
+
+def _failure_of(disk: str) -> str:
+    """The failure of a worn-out disk has a name of its own, so that a silence for the wear does not cover it."""
+    return f"{disk} failure"
 
 
 def _replaced(absent: Sequence[PartFault], answered: Collection[str], known: Mapping[str, KnownDisk]) -> Iterator[str]:
     """Yield the names of the disks for which a new one has come since their fault began."""
     arrivals = sorted(known[name].first_seen for name in answered)
-    for fault in sorted(absent, key=lambda each: each.part.since, reverse=True):
-        if arrivals and arrivals[-1] > fault.part.since:
+    latest_first = sorted(absent, key=lambda each: each.part.since, reverse=True)
+    faulty_since = {_disk_of(fault): fault.part.since for fault in latest_first}
+    for name, since in faulty_since.items():
+        if arrivals and arrivals[-1] > since:
             arrivals.pop()
-            yield fault.part.name
+            yield name
 
 
-def _fault(disk: DiskHealth, contents: Contents) -> PartFault:
+def _faults(disk: DiskHealth, contents: Contents, known: KnownDisk) -> list[PartFault]:
     label = contents.name or disk.device
     title = f"{label} ({disk.model or 'unknown model'}, serial number {disk.serial or 'unknown'})"
     wear = f"; it is {disk.wear} % worn" if disk.wear else ""
-    text = f"{title}: {'; '.join(disk.reasons)}{wear}; {contents.text}"
+    text = clean_line(f"{title}: {'; '.join(disk.reasons)}{wear}; {contents.text}", 800)
     part = Part(name_of(disk), PartKind.DISK, label=label, serial=disk.serial)
-    return PartFault(_FINDINGS[disk.condition], part, clean_line(text, 800))
+    if not (known.was_worn_out and disk.serial and disk.condition is DiskCondition.FAILING):
+        return [PartFault(_FINDINGS[disk.condition], part, text)]
+    if known.is_only_worn_out:
+        return [PartFault(DISK_FAILING, part, f"{text}; a silence for this wear does not hide a later failure")]
+    of_wear = PartFault(DISK_FAILING, part, f"{title}: its rated endurance is used up")
+    return [of_wear, PartFault(DISK_FAILING, replace(part, name=_failure_of(part.name)), text)]
 
 
-def _gone(part: Part) -> PartFault:
+def _gone(part: Part, disk: str) -> PartFault:
     """A failing disk that no longer answers has not got better. Its name in Linux may now be another disk's."""
-    text = f"the failing disk {part.name} no longer answers, and no other disk has taken its place"
+    text = f"the failing disk {disk} no longer answers, and no other disk has taken its place"
     return PartFault(DISK_FAILING, replace(part, label=""), text)

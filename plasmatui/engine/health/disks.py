@@ -47,7 +47,7 @@ class _Node:
 
     Attributes:
         situation: changes with a boot, and when a disk comes or goes.
-        unusable: why smartctl cannot be used, or None.
+        unusable: why smartctl cannot be used, or cannot read the disks. None if it can.
         hung: when each disk last failed to answer. Each such question may leave a process that nothing can end.
         last: the last health of each disk that had a status in this situation.
     """
@@ -150,6 +150,7 @@ class DiskWatch:
         reports = await smart.ask_disks(host, asked)
         node.hung |= {device: now for device, each in zip(asked, reports, strict=True) if each.answer is Answer.NONE}
         reports += [smart.report_of(device, None) for device in spared]
+        node.unusable = smart.why_unreadable(reports)
         problems = []
         for report in reports:
             # Many disks never have a status, such as virtual ones and the volumes of a RAID controller.

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
@@ -20,8 +20,9 @@ from plasmatui.model.health import STORAGE_MISSING
 from plasmatui.model.parts import PartKind, Reading
 from plasmatui.model.words import Lifecycle
 from plasmatui.remote.apart import why_failed
+from plasmatui.remote.unit_endings import Endings, ask_endings, without_idle_gettys
 from plasmatui.remote.units import Units, is_ignored, units_argv, units_of
-from plasmatui.storage.presence import Holdings
+from plasmatui.storage.expected import Holdings
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
@@ -43,12 +44,14 @@ _OF_STORAGE: Final = ("*.mount", "systemd-fsck@*", "systemd-cryptsetup@*", "zfs-
 
 @dataclass(frozen=True)
 class Examination:
-    """One reading of a node. `units`: None if systemd has not listed them. `units_problem`: why that is a fault."""
+    """One reading of a node. `units`: None if systemd has not listed them. `units_problem`: why that is a fault.
+    `endings`: of the units that were restarted since the last reading."""
 
     storage: Storage
     units: Units | None
     units_problem: str
     is_settled: bool
+    endings: Mapping[str, Endings]
 
     @property
     def problems(self) -> dict[str, str]:
@@ -79,7 +82,15 @@ class Examiner:
         inventory = self._inventory()
         data_disks = inventory.data_disks.get(node, {})
         given = Circumstances(known, boot_id, data_disks, inventory.ignore_sensors.get(node, ()), units, is_settled)
-        return Examination(await read_storage(host, of_storage, given), units, problem, is_settled)
+        storage = await read_storage(host, of_storage, given)
+        endings = {}
+        if units is not None:
+            units = await without_idle_gettys(host, units)
+            endings = await ask_endings(host, units, self._history(node).new_restarts(units))
+        return Examination(storage, units, problem, is_settled, endings)
+
+    def _history(self, node: str) -> UnitHistory:
+        return self._histories.setdefault(node, UnitHistory())
 
     def take(self, node: str, found: Examination) -> float | None:
         """Raise and end the node's faults. Return the seconds after which another reading may decide more, if any.
@@ -94,14 +105,16 @@ class Examiner:
             boot_id=storage.boot_id,
             inherited_units=self._inherited_units(node, found.units),
         )
-        history = self._histories.setdefault(node, UnitHistory())
+        history = self._history(node)
         if found.units is None:
             of_units = Reading(UNITS, problem=found.units_problem)
         else:
             known = replace(known, has_systemd=True)
             ignored = (*self._inventory().policy.ignore_units, *_OF_OPERATIONS)
             explained = self._explained_units(node, found.units, storage)
-            of_units = history.judge(found.units, known, time.monotonic(), ignored=ignored, explained=explained)
+            of_units = history.judge(
+                found.units, found.endings, known, time.monotonic(), ignored=ignored, explained=explained
+            )
         self._machines.take(node, known, (*storage.readings, of_units), UNREADABLE_FOR)
         if found.units is None:
             return None
@@ -149,4 +162,4 @@ class Examiner:
         explained = {inventory.services[name].unit_name for name in services if name in inventory.services}
         if any(fault.finding == STORAGE_MISSING for reading in storage.readings for fault in reading.faults):
             explained.update(name for name in units.failed if is_ignored(name, _OF_STORAGE))
-        return explained
+        return explained | storage.optional_units

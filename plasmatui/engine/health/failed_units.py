@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from typing import Final
 
 from plasmatui.engine.health.part_faults import NodeParts
 from plasmatui.model.health import UNIT_FAILED, UNIT_WARNING
 from plasmatui.model.parts import Part, PartFault, PartKind, Reading
+from plasmatui.remote.unit_endings import LOOP_RESTARTS, STABLE, Endings, restarts_since
 from plasmatui.remote.units import Unit, Units, is_ignored
 
 UNITS: Final = "units"
@@ -20,11 +21,9 @@ GRACE: Final = 120.0
 RECHECK: Final = 60.0
 """Seconds until a unit that was restarted is read again."""
 
-LOOP_RESTARTS: Final = 3
-STABLE: Final = 600.0
-"""Restarts make a loop if there are that many, and the unit has not run for `STABLE` seconds between them."""
-
 MAX_FAULTS: Final = 64
+
+_NOT_KNOWN: Final = "restarts often, and the journal does not show whether it crashes"
 
 
 @dataclass
@@ -32,36 +31,40 @@ class _Restarts:
     """A unit's counter of restarts, and the series that is going on. Times are monotonic seconds.
 
     Attributes:
-        count: at the last reading. series: the restarts of this series, 0 if there is none.
+        count: at the last reading.
+        series: the restarts of this series, 0 if there is none. A run that ends well ends a series.
+        crashes: how many of them are known to have followed a failure.
         first, last: the readings that showed the first and the last of them.
-        is_job: it was seen to end well before a restart, so it is meant to run again and again.
     """
 
     count: int
     series: int = 0
+    crashes: int = 0
     first: float = 0.0
     last: float = 0.0
-    is_job: bool = False
 
-    def observe(self, unit: Unit, now: float) -> None:
-        if unit.waits_to_restart:
-            self.is_job = not unit.crashed
-        if unit.restarts > self.count:
+    def observe(self, unit: Unit, endings: Endings | None, now: float) -> None:
+        """`endings`: of its runs since the last reading. None if it was not restarted."""
+        if endings is None:
+            if now - self.last >= STABLE:
+                self.series = self.crashes = 0
+        else:
+            if endings.has_good_run:
+                self.series = self.crashes = 0
             if not self.series:
                 self.first = now
-            self.series += unit.restarts - self.count
+            self.series += endings.crashes if endings.is_known else max(0, unit.restarts - self.count)
+            self.crashes += endings.crashes
             self.last = now
-        elif now - self.last >= STABLE:
-            self.series = 0
         self.count = unit.restarts
 
     @property
     def is_frequent(self) -> bool:
-        return self.series >= LOOP_RESTARTS and not self.is_job
+        return self.series >= LOOP_RESTARTS
 
     @property
     def is_loop(self) -> bool:
-        return self.is_frequent and self.last - self.first >= GRACE
+        return self.crashes >= LOOP_RESTARTS and self.last - self.first >= GRACE
 
 
 class UnitHistory:
@@ -73,18 +76,33 @@ class UnitHistory:
         self._restarts: dict[str, _Restarts] = {}
         self._has_read = False
 
+    def new_restarts(self, units: Units) -> dict[str, int]:
+        """Return how often systemd has restarted each unit since the last reading."""
+        if not self._has_read:  # a counter may be weeks old
+            return {}
+        counts = {name: restarts.count for name, restarts in self._restarts.items()}
+        return restarts_since(counts, units)
+
     def judge(
-        self, units: Units, known: NodeParts, now: float, *, ignored: Collection[str], explained: Collection[str]
+        self,
+        units: Units,
+        endings: Mapping[str, Endings],
+        known: NodeParts,
+        now: float,
+        *,
+        ignored: Collection[str],
+        explained: Collection[str],
     ) -> Reading:
         """Return the faults of a reading.
 
         Args:
+            endings: of the runs before the `new_restarts`.
             ignored: the patterns of `policy.ignore_units`. explained: the units that another finding speaks for.
         """
         standing = {each.part.name: each.finding for each in known.faults if each.part.source == UNITS}
         alerted = {name for name, finding in standing.items() if finding == UNIT_FAILED}
         self.recheck = None
-        self._count_restarts(units, now, alerted)
+        self._count_restarts(units, endings, now, alerted)
         down = failing_units(units)
         frequent = {name for name, restarts in self._restarts.items() if restarts.is_frequent}
         unwell = {name for name in down | frequent if not is_ignored(name, ignored)}
@@ -97,12 +115,15 @@ class UnitHistory:
             is_inherited = name in (known.inherited_units or ())
             is_lasting = name in alerted or (not is_inherited and self._has_lasted(name, now))
             finding = UNIT_FAILED if is_lasting else UNIT_WARNING
-            text = _describe(name, units, is_inherited=is_inherited)
+            is_certain = name in down or self._restarts[name].crashes >= LOOP_RESTARTS
+            text = _describe(name, units, is_inherited=is_inherited) if is_certain else f"{name} {_NOT_KNOWN}"
             faults.append(PartFault(finding, Part(name, PartKind.UNIT, label=name.removesuffix(".service")), text))
         unknown = undecided | alerted.intersection(unwell, explained)
         return Reading(UNITS, tuple(faults), frozenset(better - undecided), frozenset(unknown))
 
-    def _count_restarts(self, units: Units, now: float, alerted: Collection[str]) -> None:
+    def _count_restarts(
+        self, units: Units, endings: Mapping[str, Endings], now: float, alerted: Collection[str]
+    ) -> None:
         before = self._restarts
         self._restarts = {}
         for name, unit in units.loaded.items():
@@ -112,13 +133,13 @@ class UnitHistory:
             if restarts is None and not self._has_read:
                 restarts = _Restarts(unit.restarts)  # its counter may be weeks old
                 if name in alerted:  # the previous engine has seen a loop
-                    restarts.series = LOOP_RESTARTS
+                    restarts.series = restarts.crashes = LOOP_RESTARTS
                     restarts.last = now
                 self._recheck_within(RECHECK)
             elif restarts is None:
                 restarts = _Restarts(0)
-            restarts.observe(unit, now)
-            if restarts.series and not restarts.is_job and now - restarts.first < GRACE:
+            restarts.observe(unit, endings.get(name), now)
+            if restarts.series and now - restarts.first < GRACE:
                 self._recheck_within(RECHECK)
             self._restarts[name] = restarts
         self._has_read = True
@@ -127,6 +148,8 @@ class UnitHistory:
         """Whether a unit's trouble has outlasted the grace. If not, ask for a reading at which it may have."""
         if name in self._restarts and self._restarts[name].is_loop:
             return True
+        if name not in self._failed_since and self._restarts[name].crashes < LOOP_RESTARTS:
+            return False
         left = GRACE - (now - self._failed_since.get(name, now))
         if left > 0:
             self._recheck_within(min(left, RECHECK))

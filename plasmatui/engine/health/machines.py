@@ -37,14 +37,12 @@ from plasmatui.model.node import Finding, NodeState
 from plasmatui.model.operation import NodeRecord, OperationRecord
 from plasmatui.model.parts import Part, PartFault, PartKind, Reading
 from plasmatui.model.words import INSTALLED, Health, Power, Severity
+from plasmatui.operations.members.monitored import PARTS as PARTS  # released under this module
 from plasmatui.operations.runner.contract import WIPED
 from plasmatui.text import clean_line
 
 FOUND: Final = "findings:"
 """Journal key prefix, before a node's name: its errors."""
-
-PARTS: Final = "parts:"
-"""The same for its `NodeParts`."""
 
 FAILED_READINGS: Final = 3
 """Readings in a row after which a source may count as unreadable."""

@@ -4,15 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
+from functools import cached_property
 
 from msgspec.structs import replace
 
 from plasmatui.checks.filesystems import FILE_SYSTEMS
 from plasmatui.engine.health.part_faults import NodeParts
-from plasmatui.model.health import STORAGE_MISSING
+from plasmatui.model.health import STORAGE_MISSING, STORAGE_NOT_MOUNTED
 from plasmatui.model.parts import Part, PartFault, PartKind, Reading
 from plasmatui.nix.mirrors import MD, ZFS, DiskNames
-from plasmatui.storage.presence import FstabEntry, Holdings, Presence
+from plasmatui.storage.expected import Holdings, expected_storage
+from plasmatui.storage.fstab import FstabEntry
+from plasmatui.storage.presence import Presence
 from plasmatui.text import clean_line
 
 
@@ -33,30 +36,30 @@ class Comparison:
     devices: Collection[str]
     names: DiskNames | None
 
-    def holdings(self) -> Holdings:
-        """Return what the node is expected to have from now on: what it has, and what is missing."""
-        before, now = self.known.holdings, self.now
-        arrays = before.arrays
-        if now.arrays is not None:
-            arrays = {name: before.arrays[name] for name in self._missing_arrays()} | dict(now.arrays)
-        pools = before.pools
-        configured = before.configured_pools
-        if now.pools is not None:
-            pools = tuple(sorted(now.pools.union(self._missing_pools())))
-            # A pool that has left the configuration stays imported until the next boot.
-            configured = tuple(sorted(now.configured_pools | now.pools.intersection(configured)))
-        seen_mounted = {*before.mounted, *(now.mounted or ())}
-        if_seen = set(self.data_disks)
-        if now.is_container:
-            if_seen.update(entry.path for entry in now.fstab or ())
-        return Holdings(tuple(sorted(seen_mounted & if_seen)), arrays, pools, configured)
+    @cached_property
+    def expected(self) -> Holdings:
+        """What the node is expected to have from now on."""
+        earlier = self.known.holdings
+        stopped = {name for name in earlier.missing_arrays(self.now) if self._was_stopped_by_hand(name)}
+        # A pool that loses its disks stays listed until the next boot. Only a person takes it off the list.
+        exported = {name for name in earlier.missing_pools(self.now) if self._was_well_in_this_boot(name)}
+        # Version 0.9.0 has stored its alerts, but not which file systems of fstab it had seen.
+        alerted = _missing_names(self.known, FILE_SYSTEMS).intersection(entry.path for entry in self.now.unmounted())
+        still_expected = Holdings(
+            mounted=(*earlier.mounted, *alerted),
+            arrays={name: members for name, members in earlier.arrays.items() if name not in stopped},
+            pools=tuple(name for name in earlier.pools if name not in exported),
+            came_up=earlier.came_up if self.boot_id == self.known.boot_id else (),
+        )
+        return expected_storage(self.now, still_expected, self.data_disks)
 
     def completed(self, reading: Reading) -> Reading:
         """Return a source's reading with what is missing."""
         if reading.source == FILE_SYSTEMS:
             return self._with_file_systems(reading)
         if reading.source == MD:
-            faults = [_array_fault(name, f"the array {name} is not assembled") for name in self._missing_arrays()]
+            missing = self.expected.missing_arrays(self.now)
+            faults = [_array_fault(name, f"the array {name} is not assembled") for name in missing]
             return self._with(reading, faults, self.now.arrays)
         if reading.source == ZFS:
             return self._with_pools(reading)
@@ -78,7 +81,8 @@ class Comparison:
     def _with_pools(self, reading: Reading) -> Reading:
         """`zpool status -x` is silent of a pool that is well, and also of one that is not imported."""
         pools = self.now.pools
-        faults = [_array_fault(name, f"the pool {name} is not imported") for name in self._missing_pools()]
+        missing = self.expected.missing_pools(self.now)
+        faults = [_array_fault(name, f"the pool {name} is not imported") for name in missing]
         if pools and reading.only_faults:
             failing = {fault.part.name for fault in reading.faults}
             standing = (fault.part for fault in self.known.faults if fault.part.source == ZFS)
@@ -90,23 +94,17 @@ class Comparison:
         now = self.now
         if now.mounted is None or now.fstab is None:
             return self._with(reading, [], None)
-        missing_pools = self._missing_pools()
-        by_source: dict[str, list[FstabEntry]] = {}
-        unmounted = sorted(self._unmounted(), key=lambda entry: (len(entry.path), entry.path))
-        for entry in unmounted:
-            if entry.pool not in missing_pools:
-                by_source.setdefault(entry.pool or entry.source, []).append(entry)
-        faults = [_mount_fault(entries) for entries in by_source.values()]
-        faults += self._data_disk_faults({entry.path for entry in unmounted})
-        explained = {clean_line(entry.path, 200) for entry in unmounted}
+        missing = self.expected.missing_mounts(now)
+        missing_pools = self.expected.missing_pools(now)
+        faults = _mount_faults([entry for entry in missing if entry.pool not in missing_pools], STORAGE_MISSING)
+        faults += self._data_disk_faults({entry.path for entry in missing})
+        reported = {fault.part.name for fault in faults}
+        # A container may have the fstab of a machine.
+        if not now.is_container:
+            absent = [entry for entry in now.unmounted() if entry not in missing and entry.path not in reported]
+            faults += _mount_faults(absent, STORAGE_NOT_MOUNTED)
+        explained = {clean_line(entry.path, 200) for entry in missing}
         return self._with(replace(reading, unknown=reading.unknown | explained), faults, now.mounted)
-
-    def _unmounted(self) -> list[FstabEntry]:
-        """A container may have the fstab of a machine. Only what it has mounted before counts there."""
-        entries = self.now.unmounted()
-        if self.now.is_container:
-            return [entry for entry in entries if entry.path in self.known.holdings.mounted]
-        return entries
 
     def _data_disk_faults(self, reported: Collection[str]) -> Iterator[PartFault]:
         """A data disk that is there and was never mounted is no fault. It may wait for the next installation, or be
@@ -116,28 +114,13 @@ class Comparison:
             if path in reported or path in on_demand or path in (self.now.mounted or ()):
                 continue
             if self.names is not None and self.names.lacks(disk):
-                yield _file_system_fault(path, disk, f"the data disk {disk} of {path} is not there")
-            elif path in self.known.holdings.mounted:
-                yield _file_system_fault(path, disk, f"{path} ({disk}) is not mounted")
+                yield _file_system_fault(STORAGE_MISSING, path, disk, f"the data disk {disk} of {path} is not there")
+            elif path in self.expected.mounted:
+                yield _file_system_fault(STORAGE_MISSING, path, disk, f"{path} ({disk}) is not mounted")
 
-    def _missing_arrays(self) -> list[str]:
-        before = self.known.holdings
-        missing = []
-        for name in before.missing_arrays(self.now):
-            has_its_disks = any(member in self.devices for member in before.arrays[name])
-            was_stopped_by_hand = has_its_disks and self._was_well_in_this_boot(name)
-            if not was_stopped_by_hand:
-                missing.append(name)
-        return missing
-
-    def _missing_pools(self) -> list[str]:
-        """A pool that loses its disks stays listed until the next boot. Only a person takes it off the list."""
-        if self.now.pools is None:
-            return []
-        gone = self.known.holdings.missing_pools(self.now)
-        missing = {name for name in gone if not self._was_well_in_this_boot(name)}
-        missing |= {entry.pool for entry in self._unmounted() if entry.pool} - self.now.pools
-        return sorted(missing)
+    def _was_stopped_by_hand(self, array: str) -> bool:
+        has_its_disks = any(member in self.devices for member in self.known.holdings.arrays[array])
+        return has_its_disks and self._was_well_in_this_boot(array)
 
     def _was_well_in_this_boot(self, array: str) -> bool:
         has_fault = any(array in (fault.part.name, fault.part.group) for fault in self.known.faults)
@@ -162,16 +145,21 @@ def _array_fault(name: str, text: str) -> PartFault:
     return PartFault(STORAGE_MISSING, Part(clean_line(name, 80), PartKind.ARRAY), clean_line(text, 400))
 
 
-def _mount_fault(entries: list[FstabEntry]) -> PartFault:
+def _mount_faults(entries: Collection[FstabEntry], finding: str) -> list[PartFault]:
     """The subvolumes of one disk, or the datasets of one pool, are one fault."""
-    first, *others = entries
-    text = f"{first.path} ({first.source}) is not mounted"
-    if others:
-        text += f", and neither are {len(others)} more of {first.pool or 'that device'}"
-    return _file_system_fault(first.path, first.source, text)
+    by_source: dict[str, list[FstabEntry]] = {}
+    for entry in sorted(entries, key=lambda each: (len(each.path), each.path)):
+        by_source.setdefault(entry.pool or entry.source, []).append(entry)
+    faults = []
+    for first, *others in by_source.values():
+        text = f"{first.path} ({first.source}) is not mounted"
+        if others:
+            text += f", and neither are {len(others)} more of {first.pool or 'that device'}"
+        faults.append(_file_system_fault(finding, first.path, first.source, text))
+    return faults
 
 
-def _file_system_fault(path: str, source: str, text: str) -> PartFault:
+def _file_system_fault(finding: str, path: str, source: str, text: str) -> PartFault:
     serial = DiskNames("").part(path, source).serial
     part = Part(clean_line(path, 200), PartKind.FILE_SYSTEM, serial=serial)
-    return PartFault(STORAGE_MISSING, part, clean_line(text, 400))
+    return PartFault(finding, part, clean_line(text, 400))

@@ -11,7 +11,7 @@ from plasmatui.model.findings import FINDINGS
 from plasmatui.model.health import DISK_FULL, MIRROR_DEGRADED, PART_FAILED, PART_SILENCED
 from plasmatui.model.node import Finding
 from plasmatui.model.parts import Part, PartFault, PartKind, Reading
-from plasmatui.storage.presence import Holdings
+from plasmatui.storage.expected import Holdings
 
 SENSORS = "sensors"
 """The source that is a node's BMC. All others are read over SSH."""
@@ -21,18 +21,31 @@ _EARLIER_KINDS = {PART_FAILED: PartKind.SENSOR, MIRROR_DEGRADED: PartKind.ARRAY,
 
 
 class Counter(msgspec.Struct, frozen=True, array_like=True):
-    """A disk's count of damaged sectors. `base`: before it began to grow. `grown`: Unix seconds of its last growth."""
+    """A disk's count of damaged sectors.
+
+    Attributes:
+        base: before it began to grow. grown: Unix seconds of its last growth. steps: how often it has grown.
+    """
 
     base: int
     last: int
     grown: float = 0.0
+    steps: int = 0
 
 
 class KnownDisk(msgspec.Struct, frozen=True, omit_defaults=True):
-    """A disk that has told its SMART status. `first_seen`: Unix seconds."""
+    """A disk that has told its SMART status.
+
+    Attributes:
+        first_seen: Unix seconds.
+        was_worn_out: at some reading, wear was its only failure. A person may have silenced its serial number for that.
+        is_only_worn_out: that still held at the last reading.
+    """
 
     first_seen: float
     counters: dict[str, Counter] = {}
+    was_worn_out: bool = False
+    is_only_worn_out: bool = False
 
 
 class NodeParts(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -43,7 +56,7 @@ class NodeParts(msgspec.Struct, frozen=True, omit_defaults=True):
         removed: the names of failed parts that have gone without a good reading, the latest last.
         expected: the supplies, fans and redundancies that the BMC has shown, by their kind.
         old_errors: the error counters of single btrfs disks, as they were first seen.
-        holdings: the arrays, pools and mounted data disks that it has had. boot_id: of the boot in which it had them.
+        holdings: the storage that is expected of it. boot_id: of the boot in which that was last read.
         installation: tells the system that had them from one that was installed later.
         inherited_units: those that had failed before a version that raises alerts for units first read the node, and
             have not recovered since. None until that is known.

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Collection
 from typing import TYPE_CHECKING, Final
 
 import msgspec
@@ -18,7 +18,7 @@ from plasmatui.model.judgement import boot_fault, judge
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import NodeRecord, OperationRecord
 from plasmatui.model.parts import Verdict
-from plasmatui.remote.shutdowns import Shutdown, ask_shutdown
+from plasmatui.remote.shutdowns import Shutdown, ask_shutdown, why_shutdown_is_not_recorded
 from plasmatui.text import clean_line, last_lines
 
 if TYPE_CHECKING:
@@ -26,6 +26,9 @@ if TYPE_CHECKING:
 
 RESTARTS: Final = "restarts:"
 """Journal key prefix, before a node's name."""
+
+JOURNAL: Final = "journal"
+"""In `ignore_sensors`, this accepts a journal that cannot tell a crash from a clean reboot."""
 
 STEADY: Final = 3600.0
 """Seconds for which a node must run after an unplanned restart. Another one within that time is a repeat."""
@@ -44,6 +47,7 @@ class _Record(msgspec.Struct, frozen=True):
         boot_id: at the last login. is_explained: an operation or a reported outage has come since then.
         count: unplanned restarts in a row, each within `STEADY` of the one before. first, last: their Unix seconds.
         evidence: of the last one. had_own_alert: the first one took so long that it was reported as an outage.
+        is_unclear: nothing has shown whether a crash or a clean reboot has begun the present boot.
     """
 
     boot_id: str = ""
@@ -53,6 +57,7 @@ class _Record(msgspec.Struct, frozen=True):
     last: float = 0.0
     evidence: tuple[str, ...] = ()
     had_own_alert: bool = False
+    is_unclear: bool = False
 
 
 _DECODER: Final = msgspec.msgpack.Decoder(_Record)
@@ -71,6 +76,8 @@ class Restarts:
         self._panics: dict[str, str] = {}
         self._up: set[str] = set()
         self._crashed: set[str] = set()  # their kernel has panicked after a good boot, and during no operation
+        self._requested: set[str] = set()
+        self._journal_problems: dict[str, str] = {}
         self.console_until: Callable[[str, float, int], Awaitable[tuple[int, bytes]]] = _no_console
         store.on_row.append(self._on_row)
 
@@ -106,16 +113,35 @@ class Restarts:
         if any(time.time() - fault.finding.since >= REPORTED_OUTAGE for fault in outages):
             self._explain(state.name)
 
+    def request(self, node: str) -> None:
+        """Let the next login find out whether the node's journal would show a crash."""
+        self._requested.add(node)
+
+    def why_unwatched(self, node: str, ignored: Collection[str]) -> str:
+        """Return why a crash of a node would look like a clean reboot, or "". `ignored`: its `ignore_sensors`."""
+        problem = self._journal_problems.get(node, "")
+        if not problem and self._record(node).is_unclear:  # as on a root file system that each boot rolls back
+            problem = "its journal does not show how the previous boot has ended"
+        if not problem or JOURNAL in ignored:
+            return ""
+        return f"{problem}, so it is not known whether a restart was a crash"
+
     async def logged_in(self, host: Host, boot_id: str, *, should_run: bool) -> None:
         """Find out how the boot before has ended, if this is another one."""
         node = host.node
+        if node in self._requested:
+            self._journal_problems[node] = await why_shutdown_is_not_recorded(host)
+            self._requested.discard(node)
         record = self._record(node)
         panic = self._panics.pop(node, "")
         has_crashed = node in self._crashed
         self._crashed.discard(node)
         has_restarted = record.boot_id not in ("", boot_id)
+        if has_restarted:
+            record = replace(record, is_unclear=False)
         if has_restarted and should_run and not record.is_explained:
             shutdown = await ask_shutdown(host, record.boot_id)
+            record = replace(record, is_unclear=shutdown is Shutdown.UNKNOWN)
             if shutdown is Shutdown.MISSING or (shutdown is Shutdown.UNKNOWN and panic):
                 record = _with_restart(record, await self._evidence(node, panic), had_own_alert=False)
         elif has_restarted and should_run and has_crashed:  # after a slow self-test, or a repair that only restarted it

@@ -19,6 +19,7 @@ from plasmatui.nix import mirrors
 from plasmatui.nix.mirrors import NOT_INSTALLED
 from plasmatui.remote.apart import ask_apart, output_of, why_failed
 from plasmatui.storage import presence
+from plasmatui.storage.expected import Holdings, expected_storage, units_of_optional_storage
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
@@ -59,15 +60,17 @@ class Storage:
     Attributes:
         disks: the usage of the system's own file systems. skipped: how many file systems were not asked for theirs.
         disk_names: see `DiskNames.lasting`.
+        optional_units: those that may fail because a file system that is not expected is absent.
     """
 
     readings: tuple[Reading, ...]
     disks: tuple[DiskUsage, ...]
     old_errors: dict[str, int]
-    holdings: presence.Holdings
+    holdings: Holdings
     boot_id: str
     skipped: int
     disk_names: frozenset[str]
+    optional_units: frozenset[str]
 
 
 async def read_storage(host: Host, first: Sequence[Completed | None], given: Circumstances) -> Storage:
@@ -92,20 +95,26 @@ async def read_storage(host: Host, first: Sequence[Completed | None], given: Cir
         readings += [of_btrfs, of_file_systems]
     else:
         readings.append(replace(of_file_systems, problem=why_failed(" ".join(filesystems.MOUNTS_ARGV), mount_table)))
-    if not given.is_settled:
-        unsettled = tuple(_ending_nothing(reading, known) for reading in readings)
-        return Storage(unsettled, disks, old_errors, known.holdings, known.boot_id, mounts.skipped, names.lasting)
-
     data_disks = {posixpath.normpath(path): disk for path, disk in given.data_disks.items()}
+    came_up = known.holdings.came_up if known.boot_id == given.boot_id else ()
     present = presence.parse_presence((mount_table, fstab, md, links, pools), given.units)
-    present = await presence.with_links_followed(host, present, data_disks)
+    present = await presence.with_details(host, present, data_disks=data_disks, came_up=came_up)
+    if not given.is_settled:  # nothing is missing yet, but what has come up already counts as seen
+        expected = expected_storage(present, known.holdings, data_disks)
+        optional_units = units_of_optional_storage(expected, present)
+        seen = replace(known.holdings, mounted=expected.mounted)
+        unsettled = tuple(_ending_nothing(reading, known) for reading in readings)
+        return Storage(unsettled, disks, old_errors, seen, known.boot_id, mounts.skipped, names.lasting, optional_units)
+
     devices = filesystems.parse_devices(output_of(ext4))
     comparison = Comparison(known, present, given.boot_id, data_disks, devices, None if links is None else names)
     # What was not seen in this boot must not look as if a person had taken it away during this boot.
     is_complete = present.arrays is not None and present.pools is not None
     boot_id = given.boot_id if is_complete else known.boot_id
     completed = tuple(map(comparison.completed, readings))
-    return Storage(completed, disks, old_errors, comparison.holdings(), boot_id, mounts.skipped, names.lasting)
+    expected = comparison.expected
+    optional_units = units_of_optional_storage(expected, present)
+    return Storage(completed, disks, old_errors, expected, boot_id, mounts.skipped, names.lasting, optional_units)
 
 
 def _ending_nothing(reading: Reading, known: NodeParts) -> Reading:

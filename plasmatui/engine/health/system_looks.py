@@ -191,6 +191,12 @@ class SystemLooks:
             return system.problem or "; ".join(system.unreadable)
         return self._first_logins.get(node) or "it is not known to have a system; if it has one, give `ssh.address`"
 
+    def why_restarts_unwatched(self, node: str) -> str:
+        """Return why a crash of a running node would look like a clean reboot, or ""."""
+        if not self._runs(node) or self._store.states[node].runs_installer:
+            return ""
+        return self._machines.restarts.why_unwatched(node, self._inventory().ignore_sensors.get(node, ()))
+
     def _has_booted(self, name: str, since: float) -> bool:
         """Return whether a node may run another system than the one that was read last, as after an installation."""
         state, looked = self._store.states[name], self._store.systems.get(name)
@@ -240,6 +246,7 @@ class SystemLooks:
                 async with self._bmcs:
                     await self._hardware(node)
             self.disks.request(node)
+            self._machines.restarts.request(node)
             if nodes and not running:
                 await self.look(node, declared=declared)
             elif self._is_wanted(node):

@@ -82,7 +82,8 @@ findings:
     recipe: {page: repair, heading: Find out why a node restarts}
     seen: >-
       It has a new boot id, no operation has restarted it, and its journal shows no shutdown. This warning raises one
-      alert, and ends after an hour. Without a persistent journal, only a panic on the console shows such a restart.
+      alert, and ends after an hour. Without a persistent journal that keeps informational messages, only a panic on the
+      console shows such a restart. `plasmatui check --online` lists such a node.
     example:
       - its journal ends without a shutdown
 
@@ -176,14 +177,15 @@ findings:
     severity: error
     machine: disk
     verdict: needs-part
-    cause: A disk reports that it is failing.
+    cause: A disk reports that it is failing, or keeps losing sectors.
     remedy: >-
       Back up what no mirror covers, and replace the disk while it still works:
       `plasmatui help disks replace-a-disk-that-still-works`.
     recipe: {page: disks, heading: Replace a disk that still works}
     seen: >-
       `smartctl` says that the disk's SMART status is FAILED, or an NVMe drive has a critical warning. A temperature out
-      of range does not count.
+      of range does not count. Or the disk keeps losing sectors: a count of damaged sectors has grown by 32, or has
+      grown three times, each within a week of the last.
     example:
       - 'nvme0n1 (MODEL, serial number S4XA): its reliability is degraded; it holds / (a mirror covers it)'
 
@@ -196,8 +198,8 @@ findings:
       `plasmatui help disks replace-a-disk-that-still-works`.
     recipe: {page: disks, heading: Replace a disk that still works}
     seen: >-
-      It has used 90 % of its rated endurance, its count of pending or uncorrectable sectors has grown within the last
-      week, or it has 100 pending sectors.
+      It has used 90 % of its rated endurance, a count of its damaged sectors has grown a little within the last week,
+      or it has 100 pending sectors.
     example:
       - 'sdb (MODEL, serial number ZA12): its pending sectors have grown from 0 to 8; it holds /srv (no mirror covers it)'
 
@@ -211,11 +213,26 @@ findings:
       the storage, and follow `plasmatui help disks bring-back-a-missing-file-system`.
     recipe: {page: disks, heading: Bring back a missing file system}
     seen: >-
-      A local file system of fstab is not mounted, a disk of `data_disks` is gone or no longer mounted, or an md array or
-      ZFS pool that the node had is gone. Entries with `noauto` and automounts do not count.
+      A local file system that the boot should mount is not mounted, a disk of `data_disks` is gone, or an md array or a
+      ZFS pool of the node's configuration is gone. Entries with `noauto`, automounts, and what a person or a job has
+      mounted or imported do not count.
     example:
       - /srv/data (/dev/disk/by-id/ata-...) is not mounted
       - the pool tank is not imported
+
+  - id: storage-not-mounted
+    severity: warning
+    machine: disk
+    cause: An optional file system is not mounted.
+    remedy: >-
+      If a person unlocks or plugs in this disk after each boot, do that now. To end this warning for good, list the
+      mount point in the node's `ignore_sensors`. The option `noauto` also ends it, but then no boot mounts the disk.
+    recipe: {page: disks, heading: Bring back a missing file system}
+    seen: >-
+      A file system with `nofail` in fstab is not mounted, and plasmatui has not seen the node mount it by itself. This
+      raises no alert, and fails no update or reboot.
+    example:
+      - /mnt/offsite (/dev/disk/by-label/offsite) is not mounted
 
   - id: file-systems-skipped
     severity: info
@@ -237,8 +254,8 @@ findings:
       failure does not matter, list the unit in `policy.ignore_units`.
     recipe: {page: repair, heading: Fix a failed unit}
     seen: >-
-      For two minutes, a unit has been failed, or has kept crashing and restarting. Units of `policy.ignore_units` and
-      users' sessions do not count.
+      For two minutes, a unit has been failed, or has kept crashing and restarting. A run that ends well is no crash.
+      Units of `policy.ignore_units`, users' sessions, and the getty of a serial port that does not exist do not count.
     example:
       - backup.service has failed (exit-code)
       - app.service crashes, and systemd restarts it
@@ -253,7 +270,8 @@ findings:
     recipe: {page: repair, heading: Fix a failed unit}
     seen: >-
       The unit has been failing for less than two minutes. Or it had failed before plasmatui was upgraded to a version
-      that raises alerts for units, and has not recovered since.
+      that raises alerts for units, and has not recovered since. Or it restarts often, and the journal does not show how
+      its runs end.
     example:
       - backup.service has failed (exit-code)
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from typing import Final
 
 import msgspec
@@ -16,9 +16,11 @@ from plasmatui.model.command import CommandError
 from plasmatui.model.health import STORAGE_MISSING
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Case, Phase
+from plasmatui.operations.members.monitored import faulty_units, storage_of_this_boot
 from plasmatui.operations.members.own import health_hooks, healthy
 from plasmatui.operations.members.subject import Subject, require_subject
 from plasmatui.operations.members.verdict import (
+    Faults,
     NodeHealth,
     Problem,
     Sample,
@@ -26,15 +28,16 @@ from plasmatui.operations.members.verdict import (
     baseline,
     how_to_ignore,
     problems,
-    restarted,
     runs_after_restart,
 )
 from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
+from plasmatui.remote.unit_endings import ask_crash_loops, ask_endings, restarts_since, without_idle_gettys
 from plasmatui.remote.units import Units, read_units
-from plasmatui.storage.presence import Holdings, holdings_of, lost, read_presence
+from plasmatui.storage.expected import Holdings, expected_storage, lost, units_of_optional_storage
+from plasmatui.storage.presence import read_presence
 from plasmatui.text import clean_line
 
 INTERVAL: Final = 0.5
@@ -59,6 +62,10 @@ systemd-networkd-wait-online takes 120 s; several may follow each other."""
 BASELINE_SAMPLES: Final = 3
 QUERY_TIMEOUT: Final = 60.0
 CHECK_TIMEOUT: Final = 60.0
+
+_UNFINISHED_BOOT: Final = Problem(
+    "activation-failed", "its boot has not finished (`systemctl list-jobs` shows what it waits for)", part="boot"
+)
 
 Judge = Callable[[Sample, NodeHealth], list[Problem]]
 
@@ -102,7 +109,10 @@ async def sample_of(node: str, site: Site, units: Units | None = None) -> Sample
     services = {each.name: "" if each.unit == NO_UNIT else each.unit_name for each in known}
 
     async def units_now() -> Units:
-        return units or await read_units(site.hosts().system(node), filter(None, services.values()), QUERY_TIMEOUT)
+        if units is not None:
+            return units
+        host = site.hosts().system(node)
+        return await without_idle_gettys(host, await read_units(host, filter(None, services.values()), QUERY_TIMEOUT))
 
     facts = {each.service: each for each in (await site.workloads.facts_of((node,)))[node]}
     health, groups, read = await asyncio.gather(
@@ -119,13 +129,18 @@ async def remember_health(work: NodeWork, ignored: tuple[str, ...] = ()) -> Node
 
     async def read() -> NodeHealth | str:
         samples = [await sample_of(work.node, work.site)]
-        while len(samples) < BASELINE_SAMPLES and (ailments(samples[-1]) or _has_restarts(samples[-1].units)):
+        while len(samples) < BASELINE_SAMPLES and ailments(samples[-1]):
             await asyncio.sleep(INTERVAL)
             samples.append(await sample_of(work.node, work.site))
         inventory = work.site.inventory()
         checked = bool(inventory.policy.check or health_hooks(work)) and not await _own_check(work)
-        storage = holdings_of(await read_presence(system(work), samples[-1].units))
-        return msgspec.structs.replace(baseline(samples), checks=("passed",) if checked else (), storage=storage)
+        units = samples[-1].units
+        monitored = storage_of_this_boot(work.node, work.site)
+        presence = await read_presence(system(work), units, came_up=monitored.came_up)
+        storage = expected_storage(presence, monitored).present_in(presence)
+        excused = await ask_crash_loops(system(work), units) | faulty_units(work.node, work.site, units)
+        health = baseline(samples, excused | units_of_optional_storage(storage, presence))
+        return msgspec.structs.replace(health, checks=("passed",) if checked else (), storage=storage)
 
     found = await work.remember("see-before", read, NodeHealth | str)
     health = _from_text(found) if isinstance(found, str) else found
@@ -139,29 +154,67 @@ def _from_text(text: str) -> NodeHealth:
     return msgspec.convert(fields, NodeHealth)
 
 
-def _has_restarts(units: Units) -> bool:
-    return any(unit.restarts for unit in units.loaded.values())
+class UnhealthyError(NodeFailedError):
+    """A node has failed the health gate because of these `faults`."""
+
+    def __init__(self, error: NodeFailedError, faults: Faults) -> None:
+        super().__init__(error.id, error.message, error.evidence, error.remedy)
+        self.faults = faults
 
 
-class _Restarts:
-    """Finds units that crash and are restarted between two samples, so that no sample shows them down."""
+async def run_gate_step(work: NodeWork, step: str, gate: Callable[[], Awaitable[str]]) -> str:
+    """Same as `NodeWork.look`, whose errors have no `faults`, but it raises `UnhealthyError` if the gate does."""
+    faults = Faults()
 
-    def __init__(self, before: NodeHealth) -> None:
+    async def attempt() -> str:
+        nonlocal faults
+        faults = Faults()
+        try:
+            return await gate()
+        except UnhealthyError as error:
+            faults = error.faults
+            raise
+
+    try:
+        return await work.look(step, attempt)
+    except NodeFailedError as error:
+        raise UnhealthyError(error, faults) from None
+
+
+class _Crashes:
+    """Finds units that crash and are restarted between two samples, so that no sample shows them down.
+
+    Attributes:
+        seen: a unit has crashed since the change, or may have.
+    """
+
+    def __init__(self, work: NodeWork, before: NodeHealth) -> None:
         self.seen = False
+        self._work = work
         self._before = before
-        self._jobs: set[str] = set()  # they are meant to end and to run again
-        self._last: Units | None = None
+        self._counts: dict[str, int] | None = None
+        self._unclear: set[str] = set()
 
-    def _counts(self, name: str) -> bool:
-        return name not in self._jobs and not self._before.excuses(name)
-
-    def since_last(self, units: Units) -> list[Problem]:
-        self._jobs |= {name for name, unit in units.loaded.items() if unit.waits_to_restart and not unit.crashed}
-        last, self._last = self._last, units
-        runs = runs_after_restart(units).items()
-        self.seen |= any(self._counts(name) and run not in self._before.restarted for name, run in runs)
-        names = [name for name in restarted(last, units) if self._counts(name)] if last is not None else []
-        return [Problem("activation-failed", f"unit {name} restarts in a loop", name) for name in names]
+    async def since_last(self, units: Units) -> list[Problem]:
+        """Raises `CommandError`."""
+        is_first = self._counts is None
+        runs = runs_after_restart(units)
+        restarts = {
+            name: count
+            for name, count in restarts_since(self._counts or {}, units).items()
+            if not self._before.excuses(name) and runs[name] not in self._before.restarted
+        }
+        endings = await ask_endings(system(self._work), units, restarts)
+        self._counts = {name: unit.restarts for name, unit in units.loaded.items()}
+        crashed = [name for name, each in endings.items() if each.crashes]
+        unclear = {name for name, each in endings.items() if not each.is_known}
+        for name in sorted(unclear - self._unclear):
+            self._work.log(f"unit {name} was restarted, and the journal does not show whether it has crashed")
+        self._unclear |= unclear
+        self.seen |= bool(crashed or unclear)
+        if is_first:
+            return []
+        return [Problem("activation-failed", f"unit {name} restarts in a loop", name) for name in crashed]
 
 
 async def wait_healthy(
@@ -172,7 +225,7 @@ async def wait_healthy(
     Args:
         subject: the system and the boot that are judged.
         settle: seconds that it may take to become healthy, from the end of its boot.
-        soak: seconds that it must stay healthy. A node on which a unit was restarted is watched like a canary.
+        soak: seconds that it must stay healthy. A node on which a unit has crashed is watched like a canary.
 
     Raises:
         NodeFailedError: "service-unhealthy", "quorum-at-risk", "activation-failed" ... with what is wrong; or as
@@ -180,7 +233,7 @@ async def wait_healthy(
     """
     loop = asyncio.get_running_loop()
     begin = healthy_since = loop.time()
-    deadline, passed, restarts = begin + settle, 0, _Restarts(before)
+    deadline, passed, crashes = begin + settle, 0, _Crashes(work, before)
     settled: Units | None = None
     read_at, stays = begin, soak
     subject_due = begin + UNITS_INTERVAL
@@ -193,32 +246,28 @@ async def wait_healthy(
         settled, read_at = None, read_at if known else now
         try:
             sample = await sample_of(work.node, work.site, known)
-            found = [*judge(sample, before), *restarts.since_last(sample.units)]
+            found = [*judge(sample, before), *await crashes.since_last(sample.units)]
             # A reset or another switch ends the wait at once. It mostly shows as a problem, now or in the last sample,
             # but a node without services may restart unseen between two readings of its units.
             had_problem = not passed and healthy_since != begin
             if found or had_problem or now >= subject_due:
                 await require_subject(work, subject)
                 subject_due = now + UNITS_INTERVAL
-            if sample.units.booting and not before.boot:
-                found.append(
-                    Problem(
-                        "activation-failed", "its boot has not finished (`systemctl list-jobs` shows what it waits for)"
-                    )
-                )
+            if sample.units.booting and not before.boot and not sample.units.waits_for_passphrase:
+                found.append(_UNFINISHED_BOOT)
                 deadline = min(loop.time() + settle, begin + BOOT_TIMEOUT)
         except CommandError as error:
             found = [Problem(error.id, error.message)]
         else:
             if passed >= STEADY and not all(map(before.excuses, sample.units.failed)):
                 deadline = 0.0  # it did not stay healthy, and systemd has given up
-            settled = sample.units if _are_settled(sample, before) and not restarts.seen else None
+            settled = sample.units if _are_settled(sample, before) and not crashes.seen else None
         passed = 0 if found else passed + 1
-        stays = max(soak, soak_of(0, settle) if restarts.seen else 0)
+        stays = max(soak, soak_of(0, settle) if crashes.seen else 0)
         if passed >= STEADY and loop.time() - healthy_since >= stays and known is None:
             found = await lost_storage(work, before, sample.units)
             if not found and before.checks and (why := await _own_check(work)):
-                found = [Problem("activation-failed", why)]
+                found = [Problem("activation-failed", why, part="check")]
             if not found:
                 await require_subject(work, subject)
                 return _summary(sample, stays)
@@ -227,7 +276,7 @@ async def wait_healthy(
             healthy_since = loop.time()
             work.progress(found[0].text)
             if loop.time() >= deadline:
-                raise await _failure(work, found)
+                raise UnhealthyError(await _failure(work, found), Faults.of(found))
         elif stays:
             watched = loop.time() - healthy_since
             work.progress(f"healthy for {watched:.0f} of {stays} s", min(100.0, 100 * watched / stays))
@@ -242,11 +291,12 @@ async def lost_storage(work: NodeWork, before: NodeHealth, units: Units) -> list
     if before.storage == Holdings():
         return []
     try:
-        gone = lost(before.storage, await read_presence(system(work), units))
+        gone = lost(before.storage, await read_presence(system(work), units, came_up=before.storage.mounted))
     except CommandError as error:
         return [Problem(error.id, error.message)]
     silenced = work.site.inventory().ignore_sensors.get(work.node, ())
-    return [Problem(STORAGE_MISSING, clean_line(text, 300)) for name, text in gone.items() if name not in silenced]
+    missing = {name: clean_line(text, 300) for name, text in gone.items() if name not in silenced}
+    return [Problem(STORAGE_MISSING, text, part=f"storage {name}") for name, text in missing.items()]
 
 
 def _are_settled(sample: Sample, before: NodeHealth) -> bool:

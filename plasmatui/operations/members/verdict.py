@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -10,7 +10,7 @@ import msgspec
 
 from plasmatui.model.words import Health
 from plasmatui.remote.units import Units, is_ignored
-from plasmatui.storage.presence import Holdings
+from plasmatui.storage.expected import Holdings
 
 if TYPE_CHECKING:
     from plasmatui.cluster.raft import RaftGroup
@@ -43,14 +43,14 @@ class NodeHealth(msgspec.Struct, frozen=True):
 
     Attributes:
         services: those that were healthy. groups: those that had it as a healthy member. votes: those where it voted.
-        failed: units that had failed, or were crashing.
+        failed: units that had failed or were crashing, and those of storage that no boot is expected to bring up.
         checks: "passed" if the inventory's own check passed.
         unwell: services that ran but were not healthy. unseen: unhealthy services that had no unit on the node.
         boot: "unfinished" if a job of its last boot had never ended.
         works: "yes" if it had no `ailments`.
         ignored: patterns of the units whose failure the user accepts.
         restarted: the units that systemd had restarted, as `runs_after_restart` names them.
-        storage: its file systems, arrays and pools.
+        storage: the file systems, arrays and pools that it had, and that a boot must bring up.
     """
 
     services: tuple[str, ...] = ()
@@ -76,15 +76,40 @@ class NodeHealth(msgspec.Struct, frozen=True):
 
 
 class Problem(NamedTuple):
-    """Something that keeps a node from being healthy: the id of a finding, words, and the service or unit."""
+    """Something that keeps a node from being healthy: the id of a finding, words, and the service or unit.
+
+    `part`: what else it is about, such as a mount point. Without either, the node could not be asked.
+    """
 
     id: str
     text: str
     subject: str = ""
+    part: str = ""
 
 
-def baseline(samples: Sequence[Sample]) -> NodeHealth:
-    """Return the health before a change. What was healthy in any sample counts: one late answer excuses nothing."""
+class Faults(msgspec.Struct, frozen=True, omit_defaults=True):
+    """What has failed a health gate, in a form that can be compared between two systems."""
+
+    subjects: frozenset[str] = frozenset()
+    parts: frozenset[str] = frozenset()
+
+    @classmethod
+    def of(cls, found: Collection[Problem]) -> Faults:
+        if not all(each.subject or each.part for each in found):
+            return cls()  # a node that could not be asked may have any fault
+        return cls(frozenset(each.subject for each in found) - {""}, frozenset(each.part for each in found) - {""})
+
+    def are_all_in(self, other: Faults) -> bool:
+        """Whether these faults are known, and the other system has each of them too."""
+        return self != Faults() and self.subjects <= other.subjects and self.parts <= other.parts
+
+
+def baseline(samples: Sequence[Sample], excused: Collection[str] = ()) -> NodeHealth:
+    """Return the health before a change. What was healthy in any sample counts: one late answer excuses nothing.
+
+    Args:
+        excused: units whose failure would be nothing new, although no sample may show it.
+    """
     last = samples[-1]
     members = [(group.name, group.member(each.node)) for each in samples for group in each.groups]
     healthy = tuple(name for name in last.services if any(each.answers(name) for each in samples))
@@ -94,7 +119,7 @@ def baseline(samples: Sequence[Sample]) -> NodeHealth:
         healthy,
         tuple(dict.fromkeys(name for name, member in members if member is not None and member.healthy)),
         tuple(dict.fromkeys(name for name, member in members if member is not None and member.voter)),
-        tuple(sorted({*last.units.failed, *crashing, *restarted(samples[0].units, last.units)})),
+        tuple(sorted({*last.units.failed, *crashing, *excused})),
         unwell=tuple(name for name in others if last.unit_state(name) == "active"),
         unseen=tuple(name for name in others if not last.unit_state(name)),
         boot=("unfinished",) if last.units.booting else (),
@@ -111,15 +136,6 @@ def runs_after_restart(units: Units) -> dict[str, str]:
 def how_to_ignore(unit: str) -> str:
     """Return the advice for a unit that fails the health gate."""
     return f"To accept that, give --ignore-unit {unit}, or list it in policy.ignore_units"
-
-
-def restarted(earlier: Units, now: Units) -> tuple[str, ...]:
-    """Return the units that systemd has restarted between two readings."""
-    return tuple(
-        name
-        for name, unit in now.loaded.items()
-        if name in earlier.loaded and unit.restarts > earlier.loaded[name].restarts
-    )
 
 
 def regressions(sample: Sample, before: NodeHealth) -> list[Problem]:
@@ -193,4 +209,4 @@ def _in_group(sample: Sample, group: RaftGroup, *, votes: bool) -> list[Problem]
         text = "no leader that a majority agrees on"
     else:
         return []
-    return [Problem("quorum-at-risk", f"{group.name}: {text}")]
+    return [Problem("quorum-at-risk", f"{group.name}: {text}", part=f"group {group.name}")]

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import contextlib
+
 import msgspec
 
 from plasmatui import units
@@ -15,7 +17,7 @@ from plasmatui.model.system import Mark
 from plasmatui.model.words import Power, PowerAction, StepResult
 from plasmatui.nix import trials
 from plasmatui.nix.generations import PROFILE, delete_argv
-from plasmatui.operations.members.gate import gate_step, wait_healthy
+from plasmatui.operations.members.gate import UnhealthyError, gate_step, run_gate_step, sample_of, soak_of, wait_healthy
 from plasmatui.operations.members.silence import (
     RESTART_TIMEOUT,
     SILENCE,
@@ -25,7 +27,7 @@ from plasmatui.operations.members.silence import (
     wait_for_life,
 )
 from plasmatui.operations.members.subject import RESET, Subject, lines_before_boot, reset_error
-from plasmatui.operations.members.verdict import regressions
+from plasmatui.operations.members.verdict import Faults, problems, regressions
 from plasmatui.operations.power.boot_after import boot_after
 from plasmatui.operations.power.boot_goals import TO_NETWORK, System
 from plasmatui.operations.power.boot_wait import POWER_CUT, SHUTDOWN_HANGS, wait_for_boot
@@ -38,6 +40,7 @@ from plasmatui.operations.update.activation import NOT_BEGUN, activate
 from plasmatui.operations.update.boot_entries import make_default, profile_argv, read_loader, verify_default
 from plasmatui.operations.update.boot_state import NO_WAY_BACK, read_changes
 from plasmatui.operations.update.generations import LIMIT, mark, observe_nixos, read_history
+from plasmatui.operations.update.known_marks import known_marks
 from plasmatui.operations.update.method import NO_HELP, Change, Method, Purpose, Target
 from plasmatui.operations.update.on_trial import observe_own, on_trial, overtaken_error
 from plasmatui.operations.update.power_cut import fellow_victims
@@ -53,6 +56,8 @@ lease, and DHCP clients repeat their request after 4, 8, 16 and 32 s (RFC 2131, 
 LOADER_FAILED = "bootloader-failed"
 
 ONLY = "the new system is unhealthy"
+
+_SAME_FAULT = "The old system has the same fault, so the update was not the cause, and has not been rejected for it"
 
 _NOT_THE_SYSTEMS_FAULT = (
     "uncertain",
@@ -75,11 +80,16 @@ self-tests differ in length."""
 
 
 class Reason(msgspec.Struct, frozen=True):
-    """Why a node goes back: the id and the message of an error. `untried`: it is none of the new system's doing."""
+    """Why a node goes back: the id and the message of an error. `untried`: it is none of the new system's doing.
+
+    `faults`: those that have failed the health gate. `earlier_mark`: that of the new system before this change.
+    """
 
     id: str
     message: str
     untried: bool = False
+    faults: Faults = Faults()
+    earlier_mark: Mark = Mark.NONE
 
     def __str__(self) -> str:
         return self.message
@@ -169,7 +179,7 @@ async def go_back(work: NodeWork, change: Change, why: NodeFailedError | None) -
     Args:
         why: the reason; None after a restart of the engine, which reads it from the journal.
     """
-    reason = await work.remember("check-why", lambda: _why(work, why), Reason)
+    reason = await work.remember("check-why", lambda: _why(work, change, why), Reason)
     if why is not None:
         work.update(evidence=why.evidence, remedy=why.remedy)
     work.update(message="")
@@ -185,14 +195,39 @@ async def go_back(work: NodeWork, change: Change, why: NodeFailedError | None) -
                 "wait-old",
                 lambda: wait_for_boot(work, System(other_than=boot, toplevel=change.old.default), "reboot-back"),
             )
-        work.log(await work.look("see-back", lambda: _see_back(work, change)))
+        work.log(await run_gate_step(work, "see-back", lambda: _see_back(work, change, reason)))
     except NodeFailedError as error:
-        return await _left_out(work, change, reason, error)
+        left_out = await _left_out(work, change, reason, error)
+        if not isinstance(error, UnhealthyError) or not await _acquit(work, change, reason, error.faults):
+            return left_out
+        return LeftOutError(left_out.id, f"{left_out.message.rstrip('.')}. {_SAME_FAULT}", left_out.evidence)
     old = f"generation {change.old.number}"
     work.update(after=f"{old} again")
     state = "healthy again" if change.method.purpose is Purpose.CHANGE else "as it was before"
-    text = f"{reason.message.rstrip('.')}. Rolled back to {old}; {state}"
-    return NodeFailedError(reason.id, text, work.record.evidence, work.record.remedy)
+    text = f"{reason.message.rstrip('.')}. Rolled back to {old}"
+    if await _acquit(work, change, reason, await _older_faults(work, change, reason)):
+        return NodeFailedError(reason.id, f"{text}. {_SAME_FAULT}", work.record.evidence)
+    return NodeFailedError(reason.id, f"{text}; {state}", work.record.evidence, work.record.remedy)
+
+
+async def _older_faults(work: NodeWork, change: Change, reason: Reason) -> Faults:
+    """A new system must also run the services that had stopped before the change, whereas the old one need not."""
+    if not reason.faults.subjects:
+        return Faults()
+    try:
+        return Faults.of(problems(await sample_of(work.node, work.site), change.before))
+    except CommandError:
+        return Faults()
+
+
+async def _acquit(work: NodeWork, change: Change, reason: Reason, of_old_system: Faults) -> bool:
+    """Take back the new system's rejection if the old system has all of its faults too. Return whether it has."""
+    if not reason.faults.are_all_in(of_old_system):
+        return False
+    if _rejects(change, reason.id):
+        with work.uncancelled(), contextlib.suppress(CommandError):
+            await mark(work, {change.new.system: reason.earlier_mark})
+    return True
 
 
 async def _facts_if_reached(work: NodeWork) -> SystemFacts | None:
@@ -233,12 +268,16 @@ async def _left_out(work: NodeWork, change: Change, reason: Reason, error: NodeF
     return LeftOutError(reason.id, text, work.record.evidence, work.record.remedy)
 
 
-async def _why(work: NodeWork, why: NodeFailedError | None) -> Reason:
+async def _why(work: NodeWork, change: Change, why: NodeFailedError | None) -> Reason:
     if why is None:
         return Reason("uncertain", "the engine was restarted during the rollback")
     boot = trial_boot(work) if _has_failed(work, "wait-system") else None
     stopped_in_firmware = boot is not None and boot.dead_end and not boot.is_past_firmware and not boot.halted
-    return Reason(why.id, why.message, untried=stopped_in_firmware)
+    faults = why.faults if isinstance(why, UnhealthyError) else Faults()
+    earlier = known_marks(work.node, work.site.memory).marks.get(change.new.system, Mark.NONE)
+    if earlier is Mark.UNTRIED:  # it has been tried now
+        earlier = Mark.NONE
+    return Reason(why.id, why.message, untried=stopped_in_firmware, faults=faults, earlier_mark=earlier)
 
 
 def _has_failed(work: NodeWork, step: str) -> bool:
@@ -360,7 +399,7 @@ async def _boot_to_end(work: NodeWork, change: Change) -> str:
     return await read_boot_id(work) if needed else ""
 
 
-async def _see_back(work: NodeWork, change: Change) -> str:
+async def _see_back(work: NodeWork, change: Change, reason: Reason) -> str:
     """Check that the old system runs and is as healthy as before.
 
     Raises:
@@ -374,4 +413,8 @@ async def _see_back(work: NodeWork, change: Change) -> str:
     if facts.running != old.running:
         text = f"{work.node} does not run the old system"
         raise NodeFailedError("generation-drift", text, (f"{facts.running} instead of {old.running}",))
-    return await wait_healthy(work, Subject.of(facts), change.before, change.method.settle, judge=regressions)
+    settle = change.method.settle
+    # A unit that fails only after a while gets that time on the old system, too.
+    has_failed_unit = reason.id == "activation-failed" and bool(reason.faults.subjects)
+    soak = soak_of(0, settle) if has_failed_unit else 0
+    return await wait_healthy(work, Subject.of(facts), change.before, settle, soak, regressions)

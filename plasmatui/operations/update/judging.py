@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import partial
 
 from plasmatui.model.consequences import Reboot
-from plasmatui.operations.members.gate import Judge, lost_storage, sample_of, wait_healthy
+from plasmatui.operations.members.gate import Judge, lost_storage, run_gate_step, sample_of, wait_healthy
 from plasmatui.operations.members.verdict import (
     NodeHealth,
     Problem,
@@ -34,7 +34,7 @@ async def pass_gate(work: NodeWork, change: Change, step: str, *, last: bool) ->
     if work.history.was_done("verify-system") and work.history.was_done(step):
         work.done_before(step)
     else:
-        work.keep(step, await work.look(step, lambda: _gate(work, change, last=last)))
+        work.keep(step, await run_gate_step(work, step, lambda: _gate(work, change, last=last)))
     return work.recall(step, str) or ""
 
 

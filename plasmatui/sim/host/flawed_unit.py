@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from plasmatui.sim.host.host import Host
+from plasmatui.sim.host.journal import SYSTEMD, UNIT_FAILED
 from plasmatui.sim.host.units import Unit, UnitState
 
 NAME = "extra.service"
@@ -27,4 +28,6 @@ async def _run(host: Host, unit: Unit, flaw: str) -> None:
         if not flaw.endswith("loop") and units.find(NAME) is unit:
             units.fail(NAME)
             return
+        text = f"{NAME}: Failed with result 'exit-code'."
+        host.journal.write(NAME, text, priority=4, identifier=SYSTEMD, message_id=UNIT_FAILED)
         unit.restarts += 1

@@ -12,6 +12,9 @@ KEPT = 5000
 
 SYSTEMD = "systemd"
 
+UNIT_FAILED = "d9b373ed55a64feb8242e02dbe79a49c"
+"""SD_MESSAGE_UNIT_FAILURE_RESULT of sd-messages.h. systemd also logs it when it restarts the unit."""
+
 
 @dataclass(frozen=True, slots=True)
 class JournalEntry:
@@ -23,6 +26,7 @@ class JournalEntry:
         unit: the unit that it is about, `chainfire.service`; "" for the kernel.
         identifier: the program that wrote it.
         priority: syslog's, 0 emergency to 7 debug.
+        message_id: tells the kind of one of systemd's own messages.
     """
 
     number: int
@@ -33,6 +37,7 @@ class JournalEntry:
     priority: int
     message: str
     pid: int = 1
+    message_id: str = ""
 
     def fields(self, hostname: str) -> dict[str, str]:
         """Return the fields of `journalctl -o json`. Every value is text."""
@@ -48,6 +53,8 @@ class JournalEntry:
             "_PID": str(self.pid),
             "MESSAGE": self.message,
         }
+        if self.message_id:
+            result["MESSAGE_ID"] = self.message_id
         if self.identifier == SYSTEMD:
             return result | ({"UNIT": self.unit} if self.unit else {}) | {"_SYSTEMD_UNIT": "init.scope"}
         return result | {"_SYSTEMD_UNIT": self.unit}
@@ -78,12 +85,13 @@ class Journal:
         priority: int = 6,
         identifier: str | None = None,
         pid: int = 1,
+        message_id: str = "",
     ) -> None:
         """Add an entry. A mapping is written as one JSON line, as the cluster's services do."""
         text = message if isinstance(message, str) else json.dumps(message, separators=(",", ":"))
         self._count += 1
         name = unit.removesuffix(".service") if identifier is None else identifier
-        entry = JournalEntry(self._count, self._wall(), self.boot_id, unit, name, priority, text, pid)
+        entry = JournalEntry(self._count, self._wall(), self.boot_id, unit, name, priority, text, pid, message_id)
         self._entries.append(entry)
         for follower in tuple(self._followers):
             follower(entry)

@@ -2,8 +2,10 @@ from types import SimpleNamespace
 
 import pytest
 
+from plasmatui.model.parts import Part, PartKind
 from plasmatui.model.words import Health
-from plasmatui.operations.members.verdict import Sample, ailments, baseline, problems
+from plasmatui.operations.members.monitored import faulty_units
+from plasmatui.operations.members.verdict import Faults, Problem, Sample, ailments, baseline, problems
 from plasmatui.remote.units import Unit, Units
 
 OK, DOWN, SILENT, UNTRUSTED, UNASKED = (
@@ -49,3 +51,30 @@ def test_services_of_the_profile_are_required(before, after, passes):
 )
 def test_only_a_service_that_does_not_work_makes_a_node_unhealthy(now, unhealthy):
     assert bool(ailments(sample(*now))) is unhealthy
+
+
+APP, DISK, SILENCE = Problem("a", "", "app"), Problem("b", "", part="storage /data"), Problem("ssh-timeout", "")
+
+
+@pytest.mark.parametrize(
+    ("of_new", "of_old", "is_same"),
+    [
+        ([APP], [APP, DISK], True),
+        ([DISK], [DISK], True),
+        ([APP, DISK], [APP], False),
+        ([APP, DISK], [DISK], False),
+        ([APP, SILENCE], [APP, SILENCE], False),
+        ([], [APP], False),
+    ],
+)
+def test_the_old_system_must_be_seen_to_have_each_fault_of_the_new_one(of_new, of_old, is_same):
+    assert Faults.of(of_new).are_all_in(Faults.of(of_old)) is is_same
+
+
+def test_the_baseline_excuses_a_unit_that_monitoring_knows_unless_it_was_repaired():
+    parts = tuple(Part(name, PartKind.UNIT) for name in ("loop", "repaired", "timer"))
+    site = SimpleNamespace(state=lambda _: SimpleNamespace(findings=[SimpleNamespace(subjects=parts)]))
+    restarted = Unit("active", restarts=9)
+    loaded = {"loop": restarted, "other": restarted, "repaired": Unit("active"), "timer": Unit("activating")}
+    before = baseline([sample(OK, "active")], faulty_units("n1", site, Units(loaded=loaded)))
+    assert list(filter(before.excuses, loaded)) == ["loop", "timer"]

@@ -1,4 +1,4 @@
-from plasmatui.remote.units import parse_units
+from plasmatui.remote.units import Unit, Units, parse_units
 
 SHOWN = b"""starting
 --
@@ -35,6 +35,13 @@ def test_units_are_found_by_alias_and_without_suffix():
 def test_job_that_ends_well_and_runs_again_has_not_crashed():
     units = parse_units(SHOWN)
     assert (units.get("app").crashed, units.get("poll").crashed) == (True, False)
+
+
+def test_a_boot_waits_only_for_a_passphrase_once_its_services_have_started():
+    asking = {"systemd-cryptsetup@data.service": Unit("activating")}
+    started = {"multi-user.target": Unit("active")}
+    waits = [Units(loaded=loaded).waits_for_passphrase for loaded in (asking, started, asking | started)]
+    assert waits == [False, False, True]
 
 
 def test_output_without_systemd_says_nothing():

@@ -1,0 +1,125 @@
+"""Tell a unit that crashes from one that is meant to end and start again. Monitoring and the health gate both ask here.
+
+systemd's `NRestarts` counts both kinds. Only the journal has the result of each run.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING, Final
+
+from plasmatui.remote.apart import ask_apart, output_of
+from plasmatui.remote.units import Unit, Units
+
+if TYPE_CHECKING:
+    from plasmatui.remote.host import Host
+
+ENDED_WELL: Final = "7ad2d189f7e94e70a38c781354912448"
+ENDED_BADLY: Final = "d9b373ed55a64feb8242e02dbe79a49c"
+"""The ids of "Deactivated successfully" and "Failed with result": SD_MESSAGE_UNIT_SUCCESS and
+SD_MESSAGE_UNIT_FAILURE_RESULT in sd-messages.h."""
+
+LOOP_RESTARTS: Final = 3
+STABLE: Final = 600.0
+"""Crashes in a row make a loop if there are that many, and the unit has not run for `STABLE` seconds between them."""
+
+MAX_UNITS: Final = 64
+_MAX_RUNS: Final = 10
+_ONLY_AFTER_FAILURE: Final = ("on-failure", "on-abnormal", "on-abort", "on-watchdog")
+_SERIAL_GETTY: Final = re.compile(r"serial-getty@(\w+)\.service", re.ASCII)
+
+
+@dataclass(frozen=True)
+class Endings:
+    """How a unit's last runs have ended. If neither attribute is set, that is not known.
+
+    Attributes:
+        crashes: how many have ended badly since the last good one.
+        has_good_run: one has ended well, so any crashes before it are over.
+    """
+
+    crashes: int = 0
+    has_good_run: bool = False
+
+    @property
+    def is_known(self) -> bool:
+        return bool(self.crashes) or self.has_good_run
+
+
+def restarts_since(counts: Mapping[str, int], units: Units) -> dict[str, int]:
+    """Return how often systemd has restarted each unit since its counter had this value, or 0."""
+    found = {name: unit.restarts - counts.get(name, 0) for name, unit in units.loaded.items() if unit.id == name}
+    return {name: count for name, count in found.items() if count > 0}
+
+
+def endings_of(unit: Unit, runs: int, journal: str) -> Endings:
+    """Judge a unit's last `runs` runs. `journal`: the messages about their ends as JSON lines, the oldest first."""
+    endings = Endings()
+    for line in journal.splitlines():
+        message = _message_id(line)
+        if message == ENDED_WELL:
+            endings = Endings(has_good_run=True)
+        elif message == ENDED_BADLY:
+            endings = replace(endings, crashes=endings.crashes + 1)
+    if endings.is_known:
+        return endings
+    # The journal may be switched off or closed to this login. Most values of `Restart=` allow only one answer.
+    if unit.crashed or unit.restart_policy in _ONLY_AFTER_FAILURE:
+        return Endings(crashes=runs)
+    return Endings(has_good_run=unit.waits_to_restart or unit.restart_policy == "on-success")
+
+
+def _message_id(line: str) -> object:
+    try:
+        return json.loads(line)["MESSAGE_ID"]
+    except (ValueError, TypeError, KeyError, RecursionError):
+        return None
+
+
+def _journal_argv(unit: str, runs: int, *options: str) -> tuple[str, ...]:
+    of_unit = ("_PID=1", f"UNIT={unit}")
+    matches = (*of_unit, f"MESSAGE_ID={ENDED_WELL}", "+", *of_unit, f"MESSAGE_ID={ENDED_BADLY}")
+    shown = ("--quiet", "--no-pager", "--output=json", "--output-fields=MESSAGE_ID")
+    return ("journalctl", *shown, "--boot", f"--lines={min(runs, _MAX_RUNS)}", *options, *matches)
+
+
+async def ask_endings(host: Host, units: Units, restarts: Mapping[str, int]) -> dict[str, Endings]:
+    """Return how the runs before so many restarts of these units have ended. Raises `CommandError`."""
+    names = sorted(restarts)[:MAX_UNITS]
+    answers = await ask_apart(host, [_journal_argv(name, restarts[name]) for name in names]) if names else []
+    journals = dict(zip(names, map(output_of, answers), strict=True))
+    return {name: endings_of(units.loaded[name], runs, journals.get(name, "")) for name, runs in restarts.items()}
+
+
+async def ask_crash_loops(host: Host, units: Units) -> set[str]:
+    """Return the units that have crashed in a loop during the last `STABLE` seconds. Raises `CommandError`."""
+    names = sorted(name for name, unit in units.loaded.items() if unit.restarts >= LOOP_RESTARTS)[:MAX_UNITS]
+    if not names:
+        return set()
+    answers = await ask_apart(host, [_journal_argv(name, LOOP_RESTARTS, f"--since=-{STABLE:.0f}s") for name in names])
+    # Without a recent message, the counter may be weeks old, so `Restart=` proves nothing.
+    recent = {name: output_of(answer) for name, answer in zip(names, answers, strict=True) if output_of(answer).strip()}
+    endings = {name: endings_of(units.loaded[name], 0, journal) for name, journal in recent.items()}
+    return {name for name, each in endings.items() if each.crashes >= LOOP_RESTARTS}
+
+
+async def without_idle_gettys(host: Host, units: Units) -> Units:
+    """Leave out each getty that ends only because the machine lacks its serial port. Raises `CommandError`.
+
+    `console=ttyS0` starts one on any machine. NixOS's unit counts its end as a failure, unlike systemd's own.
+    """
+    restarted = (name for name, unit in units.loaded.items() if unit.restarts or unit.crashed)
+    gettys = [found for name in sorted({*restarted, *units.failed}) if (found := _SERIAL_GETTY.fullmatch(name))]
+    if not gettys:
+        return units
+    # The device file exists also without a UART. stty then gets the same error as agetty.
+    answers = await ask_apart(host, [("stty", "-F", f"/dev/{getty[1]}") for getty in gettys])
+    idle = {getty[0] for getty, answer in zip(gettys, answers, strict=True) if answer is not None and answer.status}
+    return replace(
+        units,
+        failed=tuple(name for name in units.failed if name not in idle),
+        loaded={name: unit for name, unit in units.loaded.items() if name not in idle},
+    )

@@ -1,0 +1,76 @@
+"""The local file systems that a node's configuration names. Formats: fstab(5), systemd.mount(5), systemd.unit(5)."""
+
+from __future__ import annotations
+
+import posixpath
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass
+from typing import Final
+
+from plasmatui.storage.mount_table import unescape
+
+MAPPER: Final = "/dev/mapper/"
+
+_DEVICE: Final = re.compile(r"/dev/|(?:UUID|LABEL|PARTUUID|PARTLABEL|ID)=")
+_NOT_ALWAYS: Final = frozenset(("noauto", "x-systemd.automount", "comment=systemd.automount"))
+_NOT_LOCAL: Final = frozenset(("_netdev", "bind", "rbind"))
+_WANTED_BY: Final = ("x-systemd.wanted-by=", "x-systemd.required-by=")
+_BOOT_TARGETS: Final = frozenset(f"{name}.target" for name in ("local-fs", "sysinit", "basic", "multi-user", "default"))
+
+
+@dataclass(frozen=True)
+class FstabEntry:
+    """A local file system of fstab.
+
+    Attributes:
+        always: each boot tries to mount it. Others are mounted on demand or by hand.
+        is_optional: the boot goes on without it, as with `nofail`.
+    """
+
+    source: str
+    path: str
+    kind: str
+    always: bool
+    is_optional: bool = False
+
+    @property
+    def pool(self) -> str:
+        """Its ZFS pool, or ""."""
+        return self.source.partition("/")[0] if self.kind == "zfs" else ""
+
+    @property
+    def units(self) -> tuple[str, ...]:
+        """The units that may fail at a boot if its disk is absent or locked."""
+        mount = f"{_unit_name(self.path.lstrip('/'))}.mount"
+        if self.pool:
+            return mount, f"zfs-import-{self.pool}.service"
+        if self.source.startswith(MAPPER):
+            return mount, f"systemd-cryptsetup@{_unit_name(self.source.removeprefix(MAPPER))}.service"
+        return (mount,)
+
+
+def parse_fstab(text: str) -> Iterator[FstabEntry]:
+    for line in text.splitlines():
+        fields = line.split()
+        if len(fields) < 3 or fields[0].startswith("#"):
+            continue
+        source, path, kind = map(unescape, fields[:3])
+        options = set(fields[3].split(",")) if len(fields) > 3 else set()
+        is_local = (kind == "zfs" or _DEVICE.match(source)) and options.isdisjoint(_NOT_LOCAL)
+        if not is_local or kind in ("swap", "ignore") or not path.startswith("/") or "\ufffd" in path:
+            continue
+        wanted_by = {option.partition("=")[2] for option in options if option.startswith(_WANTED_BY)}
+        is_on_demand = bool(wanted_by) and wanted_by.isdisjoint(_BOOT_TARGETS)
+        always = options.isdisjoint(_NOT_ALWAYS) and not is_on_demand
+        is_optional = "nofail" in options or bool(wanted_by)
+        yield FstabEntry(source, posixpath.normpath("/" + path.lstrip("/")), kind, always, is_optional)
+
+
+def _unit_name(text: str) -> str:
+    """Escape a name as systemd-escape(1) does."""
+
+    def escape(found: re.Match[str]) -> str:
+        return "".join(f"\\x{byte:02x}" for byte in found[0].encode())
+
+    return re.sub(r"^\.|[^\w:./]", escape, text, flags=re.ASCII).replace("/", "-")

@@ -1,0 +1,68 @@
+"""What the journal proves about a unit's runs and a boot's end, and what it leaves open."""
+
+import json
+
+import pytest
+
+from plasmatui.model.command import Completed
+from plasmatui.remote import shutdowns, unit_endings
+from plasmatui.remote.shutdowns import Shutdown, ask_shutdown, why_shutdown_is_not_recorded
+from plasmatui.remote.unit_endings import ENDED_BADLY, ENDED_WELL, Endings, ask_crash_loops, endings_of
+from plasmatui.remote.units import Unit, Units
+
+
+def journal(runs):
+    """`runs`: + for one that has ended well, and - for one that has not."""
+    return "".join(json.dumps({"MESSAGE_ID": ENDED_WELL if run == "+" else ENDED_BADLY}) + "\n" for run in runs)
+
+
+def answer(monkeypatch, module, *outputs):
+    async def ask_apart(host, programs):
+        return [Completed(0, output.encode()) for output, _ in zip(outputs, programs, strict=True)]
+
+    monkeypatch.setattr(module, "ask_apart", ask_apart)
+
+
+@pytest.mark.parametrize(
+    ("text", "policy", "expected"),
+    [
+        (journal("---"), "always", Endings(crashes=3)),
+        (journal("--+"), "always", Endings(has_good_run=True)),
+        (journal("-+-"), "always", Endings(crashes=1, has_good_run=True)),
+        ("[]\n{}\nnonsense", "always", Endings()),
+        ("", "on-failure", Endings(crashes=3)),
+        ("", "on-success", Endings(has_good_run=True)),
+    ],
+)
+def test_only_runs_that_end_badly_are_crashes(text, policy, expected):
+    assert endings_of(Unit("active", restart_policy=policy), 3, text) == expected
+
+
+@pytest.mark.parametrize(("runs", "loops"), [("---", {"app"}), ("-+-", set()), ("--", set()), ("", set())])
+async def test_an_older_crash_loop_needs_recent_crashes(monkeypatch, runs, loops):
+    answer(monkeypatch, unit_endings, journal(runs))
+    units = Units(loaded={"app": Unit("active", restarts=40, restart_policy="on-failure")})
+    assert await ask_crash_loops(None, units) == loops
+
+
+@pytest.mark.parametrize(
+    ("informational", "shutdown", "expected"),
+    [("Started", "", Shutdown.MISSING), ("", "", Shutdown.UNKNOWN), ("", "System is rebooting.", Shutdown.CLEAN)],
+)
+async def test_only_a_complete_journal_proves_a_crash(monkeypatch, informational, shutdown, expected):
+    answer(monkeypatch, shutdowns, informational, shutdown)
+    assert await ask_shutdown(None, "a" * 32) is expected
+
+
+@pytest.mark.parametrize(
+    ("outputs", "why"),
+    [
+        (("Started", "Started", "ext4"), ""),
+        (("Started", "", ""), "its journal does not outlast a boot"),
+        (("Started", "Started", "tmpfs\n"), "its journal does not outlast a boot"),
+        (("", "", "ext4"), "its journal keeps no informational messages, or the login may not read it"),
+    ],
+)
+async def test_a_journal_that_will_not_show_a_crash_is_named(monkeypatch, outputs, why):
+    answer(monkeypatch, shutdowns, *outputs)
+    assert await why_shutdown_is_not_recorded(None) == why

@@ -1,0 +1,82 @@
+"""Which storage a boot must bring up."""
+
+import pytest
+
+from plasmatui.storage.expected import Holdings, expected_storage, lost, units_of_optional_storage
+from plasmatui.storage.fstab import parse_fstab
+from plasmatui.storage.mount_origin import Boot, Mount, is_mounted_by_hand, parse_self_unlocking
+from plasmatui.storage.presence import Presence
+
+CRYPTTAB = """# name device key options
+key UUID=1 /root/data.key nofail
+tpm UUID=2 - tpm2-device=auto,nofail
+asks UUID=3 none nofail
+short UUID=4
+later UUID=5 /root/data.key noauto
+"""
+BOOT = Boot(services_started=20, finished=90, self_unlocking=parse_self_unlocking(CRYPTTAB), fstab_paths={"/data"})
+
+
+@pytest.mark.parametrize(
+    ("mount", "is_by_hand"),
+    [
+        pytest.param(Mount("/data", "/dev/mapper/asks", 5, 5), False, id="in the initrd"),
+        pytest.param(Mount("/data", "/dev/sdb"), False, id="systemd does not say"),
+        pytest.param(Mount("/data", "/dev/sdb", 60, 61), False, id="a slow disk"),
+        pytest.param(Mount("/data", "/dev/mapper/key", 60, 61), False, id="key file"),
+        pytest.param(Mount("/data", "/dev/mapper/tpm", 60, 61), False, id="TPM"),
+        pytest.param(Mount("/new", "/dev/sdb", 500, 501), False, id="added by an update"),
+        pytest.param(Mount("/data", "/dev/mapper/asks", 60, 61), True, id="passphrase while the boot waits"),
+        pytest.param(Mount("/data", "/dev/mapper/short", 60, 61), True, id="no key in crypttab"),
+        pytest.param(Mount("/data", "/dev/mapper/later", 60, 61), True, id="noauto in crypttab"),
+        pytest.param(Mount("/data", "/dev/sdb", 60, 60), True, id="mount(8)"),
+        pytest.param(Mount("/data", "/dev/sdb", 500, 501), True, id="systemctl start"),
+    ],
+)
+def test_a_mount_by_hand_is_told_from_one_by_the_boot(mount, is_by_hand):
+    assert is_mounted_by_hand(mount, BOOT) is is_by_hand
+
+
+def presence(fstab, *mounted, by_hand=(), arrays=None):
+    sources = dict.fromkeys(("/", *mounted), "/dev/sda")
+    return Presence(
+        sources, tuple(parse_fstab(fstab)), arrays or {}, frozenset(), frozenset(), False, frozenset(by_hand)
+    )
+
+
+@pytest.mark.parametrize(
+    ("options", "by_hand", "is_lost"),
+    [
+        ("defaults", (), True),
+        ("nofail", (), True),
+        ("nofail", ("/data",), False),
+        ("noauto", (), False),
+        ("x-systemd.wanted-by=backup.service", (), False),
+        ("x-systemd.wanted-by=multi-user.target", (), True),
+    ],
+)
+def test_a_reboot_loses_only_what_the_boot_before_had_brought_up(options, by_hand, is_lost):
+    fstab = f"/dev/sdb /data xfs {options}"
+    before = presence(fstab, "/data", by_hand=by_hand)
+    expected = expected_storage(before, Holdings()).present_in(before)
+    assert ("/data" in lost(expected, presence(fstab))) is is_lost
+
+
+def test_a_reboot_does_not_lose_what_was_missing_before():
+    now = presence("/dev/sdb /data xfs defaults")
+    assert lost(expected_storage(now, Holdings()).present_in(now), now) == {}
+
+
+def test_an_array_of_unlocked_devices_is_not_expected_and_hides_no_other():
+    vault = {"vault": ("dm-1", "dm-2")}
+    expected = expected_storage(presence("", arrays={"md0": ("sda1", "sdb1"), **vault}), Holdings())
+    assert lost(expected, presence("")).keys() == lost(expected, presence("", arrays=vault)).keys() == {"md0"}
+
+
+def test_only_the_units_of_storage_that_is_not_expected_may_fail():
+    now = presence("/dev/mapper/my-vault /srv/my\\040films xfs nofail\ntank/a /a zfs defaults\ntank/b /b zfs nofail")
+    assert units_of_optional_storage(expected_storage(now, Holdings()), now) == {
+        r"srv-my\x20films.mount",
+        r"systemd-cryptsetup@my\x2dvault.service",
+        "b.mount",
+    }
