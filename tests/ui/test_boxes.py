@@ -4,9 +4,10 @@ import itertools
 
 import pytest
 from msgspec.structs import astuple, replace
-from textual.geometry import Region
+from textual.geometry import Region, Size
 
 from plasmatui.ui.nodes.room import BARS, Wishes, divide
+from tests.ui.fake import FakeWorld, rack
 from tests.ui.test_bad_day import DISK, of_parts
 from tests.ui.test_cockpit import BOOTING, MISSING, STOPPED
 from tests.ui.test_first_view import calm
@@ -23,12 +24,30 @@ def corners(ui):
 
 def test_boxes_fill_the_view_and_their_contents_never_overlap():
     sizes = itertools.product((60, 76, 80, 109, 110, 200, 300), (15, 20, 24, 29, 30, 48, 70))
-    for (width, height), flags, needed in itertools.product(sizes, itertools.product((False, True), repeat=4), (1, 99)):
-        boxes = [box for box in astuple(divide(width, height, Wishes(*flags), needed)) if box is not None]
-        assert Region.from_union(boxes) == Region(0, 0, width, height - BARS)
+    wishes, racks = itertools.product((False, True), repeat=4), (Size(1, 1), Size(999, 99))
+    for (width, height), flags, needed, taken in itertools.product(sizes, wishes, racks, (0, 4)):
+        boxes = [box for box in astuple(divide(width, height, Wishes(*flags), needed, taken)) if box is not None]
+        assert Region.from_union(boxes) == Region(0, 0, width, height - BARS - taken)
+        boxes = [box for box in boxes if box.height != 1]  # the logs may lie on a border
         assert all(box.height >= 3 for box in boxes), (width, height, flags)
         for one, other in itertools.permutations(boxes, 2):
             assert not one.shrink((1, 1, 1, 1)).overlaps(other)
+
+
+@pytest.mark.parametrize(
+    ("size", "nodes", "console"),
+    [((160, 48), 12, (80, 23)), ((160, 48), 200, (80, 18)), ((200, 60), 1000, (80, 24)), ((80, 24), 12, (78, 5))],
+)
+async def test_a_booting_node_has_a_wide_console_beside_grid_health_and_logs(cockpit, size, nodes, console):
+    world = FakeWorld(rack(nodes))
+    world.states["node01"] = replace(world.states["node01"], stage=BOOTING)
+    world.operations = {7: replace(install(), nodes=install().nodes[3:4])}
+    world.log("DHCPDISCOVER from 52:54:00:00:00:01 via eth0")
+    async with cockpit(world, size, grid=True) as ui:
+        view = ui.main.view
+        await ui.settle(lambda: all(part in ui.text() for part in ("operation 7", "Health", "DISCOVER")))
+        assert view.panes.console.size == console
+        assert view.cells.cells.height <= view.cells.size.height
 
 
 @pytest.mark.parametrize("size", SIZES)

@@ -3,11 +3,11 @@
 That follows from the terminal, the number of nodes, and what the user has asked for. It never depends on the cursor or
 on the state of a machine, so nothing moves while somebody reads.
 
-    wide                                 compact, with shared borders
-    ╭ nodes ──────╮╭ health ───╮         ╭ nodes ───────┬ health ─╮
-    │             │╭ problems ─╮         ├ node ────────┴─────────┤
-    ╭ node ───────╮╭ console ──╮         ├ console ──┬ logs ──────┤
-    │             │╭ logs ─────╮         ╰───────────┴────────────╯
+    with a console of 80 columns     wide                             compact, with shared borders
+    ╭ nodes ────╮╭ health ─────╮     ╭ nodes ──────╮╭ health ───╮     ╭ nodes ────┬ health ────╮
+    │           │╭ problems ───╮     │             │╭ problems ─╮     ├ node ─────┴────────────┤
+    ╭ node ─────╮╭ console ────╮     ╭ node ───────╮╭ console ──╮     ├ console ───────────────┤
+    ╭ logs ─────╮│             │     │             │╭ logs ─────╮     ╰ logs ──────────────────╯
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from __future__ import annotations
 from typing import Final
 
 import msgspec
-from textual.geometry import Region
+from textual.geometry import Region, Size
 
 WIDE: Final = 110
 HIGH: Final = 30
@@ -29,13 +29,20 @@ PANES_LEAST: Final = 20
 BARS: Final = 3
 """Lines of the terminal that never belong to a view."""
 
-_CONSOLE: Final = 82
-"""Width of a box that holds a serial console's 80 columns."""
+_CONSOLE: Final = Size(82, 26)
+"""A box that holds a serial console's 80 columns and 24 rows."""
 _THREE_CARDS: Final = 67
 """Width of a box with three cards in a row."""
 _HEALTH_WIDTH: Final = 30
-_NODES_LEAST, _NODE_LEAST, _STRIP_LEAST = 5, 7, 4
+_SUMMARY_WIDTH: Final = 56
+"""Least and most width of the compact layout's box of health and problems."""
+_LOGS_WIDTH: Final = 36
+_NODES_LEAST, _NODE_LEAST, _CONSOLE_LEAST, _LOGS_LEAST = 5, 3, 5, 3
 """Fewest lines inside the boxes of the compact layout."""
+_NODE_USUAL: Final = 9
+"""Lines in which a stopped boot is explained. The compact layout gives its logs a box only beyond them."""
+_UPPER_LEAST: Final = 13
+"""Fewest lines beside the health and the problems of the wide layout."""
 
 
 class Wishes(msgspec.Struct, frozen=True):
@@ -48,7 +55,8 @@ class Wishes(msgspec.Struct, frozen=True):
 
 
 class Room(msgspec.Struct, frozen=True):
-    """The outer regions of the boxes, None for those that are left out. Without `problems`, `health` lists them."""
+    """The outer regions of the boxes, None for those that are left out. Without `problems`, `health` lists them.
+    A region of one line lies on the bottom border of the box above it."""
 
     nodes: Region
     health: Region | None = None
@@ -76,18 +84,28 @@ def room_for_nodes(width: int, height: int, wishes: Wishes) -> tuple[int, int]:
     return _left_width(width, height, wishes) - 2, max(1, lines * share // 100 - 2)
 
 
-def divide(width: int, height: int, wishes: Wishes, needed: int) -> Room:
-    """Return the boxes for a terminal of this size. `needed`: the lines that all nodes take."""
+def lines_beside_console(width: int, height: int) -> int:
+    """Return the lines for the nodes that cost the wide layout's console nothing."""
+    spare = height - BARS - _CONSOLE.height - 2 if _right_width(width) >= _CONSOLE.width else 0
+    return max(_UPPER_LEAST, spare)
+
+
+def divide(width: int, height: int, wishes: Wishes, needed: Size, taken: int = 0) -> Room:
+    """Return the boxes for a terminal of this size. `needed`: what all nodes take. `taken`: the lines of running
+    operations, which cost the nodes nothing."""
     columns, most = room_for_nodes(width, height, wishes)
-    has_panes = _has_panes(height, wishes)
-    if not has_panes or (is_wide(width, height) and not wishes.table):
-        inside = most
+    lines = height - BARS - taken
+    has_panes, wide = _has_panes(height, wishes), is_wide(width, height)
+    if not has_panes:
+        inside = lines - 2
+    elif wide and not wishes.table:
+        inside = min(most, max(needed.height, lines_beside_console(width, height)))
     else:
-        inside = min(most, max(needed, _NODES_LEAST, (height - BARS) // 4))
+        inside = min(most, max(needed.height, _NODES_LEAST, (height - BARS) // 4))
+    if not wide and columns + 2 < width:  # the problems get what the nodes leave
+        columns = min(columns, max(needed.width, width - 1 - _SUMMARY_WIDTH))
     nodes = Region(0, 0, columns + 2, inside + 2)
-    if is_wide(width, height):
-        return _wide(nodes, width, height - BARS, wishes)
-    return _compact(nodes, width, height - BARS, wishes, has_panes=has_panes)
+    return _wide(nodes, width, lines, wishes) if wide else _compact(nodes, width, lines, wishes, has_panes=has_panes)
 
 
 def _has_panes(height: int, wishes: Wishes) -> bool:
@@ -99,28 +117,36 @@ def _left_width(width: int, height: int, wishes: Wishes) -> int:
         return width
     if is_wide(width, height):
         return width - _right_width(width)
-    return width + 1 - (_HEALTH_WIDTH if width < WIDE else _right_width(width))
+    return width + 1 - (_HEALTH_WIDTH if width < WIDE else width * 2 // 5)
 
 
 def _right_width(width: int) -> int:
-    share = min(width * 2 // 5, width - _THREE_CARDS)
-    return _CONSOLE if _CONSOLE - 6 <= share < _CONSOLE else share
+    return min(width - _THREE_CARDS, max(_CONSOLE.width, width * 2 // 5))
 
 
 def _wide(nodes: Region, width: int, lines: int, wishes: Wishes) -> Room:
-    right = Region(width - _right_width(width), 0, _right_width(width), lines)
-    upper, lower = right.split_horizontal(nodes.height)
-    health, problems = None, None
-    if not wishes.table and upper.height < 11:
-        health = upper
-    elif not wishes.table:
-        health, problems = upper.split_horizontal(min(8, upper.height * 3 // 7))
+    left = width - _right_width(width)
+    upper = Region.from_corners(left, 0, width, nodes.bottom)
+    lower = Region.from_corners(0, nodes.bottom, width, lines)
     if not wishes.panes:
-        return Room(nodes, health, problems)
+        return Room(nodes, *_summaries(upper, wishes))
     if wishes.evidence:
-        return Room(nodes, health, problems, Region(0, lower.y, width, lower.height))
-    console, logs = lower.split_horizontal(lower.height // 2)
-    return Room(nodes, health, problems, Region(0, lower.y, lower.x, lower.height), console, logs)
+        return Room(nodes, *_summaries(upper, wishes), lower)
+    node, console = lower.split_vertical(left)
+    if console.width >= _CONSOLE.width:
+        node, logs = node.split_horizontal(node.height - max(3, node.height * 3 // 10))
+    else:
+        console, logs = console.split_horizontal(console.height - max(3, console.height // 3))
+    return Room(nodes, *_summaries(upper, wishes), node, console, logs)
+
+
+def _summaries(upper: Region, wishes: Wishes) -> tuple[Region | None, Region | None]:
+    """Return the boxes of the health and of the problems."""
+    if wishes.table:
+        return None, None
+    if upper.height < 11:
+        return upper, None
+    return upper.split_horizontal(min(7, upper.height * 2 // 5))
 
 
 def _compact(nodes: Region, width: int, lines: int, wishes: Wishes, *, has_panes: bool) -> Room:
@@ -132,9 +158,16 @@ def _compact(nodes: Region, width: int, lines: int, wishes: Wishes, *, has_panes
         return Room(nodes, health)
     lower = Region.from_corners(0, nodes.bottom - 1, width, lines)
     inside = lower.height - 3
-    if wishes.evidence or width < NARROWEST or inside < _NODE_LEAST + _STRIP_LEAST:
+    if wishes.evidence or width < NARROWEST or inside < _NODE_LEAST + _CONSOLE_LEAST:
         return Room(nodes, health, node=lower)
-    node = Region(0, lower.y, width, inside - max(_STRIP_LEAST, inside // 3) + 2)
-    console = Region.from_corners(0, node.bottom - 1, width // 2, lines)
-    logs = Region.from_corners(console.right - 1, console.y, width, lines)
-    return Room(nodes, health, None, node, console, logs)
+    strip = max(_CONSOLE_LEAST, inside * 2 // 5)
+    if width >= _CONSOLE.width + _LOGS_WIDTH:
+        console = Region(0, lines - strip - 2, _CONSOLE.width, strip + 2)
+        logs = Region.from_corners(console.right - 1, console.y, width, lines)
+    elif inside - strip - _LOGS_LEAST > _NODE_USUAL:
+        logs = Region(0, lines - _LOGS_LEAST - 2, width, _LOGS_LEAST + 2)
+        console = Region(0, logs.y - strip - 1, width, strip + 2)
+    else:
+        logs = Region(0, lines - 1, width, 1)
+        console = Region(0, lines - strip - 2, width, strip + 2)
+    return Room(nodes, health, None, Region.from_corners(0, lower.y, width, console.y + 1), console, logs)

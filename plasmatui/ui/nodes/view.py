@@ -8,7 +8,7 @@ from collections.abc import Collection, Mapping
 from pathlib import Path
 
 from textual.app import ComposeResult
-from textual.geometry import Region
+from textual.geometry import Region, Size
 from textual.timer import Timer
 from textual.widget import Widget
 
@@ -19,7 +19,18 @@ from plasmatui.ui.lines import LinesPane
 from plasmatui.ui.nodes import columns
 from plasmatui.ui.nodes.faces import face_of
 from plasmatui.ui.nodes.panes import Panes
-from plasmatui.ui.nodes.room import HIGH, PANES_LEAST, TALL, WIDE, Room, Wishes, divide, is_wide, room_for_nodes
+from plasmatui.ui.nodes.room import (
+    BARS,
+    HIGH,
+    PANES_LEAST,
+    TALL,
+    WIDE,
+    Wishes,
+    divide,
+    is_wide,
+    lines_beside_console,
+    room_for_nodes,
+)
 from plasmatui.ui.nodes.summary import health_lines, problem_lines, summary_lines
 from plasmatui.ui.nodes.table import Table
 from plasmatui.ui.noengine import no_engine_lines
@@ -37,6 +48,8 @@ from plasmatui.ui.widgets.grid import NodeGrid
 GROUPINGS = ("rack", "profile", "state", "system")
 LOW_GRID = 5
 """Lines that the grid tries to do with in the compact layout, as long as every node keeps its name or number."""
+NOTICE = 4
+"""Lines of a box that holds a notice."""
 FEW = 100
 """Nodes up to which the health pane follows each change at once."""
 TICK = 1.0
@@ -72,7 +85,6 @@ class NodesView(FilteringView):
         self._order: list[str] = []
         self._groups: list[Group] = []
         self._room = (0, 0)
-        self._boxes = Room(Region())
         self._zoomed = False
         self._steered = False
         self._summary_due = False
@@ -154,9 +166,8 @@ class NodesView(FilteringView):
         """Place the boxes. Filters, the cursor and changing states move none."""
         width, height = self.app.size
         wishes = Wishes(self.as_table, self.pane_wanted, self._zoomed, self.detail.evidence)
-        room = self._boxes = divide(
-            width, height, wishes, self._lines_for_nodes(*room_for_nodes(width, height, wishes))
-        )
+        taken = max(0, height - BARS - self.size.height) if self.size.height else 0
+        room = divide(width, height, wishes, self._size_of_nodes(*room_for_nodes(width, height, wishes)), taken)
         self._room = (room.nodes.width - 2, room.nodes.height - 2)
         wanted: dict[Widget, Region | None] = {
             self.grid if self.as_table else self.cells: room.nodes,
@@ -166,24 +177,28 @@ class NodesView(FilteringView):
             self.panes.console: room.console,
             self.panes.tail: room.logs,
         }
-        self.frames.place(_cut_off(wanted, self.size.height or height))
+        self.frames.place({content: box for content, box in wanted.items() if box is not None})
         self.detail.offer_console(not (is_wide(width, height) and self.panes.console.display))
         self._place()
         self._summarise()
         self._show_panes()
 
-    def _lines_for_nodes(self, columns: int, most: int) -> int:
-        names = list(self.context.store.nodes)
+    def _size_of_nodes(self, columns: int, most: int) -> Size:
+        """Return the room that all nodes take. They take more lines than usual only to keep their names or numbers."""
+        names, (width, height) = list(self.context.store.nodes), self.app.size
         if self.as_table:
-            return len(names) + 1
-        if self.grouping in ("state", "system") or is_wide(*self.app.size):  # such groups come and go
-            return most
+            return Size(columns, len(names) + 1)
+        if self.grouping in ("state", "system"):  # such groups come and go
+            return Size(columns, most)
+        if is_wide(width, height):
+            lines = min(most, lines_beside_console(width, height))
+        else:
+            lines = min(most, LOW_GRID) if height < HIGH else most * 2 // 3
         groups = self._grouped(names, self.grouping)
-        lines = min(most, LOW_GRID) if self.app.size.height < HIGH else most * 2 // 3
-        low = arrange(groups, columns, lines, tall=False)
-        if low.shape.is_sign:
-            return arrange(groups, columns, most, tall=False).height
-        return low.height
+        layout = arrange(groups, columns, lines, tall=False)
+        if layout.shape.is_sign:
+            layout = arrange(groups, columns, most, tall=False)
+        return Size(layout.width if layout.height <= most else columns, layout.height)
 
     def _place(self) -> None:
         if self.as_table:
@@ -192,11 +207,9 @@ class NodesView(FilteringView):
             self.cells.set_layout(arrange(self._groups, *self._room, tall=self.app.size.height >= TALL))
 
     def notice_room(self) -> Region | None:
-        """Notices stand over the logs, and in the compact layout also over the console."""
-        logs, console = self.frames.boxes.get(self.panes.tail), self.frames.boxes.get(self.panes.console)
-        if logs is None or console is None:
-            return None
-        return logs.union(console) if logs.y == console.y else logs
+        """Notices stand over the logs, or over the console if the logs have too few lines."""
+        logs = self.frames.boxes.get(self.panes.tail)
+        return logs if logs is None or logs.height >= NOTICE else self.frames.boxes[self.panes.console]
 
     @property
     def lists_problems(self) -> bool:
@@ -687,16 +700,3 @@ class NodesView(FilteringView):
         else:
             return False
         return True
-
-
-def _cut_off(boxes: Mapping[Widget, Region | None], lines: int) -> dict[Widget, Region]:
-    """Return the boxes within so many lines. Running operations take theirs from the lowest boxes alone."""
-    shown = {content: box for content, box in boxes.items() if box is not None and box.y + 3 <= lines}
-    end = min(lines, max((box.bottom for box in boxes.values() if box is not None), default=0))
-
-    def is_lowest(box: Region) -> bool:
-        return not any(
-            other.y > box.y and other.x < box.right - 1 and box.x < other.right - 1 for other in shown.values()
-        )
-
-    return {content: box._replace(height=end - box.y) if is_lowest(box) else box for content, box in shown.items()}

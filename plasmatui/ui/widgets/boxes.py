@@ -67,24 +67,33 @@ class Frames(Widget):
         self._styles = Styles(self)
 
     def place(self, boxes: Mapping[Widget, Region]) -> None:
-        """Show these children in these boxes, and hide the others."""
+        """Show these children in these boxes, and hide the others. A box of one line lies on the bottom border of
+        another, with its child behind its title."""
         if boxes == self.boxes:
             return
         self.boxes = dict(boxes)
         self._borders.clear()
         for child in self._contents:
             child.display = child in boxes
-        for child, box in boxes.items():
-            child.styles.offset = (box.x + 1, box.y + 1)
-            child.styles.width = box.width - 2
-            child.styles.height = box.height - 2
+        for child in boxes:
+            self._move(child)
         self.refresh()
+
+    def _move(self, child: Widget) -> None:
+        box = self.boxes[child]
+        inner = box.shrink((1, 1, 1, 1))
+        if box.height == 1:
+            title = sum(cell_len(text) for text, _ in self._titles.get(child, ((), ()))[0])
+            inner = Region.from_corners(box.x + 2 + title, box.y, box.right - 2, box.bottom)
+        child.styles.offset = inner.offset
+        child.styles.width, child.styles.height = inner.size
 
     def entitle(self, child: Widget, left: Sequence[Part], right: Sequence[Part] = ()) -> None:
         title = (clean_parts(left), clean_parts(right))
         if title != self._titles.get(child):
             self._titles[child] = title
             if box := self.boxes.get(child):
+                self._move(child)
                 self.refresh(Region(box.x, box.y, box.width, 1))
 
     def _title_of(self, child: Widget) -> list[Part]:
