@@ -9,15 +9,16 @@ from plasmatui.model.facts import Identity, NodeFacts
 from plasmatui.model.health import GroupState, MemberState
 from plasmatui.model.node import BmcState, PowerState
 from plasmatui.model.operation import UpdateOrder
-from plasmatui.model.words import BmcStatus, Health, Power
+from plasmatui.model.words import BmcStatus, Health, Lifecycle, Power
 from plasmatui.paths import state_root
 from plasmatui.ui.commands.actions import ACTIONS
 from plasmatui.ui.commands.command_line import CommandLine
 from plasmatui.ui.commands.orders import Orders
 from tests.ui.clusters import cluster
-from tests.ui.fake import NOW
+from tests.ui.fake import NOW, rack
 from tests.ui.pipelines import UPDATE, in_waves, operation
 from tests.ui.test_bad_day import SERIAL, bad_day, found
+from tests.ui.test_first_view import calm
 
 VIEWS = {"1": "nodes", "2": "consoles", "3": "logs", "4": "operations", "5": "health", "6": "boot", "enter": "node"}
 
@@ -151,3 +152,76 @@ async def test_y_copies_the_shown_address_and_a_problem_for_a_ticket(cockpit):
         assert ticket.startswith("node01 sdb fault (mirror-degraded)\n")
         assert "node01, rack r1, unit 1, serial CHASSIS7" in ticket
         assert f"Part serial: {SERIAL}" in ticket
+
+
+def draw_event(chance, world, selected):
+    """Push what an engine may send. Half of it concerns a selected node, but none of those leaves the inventory."""
+    name = chance.choice(chance.choice((selected or ("node01",), [node.name for node in world.nodes])))
+    others = [node for node in rack(14) if node.name in selected or chance.random() < 0.8]
+    leader = (MemberState(name, name, "leader", healthy=True),)
+    events = (
+        lambda: world.change(name, health=Health.OK, findings=(), power=PowerState(Power.ON)),
+        lambda: world.change(name, findings=found("power-lost"), power=PowerState(Power.OFF)),
+        lambda: world.change(name, lifecycle=Lifecycle.DRAINED, findings=()),
+        lambda: world.push(groups=(GroupState("etcd", leader, name, 1, 1, 1, True),)),
+        lambda: world.push(operations=(operation(2, UpdateOrder(), in_waves([name], UPDATE, 1, 300)),)),
+        lambda: world.push(nodes=tuple(others)),
+        lambda: world.engine.on_lost("the engine has restarted"),
+    )
+    chance.choice(events)()
+
+
+@pytest.mark.parametrize(
+    ("text", "keys"),
+    [
+        ("leader", ()),
+        ("down", ()),
+        ("!down", ("right", "space", "space")),
+        ("", ("tab", "tab", "T")),
+        ("", ("b", "b", "end")),
+        ("", ("end", "2")),
+        ("", ("end", "3")),
+        ("", ("end", "4")),
+        ("!down", ("5", "down")),
+        ("", ("end", "enter")),
+    ],
+)
+async def test_no_event_of_the_engine_changes_the_selection(cockpit, text, keys):
+    chance, world = random.Random(f"{text}{keys}"), busy_cluster()
+    async with cockpit(world, grid=True) as ui:
+        await ui.press(*keys)
+        view = ui.main.view
+        if text:
+            view.set_filter(text)
+            await ui.settle()
+        selected, cursor = set(ui.context.targets()), ui.context.current
+        for _ in range(10):
+            draw_event(chance, world, tuple(sorted({*selected, cursor} - {""})))
+            await ui.settle(lambda: ui.context.store.link.online)
+            view.catch_up()
+            await ui.settle()
+            assert (set(ui.context.targets()), ui.context.current) == (selected, cursor)
+            if view.SCOPE in ("nodes", "health") and cursor:
+                assert view.grid.cursor_key == cursor
+
+
+async def test_a_node_that_has_left_the_filter_is_listed_until_the_cursor_leaves_it(cockpit):
+    async with cockpit(calm(), grid=True) as ui:
+        view = ui.main.view
+        view.set_filter("healthy")
+        ui.world.change("node01", lifecycle=Lifecycle.DRAINED)
+        await ui.settle(lambda: "/healthy  +1 selected" in ui.text())
+        await ui.press("right")
+        assert (ui.context.targets(), "node01" in view.grid.order) == (("node02",), False)
+        view.set_filter("node05")
+        assert view.grid.order == ["node05"], "the user's own filter may hide the cursor's node"
+
+
+async def test_no_other_node_takes_the_place_of_one_that_has_left_the_inventory(cockpit):
+    async with cockpit(calm(), grid=True) as ui:
+        await ui.press("right", "right")
+        ui.world.push(nodes=tuple(node for node in rack() if node.name != "node03"))
+        await ui.settle(lambda: "node03" not in ui.text())
+        assert ui.context.targets() == ()
+        await ui.press("down")
+        assert ui.context.targets() == ("node04",)

@@ -190,11 +190,18 @@ class ConsolesView(View):
 
     def update_view(self, dirt: Dirt) -> None:
         if Topic.NODES in dirt.topics:
-            self.begin_at_cursor() if self._empty else self._arrange()  # the engine has started
+            self.begin_at_cursor() if self._empty else self._keep_cursor()  # the engine has started
         for tile in self.tiles:
             if tile.node in dirt.names:
                 tile.retitle()
         self.writer.check()
+
+    def _keep_cursor(self) -> None:
+        """Nodes have come or gone. That moves the tiles, and not the selection."""
+        names, place = self.names(), self.first + self.focused_tile
+        if names[place : place + 1] != (self.context.current,):
+            self._turn_to_cursor()
+        self._arrange(selects=False)
 
     def focus_view(self) -> None:
         self.tile.console.focus()
@@ -202,7 +209,7 @@ class ConsolesView(View):
     def on_resize(self, event: events.Resize) -> None:
         self.query_one("#tiles").set_class(event.size.width < 120, "narrow")
 
-    def _arrange(self) -> None:
+    def _arrange(self, *, selects: bool = True) -> None:
         """Assign a node to each tile. Hide and close the others."""
         names, size = self.names(), self.size_now
         if self.first >= len(names):
@@ -215,19 +222,19 @@ class ConsolesView(View):
         for place, tile in enumerate(self.tiles):
             tile.console.set_class(place >= len(page), "gone")
             tile.use(page[place] if place < len(page) else None)
-        self._point()
+        self._point(selects=selects)
         if self._shown:
             self.focus_view()
         self.refresh_bars()
 
-    def _point(self) -> None:
+    def _point(self, *, selects: bool = True) -> None:
         """Mark the tile that receives the keys, not only by colour."""
         several = self.tiles[1].node is not None
         for place, tile in enumerate(self.tiles):
             if tile.here != (several and place == self.focused_tile):
                 tile.here = not tile.here
                 tile.retitle()
-        if self._shown and self.tile.node and not self.context.marks:
+        if selects and self._shown and self.tile.node and not self.context.marks:
             self.select(self.tile.node)
 
     def crumbs(self) -> list[Part]:

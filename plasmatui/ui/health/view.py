@@ -182,7 +182,9 @@ class HealthView(FilteringView):
     def _order(self, running: Iterable[str]) -> list[str]:
         """Return the nodes that match the filter, problems first."""
         store = self.context.store
-        shown = [name for name in running if self._passes(name)]
+        listed = {name for names in self._nodes_of.values() for name in names}
+        selected = listed & {self.context.current, *self.context.marks}  # they stay when they leave the filter
+        shown = [name for name in running if name in selected or self._passes(name)]
         shown.sort(key=natural)
         shown.sort(key=lambda name: cells.urgency(store.state(name)))
         return shown
@@ -435,6 +437,7 @@ class HealthView(FilteringView):
 
     def _use(self, new: Filter) -> None:
         super()._use(new)
+        self._nodes_of = {}
         self._fill()
         if self.context.current in self._known:  # the filter may have hidden it
             self._select_row()

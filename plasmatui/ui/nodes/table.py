@@ -30,9 +30,9 @@ class Table:
         self._widths: dict[str, int] = {}
         self._wider = False
 
-    def set_nodes(self) -> None:
+    def set_nodes(self, *, keeps_selection: bool) -> None:
         """Make a row for each node."""
-        self.grid.set_rows(Row(name) for name in self._context.store.nodes)
+        self.grid.set_rows((Row(name) for name in self._context.store.nodes), keeps_selection=keeps_selection)
         self.grid.outdate(self._context.store.nodes)
 
     def lay_out(self, width: int) -> None:

@@ -84,9 +84,12 @@ class NodesView(FilteringView):
         self._work: Mapping[str, Work] = {}
         self._order: list[str] = []
         self._groups: list[Group] = []
+        self._lingering: frozenset[str] = frozenset()
+        """The nodes that have left the filter, and are listed because they are selected."""
         self._room = (0, 0)
         self._zoomed = False
         self._steered = False
+        self._has_nodes = False
         self._summary_due = False
         self._moved_at = 0.0
         self._started = 0
@@ -155,7 +158,7 @@ class NodesView(FilteringView):
         table.chosen_columns = tuple(id_ for id_ in kept.columns if id_ in columns.BY_ID)
         self.pane_wanted, self.as_table = kept.pane is not False, kept.table
         self.grouping = kept.grouping if kept.grouping in GROUPINGS else GROUPINGS[0]
-        self._set_nodes()
+        self._set_nodes(keeps_selection=False)
         self._go(kept.node)
         if self.is_in_sight:
             self.focus_view()
@@ -243,11 +246,11 @@ class NodesView(FilteringView):
         names = dirt.names | self._look_at_work() if Topic.OPERATIONS in dirt.topics else dirt.names
         changed = self._judge(names)
         if Topic.NODES in dirt.topics:
-            self._set_nodes()
+            self._set_nodes(keeps_selection=self._has_nodes)
         elif names or (self.filter and Topic.HEALTH in dirt.topics):
             by_state = not self.as_table and (self.grouping == "system" or (changed and self.grouping == "state"))
             if by_state or self.table.order_by != "node" or self.filter or self.only_problems or self.only_condition:
-                self._arrange()
+                self._arrange(keeps_selection=True)
         self._select_ordered()
         self.table.update(names)
         self.cells.renew(names)
@@ -286,12 +289,13 @@ class NodesView(FilteringView):
         self.conditions.update(new)
         return changed
 
-    def _set_nodes(self) -> None:
+    def _set_nodes(self, *, keeps_selection: bool) -> None:
         self.conditions.clear()
         self._judge(self.context.store.nodes)
-        self.table.set_nodes()
-        self._order, self._groups = [], []
-        self._arrange()
+        self.table.set_nodes(keeps_selection=keeps_selection)
+        self._groups = []
+        self._arrange(keeps_selection=keeps_selection)
+        self._has_nodes = bool(self.context.store.nodes)
         self._share()
 
     def _tick(self) -> None:
@@ -337,10 +341,14 @@ class NodesView(FilteringView):
 
     # Order and filters
 
-    def _arrange(self) -> None:
-        """Filter, sort and group the nodes."""
+    def _arrange(self, *, keeps_selection: bool = False) -> None:
+        """Filter, sort and group the nodes. `keeps_selection`: selected nodes stay listed if they have left the filter.
+        Only a filter that the user has just changed may hide them."""
         store, table = self.context.store, self.table
-        shown = sorted(filter(self._passes, store.nodes), key=columns.natural)
+        passing = [name for name in store.nodes if self._passes(name)]
+        selected = self._selected().intersection(self._order, store.nodes) if keeps_selection else frozenset()
+        self._lingering = selected.difference(passing)
+        shown = sorted((*passing, *self._lingering), key=columns.natural)
         if table.order_by in ("state", "detail"):
             shown.sort(key=lambda name: tuple(Condition).index(self.conditions[name]))
         elif table.order_by != "node":
@@ -348,13 +356,20 @@ class NodesView(FilteringView):
         if table.reverse:
             shown.reverse()
         groups = [("", shown)] if self.as_table else self._grouped(shown, self.grouping)
-        if groups != self._groups or not shown:
+        if groups != self._groups or not shown or self.grid.cursor_key is None:
             self._groups, self._order = list(groups), [name for _, names in groups for name in names]
-            self.grid.set_order(self._order)
+            self.grid.set_order(self._order, keeps_selection=keeps_selection)
             self.context.order = tuple(self._order)
             self._place()
             self._remember()
         self.refresh_bars()
+
+    def _selected(self) -> frozenset[str]:
+        return self.grid.marks | {self.grid.cursor_key or ""}
+
+    def _drop_lingering(self) -> None:
+        if not self._lingering <= self._selected():
+            self._arrange(keeps_selection=True)
 
     def _grouped(self, names: list[str], grouping: str) -> list[Group]:
         store, groups = self.context.store, dict[str, list[str]]()
@@ -386,7 +401,7 @@ class NodesView(FilteringView):
         self._mark_range()
         context.marks = self.grid.marks
         context.hidden = context.marks.difference(self._order) if context.marks else frozenset()
-        if self.is_in_sight or context.current not in context.store.nodes:  # else another view has the cursor
+        if self.is_in_sight or not context.current:  # else another view has the cursor
             context.current = self.grid.cursor_key or ""
         self.cells.point(self.grid.cursor_key or "", context.marks)
 
@@ -397,6 +412,8 @@ class NodesView(FilteringView):
             parts.append((f" {len(self._order)} of {len(context.store.nodes)} nodes", "bold"))
         if self.filter:
             parts.append((f"  /{self.filter.text}", "role-busy"))
+        if self._lingering:
+            parts.append((f"  +{len(self._lingering)} selected", "role-muted"))
         if self.only_condition is not None:
             parts.append((f"  {self.only_condition.words()} only", "role-warning"))
         if self._shows_evidence:
@@ -424,7 +441,7 @@ class NodesView(FilteringView):
     def action_table(self) -> None:
         self.as_table = not self.as_table
         self._groups = []
-        self._arrange()
+        self._arrange(keeps_selection=True)
         self._share()
         self.focus_view()
 
@@ -433,7 +450,7 @@ class NodesView(FilteringView):
             self.action_table()
             return
         self.grouping = GROUPINGS[(GROUPINGS.index(self.grouping) + 1) % len(GROUPINGS)]
-        self._arrange()
+        self._arrange(keeps_selection=True)
         self._share()
 
     def action_columns(self) -> None:
@@ -469,7 +486,7 @@ class NodesView(FilteringView):
         if field:
             self.table.reverse = field == self.table.order_by and not self.table.reverse
             self.table.order_by = field
-            self._arrange()
+            self._arrange(keeps_selection=True)
             self._place()
 
     def on_node_grid_title_clicked(self, event: NodeGrid.TitleClicked) -> None:
@@ -481,6 +498,7 @@ class NodesView(FilteringView):
     def on_node_grid_cursor_moved(self, event: NodeGrid.CursorMoved) -> None:
         event.stop()
         self._remember()
+        self._drop_lingering()
         self._moved_at = time.monotonic()
         if self._detail_timer is not None:
             self._detail_timer.stop()
@@ -497,6 +515,7 @@ class NodesView(FilteringView):
         if self.only_marked:
             self.only_marked = bool(event.marks)
             self._arrange()
+        self._drop_lingering()
         self.refresh_bars()
 
     def on_node_grid_row_opened(self, event: NodeGrid.RowOpened) -> None:
@@ -536,7 +555,7 @@ class NodesView(FilteringView):
 
     def action_move(self, rows: int) -> None:
         self._steered = True
-        if self.as_table:
+        if self.as_table or self.grid.cursor_key is None:
             self.action_step(rows)
         else:
             self._go(self.cells.cells.below(self.grid.cursor_key or "", rows))

@@ -129,6 +129,8 @@ class NodeGrid(ScrollView, can_focus=True):
         self._order: list[str] = []
         self._place: dict[str, int] = {}
         self._cursor: str | None = None
+        self._vacated = 0
+        """The place of the cursor's last row, after that has gone."""
         self._marks: set[str] = set()
         self._strips: dict[str, Strip] = {}
         self._outdated: set[str] = set()
@@ -166,7 +168,7 @@ class NodeGrid(ScrollView, can_focus=True):
         self._repaint()
         self.call_after_refresh(self._show_cursor)  # a scrollbar below may have come
 
-    def set_rows(self, rows: Iterable[Row]) -> None:
+    def set_rows(self, rows: Iterable[Row], *, keeps_selection: bool = False) -> None:
         """Replace all rows and show them in the given order. If the rows are the same, only redraw changed cells."""
         new = {row.key: dict(row.cells) for row in rows}
         self._outdated.clear()
@@ -177,16 +179,17 @@ class NodeGrid(ScrollView, can_focus=True):
         else:
             self._rows = new
             self._order = []
-        self.set_order(new)
+        self.set_order(new, keeps_selection=keeps_selection)
 
-    def set_order(self, keys: Iterable[str]) -> None:
+    def set_order(self, keys: Iterable[str], *, keeps_selection: bool = False) -> None:
         """Show these rows in this order, as sorted and filtered by the owner. Ignore unknown keys.
 
         If possible, the cursor stays on its row and the row on its line of the screen. If its row is no longer shown,
-        the cursor moves to the row that took its place. Deleted rows lose their marks, filtered ones keep them.
+        the cursor moves to the row that took its place; with `keeps_selection`, only at the next cursor key.
+        Deleted rows lose their marks, filtered ones keep them.
         """
         order = [key for key in keys if key in self._rows]
-        if order == self._order and order:
+        if order == self._order and order and (self._cursor is not None or keeps_selection):
             return
         before = self._place.get(self._cursor) if self._cursor is not None else None
         offset = 0 if before is None else before - self.scroll_offset.y
@@ -196,11 +199,14 @@ class NodeGrid(ScrollView, can_focus=True):
         if gone := self._marks - self._rows.keys():
             self._set_marks(self._marks - gone)
         if self._cursor not in self._place:
-            last = len(self._order) - 1
-            self._set_cursor(self._order[min(before or 0, last)] if self._order else None)
+            self._vacated = self._vacated if before is None else before
+            self._set_cursor(None if keeps_selection else self._successor())
         elif before is not None and self._place[self._cursor] != before:
             self.scroll_to(y=self._place[self._cursor] - offset, animate=False, force=True)
         self._repaint()
+
+    def _successor(self) -> str | None:
+        return self._order[min(self._vacated, len(self._order) - 1)] if self._order else None
 
     def update_cells(self, key: str, cells: Mapping[str, Cell]) -> None:
         """Change cells of a row; they are drawn with the next update. Ignore an unknown key."""
@@ -267,8 +273,10 @@ class NodeGrid(ScrollView, can_focus=True):
 
     def action_move(self, rows: int) -> None:
         """Move the cursor down by `rows` (up if negative)."""
-        if self._order:
-            place = self._place.get(self._cursor or "", 0) + rows
+        if self._cursor is None and abs(rows) == 1:
+            self.move_to(self._successor() or "")
+        elif self._order:
+            place = self._place.get(self._cursor or "", self._vacated) + rows
             self.move_to(self._order[max(0, min(place, len(self._order) - 1))])
 
     def action_page(self, pages: int) -> None:
@@ -294,6 +302,8 @@ class NodeGrid(ScrollView, can_focus=True):
         for changed in (self._cursor, key):
             self._refresh_row(changed)
         self._cursor = key
+        if key is not None:
+            self._vacated = 0
         self.post_message(self.CursorMoved(self, key))
 
     def _set_marks(self, marks: set[str]) -> None:
