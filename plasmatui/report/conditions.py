@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from enum import StrEnum
 from typing import Final
 
@@ -149,29 +149,38 @@ class Work(msgspec.Struct, frozen=True):
 
 
 def works(operations: Mapping[int, OperationRecord]) -> dict[str, Work]:
-    """Return what operations do on each node, or what has failed there last. One that works on a node comes before
-    those that wait for it."""
-    found: dict[str, tuple[OperationRecord, NodeRecord]] = {}
+    """Return what operations do on each node, or what has failed there last."""
+    parts: dict[str, list[tuple[OperationRecord, NodeRecord]]] = {}
     for _, record in sorted(operations.items()):
         for node in record.nodes:
-            known = found.get(node.node)
-            if known is None or known[1].state.ended or node.state in (OperationState.RUNNING, OperationState.HELD):
-                found[node.node] = (record, node)
+            parts.setdefault(node.node, []).append((record, node))
     times = {record.number: times_of(record.nodes) for record in operations.values() if not record.state.ended}
-    return {
-        name: Work(
-            record.number,
-            "" if node.state.ended else record.held,
-            node,
-            order_words(record.order),
-            isinstance(record.order, _INSTALLS),
-            isinstance(record.order, BootOrder),
-            record.begin,
-            times.get(record.number) if node.state is OperationState.RUNNING else None,
-        )
-        for name, (record, node) in found.items()
-        if node.state not in (OperationState.DONE, OperationState.CANCELLED)
-    }
+    return {name: work for name, own in parts.items() if (work := work_of(own, times)) is not None}
+
+
+def work_of(
+    parts: Sequence[tuple[OperationRecord, NodeRecord]], times: Mapping[int, Mapping[Phase, float]]
+) -> Work | None:
+    """Return the work of a node with these parts in operations, oldest first. An operation that works on it comes
+    before those that wait for it. `times`: those of each running operation."""
+    if not parts:
+        return None
+    record, node = parts[0]
+    for later, row in parts[1:]:
+        if node.state.ended or row.state in (OperationState.RUNNING, OperationState.HELD):
+            record, node = later, row
+    if node.state in (OperationState.DONE, OperationState.CANCELLED):
+        return None
+    return Work(
+        record.number,
+        "" if node.state.ended else record.held,
+        node,
+        order_words(record.order),
+        isinstance(record.order, _INSTALLS),
+        isinstance(record.order, BootOrder),
+        record.begin,
+        times.get(record.number) if node.state is OperationState.RUNNING else None,
+    )
 
 
 def condition_of(state: NodeState, work: Work | None) -> Condition:

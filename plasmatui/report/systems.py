@@ -29,8 +29,12 @@ def revision_of(state: NodeState) -> str:
 def revisions(states: Iterable[NodeState]) -> list[tuple[str, int]]:
     """Return the revisions of NixOS with their numbers of nodes, the most common first."""
     systems = (state for state in states if state.facts.system and state.facts.system.kind is SystemKind.NIXOS)
-    counts = Counter(filter(None, map(revision_of, systems)))
-    return sorted(counts.items(), key=lambda pair: (-pair[1], pair[0]))
+    return most_common(Counter(filter(None, map(revision_of, systems))))
+
+
+def most_common(counts: Counter[str]) -> list[tuple[str, int]]:
+    """Unlike that of `Counter`, this order does not depend on which was counted first."""
+    return sorted((+counts).items(), key=lambda pair: (-pair[1], pair[0]))
 
 
 def role_of(node: Node, groups: Iterable[GroupState]) -> str:

@@ -10,9 +10,8 @@ from typing import TYPE_CHECKING, cast
 from msgspec import Struct, field
 from textual.dom import DOMNode
 
-from plasmatui.model.node import NodeState
 from plasmatui.model.words import Role
-from plasmatui.report.conditions import Condition, Work, condition_of, works
+from plasmatui.report.conditions import Condition, Work
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.majority import lost_majority, without_outage
 from plasmatui.report.next_steps import Situation
@@ -22,6 +21,7 @@ from plasmatui.ui.commands.action import Action
 from plasmatui.ui.commands.keymap import Keymap
 from plasmatui.ui.state.past import not_of_the_past
 from plasmatui.ui.state.store import Store
+from plasmatui.ui.state.tally import Tally
 from plasmatui.ui.terminal.pacing import PacedApp
 from plasmatui.ui.terminal.toasts import KEPT, Notice
 from plasmatui.ui.terminal.typeahead import TypeAheadApp
@@ -60,18 +60,20 @@ class Context(Struct, eq=False):
     searches: list[str] = field(default_factory=list)
     filters: dict[str, str] = field(default_factory=dict)
     notices: deque[Notice] = field(default_factory=lambda: deque(maxlen=KEPT))
-    _work: tuple[int, Mapping[str, Work]] = field(default_factory=lambda: (-1, {}))
     _problems: tuple[int, list[Problem]] = field(default_factory=lambda: (-1, []))
     _situation: tuple[tuple[int, int], Situation] | None = None
-    _conditions: dict[str, tuple[NodeState, Work | None, Condition]] = field(default_factory=dict)
+    _tally: Tally = field(default_factory=Tally)
+    _tallied: int = -1
+
+    @property
+    def tally(self) -> Tally:
+        if self._tallied != self.store.changes:
+            self._tallied = self.store.changes
+            self._tally.update(self.store, self.work)
+        return self._tally
 
     def condition(self, name: str) -> Condition:
-        """Return a node's condition. The top line counts all after each change, so it is judged only when needed."""
-        state, work = self.store.state(name), self.work.get(name)
-        known = self._conditions.get(name)
-        if known is None or known[0] is not state or known[1] is not work:
-            known = self._conditions[name] = (state, work, condition_of(state, work))
-        return known[2]
+        return self.tally.conditions.get(name, Condition.UNKNOWN)
 
     @property
     def problems(self) -> list[Problem]:
@@ -106,9 +108,7 @@ class Context(Struct, eq=False):
     @property
     def work(self) -> Mapping[str, Work]:
         """Return what operations do on each node, or what has failed there last."""
-        if self._work[0] != self.store.operations_seq:
-            self._work = (self.store.operations_seq, works(self.store.operations))
-        return self._work[1]
+        return self.store.work_index.work
 
     @property
     def read_only(self) -> bool:

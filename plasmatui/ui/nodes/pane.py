@@ -19,6 +19,7 @@ from plasmatui.ui.nodes import facts
 from plasmatui.ui.nodes.status_lines import status_lines
 from plasmatui.ui.screens.work import spawn
 from plasmatui.ui.state.store import Dirt, Topic
+from plasmatui.ui.terminal.pacing import repeat_in_background
 from plasmatui.ui.widgets.boxes import entitle
 
 if TYPE_CHECKING:
@@ -66,7 +67,7 @@ class NodeDetail(Vertical):
         yield self.pane
 
     def on_mount(self) -> None:
-        self.set_interval(AGES, self._tick, name="detail-ages")
+        repeat_in_background(self, AGES, self._tick, "detail-ages")
 
     def on_resize(self) -> None:
         self._redraw()

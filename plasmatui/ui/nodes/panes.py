@@ -2,9 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-
-from plasmatui.report.conditions import Condition
 from plasmatui.ui.context import context_of
 from plasmatui.ui.nodes.pane import NodeDetail
 from plasmatui.ui.nodes.room import NARROWEST as NARROWEST  # released under this module
@@ -17,10 +14,10 @@ from plasmatui.ui.state.store import Dirt, Topic
 class Panes:
     """Reads consoles and logs only between `show` and `close`, and only for the boxes that have room."""
 
-    def __init__(self, conditions: Mapping[str, Condition]) -> None:
+    def __init__(self) -> None:
         self.detail = NodeDetail(id="detail")
         self.tail = Tail(id="tail")
-        self.console = ConsoleBox(conditions, id="console-box")
+        self.console = ConsoleBox(id="console-box")
         self._open = False
 
     @property

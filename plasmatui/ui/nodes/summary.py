@@ -3,19 +3,15 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable
 from itertools import zip_longest
 
 from msgspec.structs import replace
 from rich.cells import cell_len
 
 from plasmatui import units
-from plasmatui.model.facts import SystemKind, WorkloadFacts, total_load
-from plasmatui.model.health import PART_SILENCED, GroupState
-from plasmatui.model.judgement import judge
-from plasmatui.model.node import NodeState
-from plasmatui.model.parts import Verdict
-from plasmatui.model.words import Health, Lifecycle, Power
+from plasmatui.model.facts import WorkloadFacts, total_load
+from plasmatui.model.health import GroupState
+from plasmatui.model.words import Health
 from plasmatui.report import glyphs
 from plasmatui.report.conditions import URGENT, Condition, sign_of, style_of
 from plasmatui.report.glyphs import Glyphs
@@ -23,7 +19,7 @@ from plasmatui.report.lines import Part, TextLine, text_line
 from plasmatui.report.majority import QUORUM_LOST, voter_lines
 from plasmatui.report.problems import Problem, Source
 from plasmatui.report.standing import silenced_words
-from plasmatui.report.systems import revision_of, revisions
+from plasmatui.report.systems import most_common
 from plasmatui.ui.context import Context
 from plasmatui.ui.lines import wrapped
 from plasmatui.ui.nodes.remedies import step_for, step_lines, step_of_problem
@@ -31,16 +27,14 @@ from plasmatui.ui.nodes.remedies import step_for, step_lines, step_of_problem
 _NAME = 11
 """Width of the first column beside the grid."""
 _REVISIONS = 3
-_OURS = (SystemKind.NIXOS, SystemKind.INSTALLER)
 _PROBLEMS_LEAST = 4
 """Lines that problems get before any other row."""
 _CAUSE_LINES = 2
 """Most lines of a problem's cause in the box of problems."""
 
 
-def count_parts(glyph: Glyphs, conditions: Iterable[Condition], room: int) -> list[Part]:
+def count_parts(glyph: Glyphs, counts: Counter[Condition], room: int) -> list[Part]:
     """Return the number of nodes in each condition. If they do not fit, the calm ones lose their words first."""
-    counts = Counter(conditions)
     present = [each for each in Condition if counts[each]]
     parts: list[Part] = []
     for worded in range(len(present), -1, -1):
@@ -115,28 +109,20 @@ def summary_lines(context: Context, width: int, height: int) -> list[TextLine]:
 
 def _silenced(context: Context) -> list[TextLine]:
     """Return a line that reminds of the silenced faults, if there are any."""
-    states = [state for state in context.store.states.values() if state.findings and state.finding(PART_SILENCED)]
+    states = [context.store.state(name) for name in context.tally.silenced]
     if not states:
         return []
     text = f"{states[0].name} {silenced_words(states[0])}" if len(states) == 1 else f"silenced on {len(states)} nodes"
     return [text_line((f" {context.glyphs['none']} {text}", "role-muted"), cut=True)]
 
 
-def _may_run_a_system(state: NodeState) -> bool:
-    if state.power.value is Power.OFF or state.runs_installer or judge(state).verdict is Verdict.DOWN:
-        return False
-    return state.holds_system or (state.power.value is Power.ON and state.stage is None)
-
-
 def _systems(context: Context, room: int) -> list[TextLine]:
     """Return lines that cover every system: one for each revision, or one for all if there is no `room` for that."""
     glyph = context.glyphs
-    found = revisions(context.store.states.values())
+    found = most_common(context.tally.revisions)
     if not found:
         return []
-    states = context.store.states.values()
-    unknown = sum(not revision_of(state) and _may_run_a_system(state) for state in states)
-    foreign = sum(state.facts.system is not None and state.facts.system.kind not in _OURS for state in states)
+    unknown, foreign = len(context.tally.unread), len(context.tally.foreign)
     total = unknown + foreign + sum(count for _, count in found)
     others = total - unknown - sum(count for _, count in found[:_REVISIONS])
     rows = [
@@ -174,18 +160,7 @@ def _group(glyph: Glyphs, group: GroupState, width: int) -> TextLine:
 
 
 def _services(context: Context) -> list[TextLine]:
-    """Count the services that should answer. Those of a machine that is off, drained or being installed need not."""
-    counts = Counter[Health]()
-    for name, node in context.store.services.items():
-        state, work = context.store.state(name), context.work.get(name)
-        missed = {finding.id for finding in state.findings}
-        changing = work is not None and not (work.node.state.ended or work.installs or work.boots)
-        serves = state.health is not Health.UNKNOWN or (
-            (changing or state.lifecycle is Lifecycle.INSTALLED) and state.power.value is not Power.OFF
-        )
-        for each in node.services:
-            if each.askable and (each.status is not Health.UNKNOWN or serves or each.finding in missed):
-                counts[each.status] += 1
+    counts = +context.tally.services
     if not counts:
         return []
     well, total = counts[Health.OK], counts.total()
@@ -198,10 +173,9 @@ def _services(context: Context) -> list[TextLine]:
 def workload_lines(context: Context, width: int) -> list[TextLine]:
     """Return a line for each cluster that puts work on the nodes."""
     clusters: dict[str, list[WorkloadFacts]] = {}
-    for state in context.store.states.values():
-        for each in state.facts.workloads:
-            if each.ready is not None:
-                clusters.setdefault(each.service, []).append(each)
+    for workloads in context.tally.workloads.values():
+        for each in workloads:
+            clusters.setdefault(each.service, []).append(each)
     lines = []
     for name, nodes in sorted(clusters.items()):
         ready = sum(bool(each.ready) and not each.cordoned for each in nodes)

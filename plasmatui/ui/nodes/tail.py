@@ -18,9 +18,9 @@ from plasmatui.model.words import without_node
 from plasmatui.report.lines import TextLine, text_line
 from plasmatui.ui.context import context_of
 from plasmatui.ui.lines import LinesPane, shorter
-from plasmatui.ui.nodes.tiles import shows_stopped_boot
 from plasmatui.ui.screens.work import spawn
 from plasmatui.ui.state.log_feed import LogFeed
+from plasmatui.ui.state.tally import shows_stopped_boot
 from plasmatui.ui.terminal.pacing import in_background
 from plasmatui.ui.widgets.boxes import Frames, entitle
 
@@ -30,7 +30,9 @@ if TYPE_CHECKING:
 PERIOD = 0.5
 """Seconds between two updates. Each moves all lines."""
 KEPT, READ = 100, 300
-"""Events in memory, and the newest lines that one update reads. In a flood, more would delay keys."""
+"""Events in memory, and the newest lines of a flood that are read."""
+SLICE, PAUSE = 30, 0.005
+"""Lines that are parsed at once, and the seconds before the next ones, in which a key can be answered."""
 START_UP = 5.0
 """Seconds around the start of a server in which it describes its configuration."""
 TITLE = "DHCP · TFTP · HTTP"
@@ -73,6 +75,7 @@ class Tail(LinesPane, can_focus=False):
         self.is_idle = False
         self._selected = ""
         self._events: deque[LogLine] = deque(maxlen=KEPT)
+        self._unread: deque[LogLine] = deque(maxlen=READ)
         self._feed: LogFeed | None = None
         self._reader: EventReader | None = None
         self._since = (0.0, 0.0)
@@ -120,6 +123,7 @@ class Tail(LinesPane, can_focus=False):
         if feed is self._feed:
             self._reader, self._known = EventReader(), frozenset(line.seq for line in lines)
             self._events.clear()
+            self._unread.clear()
             self._events += self._reader.read(lines, context_of(self).store.sources)
             self.catch_up()
 
@@ -127,8 +131,17 @@ class Tail(LinesPane, can_focus=False):
         """Show the new lines."""
         context = context_of(self)
         if self._feed is not None and self._reader is not None and not context.frozen:
-            lines = [line for line in self._feed.take()[0][-READ:] if line.seq not in self._known]
-            self._events += self._reader.read(lines, context.store.sources)
+            self._unread += (line for line in self._feed.take()[0][-READ:] if line.seq not in self._known)
+            self._read_slice()
+
+    def _read_slice(self) -> None:
+        if self._reader is None or context_of(self).frozen:
+            return
+        lines = [self._unread.popleft() for _ in range(min(SLICE, len(self._unread)))]
+        self._events += self._reader.read(lines, context_of(self).store.sources)
+        if self._unread:
+            in_background(self, PAUSE, self._read_slice, "tail-slice")
+        else:
             self.redraw()
 
     def on_resize(self) -> None:

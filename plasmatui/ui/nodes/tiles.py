@@ -3,17 +3,16 @@ the steps' output instead."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from textual.containers import Container
 
 from plasmatui.model.node import NodeState
-from plasmatui.model.words import Power
-from plasmatui.report.conditions import BROKEN, MOVING, Condition, Work, condition_of
+from plasmatui.report.conditions import BROKEN, MOVING, Work, condition_of
 from plasmatui.report.lines import Part
 from plasmatui.report.operation import watches_boot
 from plasmatui.ui.context import context_of
+from plasmatui.ui.state.tally import shows_stopped_boot as shows_stopped_boot  # released under this module
 from plasmatui.ui.widgets.boxes import entitle
 
 if TYPE_CHECKING:
@@ -24,12 +23,10 @@ if TYPE_CHECKING:
 class ConsoleBox(Container):
     """It reads a console or a log only between `follow` and `close`."""
 
-    def __init__(self, conditions: Mapping[str, Condition], *, id: str | None = None) -> None:  # noqa: A002 - Textual's word
+    def __init__(self, *, id: str | None = None) -> None:  # noqa: A002 - Textual's word
         super().__init__(id=id)
         self.tile: Tile | None = None
         self._output: StepOutput | None = None
-        self._conditions = conditions
-        self._others = 0
 
     def on_mount(self) -> None:
         entitle(self, [(" Console ", "bold")])
@@ -48,7 +45,6 @@ class ConsoleBox(Container):
             self.tile.thaw()
 
     def follow(self, name: str) -> None:
-        """Show this node, and count the other machines whose consoles are worth a look."""
         if self.tile is None:
             from plasmatui.ui.console.tile import Tile  # the first frame needs no emulator
             from plasmatui.ui.operations.output import StepOutput
@@ -57,15 +53,10 @@ class ConsoleBox(Container):
             self._output = StepOutput()
             self.mount(self.tile.console, self._output)
         self.tile.use(name)
-        self._others = sum(self._is_lively(other) for other in self._conditions if other != name)
         self.redraw()
 
-    def _is_lively(self, name: str) -> bool:
-        condition = self._conditions[name]
-        return condition in MOVING or (condition in BROKEN and shows_stopped_boot(context_of(self).store.state(name)))
-
     def redraw(self) -> None:
-        """Show the console or the output, whichever moves."""
+        """Show the console or the output, whichever moves, and count the other consoles that are worth a look."""
         if self.tile is None or self._output is None or self.tile.node is None:
             return
         context, name = context_of(self), self.tile.node
@@ -73,7 +64,7 @@ class ConsoleBox(Container):
         work = context.work.get(name)
         prints = work is not None and _prints(work, context.store.state(name))
         self.tile.console.set_class(prints, "gone")
-        self.tile.console.set_class(self._conditions.get(name) not in MOVING | BROKEN, "idle")
+        self.tile.console.set_class(context.condition(name) not in MOVING | BROKEN, "idle")
         self._output.set_class(not prints, "gone")
         if work is not None and prints:
             self._output.show(work.number, name)
@@ -82,17 +73,13 @@ class ConsoleBox(Container):
             self._output.close()
             title = " Console "
         more: list[Part] = []
-        if self._others:
+        lively = context.tally.lively
+        if others := len(lively) - (name in lively):
             more = [
                 (f" {context.keymap.first('global.consoles')}", "bold role-busy"),
-                (f" +{self._others} more ", "role-muted"),
+                (f" +{others} more ", "role-muted"),
             ]
         entitle(self, [(title, "bold"), (self.tile.other_typist(), "role-warning")], more)
-
-
-def shows_stopped_boot(state: NodeState) -> bool:
-    """Return whether a machine's console shows where its boot has stopped."""
-    return state.power.value is Power.ON and state.stage is not None and state.stage.outcome == "stopped"
 
 
 def _prints(work: Work, state: NodeState) -> bool:

@@ -12,7 +12,7 @@ from textual.geometry import Region, Size
 from textual.timer import Timer
 from textual.widget import Widget
 
-from plasmatui.report.conditions import URGENT, Condition, Work, condition_of
+from plasmatui.report.conditions import URGENT, Condition, Work
 from plasmatui.report.lines import Part, text_line
 from plasmatui.report.systems import revision_of
 from plasmatui.ui.lines import LinesPane
@@ -39,7 +39,7 @@ from plasmatui.ui.screens.messages import NodeRequested
 from plasmatui.ui.state.filter import Filter
 from plasmatui.ui.state.keeping import Kept, usable_order
 from plasmatui.ui.state.store import Dirt, Topic
-from plasmatui.ui.terminal.pacing import in_background
+from plasmatui.ui.terminal.pacing import in_background, repeat_in_background
 from plasmatui.ui.widgets.boxes import Frames
 from plasmatui.ui.widgets.cell_grid import CellGrid, Face
 from plasmatui.ui.widgets.cell_layout import Group, arrange
@@ -50,8 +50,6 @@ LOW_GRID = 5
 """Lines that the grid tries to do with in the compact layout, as long as every node keeps its name or number."""
 NOTICE = 4
 """Lines of a box that holds a notice."""
-FEW = 100
-"""Nodes up to which the health pane follows each change at once."""
 TICK = 1.0
 """Seconds between two updates of durations, and of what concerns all nodes."""
 DETAIL_DELAY = 0.2
@@ -104,7 +102,7 @@ class NodesView(FilteringView):
         self.problems = LinesPane(wrap=True, id="problems-box")
         self.health.can_focus = self.problems.can_focus = False
         self.unknown = LinesPane(wrap=True, id="unknown")
-        self.panes = Panes(self.conditions)
+        self.panes = Panes()
         self.detail = self.panes.detail
         contents = (self.cells, self.grid, self.health, self.problems, self.detail, self.panes.console, self.panes.tail)
         self.frames = Frames(*contents, id="boxes")
@@ -112,7 +110,7 @@ class NodesView(FilteringView):
         yield self.frames
 
     def on_mount(self) -> None:
-        self.set_interval(TICK, self._tick, name="times")
+        repeat_in_background(self, TICK, self._tick, "times")
         self._say_why_nothing()
 
     def on_resize(self) -> None:
@@ -256,7 +254,7 @@ class NodesView(FilteringView):
         self.cells.renew(names)
         self._summary_due = True
         of_all = not dirt.topics.isdisjoint((Topic.HEALTH, Topic.FAILED, Topic.NOTICES))
-        if of_all or (changed and len(self.conditions) <= FEW):
+        if of_all or changed:
             self._summarise()
         self.panes.update(dirt, conditions_changed=changed)
         if changed:  # the footer depends on the conditions, and the timer of the bars may have run before ours
@@ -277,14 +275,12 @@ class NodesView(FilteringView):
         """Update which nodes operations work on. Return those for which it has changed."""
         before, now = self._work, self.context.work
         self._work = now
-        return frozenset(name for name in before.keys() | now.keys() if before.get(name) != now.get(name))
+        return frozenset(name for name in before.keys() | now.keys() if before.get(name) is not now.get(name))
 
     def _judge(self, names: Collection[str]) -> bool:
         """Update the conditions of these nodes. Return whether any has changed."""
-        store = self.context.store
-        new = {
-            name: condition_of(store.state(name), self.context.work.get(name)) for name in names if name in store.nodes
-        }
+        conditions = self.context.tally.conditions
+        new = {name: conditions[name] for name in names if name in conditions}
         changed = not new.items() <= self.conditions.items()
         self.conditions.update(new)
         return changed
@@ -665,7 +661,7 @@ class NodesView(FilteringView):
 
     def idle(self) -> frozenset[str]:
         return frozenset(
-            () if URGENT.intersection(self.conditions.values()) or self._of_operations() else ("nodes.attention",)
+            () if URGENT.intersection(+self.context.tally.counts) or self._of_operations() else ("nodes.attention",)
         )
 
     def action_pane(self) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from plasmatui import units
 from plasmatui.model.operation import NodeRecord, OperationRecord
-from plasmatui.model.progress import estimate
+from plasmatui.model.progress import Estimate, estimate
 from plasmatui.model.step import Effect
 from plasmatui.model.words import OperationState
 from plasmatui.report import pending
@@ -28,6 +28,8 @@ from plasmatui.ui.context import Context
 JOBS_SHOWN = 2
 CELLS = 10
 """Width of a progress bar in cells."""
+FEW = 32
+"""Nodes of an operation up to which its estimate follows each change."""
 WIDE = 100
 STEP_LEAST = 14
 """Fewest cells for a step."""
@@ -41,16 +43,31 @@ def bar_parts(context: Context, part: float | None) -> list[Part]:
     return [(glyph["bar"] * full, "role-ok"), (f"{glyph['rest'] * (CELLS - full)}  ", "role-muted")]
 
 
-def job_lines(context: Context, width: int) -> list[tuple[list[Part], list[Part]]]:
+class Estimates:
+    """An estimate walks all phases of all nodes, so that of a large operation is made at most once a second."""
+
+    def __init__(self) -> None:
+        self._made: dict[int, Estimate] = {}
+
+    def outdate(self) -> None:
+        self._made.clear()
+
+    def of(self, record: OperationRecord, now: float) -> Estimate:
+        if len(record.nodes) <= FEW or record.number not in self._made:
+            self._made[record.number] = estimate(record.nodes, now, record.pace)
+        return self._made[record.number]
+
+
+def job_lines(context: Context, width: int, estimates: Estimates | None = None) -> list[tuple[list[Part], list[Part]]]:
     """Return left and right parts of each line, the most urgent operations first."""
     running = by_urgency(context.store.running)
     lines = []
     for place, record in enumerate(running[:JOBS_SHOWN]):
         more = len(running) - JOBS_SHOWN if place == JOBS_SHOWN - 1 else 0
-        found = estimate(record.nodes, context.clock(), record.pace)
+        found = (estimates or Estimates()).of(record, context.clock())
         left, time = [*job_parts(context, record), *bar_parts(context, found.fraction)], outlook(record, found)
         if time and found.overdue is not None:
-            step = next(running_step(node) for node in record.nodes if node.node == found.overdue.node)
+            step = next((running_step(node) for node in record.nodes if node.node == found.overdue.node), None)
             end = gives_up(step, context.clock()) if step is not None else ""
             left.append((f"{time}  {end}".rstrip() if width >= WIDE else time, "role-warning"))
             lines.append((left, _right(context, record, "", more) if more > 0 or width >= WIDE else []))

@@ -31,10 +31,7 @@ def last_work(store: Store, name: str) -> tuple[OperationRecord, NodeRecord] | N
 
 def parts_of(store: Store, name: str) -> Iterator[tuple[OperationRecord, NodeRecord]]:
     """Return a node's parts in the known operations, newest first."""
-    for _, record in sorted(store.operations.items(), reverse=True):
-        for node in record.nodes:
-            if node.node == name:
-                yield record, node
+    return reversed(store.work_index.parts_of(name))
 
 
 def not_begun(record: OperationRecord) -> tuple[str, ...]:

@@ -7,7 +7,7 @@ from textual.screen import Screen
 
 from plasmatui.ui.context import Context
 from plasmatui.ui.lines import Line
-from plasmatui.ui.operations.jobs import JOBS_SHOWN, job_lines, pending_lines
+from plasmatui.ui.operations.jobs import JOBS_SHOWN, Estimates, job_lines, pending_lines
 from plasmatui.ui.screens import bars
 from plasmatui.ui.screens.base import View
 
@@ -23,6 +23,7 @@ class Bars:
         self.above = (self._status, self._banner, self._crumbs)
         self.jobs = [Line(classes="job") for _ in range(JOBS_SHOWN + 1)]
         self.keys = Line(id="keys")
+        self.estimates = Estimates()
 
     def say_status(self, context: Context, fresh: int) -> None:
         """Update the top line and the engine's problem below it. `fresh`: changes since the screen was frozen."""
@@ -65,7 +66,7 @@ class Bars:
         """Show the running operations, the most urgent first. The view of operations has them itself."""
         lines = pending_lines(context)
         if view.SCOPE != "operations":
-            lines += job_lines(context, self._screen.size.width)
+            lines += job_lines(context, self._screen.size.width, self.estimates)
         for place, line in enumerate(self.jobs):
             line.set_class(place < len(lines), "on")
             line.say(*(lines[place] if place < len(lines) else ([], [])))

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Sequence
 
 from rich.cells import cell_len
@@ -76,7 +75,7 @@ def problem_parts(context: Context, room: int) -> list[Part]:
     """Count the nodes by their condition, the worst first. No other place of the screen does. Before that, name the
     newest failed operation, and count the engine's notices. Quorum and holds have their own places."""
     glyph = context.glyphs
-    conditions = [context.condition(name) for name in context.store.nodes]
+    conditions = +context.tally.counts
     others: list[Part] = []
     failed = next((each for each in context.problems if each.source is Source.FAILED), None)
     has_outage = not BROKEN.isdisjoint(conditions)
@@ -90,8 +89,7 @@ def problem_parts(context: Context, room: int) -> list[Part]:
 
 def counted_condition(context: Context, text: str) -> Condition | None:
     """Return the condition whose sign or count in the top line is this text."""
-    counts = Counter(context.condition(name) for name in context.store.nodes)
-    for each, count in counts.items():
+    for each, count in (+context.tally.counts).items():
         if text in (sign_of(each, context.glyphs), f"{count} {each.words(count)}"):
             return each
     return None

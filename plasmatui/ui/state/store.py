@@ -26,6 +26,7 @@ from plasmatui.model.rows import settled
 from plasmatui.text import clean_line
 from plasmatui.ui.state.checklist import Checklist
 from plasmatui.ui.state.pxe_side import PxeSide
+from plasmatui.ui.state.work_index import WorkIndex
 
 EVENTS_KEPT = 2000
 AUDIT_KEPT = 1000
@@ -143,6 +144,8 @@ class Store(msgspec.Struct, eq=False):
     """Grows with each change of `operations`."""
     changes: int = 0
     """Grows with each change of anything."""
+    _index: WorkIndex = field(default_factory=WorkIndex)
+    _indexed: int = -1
     _whole: list[int] = field(default_factory=list)
     _watchers: list[Watcher] = field(default_factory=list)
 
@@ -376,6 +379,13 @@ class Store(msgspec.Struct, eq=False):
         """Return other connected screens and consoles, without short-lived commands."""
         own = self.welcome.client if self.welcome is not None else 0
         return tuple(each for each in self.clients if each.client != own and (each.kind == "tui" or each.place))
+
+    @property
+    def work_index(self) -> WorkIndex:
+        if self._indexed != self.operations_seq:
+            self._indexed = self.operations_seq
+            self._index.update(self.operations)
+        return self._index
 
     @property
     def running(self) -> list[OperationRecord]:

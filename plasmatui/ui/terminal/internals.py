@@ -68,6 +68,8 @@ class KeyboardDriver(LinuxDriver):
             elif time.monotonic() < deadline:
                 continue
             for event in keyboard.feed(data):
+                if isinstance(event, events.Key) and isinstance(self._app, HookedApp):
+                    self._app.key_arrived()
                 self.process_message(event)
             if data:
                 deadline = time.monotonic() + keyboard.timeout
@@ -180,6 +182,9 @@ class HookedApp(App[ReturnType]):
         super()._display(screen, renderable)
         if sent and renderable is not None:
             self.frame_sent()
+
+    def key_arrived(self) -> None:
+        """Called in the thread that reads the terminal, before the key waits in any queue."""
 
     def frame_sent(self) -> None:
         """Called after a frame was written to the terminal."""

@@ -13,6 +13,7 @@ from __future__ import annotations
 import time
 from collections import deque
 from collections.abc import Callable
+from functools import partial
 from typing import Final
 
 from textual import events
@@ -36,6 +37,8 @@ _SLACK: Final = 0.03  # ... and this many seconds
 _NEVER_PROMPT: Final = 0.2  # seconds
 _AFTER_KEY: Final = 0.05  # seconds in which a frame counts as the answer to a key
 _FIRST_AFTER_KEY: Final = 0.5  # the same for the first frame, which a busy host draws late
+_MOST_PUT_OFF: Final = 5  # times that an update gives way to keys; a key that is held down must not stop it
+_TO_TERMINAL: Final = 0.01  # seconds that the thread which writes a frame gets
 _RECENT: Final = 4  # answers that the limit is taken from
 _GIVE_UP: Final = 6  # frames or limits in a row without any answer
 
@@ -63,15 +66,22 @@ class Pacer:
         self._deadline = 0.0
         self._key_at = -_FIRST_AFTER_KEY
         self._key_drawn = True
+        self._drawn_at: float | None = None  # when the last key's frame was drawn, None before any frame
 
     @property
     def asks(self) -> bool:
         """Return whether to send a query after the next frame. False if the terminal never answers."""
         return self._answers or self._silence < _GIVE_UP
 
+    def drawn(self) -> None:
+        """Record a frame, with or without a query."""
+        if not self._key_drawn or self._drawn_at is None:
+            self._drawn_at, self._key_drawn = self._clock(), True
+
     def sent(self) -> None:
         """Record that a frame with a query was sent."""
-        now, self._key_drawn = self._clock(), True
+        self.drawn()
+        now = self._clock()
         if not self._sent:
             self._deadline = now + self._limit
         self._sent.append(now)
@@ -100,8 +110,11 @@ class Pacer:
 
     @property
     def answers_key(self) -> bool:
-        """Return whether a key was pressed a moment ago, whose frame may not be drawn yet."""
-        return self._clock() - self._key_at < _AFTER_KEY
+        """Return whether a key was pressed a moment ago, whose frame may not have reached the terminal yet."""
+        now = self._clock()
+        if self._drawn_at is not None and not self._key_drawn:
+            return now - self._key_at < _FIRST_AFTER_KEY
+        return now - self._key_at < _AFTER_KEY or (self._drawn_at is not None and now - self._drawn_at < _TO_TERMINAL)
 
     def wait(self) -> float:
         """Return the longest time in seconds to hold the next frame, 0 to send it now. An answer may end the wait
@@ -164,7 +177,11 @@ class PacedApp(HookedApp[ReturnType]):
         if self.screen_stack and isinstance(self.screen, PacedScreen):
             self.screen.release()
 
+    def key_arrived(self) -> None:
+        self.pacer.key()
+
     def frame_sent(self) -> None:
+        self.pacer.drawn()
         if self.pacer.asks:
             write_to_terminal(self, QUERY)
             self.pacer.sent()
@@ -176,16 +193,21 @@ class PacedApp(HookedApp[ReturnType]):
 
 
 def in_background(widget: Widget, delay: float, update: Callable[[], None], name: str) -> Timer:
-    """Call `update` after `delay` seconds, or a moment later if a key is being answered then. A key passes many queues,
-    and would wait for other work in each."""
+    """Call `update` after `delay` seconds, or later if a key is being answered then. A key passes many queues, and
+    would wait for other work in each."""
+    return widget.set_timer(delay, partial(_after_key, widget, update, name, _MOST_PUT_OFF), name=name)
 
-    def due() -> None:
-        if isinstance(widget.app, PacedApp) and widget.app.pacer.answers_key:
-            widget.set_timer(_AFTER_KEY, update, name=name)
-        else:
-            update()
 
-    return widget.set_timer(delay, due, name=name)
+def repeat_in_background(widget: Widget, interval: float, update: Callable[[], None], name: str) -> Timer:
+    """As `in_background`, again and again."""
+    return widget.set_interval(interval, partial(_after_key, widget, update, name, _MOST_PUT_OFF), name=name)
+
+
+def _after_key(widget: Widget, update: Callable[[], None], name: str, patience: int) -> None:
+    if patience and isinstance(widget.app, PacedApp) and widget.app.pacer.answers_key:
+        widget.set_timer(_AFTER_KEY, partial(_after_key, widget, update, name, patience - 1), name=name)
+    else:
+        update()
 
 
 class PacedScreen(HookedScreen[ScreenResultType]):
