@@ -37,6 +37,8 @@ _HEADING = re.compile(r"(#+) (.+)")
 _BESIDE = ("README.md", "CHANGELOG.md", "CONTRIBUTING.md")
 _BETWEEN_SENTENCES = re.compile(r"\n(?=\s*(?:\n|\||- |\d+\. ))|(?<=[a-z`)]\.)\s+(?=[A-Z`\[][^|]*(?:\n|$))")
 """The end of a paragraph, of a list's item, of a table's row, or of a sentence outside a table."""
+_MARKUP = re.compile(r"^ *```.*$|^\|[-| :]+\|$|\*\*", re.MULTILINE)
+"""The fences of a block, the rule below a table's head, and bold type."""
 
 _WEIGHTS = {"troubleshooting": 0.75, "commands": 0.85, "keys": 0.7, "glossary": 0.8, "develop": 0.5, "": 0.4}
 """How much a page or a folder counts in a search. These have every word, and seldom the whole answer."""
@@ -107,6 +109,15 @@ class Hit:
     line: str
     """The sentence or row of the section that fits the search best, without the targets of its links."""
 
+    @property
+    def excerpt(self) -> str:
+        """The line as plain text. A table's row reads `first cell: second; third`."""
+        if not self.line.startswith("|"):
+            return self.line.removeprefix("- ")
+        cells = (cell.strip().replace("\\|", "|") for cell in re.split(r"(?<!\\)\|", self.line))
+        first, *others = [cell for cell in cells if cell] or [""]
+        return f"{first}: {'; '.join(others)}" if others else first
+
 
 def docs_dir() -> Path:
     """Return the directory of the documentation. It may be missing if a packager left it out."""
@@ -162,7 +173,7 @@ def _indexed(pages: tuple[Page, ...]) -> tuple[list[Section], Index]:
         if section.level == 1:
             title = section.heading
         labels = [title, *link_texts[page.path, section.anchor if section.level > 1 else ""]]
-        body = LINK.sub(r"\1", section.own_text.partition("\n")[2])
+        body = _MARKUP.sub("", LINK.sub(r"\1", section.own_text.partition("\n")[2]))
         sentences = [" ".join(each.split()) for each in _BETWEEN_SENTENCES.split(body) if each.strip()]
         weight = _WEIGHTS.get(page.name, _WEIGHTS.get(page.folder, 1.0))
         asked = topics.get(page.name, {}).get(section.anchor, "").split(",")

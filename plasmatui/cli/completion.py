@@ -18,7 +18,7 @@ from plasmatui.model.node import Node
 
 def complete_set(ctx: click.Context, _param: click.Parameter, typed: str) -> list[str]:
     """Complete the last operand of a node set, and keep the text before it."""
-    nodes = _nodes(ctx)
+    nodes = inventory_nodes(ctx)
     if not nodes:
         return []
     from plasmatui.inventory.nodesets import groups
@@ -34,10 +34,10 @@ def complete_set(ctx: click.Context, _param: click.Parameter, typed: str) -> lis
 
 def complete_node(ctx: click.Context, _param: click.Parameter, typed: str) -> list[str]:
     """Complete the name of a node."""
-    return [node.name for node in _nodes(ctx) if node.name.startswith(typed)]
+    return [node.name for node in inventory_nodes(ctx) if node.name.startswith(typed)]
 
 
-def _nodes(ctx: click.Context) -> Sequence[Node]:
+def inventory_nodes(ctx: click.Context) -> Sequence[Node]:
     """Return the nodes of the inventory selected by the global options, none if it is invalid."""
     given = ctx.find_root().params
     settings = Settings(given.get("inventory"), given.get("sim"))

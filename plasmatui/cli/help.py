@@ -8,6 +8,8 @@ from plasmatui.cli.commands import SIM_NODES, command_names
 
 ABOUT: Final = "Mission control for bare metal. Without a command, it opens the TUI."
 
+ABOUT_SETS: Final = "A SET is node04, node[01-03,07], @worker, @rack:r1 or @all; several may follow."
+
 OPTIONS: Final = {
     "-i, --inventory FILE": "The inventory to use, or ssh://HOST/PATH.",
     "--sim [N]": f"Use a simulated rack of N nodes ({SIM_NODES} without a number).",
@@ -172,12 +174,13 @@ def groups() -> dict[str, dict[str, str]]:
 
 def text() -> str:
     """Return the help, without a final line end."""
-    parts = ["Usage: plasmatui [OPTIONS] [COMMAND] [ARGS]...", f"  {ABOUT}", _section("Examples", EXAMPLES)]
+    parts = ["Usage: plasmatui [OPTIONS] [COMMAND] [ARGS]...", f"  {ABOUT}"]
     width = max(map(len, command_names()))
     parts += [_section(title, commands, width) for title, commands in groups().items()]
     parts.append(_section("Options (-i, --sim and --read-only may also follow the command)", OPTIONS))
-    parts.append("A SET is node04, node[01-03,07], @worker, @rack:r1 or @all; several may follow.")
     parts.append(_section("The manual", MANUAL))
+    parts.append(_section("Examples", EXAMPLES))  # the end of a long text is what stays on the screen
+    parts.append(ABOUT_SETS)
     return "\n\n".join(parts)
 
 

@@ -53,6 +53,10 @@ def ended(work: Callable[[], object]) -> int:
     except click.exceptions.Exit as stop:
         return stop.exit_code
     except click.ClickException as error:
+        if isinstance(error, click.MissingParameter):
+            from plasmatui.cli.set_examples import add_example
+
+            add_example(error)
         error.show()
         return USAGE
     except (click.Abort, KeyboardInterrupt):

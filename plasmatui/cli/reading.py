@@ -120,6 +120,6 @@ def _search_results(query: str, width: int) -> str:
     for hit in hits:
         lines.append(painted([(_command_for(hit.section), "bold")]))
         lines += textwrap.wrap(
-            hit.line.strip("| "), width, initial_indent="    ", subsequent_indent="    ", max_lines=2
+            hit.excerpt, width, initial_indent="    ", subsequent_indent="    ", max_lines=2
         )
     return "\n".join(lines)

@@ -25,7 +25,7 @@ MEANT: Final = {
     "switch": "update", "rebuild": "update", "diff": "update --plan", "revert": "rollback", "abort": "ops cancel",
     "delete": "decommission", "rm": "decommission", "scan": "discover", "doctor": "check --online", "history": "audit",
     "log": "logs", "docs": "help --list", "man": "help --list", "manual": "help --list", "search": "help --search",
-    "uninstall": "help installation", "rename": "help second-day",
+    "uninstall": "help installation", "rename": "help second-day", "undo": "rollback", "build": "update --plan",
 }  # fmt: skip
 """Words of other tools with the command to suggest. They are never run: some would be a guess that stops a machine."""
 

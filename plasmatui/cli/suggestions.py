@@ -15,6 +15,9 @@ from plasmatui.cli.spellings import ALIASES, MEANT
 _LEAST_SIMILARITY: Final = 0.75
 """Two exchanged letters in a word of four have this much. With difflib's 0.6, `rescue` is similar to `restore`."""
 
+_AMBIGUOUS: Final = ("undo", "build")
+"""Words of other tools that are also a subcommand here, with another meaning."""
+
 
 def similar_word(typed: str, known: Iterable[str]) -> str:
     """Return the word that `typed` is a misspelling or the only possible beginning of, or ""."""
@@ -42,10 +45,10 @@ def no_such_command(group: click.Group, context: click.Context, words: Sequence[
 
 def _commands_meant(root: click.Group, context: click.Context, words: Sequence[str]) -> list[str]:
     typed = words[0]
-    if typed in MEANT:
-        return [MEANT[typed]]
     names = root.list_commands(context)
     below = [f"{name} {typed}" for name in names if typed in _subcommands(root.get_command(context, name))]
+    if typed in MEANT:
+        return [MEANT[typed], *below] if typed in _AMBIGUOUS else [MEANT[typed]]
     if below:
         return below
     if len(words) > 1 and words[1] in names:  # `node01 drain`

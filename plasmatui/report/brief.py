@@ -46,10 +46,12 @@ _NAMES = 60
 
 
 def brief_lines(
-    glyph: Glyphs, plan: Plan, *, every_disk: bool = False, every_reason: bool = False, node_notes: bool = True
+    glyph: Glyphs, plan: Plan, *, every_disk: bool = False, every_reason: bool = False, node_notes: bool = True, whole: bool = False
 ) -> list[TextLine]:
     """Return the lines. Their number does not grow with that of the nodes, unless `every_disk` is named, or
-    `every_reason` for which a node is left out. Without `node_notes`, the caller offers these elsewhere."""
+    `every_reason` for which a node is left out. Without `node_notes`, the caller offers these elsewhere.
+    `whole`: no node and no part of a sentence is left out."""
+    every_disk, every_reason = every_disk or whole, every_reason or whole
     taking = [node for node in plan.nodes if not node.skipped]
     flake = flake_of(plan.order)
     rows: list[Row] = [
@@ -60,11 +62,11 @@ def brief_lines(
         *decision.danger_rows(plan, taking),
         *_after("Loses ", decision.loss_rows(taking, without=LossKind.VOTE), "role-warning"),
         *decision.interrupted_rows(glyph, taking),
-        *_effects(glyph, plan, taking),
-        *decision.way_back_rows(taking, whole=False),
+        *_effects(glyph, plan, taking, whole=whole),
+        *decision.way_back_rows(taking, whole=whole),
         *_quorum(glyph, plan, taking),
         *_after("Skipped: ", decision.left_out_rows(plan, whole=every_reason), "role-warning"),
-        *(warning_rows(plan) if node_notes else _plan_notes(plan)),
+        *(warning_rows(plan, whole=whole) if node_notes else _plan_notes(plan)),
     ]
     unusual = {
         "This edits the inventory file.": any(node.diff for node in taking),
@@ -75,10 +77,11 @@ def brief_lines(
     return [text_line(*row, hang=2) for row in rows]
 
 
-def warning_rows(plan: Plan) -> list[Row]:
+def warning_rows(plan: Plan, *, whole: bool = False) -> list[Row]:
     taking = [node for node in plan.nodes if not node.skipped]
     notes = [(node.node, without_node(note, node.node)) for node in taking for note in node.notes]
-    return [*decision.by_kind(notes, "role-warning", len(taking)), *_plan_notes(plan)]
+    rows_of = decision.each_once if whole else decision.by_kind
+    return [*rows_of(notes, "role-warning", len(taking)), *_plan_notes(plan)]
 
 
 def _plan_notes(plan: Plan) -> list[Row]:
@@ -122,11 +125,11 @@ def _generations(order: RollbackOrder, taking: list[NodePlan]) -> str:
     return f"{start} to {'' if start else 'generation '}{min(targets)}"
 
 
-def _effects(glyph: Glyphs, plan: Plan, taking: list[NodePlan]) -> list[Row]:
+def _effects(glyph: Glyphs, plan: Plan, taking: list[NodePlan], *, whole: bool) -> list[Row]:
     """Return whether the nodes reboot and what moves, in one line if all nodes are alike."""
     obvious = plan.order.__struct_config__.tag in _BOOTS and not any(node.consequences.boot_changes for node in taking)
-    rows = [] if obvious else decision.reboot_rows(glyph, taking, whole=False)
-    if text := decision.moves(taking, whole=False):
+    rows = [] if obvious else decision.reboot_rows(glyph, taking, whole=whole)
+    if text := decision.moves(taking, whole=whole):
         return [[*rows[0], (f" {text}", "")]] if len(rows) == 1 else [*rows, [(text, "")]]
     return rows
 

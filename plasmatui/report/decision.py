@@ -44,17 +44,13 @@ Now = Callable[[str], list[Part]]
 """Describes a node as it is now."""
 
 
-def decision_lines(
-    glyph: Glyphs, plan: Plan, now: Now | None = None, *, refusals: bool = True, short: bool = False
-) -> list[TextLine]:
-    """What will happen comes before what is only good to know. Nodes for which a line is the same share it.
-    `refusals`: false if the reader has just been told why nodes are left out or refused.
-    `short`: the lines do not grow with the number of nodes, except for the disks that are erased."""
+def decision_lines(glyph: Glyphs, plan: Plan, now: Now | None = None) -> list[TextLine]:
+    """What will happen comes before what is only good to know. Nodes for which a line is the same share it."""
     taking = [node for node in plan.nodes if not node.skipped]
     alone, count = len(plan.nodes) == 1, len(taking)
     summaries = [(node.node, node.summary) for node in taking if node.summary is not None]
     notes = [(node.node, without_node(note, node.node)) for node in taking for note in node.notes]
-    flake, guarded = flake_of(plan.order), any(step.disruptive for node in taking for step in node.steps)
+    guarded = any(step.disruptive for node in taking for step in node.steps)
     remarks: list[Row] = [[(note, "")] for note in plan.notes if not (guarded and note in plan.judged)]
 
     who = {
@@ -62,36 +58,53 @@ def decision_lines(
             *_nodes([node.node for node in taking], now or _power(taking), whole=True),
             *interrupted_rows(glyph, taking),
         ],
-        "Skipped": left_out_rows(plan, whole=True) if refusals else [],
+        "Skipped": left_out_rows(plan, whole=True),
     }
     what: dict[str, list[Row]] = {
         "Erases": disk_rows(taking, alone=alone, whole=True),
         "Layout": layout_rows(taking),
         "Data": danger_rows(plan, taking),
         "Reboots": reboot_rows(glyph, taking, whole=True),
-        "Loses": _shared(
+        "Loses": each_once(
             [(name, str(loss)) for name, each in summaries for loss in each.losses], "role-warning", count
         ),
         "Moves": [[(text, "")]] if (text := moves(taking, whole=True)) else [],
-        "Changes": _shared(_texts(taking, _changes), "", count),
+        "Changes": each_once(_texts(taking, _changes), "", count),
         "Edits": [[("the inventory file", "")]] if any(node.diff for node in plan.nodes) else [],
         "Rollback": way_back_rows(taking, whole=True),
         "Takes": _takes(plan, taking),
-        "Quorum": _quorum(glyph, plan, taking, refusals=refusals) if guarded else [],
+        "Quorum": _quorum(glyph, plan, taking) if guarded else [],
         "Locked": [[(text, "bold role-warning")] for text in (plan.own_locks and f"by you: {plan.own_locks}",) if text],
-        "Notes": [*_shared(notes, "role-warning", count), *remarks],
+        "Notes": [*each_once(notes, "role-warning", count), *remarks],
     }
+    where = _where(plan, taking)
+    return labelled(what | who | where if alone and taking else who | what | where)
+
+
+def further_lines(plan: Plan, *, whole: bool) -> list[TextLine]:
+    """Return the rows that say something which `brief_lines` does not. Unless the `whole` plan is wanted, that is
+    only why the guards agree, and not even that where "Quorum is safe" sums it up."""
+    taking = [node for node in plan.nodes if not node.skipped]
+    guards: list[Row] = [[(note, "")] for note in plan.routine]
+    if not whole:
+        return labelled({"Guards": [] if has_voter(taking) else _first(guards, MOST_ROWS)})
+    sections = {
+        "Changes": each_once(_texts(taking, _changes), "", len(taking)),
+        "Guards": guards,
+        "Nodes" if plan.nodes[1:] else "Node": _nodes([node.node for node in taking], _power(taking), whole=True),
+    }
+    return labelled(sections | _where(plan, taking))
+
+
+def _where(plan: Plan, taking: list[NodePlan]) -> dict[str, list[Row]]:
+    summaries = [(node.node, node.summary) for node in taking if node.summary is not None]
     running = [(name, "; ".join(each.running)) for name, each in summaries if each.power is not Power.OFF]
-    where: dict[str, list[Row]] = {
-        "Running": _shared([(name, text or "no service or VM was seen") for name, text in running], "", count),
-        "Machine": _shared([(name, each.machine) for name, each in summaries if each.machine], "", count),
+    flake, count = flake_of(plan.order), len(taking)
+    return {
+        "Running": each_once([(name, text or "no service or VM was seen") for name, text in running], "", count),
+        "Machine": each_once([(name, each.machine) for name, each in summaries if each.machine], "", count),
         "Flake": [[(str(flake), "bold role-warning" if flake.dirty else "")]] if flake is not None else [],
     }
-    sections = what | who | where if alone and taking else who | what | where
-    if short:
-        del sections["Running"], sections["Machine"]
-        sections = {label: rows if label == "Erases" else _first(rows, MOST_ROWS) for label, rows in sections.items()}
-    return labelled(sections)
 
 
 def _first(rows: list[Row], most: int) -> list[Row]:
@@ -105,8 +118,8 @@ def detail_lines(plan: Plan, *, short: bool = False) -> list[TextLine]:
     everybody = len(plan.nodes)
     of_sets, own = _details(plan)
     if not short:
-        return labelled({"Details": _shared([*of_sets, *own], "", everybody)})
-    rows = [*_first(_shared(of_sets, "", everybody), MOST_DETAILS), *_first(by_kind(own, "", everybody), MOST_ROWS)]
+        return labelled({"Details": each_once([*of_sets, *own], "", everybody)})
+    rows = [*_first(each_once(of_sets, "", everybody), MOST_DETAILS), *_first(by_kind(own, "", everybody), MOST_ROWS)]
     return labelled({"Details": rows})
 
 
@@ -289,7 +302,7 @@ def _unnamed_first(found: dict[str, dict[str, None]], everybody: int) -> list[tu
     return sorted(found.items(), key=lambda each: len(each[1]) != everybody)
 
 
-def _shared(texts: Iterable[tuple[str, str]], style: str, everybody: int | None) -> list[Row]:
+def each_once(texts: Iterable[tuple[str, str]], style: str, everybody: int | None) -> list[Row]:
     """Return each text once, with the nodes that it is about unless these are so many as `everybody`."""
     return [
         [("" if len(names) == everybody else f"{fold(names)}  ", "bold"), (text, style)]
@@ -315,7 +328,7 @@ def _who(names: Collection[str], everybody: int | None) -> Part:
 def by_kind(
     texts: Texts, style: str, everybody: int | None, who: Callable[[Collection[str], int | None], Part] = _who
 ) -> list[Row]:
-    """As `_shared`, but of many texts that differ only in names and numbers, return the first. A rare one is never
+    """As `each_once`, but of many texts that differ only in names and numbers, return the first. A rare one is never
     left out."""
     kinds: dict[str, Texts] = {}
     for group in group_messages(texts):
@@ -386,12 +399,12 @@ def _many_disks(taking: list[NodePlan]) -> Row:
     ]
 
 
-def _quorum(glyph: Glyphs, plan: Plan, taking: list[NodePlan], *, refusals: bool) -> list[Row]:
+def _quorum(glyph: Glyphs, plan: Plan, taking: list[NodePlan]) -> list[Row]:
     """It is safe only if no node would be refused. The refusal of the whole plan stands in the place of the
     question."""
     rows: list[Row] = [[(note, "")] for note in plan.judged]
     if plan.refused or plan.verdict.refused:
-        return [*refused_rows(glyph, plan), *rows] if refusals else rows
+        return [*refused_rows(glyph, plan), *rows]
     return [[safe(glyph)], *rows] if rows or has_voter(taking) else []
 
 
@@ -407,7 +420,7 @@ def safe(glyph: Glyphs) -> Part:
 def left_out_rows(plan: Plan, *, whole: bool) -> list[Row]:
     """Return why nodes are left out. Many similar reasons are only counted, unless the `whole` list is wanted."""
     reasons = [(node.node, without_node(node.skipped, node.node)) for node in plan.nodes if node.skipped]
-    return _shared(reasons, "role-warning", None) if whole else by_kind(reasons, "role-warning", None)
+    return each_once(reasons, "role-warning", None) if whole else by_kind(reasons, "role-warning", None)
 
 
 def refused_rows(glyph: Glyphs, plan: Plan) -> list[Row]:

@@ -118,7 +118,7 @@ def test_the_guard_keeps_budgets_and_the_last_node_but_lets_a_dead_one_go(kube, 
 
     kube.sick.add("n3")
     until(lambda: "NotReady" in kube.rack.must("kubectl get nodes"), "NotReady")
-    assert "2 of 3 nodes ready; n3 (NotReady)" in plasmatui.ok("reboot n1 --plan")
+    assert "2 of 3 nodes ready; n3 (NotReady)" in plasmatui.ok("reboot n1 --steps")
     plasmatui.ok("drain n3 --yes")
 
     assert kube.cordoned() == ["n3"]

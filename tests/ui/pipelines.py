@@ -25,7 +25,7 @@ INSTALL = timed(
     ("Check the flake", Phase.BUILD, 4),
     ("Build the system", Phase.BUILD, 95),
     ("Power on", Phase.BOOT, 2),
-    ("Watch logs and console until the installer is up", Phase.BOOT, 190),
+    ("Wait until the installer is up", Phase.BOOT, 190),
     ("Check the disks", Phase.PREPARE, 2),
     ("Wipe and partition the disks", Phase.WIPE, 14),
     ("Copy the system, and install the boot loader", Phase.INSTALL, 130),

@@ -9,6 +9,7 @@ from typing import Any
 import click
 
 from plasmatui.cli.completion import complete_set
+from plasmatui.cli.help import ABOUT_SETS
 from plasmatui.cli.orders.options import OrderOptions, order_options, wiping_options
 from plasmatui.cli.orders.order import give_order
 from plasmatui.cli.orders.records import NodeJson, outcome_json
@@ -17,6 +18,33 @@ from plasmatui.cli.settings import Settings
 from plasmatui.client.orders import SET, made, name_of, parameters
 from plasmatui.model.order import BaseOrder
 from plasmatui.model.orders import ORDERS
+
+_COMMON = ("plan", "yes", "confirm", "as_json", "help")
+
+
+class _OrderCommand(click.Command):
+    """Its help has an example, and the options in groups."""
+
+    def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        arguments = [each for each in self.params if isinstance(each, click.Argument)]
+        words = ("node04" if each.name == SET else each.human_readable_name for each in arguments)
+        with formatter.section("Example"):
+            formatter.write_text(" ".join((ctx.command_path, *words, "--plan")))
+            formatter.write_text(ABOUT_SETS)
+        common, own, others = [], [], []
+        for option in self.get_params(ctx):
+            if (record := option.get_help_record(ctx)) is None:
+                continue
+            if option.name in _COMMON:
+                common.append(record)
+            elif option.name in OrderOptions.__dataclass_fields__:
+                others.append(record)
+            else:
+                own.append(record)
+        for title, records in (("Options", common), ("Options of this command", own), ("More options", others)):
+            if records:
+                with formatter.section(title):
+                    formatter.write_dl(records)
 
 
 def order_command(
@@ -57,7 +85,7 @@ def order_command(
     wipes = declared.level == 3
     summary, _, details = (about or inspect.getdoc(kind) or "").partition("\n\n")
     summary = f"{summary} {declared.loss}".rstrip()
-    command = click.command(words, help=f"{summary}\n\n{details}".rstrip())(
+    command = click.command(words, cls=_OrderCommand, help=f"{summary}\n\n{details}".rstrip())(
         (wiping_options if wipes else order_options)(give)
     )
     command.params[:0] = [each for each in (*before, place, *options) if each.name not in fixed]

@@ -23,14 +23,14 @@ from plasmatui.model.operation import (
 from plasmatui.model.system import Disk
 from plasmatui.report import plan as report
 from plasmatui.report.brief import brief_lines, warning_rows
-from plasmatui.report.decision import decision_lines, detail_lines, labelled
+from plasmatui.report.decision import detail_lines, further_lines, labelled
 from plasmatui.report.glyphs import PLAIN
 from plasmatui.report.lines import TextLine, text_line
 
 SCREEN = 40
 """Lines up to which a plan is printed whole."""
 FEW_NODES = 4
-"""Nodes up to which a shortened plan lacks only its steps."""
+"""Nodes up to which a shortened plan lists all that changes."""
 
 
 def print_plan(plan: Plan, options: OrderOptions) -> None:
@@ -108,22 +108,20 @@ def _disk_json(disk: Disk) -> dict[str, Any]:
 
 
 def plan_lines(plan: Plan, *, steps: bool = False) -> list[TextLine]:
-    """Return the lines of the screen's dialog, the details, and the steps. Unless `steps` asks for all of it, a plan
-    that would fill more than a screen is shortened."""
-    whole = _lines(plan, [*_facts(plan, short=False), *report.whole_steps(plan)])
+    """Return the lines of the screen's dialog, what they do not say, and the steps. Unless `steps` asks for all of it, a
+    plan that would fill more than a screen has only these lines and what changes."""
+    body = [*further_lines(plan, whole=True), *_targets(plan), *detail_lines(plan), *report.whole_steps(plan)]
+    whole = _lines(plan, brief_lines(PLAIN, plan, whole=True), body)
     if steps or len(whole) <= SCREEN or not report.targets(plan):
         return whole
+    has_many = len(report.targets(plan)) > FEW_NODES
+    body = [*further_lines(plan, whole=False), *([] if has_many else _targets(plan)), *detail_lines(plan, short=has_many)]
     more = text_line(("To see all details, and the steps with their commands, add --steps.", "role-muted"))
-    return _lines(plan, [*_facts(plan, short=len(report.targets(plan)) > FEW_NODES), more])
+    return _lines(plan, brief_lines(PLAIN, plan, every_disk=True, every_reason=True), [*body, more])
 
 
-def _facts(plan: Plan, *, short: bool) -> list[TextLine]:
-    targets = [] if short else _targets(plan)
-    return [*decision_lines(PLAIN, plan, refusals=False, short=short), *targets, *detail_lines(plan, short=short)]
-
-
-def _lines(plan: Plan, body: list[TextLine]) -> list[TextLine]:
-    lines = [*brief_lines(PLAIN, plan, every_reason=True), *_refusals(plan)]
+def _lines(plan: Plan, summary: list[TextLine], body: list[TextLine]) -> list[TextLine]:
+    lines = [*summary, *_refusals(plan)]
     lines += [text_line(), text_line((clean(plan.cli), "")), *body, *report.inventory_changes(plan)]
     if not report.targets(plan):
         lines.append(text_line((f"nothing to do: {_left_out(plan)}", "")))

@@ -138,7 +138,7 @@ def watch_steps(node: str) -> tuple[Step, ...]:
 
 
 def _watch_step(id_: str, goal: str, retries: int = 0) -> Step:
-    text = f"Watch logs and console until the {goal} is up"
+    text = f"Wait until the {goal} is up"
     return Step(id_, text, "boot watch", BOOT_LIMIT, retries=retries)
 
 

@@ -216,8 +216,7 @@ class Confirm(Dialog[Answer]):
         accept.display = level < 3 and open_
         accept.update(clean_line(f"[ y: {yes} ]", 80))
         self.query_one("#cancel", Choice).update(f"[ esc: {no or self.escape_word} ]")
-        asked: list[Part] = [('To go ahead, type "', ""), (phrase, "bold role-error"), ('" and press enter:', "")]
-        self.phrase_line.say(asked, [("shift+tab: options ", "role-muted")])
+        self.ask_for_phrase()
         self.verdict.say(self._verdict())
         if self.phrase_input.display and not self._left_field:
             self.set_focus(self.phrase_input)
@@ -239,6 +238,14 @@ class Confirm(Dialog[Answer]):
         if self.to_choose() is not None:
             event.stop()
             await self.pressed(event.key)
+
+    def ask_for_phrase(self) -> None:
+        asked: list[Part] = [('To go ahead, type "', ""), (self.phrase, "bold role-error"), ('" and press enter:', "")]
+        self.phrase_line.say(asked, [("shift+tab: change options ", "role-muted")] if self.shows_options() else [])
+
+    def shows_options(self) -> bool:
+        """Whether options are in sight, whose letters the field of the phrase would take."""
+        return False
 
     def _verdict(self) -> list[Part]:
         if self.blocked:

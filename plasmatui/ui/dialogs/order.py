@@ -259,6 +259,7 @@ class OrderDialog(Confirm[Outcome]):
             self.body.begin(follow=False)
             self.body.set_lines(self._plan_lines(self.plan))
             self._offer_steps(self.plan)
+            self.ask_for_phrase()
             return True
         if key == SAME and self.plan is not None:
             self.copy_command(self.plan.cli)
@@ -409,11 +410,15 @@ class OrderDialog(Confirm[Outcome]):
         hidden: Part = ("  (hidden by the filter)" if name in self.hidden_marks else "", "role-warning")
         return [self.now(name), hidden]
 
+    def _has_options(self) -> bool:
+        return bool(self.kinds() or self.options() or self._paces())
+
+    def shows_options(self) -> bool:
+        return self._page == DETAILS and self._has_options()
+
     def _pages(self, plan: Plan) -> list[str]:
         count = max((len(node.steps) for node in plan.nodes), default=0)
-        # While a phrase is typed, the letters of the options need shift+tab, and the line above says so.
-        has_options = plan.confirm < 3 and bool(self.kinds() or self.options() or self._paces())
-        options = " and options" if has_options and self.app.size.width >= ROOMY else ""
+        options = " and options" if self._has_options() and self.app.size.width >= ROOMY else ""
         return ["summary", f"details{options}", *([f"{count} step{'s' * (count != 1)}"] if count else [])]
 
     def _offer_steps(self, plan: Plan) -> None:

@@ -186,7 +186,7 @@ def _found(query: str) -> tuple[str, list[TextLine]]:
         section = hit.section
         parts = ((" ", ""), (section.heading, "underline role-busy"), (f"  {section.page.name}", "role-muted"))
         lines.append(text_line(*parts, key=f"{number} {section.page.name}#{section.anchor}", cut=True))
-        lines.append(text_line((f"   {hit.line}", "role-muted"), cut=True))
+        lines.append(text_line((f"   {hit.excerpt}", "role-muted"), cut=True))
     if not hits:
         lines.append(text_line((" No section has these words. Press / to try others.", "")))
     elif len(hits) > MOST_HITS:
