@@ -52,11 +52,12 @@ def ended(work: Callable[[], object]) -> int:
         sys.stdout.flush()
     except click.exceptions.Exit as stop:
         return stop.exit_code
-    except click.ClickException as error:
-        if isinstance(error, click.MissingParameter):
-            from plasmatui.cli.set_examples import add_example
+    except click.MissingParameter as error:
+        from plasmatui.cli.set_examples import with_examples
 
-            add_example(error)
+        with_examples(error).show()
+        return USAGE
+    except click.ClickException as error:
         error.show()
         return USAGE
     except (click.Abort, KeyboardInterrupt):

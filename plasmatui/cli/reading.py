@@ -119,7 +119,5 @@ def _search_results(query: str, width: int) -> str:
     lines = []
     for hit in hits:
         lines.append(painted([(_command_for(hit.section), "bold")]))
-        lines += textwrap.wrap(
-            hit.excerpt, width, initial_indent="    ", subsequent_indent="    ", max_lines=2
-        )
+        lines += textwrap.wrap(hit.excerpt, width, initial_indent="    ", subsequent_indent="    ", max_lines=2)
     return "\n".join(lines)

@@ -13,19 +13,26 @@ from plasmatui.cli.sets import ALL, fold
 _ANY_NAMES = ("node01", "node02", "node03")
 
 
-def add_example(error: click.MissingParameter) -> None:
-    """If it is nodes that are missing, add examples with the names of the inventory."""
+def with_examples(error: click.MissingParameter) -> click.MissingParameter:
+    """Return the error with examples that have the names of the inventory, if it is nodes that are missing."""
     context, missing = error.ctx, error.param
     if context is None or not isinstance(missing, click.Argument) or missing.name not in ("node_set", "node"):
-        return
+        return error
     nodes = inventory_nodes(context)
     names = [node.name for node in nodes[:3]] or _ANY_NAMES
     sets = [names[0]]
     if missing.name == "node_set":
         sets += [fold(names), ALL]
-    arguments = [each for each in context.command.params if isinstance(each, click.Argument)]
-    lines = []
-    for node_set in dict.fromkeys(sets):
-        words = (shlex.quote(node_set) if each is missing else each.human_readable_name for each in arguments if each.required)
-        lines.append(pasteable(" ".join((context.command_path, *words))))
-    error.message = "\n  ".join(("For example:", *lines))
+    lines = [pasteable(example_line(context, missing, node_set)) for node_set in dict.fromkeys(sets)]
+    return click.MissingParameter("\n  ".join(("For example:", *lines)), context, missing)
+
+
+def example_line(context: click.Context, nodes: click.Parameter, node_set: str) -> str:
+    """Return a command with these nodes. Its other arguments get their first choice, or stay placeholders."""
+    words = [context.command_path]
+    for each in context.command.params:
+        if each is nodes:
+            words.append(shlex.quote(node_set))
+        elif isinstance(each, click.Argument) and each.required:
+            words.append(each.human_readable_name.partition("|")[0])
+    return " ".join(words)

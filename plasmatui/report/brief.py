@@ -46,12 +46,17 @@ _NAMES = 60
 
 
 def brief_lines(
-    glyph: Glyphs, plan: Plan, *, every_disk: bool = False, every_reason: bool = False, node_notes: bool = True, whole: bool = False
+    glyph: Glyphs,
+    plan: Plan,
+    *,
+    every_disk: bool = False,
+    every_reason: bool = False,
+    node_notes: bool = True,
+    whole: bool = False,
 ) -> list[TextLine]:
     """Return the lines. Their number does not grow with that of the nodes, unless `every_disk` is named, or
     `every_reason` for which a node is left out. Without `node_notes`, the caller offers these elsewhere.
-    `whole`: no node and no part of a sentence is left out."""
-    every_disk, every_reason = every_disk or whole, every_reason or whole
+    `whole`: the other lines leave out no node and no part of a sentence."""
     taking = [node for node in plan.nodes if not node.skipped]
     flake = flake_of(plan.order)
     rows: list[Row] = [

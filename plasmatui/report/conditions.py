@@ -237,10 +237,15 @@ def _resting(state: NodeState) -> Condition:
     if state.in_rescue:
         return Condition.RESCUE
     if state.health is Health.OK:
-        return Condition.HEALTHY
+        return Condition.ON if is_unread(state) else Condition.HEALTHY
     if state.power.value is Power.UNKNOWN:
         return Condition.UNKNOWN
     return Condition.READY if state.runs_installer else Condition.ON
+
+
+def is_unread(state: NodeState) -> bool:
+    """Whether a node was found running, and no login has read it yet. Its services say nothing of its disks."""
+    return state.lifecycle is Lifecycle.ENROLLED and state.facts.system is None
 
 
 def runs_installer(state: NodeState) -> bool:

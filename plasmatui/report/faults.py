@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from plasmatui import units
-from plasmatui.model.health import DISK_FULL, LOGIN_LOST, NODE_DOWN, PART_SILENCED, POWER_LOST
+from plasmatui.model.health import DISK_FULL, LOGIN_LOST, NODE_DOWN, PART_SILENCED, POWER_LOST, kind_of
 from plasmatui.model.judgement import FRESH, Fault, judge
 from plasmatui.model.node import Finding, NodeState
 from plasmatui.model.parts import Part, PartKind, Verdict
@@ -96,6 +96,13 @@ def fault_words(state: NodeState, faults: Sequence[Fault]) -> str:
         return f"{clean_line(name)} {how}{more}"
     if finding.id in _OF_SERVICES and finding.subjects:
         return _service_words(state, finding)
+    if names := [
+        each.part.name
+        for each in faults
+        if each.finding.id == finding.id and each.part and each.part.kind is PartKind.UNIT
+    ]:
+        more = f" +{len(names) - 1}" if names[1:] else ""
+        return f"{clean_line(names[0], 60)} failed{more}"
     return words_of(finding.id)
 
 
@@ -108,6 +115,21 @@ def _service_words(state: NodeState, finding: Finding) -> str:
     if facts is not None and facts.ready is False:
         return f"{service} not ready"
     return f"{service} {how}"
+
+
+def own_detail(fault: Fault) -> str:
+    """Return what `fault_words` leaves out of this very fault, "" if there is only the definition of its kind."""
+    finding, part = fault.finding, fault.part
+    if part is not None:
+        reading = "" if part.kind is PartKind.UNIT else "; ".join(fault.evidence)
+        subject, _, rest = reading.partition(": ")
+        return rest if rest and subject.startswith(part.name) else reading
+    kind = kind_of(finding.id)
+    if kind is None or kind.cause != finding.cause:
+        return finding.cause
+    if not fault.evidence or fault.verdict is Verdict.DOWN:
+        return ""
+    return gist(fault.evidence[0])[1] if fault.verdict is Verdict.FAILED else fault.evidence[0]
 
 
 def fault_detail(fault: Fault, now: float) -> str:

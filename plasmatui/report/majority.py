@@ -2,23 +2,41 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
 from msgspec.structs import replace
 
+from plasmatui.model.failed import FailedOperation
 from plasmatui.model.health import GroupState
 from plasmatui.model.judgement import is_up, judge
 from plasmatui.model.node import NodeState
+from plasmatui.model.operation import OperationRecord
 from plasmatui.model.parts import Verdict
 from plasmatui.model.words import Power
 from plasmatui.report.faults import fault_words, faults_to_show, words_of
 from plasmatui.report.lines import TextLine, text_line
-from plasmatui.report.problems import Problem, Source
+from plasmatui.report.problems import Problem, Source, problems
 
 QUORUM_LOST: Final = "quorum-lost"
 EFFECTS: Final = frozenset((QUORUM_LOST, "quorum-at-risk", "service-unhealthy"))
 """What a voter reports because the majority is lost, although nothing is wrong with its machine."""
+
+
+def site_problems(
+    states: Mapping[str, NodeState],
+    groups: Sequence[GroupState],
+    running: Iterable[OperationRecord],
+    failed: Sequence[FailedOperation],
+    notices: Iterable[str],
+    now: float,
+) -> list[Problem]:
+    """Return `problems`, with a lost majority in place of its causes and effects."""
+    majority = lost_majority(states, groups)
+    if majority is None:
+        return problems(states, groups, running, failed, notices, now)
+    others = {**states, **{name: without_outage(states[name]) for name in majority.nodes}}
+    return [majority, *problems(others, (), running, failed, notices, now)]
 
 
 def lost_majority(states: Mapping[str, NodeState], groups: Sequence[GroupState]) -> Problem | None:

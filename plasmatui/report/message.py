@@ -12,12 +12,15 @@ from typing import Final, NamedTuple
 
 from plasmatui import units
 from plasmatui.inventory.ranges import fold
+from plasmatui.model.health import kind_of
 from plasmatui.model.judgement import Fault
 from plasmatui.model.messages import group_messages
 from plasmatui.model.next_step import NextStep
-from plasmatui.model.parts import Verdict
+from plasmatui.model.node import NodeState
 from plasmatui.report.advice import step_text
+from plasmatui.report.faults import fault_words, serials_of
 from plasmatui.report.next_steps import Situation, merged
+from plasmatui.report.problems import urgency
 from plasmatui.text import clean_line
 
 MAX_EVIDENCE: Final = 10
@@ -62,16 +65,17 @@ def _wrapped(line: str) -> str:
 
 def problem_lines(faults: Mapping[Subject, Fault], now: float, situation: Situation | None = None) -> Iterator[str]:
     """Yield a paragraph for each kind of fault, the worst first. With a `situation`, each has its next step."""
-    alike: dict[tuple[int, str, int, str], list[Subject]] = {}
+    alike: dict[tuple[tuple[bool, int, int], str, int, str], list[Subject]] = {}
     for subject, fault in faults.items():
-        urgency = tuple(Verdict).index(fault.verdict)
-        alike.setdefault((urgency, subject.id, subject.operation, fault.finding.remedy), []).append(subject)
+        alike.setdefault(
+            (urgency(fault.finding, fault.verdict), subject.id, subject.operation, fault.finding.remedy), []
+        ).append(subject)
     for (_, id_, operation, remedy), subjects in sorted(alike.items()):
         nodes = fold({subject.node for subject in subjects if subject.node})
         title = f"operation {operation} {id_}" if operation else id_
         yield ""
         yield f"PROBLEM {nodes or 'cluster'}: {title}"
-        yield f"  {faults[subjects[0]].finding.cause}"
+        yield from _facts({subject: faults[subject] for subject in subjects})
         lines = dict.fromkeys((each.node, line) for each in subjects for line in _evidence(faults[each], now))
         groups = group_messages(lines, addresses=True)
         for group in groups[:MAX_EVIDENCE]:
@@ -82,6 +86,22 @@ def problem_lines(faults: Mapping[Subject, Fault], now: float, situation: Situat
         if situation is not None:
             yield from (f"  Next: {step_text(step)}" for step in _next_steps(subjects, situation)[:MAX_STEPS])
         yield f"  More: `plasmatui ops show {operation}`" if operation else f"  More: `plasmatui explain {id_}`"
+
+
+def _facts(faults: Mapping[Subject, Fault]) -> Iterator[str]:
+    """Yield what is wrong in the words of the screen's list, and a cause that is more than a definition."""
+    subject, first = next(iter(faults.items()))
+    if not subject.operation:
+        by_node: dict[str, list[Fault]] = {}
+        for each, fault in faults.items():
+            by_node.setdefault(each.node, []).append(fault)
+        facts = (
+            (node, f"{fault_words(NodeState(node), own)} {serials_of(own)}".rstrip()) for node, own in by_node.items()
+        )
+        yield from (f"  {fold(group.nodes)}: {group.text}" for group in group_messages(facts)[:MAX_EVIDENCE])
+    kind = kind_of(first.finding.id)
+    if subject.operation or kind is None or kind.cause != first.finding.cause:
+        yield f"  {first.finding.cause}"
 
 
 def _next_steps(subjects: list[Subject], situation: Situation) -> list[NextStep]:

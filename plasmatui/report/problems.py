@@ -13,16 +13,25 @@ from msgspec.structs import replace
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.failed import FailedOperation
 from plasmatui.model.health import GroupState
-from plasmatui.model.judgement import judge
+from plasmatui.model.judgement import Fault, judge
 from plasmatui.model.messages import group_messages
+from plasmatui.model.next_step import ByHand
 from plasmatui.model.node import BmcState, ConsoleState, Finding, NodeState
 from plasmatui.model.operation import NodeRecord, OperationRecord
-from plasmatui.model.parts import Verdict
+from plasmatui.model.parts import PartKind, Verdict
 from plasmatui.model.step import Phase
-from plasmatui.model.words import Health, OperationState, Severity
+from plasmatui.model.words import Health, OperationState, Severity, without_node
 from plasmatui.report import glyphs
 from plasmatui.report.conditions import OF_VERDICT, Condition, colour_of, sign_of
-from plasmatui.report.faults import by_finding, fault_words, faults_to_show, remarks_of, serials_of, words_of
+from plasmatui.report.faults import (
+    by_finding,
+    fault_words,
+    faults_to_show,
+    own_detail,
+    remarks_of,
+    serials_of,
+    words_of,
+)
 from plasmatui.report.finding import of_node
 from plasmatui.report.operation import (
     asks,
@@ -60,6 +69,7 @@ class Problem(msgspec.Struct, frozen=True):
         scope: for a failed operation, how far it got: "at node07, which went back; 8 not begun".
         verdict: what it means for its nodes; None if it is no fault of nodes.
         serials: of the parts that it is about.
+        detail: what was seen, beyond its `fact`. It is never the definition of its kind, which `explain` has.
     """
 
     key: str
@@ -72,6 +82,12 @@ class Problem(msgspec.Struct, frozen=True):
     scope: str = ""
     verdict: Verdict | None = None
     serials: str = ""
+    detail: str = ""
+
+    @property
+    def fact(self) -> str:
+        """What is wrong with its subject: `backup.service failed`. Every list of problems has these words."""
+        return " ".join(filter(None, (self.state, self.scope or self.serials))) or self.finding.cause
 
     @property
     def condition(self) -> Condition | None:
@@ -84,6 +100,9 @@ class Problem(msgspec.Struct, frozen=True):
         """Return its sign and its style."""
         if self.condition is not None:
             return sign_of(self.condition, glyph), colour_of(self.condition)
+        if self.finding.severity is Severity.WARNING:
+            condition = Condition.HELD if self.source is Source.HELD else Condition.WARNING
+            return sign_of(condition, glyph), colour_of(condition)
         sign, role = glyphs.SEVERITY[self.finding.severity]
         return glyph[sign], f"role-{role}"
 
@@ -102,36 +121,41 @@ def problems(
         *(problem for each in reversed(failed) for problem in _of_failed(each, states)),
         *(problem for record in running for problem in _of_running(record, states, now)),
         *of_nodes,
-        *(() if any(each.finding.id in _QUORUM_FINDINGS for each in of_nodes) else _of_groups(groups)),
+        *(() if any(each.finding.id in _QUORUM_FINDINGS for each in of_nodes) else _of_groups(groups, states)),
         *(
             Problem(text, Source.NOTICE, "notice", "", Finding("notice", Severity.WARNING, text, "", 0.0))
             for text in notices
         ),
     ]
-    return sorted(found, key=_urgency)
+    return sorted(found, key=lambda each: urgency(each.finding, each.verdict or Verdict.FAILED))
 
 
-def _urgency(problem: Problem) -> tuple[bool, int, int]:
+def urgency(finding: Finding, verdict: Verdict) -> tuple[bool, int, int]:
     """A cluster without quorum comes before the machines that are down, and these before all other errors."""
-    verdict = problem.verdict or Verdict.FAILED
-    return problem.finding.id != "quorum-lost", -glyphs.rank(problem.finding.severity), tuple(Verdict).index(verdict)
+    return finding.id != "quorum-lost", -glyphs.rank(finding.severity), tuple(Verdict).index(verdict)
+
+
+def is_only_definition(step: ByHand, finding: Finding) -> bool:
+    """Whether a step by hand says no more than this finding's fact: it names its parts, or ends with its cause."""
+    if step.parts:
+        return any(part.name in step.parts for part in finding.subjects)
+    return step.what.endswith(finding.cause)
 
 
 def _of_node(state: NodeState) -> Iterator[Problem]:
-    def problem(finding: Finding, words: str, verdict: Verdict, serials: str = "") -> Problem:
-        key = f"{state.name} {finding.id}"
-        return Problem(key, Source.NODE, state.name, words, finding, (state.name,), verdict=verdict, serials=serials)
+    def problem(finding: Finding, words: str, fault: Fault, serials: str = "") -> Problem:
+        key, name, detail = f"{state.name} {finding.id}", state.name, without_node(own_detail(fault), state.name)
+        return Problem(
+            key, Source.NODE, name, words, finding, (name,), verdict=fault.verdict, serials=serials, detail=detail
+        )
 
     for faults in by_finding(faults_to_show(state)):
         worst = faults[0]
-        # Nodes with different services are still one problem, and nodes with different parts are not.
-        is_of_machine = worst.verdict in (Verdict.DOWN, Verdict.NEEDS_PART)
-        words = fault_words(state, faults) if is_of_machine else words_of(worst.finding.id)
-        yield problem(replace(worst.finding, since=worst.since), words, worst.verdict, serials_of(faults))
+        yield problem(replace(worst.finding, since=worst.since), fault_words(state, faults), worst, serials_of(faults))
     # Beside a failure, a remark is one of its consequences, such as the panic after a missing initrd.
     for finding in remarks_of(state):
         if finding.severity is not Severity.INFO or judge(state).verdict is not Verdict.FAILED:
-            yield problem(finding, words_of(finding.id), Verdict.WELL)
+            yield problem(finding, words_of(finding.id), Fault(Verdict.WELL, finding, finding.evidence))
 
 
 @lru_cache(maxsize=8192)
@@ -146,7 +170,9 @@ def _of_nodes(states: Iterable[NodeState]) -> list[Problem]:
     kinds: dict[tuple[object, ...], dict[str, Problem]] = {}
     for state in sorted((each for each in states if each.findings), key=lambda each: each.name):
         for own in _of_findings(state.name, state.findings, state.bmc.finding, state.console.finding):
-            kind = (own.finding.id, own.finding.severity, own.verdict, own.state, own.serials)
+            # Nodes with different services are still one problem, and nodes with different parts or units are not.
+            is_of_services = any(part.kind is PartKind.SERVICE for part in own.finding.subjects)
+            kind = (own.finding.id, own.finding.severity, own.verdict, "" if is_of_services else own.state, own.serials)
             kinds.setdefault(kind, {})[state.name] = own
     found = []
     for alike in kinds.values():
@@ -157,21 +183,31 @@ def _of_nodes(states: Iterable[NodeState]) -> list[Problem]:
             evidence = tuple(dict.fromkeys(line for name in names for line in alike[name].finding.evidence))
             subjects = tuple(part for name in names for part in alike[name].finding.subjects)
             finding = replace(of_node(first.finding, where), cause=group.text, evidence=evidence, subjects=subjects)
-            found.append(replace(first, subject=where, finding=finding, nodes=names))
+            state_words = (
+                first.state if all(alike[name].state == first.state for name in names) else words_of(finding.id)
+            )
+            detail = first.detail if all(alike[name].detail == first.detail for name in names) else ""
+            found.append(replace(first, subject=where, state=state_words, finding=finding, nodes=names, detail=detail))
     return found
 
 
-def _of_groups(groups: Iterable[GroupState]) -> Iterator[Problem]:
-    """Nodes have no finding for this while the missing voter is drained, or an operation works on it."""
+def _of_groups(groups: Iterable[GroupState], states: Mapping[str, NodeState]) -> Iterator[Problem]:
+    """Return what no node has a finding for. That a voter is away on purpose is no problem while its group works."""
     for group in groups:
         if not (group.lost or group.at_risk):
             continue
         missing = tuple(each.node or each.id for each in group.members if each.voter and not each.healthy)
+        if not group.lost and missing and all(name in states and is_away_on_purpose(states[name]) for name in missing):
+            continue
         cause = f"{group.healthy} of {group.voters} voters are healthy, and quorum needs {group.needed}."
         remedy = f"Bring {fold(missing)} back before another voter goes down." if missing else group.message
         id_, severity = ("quorum-lost", Severity.ERROR) if group.lost else ("quorum-at-risk", Severity.WARNING)
         finding = Finding(id_, severity, cause, remedy, group.since)
-        yield Problem(f"group {group.name}", Source.GROUP, group.name, words_of(id_), finding)
+        yield Problem(f"group {group.name}", Source.GROUP, group.name, words_of(id_), finding, detail=cause)
+
+
+def is_away_on_purpose(state: NodeState) -> bool:
+    return state.is_drained or bool(state.operation)
 
 
 def _has_finding(row: NodeRecord, states: Mapping[str, NodeState]) -> bool:
@@ -195,15 +231,17 @@ def _of_failed(failure: FailedOperation, states: Mapping[str, NodeState]) -> Ite
     names = tuple(row.node for row in rows)
     back = ", which rolled back" if set(names) <= set(failure.went_back) else ""
     left = f"; {len(failure.not_begun)} not begun" if failure.not_begun else ""
+    finding = finding_of(rows, failure.number, failure.end)
     yield Problem(
         f"operation {failure.number}",
         Source.FAILED,
         f"{failure.words} {failure.number}" if " " not in failure.words else f"{failure.words} ({failure.number})",
         "stopped" if left else "failed",
-        finding_of(rows, failure.number, failure.end),
+        finding,
         names,
         failure.number,
         f"{'at' if left else 'on'} {_briefly(names)}{back}{left}",
+        detail=finding.cause,
     )
 
 
@@ -212,7 +250,9 @@ def _of_running(record: OperationRecord, states: Mapping[str, NodeState], now: f
 
     def problem(source: Source, state: str, rows: Sequence[NodeRecord], finding: Finding) -> Problem:
         names = tuple(row.node for row in rows)
-        return Problem(f"{state} {number}", source, fold(names) or words, state, finding, names, number)
+        return Problem(
+            f"{state} {number}", source, fold(names) or words, state, finding, names, number, detail=finding.cause
+        )
 
     rows = [row for row in record.nodes if row.node in states]
     if failed := [row for row in rows if row.state is OperationState.FAILED and not _has_finding(row, states)]:

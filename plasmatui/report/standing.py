@@ -246,6 +246,8 @@ def _quiet(condition: Condition, state: NodeState, glyph: Glyphs, now: float, *,
     elif condition is Condition.UNKNOWN:
         word, style = "no BMC" if state.bmc.status is BmcStatus.NONE else f"BMC {state.bmc.status}", "role-unknown"
         detail = Cell(clean_line(state.bmc.message, 240))
+    elif condition is Condition.ON and state.health is Health.OK:
+        word, detail = "on, health unknown", cell("Its services answer, but no login has read its system yet.", "muted")
     elif condition is Condition.READY:
         word = "ready to install"
     elif condition is Condition.OFF:

@@ -13,9 +13,9 @@ from textual.dom import DOMNode
 from plasmatui.model.words import Role
 from plasmatui.report.conditions import Condition, Work
 from plasmatui.report.glyphs import Glyphs
-from plasmatui.report.majority import lost_majority, without_outage
+from plasmatui.report.majority import site_problems
 from plasmatui.report.next_steps import Situation
-from plasmatui.report.problems import Problem, problems
+from plasmatui.report.problems import Problem
 from plasmatui.ui import themes
 from plasmatui.ui.commands.action import Action
 from plasmatui.ui.commands.keymap import Keymap
@@ -48,6 +48,8 @@ class Context(Struct, eq=False):
     current: str = ""
     left_out: tuple[str, ...] = ()
     """The nodes that the last confirmed plan left out."""
+    meant: frozenset[str] = frozenset()
+    """The selection for which the key of the next step has opened a dialog. The step may take other nodes."""
     started: int = 0
     """Number of the last operation that this screen began."""
     order: tuple[str, ...] = ()
@@ -80,14 +82,7 @@ class Context(Struct, eq=False):
         """Return everything that is wrong, the most severe first."""
         store = self.store
         if self._problems[0] != store.changes:
-            states, groups = store.states, store.groups
-            majority = lost_majority(states, groups)
-            if majority is not None:
-                states = states | {name: without_outage(states[name]) for name in majority.nodes}
-                groups = ()
-            found = problems(states, groups, store.running, store.failed, store.notices, self.clock())
-            if majority is not None:
-                found.insert(0, majority)
+            found = site_problems(store.states, store.groups, store.running, store.failed, store.notices, self.clock())
             self._problems = (store.changes, found)
         return self._problems[1]
 

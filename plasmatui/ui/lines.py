@@ -256,7 +256,7 @@ class LinesPane(ScrollView, can_focus=True):
         if new == self._lines:
             return
         at_end = self._follow and self._at_end
-        self._lines = new
+        before, self._lines = self._lines, new
         widest = max((cell_len(line.plain) for line in new), default=0)
         self._resize_content(Size(widest, len(new)))
         if self._cursor and not any(line.key == self._cursor for line in new):
@@ -264,7 +264,12 @@ class LinesPane(ScrollView, can_focus=True):
         if at_end:
             self.scroll_end(animate=False, force=True, immediate=True)  # else a frame shows the old position first
             self.scroll_end(animate=False, force=True)  # where a layout has yet to find the end
-        self.refresh()  # `Frames` sends only the cells that differ
+        if at_end or len(before) != len(new):
+            self.refresh()  # `Frames` sends only the cells that differ
+            return
+        for place, (old, line) in enumerate(zip(before, new, strict=True)):
+            if old != line:
+                self.refresh_line(place)
 
     def _resize_content(self, new: Size) -> None:
         """Move the scrollbars, as Textual does after a layout. It lays out again only if one comes or goes, or if the

@@ -48,6 +48,8 @@ ROWS, COLUMNS = 60, 200
 KNOWN_LIMIT = 180.0
 SETTLE = 15.0
 MEASURED = 20.0
+SLOW_KEY_GOAL = 5.0
+"""Times the plain app's 99th percentile."""
 BRACKET = b"m[\x1b["
 """The left one around the cursor. It has its own style, as no bracket of a console has."""
 KEY_GOAL = 50.0
@@ -239,7 +241,9 @@ def _tell(report: Report, what: str, load: Load, cockpit: Cockpit, **goals: floa
     for share in (0.5, 0.99):
         name = f"{what}: key to paint p{share * 100:g}"
         beside = percentile(load.plain, share)
-        report.add(Figure(name, percentile(load.keys, share), "ms", beside, "plain app", KEY_GOAL))
+        is_tail = share > 0.5
+        goal = SLOW_KEY_GOAL if is_tail else KEY_GOAL
+        report.add(Figure(name, percentile(load.keys, share), "ms", beside, "plain app", goal, of_ratio=is_tail))
         report.add(Figure(f"{name}, CPU of the screen", percentile(load.work, share), "ms"))
 
 

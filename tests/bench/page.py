@@ -1,7 +1,7 @@
 """Run the benches of the page `performance`, and write their rows anew: `python -m tests.bench.page [BENCH ...]`.
 
 The page is written after each bench. The rows of benches that were not chosen, or that failed, stay as they are. Each
-bench has its peers from its own run, and names the load under which it began.
+bench has its peers from its own run, and names its version and the load under which it began.
 """
 
 from __future__ import annotations
@@ -16,12 +16,13 @@ import traceback
 from functools import partial
 from pathlib import Path
 
+from plasmatui import __version__
 from tests.bench import cockpit, consoles, replay
 from tests.bench.__main__ import BENCHES, cancel_on_signals
 from tests.bench.report import Figure, Report
 
 PAGE = Path(__file__).parents[2] / "docs/reference/performance.md"
-HEAD = "| Bench (load) | Measured | plasmatui | Beside it | Ratio |\n|---|---|---|---|---|\n"
+HEAD = "| Bench (version, load) | Measured | plasmatui | Beside it | Ratio |\n|---|---|---|---|---|\n"
 COCKPIT = "cockpit of 1000 nodes"
 
 ROWS = {
@@ -53,9 +54,11 @@ ROWS = {
         f"{COCKPIT}, at rest: engine": "at rest: engine's CPU",
         f"{COCKPIT}, at rest: engine's memory": "at rest: engine's memory",
         f"{COCKPIT}, at rest: key to paint p50": "at rest: key to paint",
+        f"{COCKPIT}, at rest: key to paint p99": "at rest: key to paint, 99th percentile",
         f"{COCKPIT}, 200 boot at once: engine": "200 boot: engine's CPU",
         f"{COCKPIT}, 200 boot at once: engine's memory": "200 boot: engine's memory",
         f"{COCKPIT}, 200 boot at once: key to paint p50": "200 boot: key to paint",
+        f"{COCKPIT}, 200 boot at once: key to paint p99": "200 boot: key to paint, 99th percentile",
     },
     "unattended": {
         "watching 1000 nodes: engine": "1000 nodes on, and watched: engine's CPU",
@@ -116,7 +119,7 @@ def rows_of(bench: str, figures: dict[str, Figure], load: float) -> str:
     for name, words in ROWS[bench].items():
         if (figure := figures.get(name)) is None:
             raise ValueError(f"{bench}: not measured: {name}")
-        first = "" if lines else f" `{bench}` ({load:.1f})"
+        first = "" if lines else f" `{bench}` ({__version__}, {load:.1f})"
         peer = "| |"
         if figure.ratio:
             ratio = float(f"{figure.ratio:.2g}")
@@ -131,8 +134,8 @@ def with_rows(page: str, bench: str, rows: str) -> str:
     table = re.match(r"(?:\|.*\n)*", rest)[0]
     kept = {found[1]: found[0] for found in re.finditer(r"(?m)^\| `([\w-]+)`.*\n(?:\| \|.*\n)*", table)}
     kept[bench] = rows
-    machine = f"On {os.cpu_count()} cores with Python {platform.python_version()}."
-    before = re.sub(r"On \d+ cores with Python [\d.]+\.", machine, before)
+    machine = f"on {os.cpu_count()} cores with Python {platform.python_version()}."
+    before = re.sub(r"on \d+ cores with Python [\d.]+\.", machine, before)
     return before + head + "".join(kept.get(each, "") for each in ROWS) + rest.removeprefix(table)
 
 

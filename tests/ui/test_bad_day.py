@@ -124,7 +124,7 @@ async def test_a_fault_is_whole_and_boots_of_other_nodes_do_not_move_it(cockpit,
     world = bad_day()
     async with cockpit(world, size, grid=True) as ui:
         panes = ui.main.nodes_view.panes
-        await ui.settle(lambda: "has 1 of 2 disks" in ui.text())
+        await ui.settle(lambda: ("enter more" if size == (80, 24) else "has 1 of 2 disks") in ui.text())
         assert f"disk sdb  serial {SERIAL}  for 12m" in ui.text()
         before = (panes.detail.region[:3], panes.detail.pane.lines[:8])
         world.change("node11", stage=BOOTING)

@@ -188,12 +188,12 @@ async def test_a_move_of_the_cursor_renders_only_the_grid(cockpit, monkeypatch) 
         assert rendered == {"cells"}
 
 
-async def test_updates_give_way_to_a_key_once(cockpit) -> None:
+async def test_updates_give_way_to_a_key_that_is_held_down_for_a_quarter_second(cockpit) -> None:
     async with cockpit() as ui:
         keys, called = 0, asyncio.get_running_loop().create_future()
         in_background(ui.main, 0.02, lambda: called.set_result(keys), "test")
-        while keys < 20:  # held down
+        while keys < 40:
             ui.app.pacer.key()
             await asyncio.sleep(0.01)
             keys += 1
-        assert 4 < await called < 10, "it was due after the second key"
+        assert 20 < await called < 30, "it was due after the second key"

@@ -2,15 +2,26 @@
 
 from __future__ import annotations
 
+import random
+
 import msgspec
 import pytest
 
+from plasmatui.model import wire
+from plasmatui.model.facts import NodeFacts, SystemFacts, SystemKind
 from plasmatui.model.node import PowerState
-from plasmatui.model.operation import BootOrder, NodeRecord, OperationRecord, Pace, StepRecord
+from plasmatui.model.operation import BootOrder, NodeRecord, OperationRecord, Pace, StepRecord, UpdateOrder
 from plasmatui.model.words import OperationState, Power
+from plasmatui.report.conditions import works
 from plasmatui.ui.nodes.table import Table
+from plasmatui.ui.state import work_index
+from plasmatui.ui.state.store import Store
+from plasmatui.ui.state.tally import Tally
 from tests.support.turns import no_long_turns
+from tests.ui.clusters import cluster
 from tests.ui.fake import NOW, FakeWorld, rack
+from tests.ui.pipelines import UPDATE, in_waves, operation
+from tests.ui.test_bad_day import bad_day
 
 NODES = 1000
 
@@ -48,3 +59,51 @@ async def test_rows_out_of_sight_are_made_when_they_come_into_it(cockpit, monkey
         assert ui.text().count("seen again") > 10
         assert names[-1] in made
         assert ui.main.view.grid.text.count("seen again") > 200
+
+
+async def test_a_change_of_one_node_judges_no_other(cockpit, monkeypatch) -> None:
+    world = FakeWorld(rack(300))
+    rows = [NodeRecord(name, OperationState.RUNNING) for name in world.states]
+    world.operations[9] = OperationRecord(9, BootOrder(), "ben", "", NOW, OperationState.RUNNING, tuple(rows), Pace())
+    async with cockpit(world, (200, 60), grid=True) as ui:
+        judged, renewed = [], []
+        add, work_of = Tally._add, work_index.work_of
+        monkeypatch.setattr(Tally, "_add", lambda *given: (judged.append(given[1].name), add(*given))[1])
+        monkeypatch.setattr(
+            work_index, "work_of", lambda *given: (renewed.append(given[0][0][1].node), work_of(*given))[1]
+        )
+        rows[99] = NodeRecord("node100", OperationState.FAILED)
+        world.push(operations=(msgspec.structs.replace(world.operations[9], nodes=tuple(rows)),))
+        world.change("node200", power=PowerState(Power.ON))
+        await ui.settle(lambda: "1 failed" in ui.text().splitlines()[-2])
+        assert (sorted(judged), renewed) == (["node100", "node200"], ["node100"])
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_sums_and_work_that_follow_changes_equal_those_of_a_new_screen(seed) -> None:
+    chance, world, store, tally = random.Random(seed), cluster(), Store(), Tally()
+    states, facts = list(world.states.values()), NodeFacts(system=SystemFacts(NOW, SystemKind.NIXOS, version="25.11"))
+    states += [msgspec.structs.replace(state, facts=facts) for state in bad_day().states.values()]
+    store.apply(wire.Changes(0, nodes=world.nodes))
+    for _ in range(150):
+        name, number = chance.choice(world.nodes).name, chance.randrange(1, 4)
+        rows = in_waves(sorted(chance.sample(list(world.states), 3)), UPDATE, 1, chance.choice((10, 300, 9000)))
+        record = operation(number, UpdateOrder(), rows)
+        known = store.operations.get(number, record)
+        changed_row = msgspec.structs.replace(known.nodes[0], state=chance.choice(list(OperationState)))
+        changes = (
+            {"states": (msgspec.structs.replace(chance.choice(states), name=name),)},
+            {"services": (msgspec.structs.replace(chance.choice(world.services), node=name),)},
+            {"nodes": tuple(chance.sample(world.nodes, 11))},
+            {"operations": (record,)},
+            {"operations": (msgspec.structs.replace(known, nodes=(changed_row, *known.nodes[1:])),)},
+            {"operations": (msgspec.structs.replace(known, held=chance.choice(("", "by anna"))),)},
+            {"operations": (msgspec.structs.replace(known, state=OperationState.FAILED),)},
+        )
+        store.apply(wire.Changes(0, **chance.choice(changes)))
+        assert store.work_index.work == works(store.operations)
+        tally.update(store, store.work_index.work)
+        fresh = Tally()
+        fresh.update(store, works(store.operations))
+        sums = [name for name in vars(fresh) if not name.startswith("_")]
+        assert [getattr(tally, name) for name in sums] == [getattr(fresh, name) for name in sums]

@@ -8,8 +8,8 @@ from msgspec.structs import replace
 from plasmatui.model.facts import Identity, NodeFacts
 from plasmatui.model.health import GroupState, MemberState
 from plasmatui.model.node import BmcState, PowerState
-from plasmatui.model.operation import UpdateOrder
-from plasmatui.model.words import BmcStatus, Health, Lifecycle, Power
+from plasmatui.model.operation import PowerOrder, UpdateOrder
+from plasmatui.model.words import BmcStatus, Health, Lifecycle, Power, PowerAction
 from plasmatui.paths import state_root
 from plasmatui.ui.commands.actions import ACTIONS
 from plasmatui.ui.commands.command_line import CommandLine
@@ -19,6 +19,7 @@ from tests.ui.fake import NOW, rack
 from tests.ui.pipelines import UPDATE, in_waves, operation
 from tests.ui.test_bad_day import SERIAL, bad_day, found
 from tests.ui.test_first_view import calm
+from tests.ui.test_remedies import without_majority
 
 VIEWS = {"1": "nodes", "2": "consoles", "3": "logs", "4": "operations", "5": "health", "6": "boot", "enter": "node"}
 
@@ -225,3 +226,27 @@ async def test_no_other_node_takes_the_place_of_one_that_has_left_the_inventory(
         assert ui.context.targets() == ()
         await ui.press("down")
         assert ui.context.targets() == ("node04",)
+
+
+async def test_f_retries_only_the_selected_node_of_a_failed_power_command(rack_cockpit):
+    async with rack_cockpit(
+        nodes=2, on=0, speed=100.0, faults={"node01": "power-stuck", "node02": "power-stuck"}
+    ) as ui:
+        store = ui.context.store
+        await ui.world.engines.run(PowerOrder(PowerAction.ON), ("node01", "node02"))
+        await ui.world.rack.clear_faults("node02")
+        await ui.settle(lambda: store.failed)
+        await ui.plan("down", "F")
+        assert [row.node for row in (await ui.start("y")).nodes] == ["node02"]
+        await ui.settle(lambda: [row.node for each in store.failed for row in each.nodes] == ["node01"], 200)
+
+
+async def test_a_step_for_another_node_than_the_selected_one_says_so_first(cockpit):
+    async with cockpit(without_majority(), grid=True) as ui:
+        await ui.press("right", "right", "F")
+        await ui.settle(lambda: ui.act)
+        assert ui.dialog.body.text.startswith("This step acts on node02, which you have not selected.")
+        await ui.press("escape")
+        ui.main.do("power on node02")
+        await ui.settle(lambda: ui.act)
+        assert "not selected" not in ui.text(), "the user has named it"

@@ -37,11 +37,12 @@ def told(state: NodeState, doing: Work | None = None) -> tuple[str, str, str]:
 @pytest.mark.parametrize(
     ("state", "words"),
     [
-        (NodeState("n1", ON, health=Health.OK), ("healthy", "", "")),
+        (NodeState("n1", ON, lifecycle=Lifecycle.ACTIVE, health=Health.OK), ("healthy", "", "")),
         (NodeState("n1", OFF, stage=UP), ("", "", "")),
         (NodeState("n1", OFF, last_event="power off by ben", last_event_at=NOW - 60),
          ("", "power off by ben", "1m")),
-        (NodeState("n1", ON, health=Health.OK, last_event="operation 4 failed: n1: no space left"),
+        (NodeState("n1", ON, lifecycle=Lifecycle.ACTIVE, health=Health.OK,
+                   last_event="operation 4 failed: n1: no space left"),
          ("healthy", "operation 4 failed: no space left", "")),
         (NodeState("n1", ON, stage=UP, last_event="installer is up", last_event_kind="stage", last_event_at=NOW - 9),
          ("◇ ready to install", "", "9s")),
@@ -76,7 +77,7 @@ def test_a_node_by_itself(state: NodeState, words: tuple[str, str, str]) -> None
     ],
 )
 def test_a_node_that_an_operation_works_on(doing: Work, words: tuple[str, str, str]) -> None:
-    assert told(NodeState("n1", ON, health=Health.OK), doing) == words
+    assert told(NodeState("n1", ON, lifecycle=Lifecycle.ACTIVE, health=Health.OK), doing) == words
 
 
 def test_progress_of_a_provisioning_is_not_that_of_its_boot() -> None:
@@ -87,4 +88,4 @@ def test_progress_of_a_provisioning_is_not_that_of_its_boot() -> None:
 def test_a_node_whose_installation_failed_stays_failed_until_it_is_healthy() -> None:
     doing = work(OperationState.FAILED, message="n1: no such disk")
     assert told(NodeState("n1", ON, stage=UP), doing)[:2] == ("✗ install failed", "no such disk")
-    assert told(NodeState("n1", ON, health=Health.OK), doing)[0] == "healthy"
+    assert told(NodeState("n1", ON, lifecycle=Lifecycle.ACTIVE, health=Health.OK), doing)[0] == "healthy"

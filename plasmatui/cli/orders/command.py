@@ -13,6 +13,7 @@ from plasmatui.cli.help import ABOUT_SETS
 from plasmatui.cli.orders.options import OrderOptions, order_options, wiping_options
 from plasmatui.cli.orders.order import give_order
 from plasmatui.cli.orders.records import NodeJson, outcome_json
+from plasmatui.cli.set_examples import example_line
 from plasmatui.cli.sets import ALL
 from plasmatui.cli.settings import Settings
 from plasmatui.client.orders import SET, made, name_of, parameters
@@ -26,10 +27,9 @@ class _OrderCommand(click.Command):
     """Its help has an example, and the options in groups."""
 
     def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        arguments = [each for each in self.params if isinstance(each, click.Argument)]
-        words = ("node04" if each.name == SET else each.human_readable_name for each in arguments)
+        nodes = next(each for each in self.params if each.name == SET)
         with formatter.section("Example"):
-            formatter.write_text(" ".join((ctx.command_path, *words, "--plan")))
+            formatter.write_text(f"{example_line(ctx, nodes, 'node04')} --plan")
             formatter.write_text(ABOUT_SETS)
         common, own, others = [], [], []
         for option in self.get_params(ctx):

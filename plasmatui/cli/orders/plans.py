@@ -108,16 +108,21 @@ def _disk_json(disk: Disk) -> dict[str, Any]:
 
 
 def plan_lines(plan: Plan, *, steps: bool = False) -> list[TextLine]:
-    """Return the lines of the screen's dialog, what they do not say, and the steps. Unless `steps` asks for all of it, a
-    plan that would fill more than a screen has only these lines and what changes."""
+    """Return the lines of the screen's dialog, what they do not say, and the steps. Unless `steps` asks for all of it,
+    a plan that would fill more than a screen has only these lines and what changes."""
     body = [*further_lines(plan, whole=True), *_targets(plan), *detail_lines(plan), *report.whole_steps(plan)]
-    whole = _lines(plan, brief_lines(PLAIN, plan, whole=True), body)
+    summary = brief_lines(PLAIN, plan, every_disk=True, every_reason=True, whole=steps)
+    whole = _lines(plan, summary, body)
     if steps or len(whole) <= SCREEN or not report.targets(plan):
         return whole
     has_many = len(report.targets(plan)) > FEW_NODES
-    body = [*further_lines(plan, whole=False), *([] if has_many else _targets(plan)), *detail_lines(plan, short=has_many)]
+    body = [
+        *further_lines(plan, whole=False),
+        *([] if has_many else _targets(plan)),
+        *detail_lines(plan, short=has_many),
+    ]
     more = text_line(("To see all details, and the steps with their commands, add --steps.", "role-muted"))
-    return _lines(plan, brief_lines(PLAIN, plan, every_disk=True, every_reason=True), [*body, more])
+    return _lines(plan, summary, [*body, more])
 
 
 def _lines(plan: Plan, summary: list[TextLine], body: list[TextLine]) -> list[TextLine]:

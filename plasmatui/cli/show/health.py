@@ -17,7 +17,7 @@ from plasmatui.cli.failure import DONE, FAILED, SOME_FAILED
 from plasmatui.cli.output import LiveLine, coloured, json_error, note, print_json, result, table
 from plasmatui.cli.sets import ALL, fold, pick, plain_names
 from plasmatui.cli.settings import Settings
-from plasmatui.cli.show.next_steps import print_next_steps, with_next_steps
+from plasmatui.cli.show.next_steps import print_problems, with_next_steps
 from plasmatui.cli.show.systems import judgement_json, node_json, node_troubles, replication_json
 from plasmatui.cli.show.workloads import cluster_lines, cordon_lines, workloads_json
 from plasmatui.model import wire
@@ -215,7 +215,7 @@ async def _health(settings: Settings, node_set: str, wanted: _Wanted) -> int:
             result(f"\n{coloured(report.systems_lines(PLAIN, asked)) or NO_SYSTEM}")
         if wanted.replication and not seen.replications:
             result("\nNo profile runs a raft group, so replication cannot be tested.")
-        print_next_steps(seen.situation(), names)
+        print_problems(seen.situation(), names)
         if wanted.watch:
             await _watch(seen, names, shown)
         return _code(seen, names)

@@ -5,23 +5,58 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any, Final
 
+from msgspec.structs import replace
+
 from plasmatui.cli.hints import pasteable
 from plasmatui.cli.output import clean, note
-from plasmatui.model.next_step import Run
+from plasmatui.cli.sets import fold
+from plasmatui.model.next_step import ByHand, NextStep, Run, Wait
 from plasmatui.model.node import Finding
 from plasmatui.report.advice import command_of, step_json, step_text
+from plasmatui.report.majority import QUORUM_LOST, site_problems
 from plasmatui.report.next_steps import Situation
+from plasmatui.report.problems import Problem, Source, is_only_definition
 
 MOST_SHOWN: Final = 8
 
 
 def print_next_steps(situation: Situation, nodes: Iterable[str]) -> None:
     """They go to standard error, so that a script which reads the result gets no new lines."""
-    steps = situation.steps(nodes)
-    for step in steps[:MOST_SHOWN]:
-        note(f"Next: {clean(step_text(step))}")
-    if len(steps) > MOST_SHOWN:
-        note(f"There are {len(steps) - MOST_SHOWN} more steps. `plasmatui nodes --json` lists all.")
+    _print([step_text(step) for step in situation.steps(nodes)])
+
+
+def print_problems(situation: Situation, nodes: Iterable[str]) -> None:
+    """As `print_next_steps`, each with the worst problem of its nodes, and in the order of the screen's list."""
+    waiting = dict.fromkeys(nodes)
+    running = situation.running.values()
+    lines = []
+    for problem in site_problems(situation.states, situation.groups, running, situation.failed, (), situation.now):
+        own = [name for name in problem.nodes if name in waiting]
+        lines += [_line(problem, own, step) for step in situation.steps(own)]
+        for name in own:
+            del waiting[name]
+    _print([*lines, *map(step_text, situation.steps(waiting))])
+
+
+def _line(problem: Problem, nodes: list[str], step: NextStep) -> str:
+    """The problem's fact takes the place of a step's reason that says no more."""
+    subject = problem.subject
+    if problem.source is Source.NODE and problem.key != QUORUM_LOST:
+        concerned = () if isinstance(step, Wait) else step.nodes
+        subject = fold([name for name in nodes if name in concerned] or nodes)
+    if isinstance(step, Run) and set(step.nodes) <= set(problem.nodes):
+        step = replace(step, why="")
+    elif isinstance(step, ByHand) and is_only_definition(step, problem.finding):
+        step = replace(step, what="")
+    detail = f" ({problem.detail.removesuffix('.')})" if problem.detail else ""
+    return f"{subject}: {problem.fact}{detail}. {step_text(step).lstrip()}"
+
+
+def _print(lines: list[str]) -> None:
+    for line in lines[:MOST_SHOWN]:
+        note(f"Next: {clean(line)}")
+    if len(lines) > MOST_SHOWN:
+        note(f"There are {len(lines) - MOST_SHOWN} more steps. `plasmatui nodes --json` lists all.")
 
 
 def remedy_with_step(situation: Situation, node: str, finding: Finding) -> str:

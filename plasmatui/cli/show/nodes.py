@@ -18,7 +18,7 @@ from plasmatui.cli.failure import DONE
 from plasmatui.cli.output import LiveLine, clean, note, print_json, result, table
 from plasmatui.cli.sets import ALL, pick
 from plasmatui.cli.settings import Settings
-from plasmatui.cli.show.next_steps import print_next_steps, remedy_with_step, with_next_steps
+from plasmatui.cli.show.next_steps import print_problems, remedy_with_step, with_next_steps
 from plasmatui.cli.show.systems import judgement_json
 from plasmatui.cli.show.workloads import workload_words, workloads_json
 from plasmatui.cli.times import at_option, note_of, past_of
@@ -73,7 +73,7 @@ async def _nodes(settings: Settings, node_set: str, as_json: bool, watch: bool) 
             return DONE
         operations = {record.number: record for record in snapshot.operations} | watcher.operations
         result(_table(client.welcome.nodes, states, operations, snapshot.groups, time.time()))
-        print_next_steps(situation, names)
+        print_problems(situation, names)
         if watch:
             await _watch(watcher, frozenset(names))
     return DONE

@@ -55,14 +55,18 @@ class NodeActions:
         """Do the next step for the selected nodes."""
         context, targets = self._main.context, self._targets()
         if (step := remedies.step_for(context, targets)) is not None:
-            self.apply(step)
+            self.apply(step, targets)
         elif targets:
             self._main.refused = monotonic()
-            elsewhere = f" {context.keymap.first('global.problems')} lists all problems." if context.problems else ""
+            worst, listing = context.keymap.first("nodes.attention"), context.keymap.first("global.problems")
+            elsewhere = (
+                f" In view 1, {worst} selects the worst problem; {listing} lists all." if context.problems else ""
+            )
             self._main.tell(f"There is no fault to fix on {fold(targets)}.{elsewhere}")
 
-    def apply(self, step: NextStep) -> None:
-        """Open the dialog or the recipe of a step, or say what it waits for."""
+    def apply(self, step: NextStep, selection: tuple[str, ...] = ()) -> None:
+        """Open the dialog or the recipe of a step, or say what it waits for. `selection`: the nodes for which it was
+        asked. The dialog begins by naming any others."""
         if isinstance(step, ByHand):
             self._open_recipe(step.recipe, step.nodes[0], remedies.task_of(step))
         elif isinstance(step, Wait):
@@ -71,8 +75,10 @@ class NodeActions:
         elif reason := self._main.context.disabled(BY_ID["nodes.retry"]):
             self._main.tell(f"{step.line}: {reason}", "warning")
         elif step.name == remedies.RETRY:
-            self._main.spawn(self._main.operations.retry_number(int(step.options[0])), step.line)
+            self._main.context.meant = frozenset(selection)
+            self._main.spawn(self._main.operations.retry_number(int(step.options[0]), selection), step.line)
         else:
+            self._main.context.meant = frozenset(selection)
             self._main.do(step.line)
 
     def _open_recipe(self, recipe: Recipe, node: str, task: str = "") -> None:

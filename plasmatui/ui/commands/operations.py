@@ -40,6 +40,7 @@ class OperationActions:
     def start(self, outcome: wire.StartOrder | wire.RetryOperation | wire.PendingPlan | None) -> None:
         """Start the order that a dialog returned. It returns None if it was cancelled, and its plan if that goes on in
         the background."""
+        self._main.context.meant = frozenset()
         if isinstance(outcome, wire.PendingPlan):
             self.plans.left_dialog(outcome)
         elif outcome is not None:
@@ -108,8 +109,8 @@ class OperationActions:
         elif self._runs(record, "it cannot go on"):
             self._confirm(release_dialog(self._main.context, record), wire.ReleaseOperation(record.number))
 
-    def retry(self, record: OperationRecord, *, loaded: bool = False) -> None:
-        """Ask whether to retry the failed nodes."""
+    def retry(self, record: OperationRecord, *, loaded: bool = False, only: tuple[str, ...] = ()) -> None:
+        """Ask whether to retry the failed nodes, or `only` some of them if these can begin anew."""
         from plasmatui.ui.dialogs.running import RetryDialog
 
         found = counts(record)
@@ -122,16 +123,16 @@ class OperationActions:
         elif record.partial and not loaded:
             self._main.spawn(self._retry_whole(record), f"operation {record.number}")
         else:
-            self._main.app.push_screen(RetryDialog(record, order), self.start)
+            self._main.app.push_screen(RetryDialog(record, order, only), self.start)
 
     async def _retry_whole(self, record: OperationRecord) -> None:
         """The dialog must know every failed node, and which of their disks were wiped."""
         self.retry(await self._main.context.link.load_operation(record.number) or record, loaded=True)
 
-    async def retry_number(self, number: int) -> None:
+    async def retry_number(self, number: int, only: tuple[str, ...] = ()) -> None:
         """Ask whether to retry an operation that the store may no longer have."""
         if (record := await self._main.context.link.load_operation(number)) is not None:
-            self.retry(record, loaded=True)
+            self.retry(record, loaded=True, only=only)
 
     def undo(self, record: OperationRecord) -> None:
         """Open the order that undoes an operation, for the nodes where it succeeded."""

@@ -7,9 +7,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from msgspec.structs import replace
+from textual import events
 from textual.widget import Widget
 
-from plasmatui import units
 from plasmatui.inventory.ranges import fold
 from plasmatui.model import wire
 from plasmatui.model.next_step import NextStep, Run
@@ -21,14 +21,12 @@ from plasmatui.report.problems import Problem, Source
 from plasmatui.ui.commands.actions import BY_ID
 from plasmatui.ui.dialogs.lists import ListDialog
 from plasmatui.ui.lines import LinesPane
+from plasmatui.ui.nodes.problem_rows import list_rows
 from plasmatui.ui.nodes.remedies import step_lines, step_of_problem
 from plasmatui.ui.nodes.ticket import problem_text
 from plasmatui.ui.screens.work import spawn
 from plasmatui.ui.terminal import clipboard
-from plasmatui.ui.widgets.drawing import fit
 
-NAMES = 18
-"""Most cells for the names of nodes."""
 MANY = 10
 """Problems that fit into a dialog of their own height."""
 RETRY, DISMISS = "F", "D"
@@ -57,6 +55,9 @@ class ProblemsDialog(ListDialog[Jump]):
 
     def on_mount(self) -> None:
         self._update()
+
+    def on_resize(self, event: events.Resize) -> None:
+        self.call_after_refresh(self._update)  # each step stands at the right end of the pane
 
     def _update(self) -> None:
         super()._update()
@@ -102,24 +103,10 @@ class ProblemsDialog(ListDialog[Jump]):
 
     def lines(self) -> list[TextLine]:
         link, glyph = self.context.store.link, self.context.glyphs
-        lines = [self._line(problem) for problem in self.context.problems]
+        lines = list_rows(self.context, RETRY, (self.pane.size.width or self.app.size.width) - 1)
         if not link.online:
             lines.insert(0, text_line((f"{glyph['error']} engine not connected: ", "role-error"), (link.reason, "")))
         return lines or [text_line((f"{glyph['ok']} No problems", "role-ok"))]
-
-    def _line(self, problem: Problem) -> TextLine:
-        finding = problem.finding
-        sign, style = problem.look(self.context.glyphs)
-        age = units.age(self.context.clock() - finding.since) if finding.since else ""
-        state = f"{problem.state} {problem.scope or problem.serials}".strip()
-        parts = [
-            (f"{sign} ", style),
-            (f"{fit(problem.subject, NAMES)} ", "bold"),
-            (f"{age:>4}  ", "role-muted"),
-            (state and f"{state}: ", style),
-            (finding.cause, ""),
-        ]
-        return text_line(*parts, key=problem.key, cut=True)
 
     def _explain(self) -> None:
         """Show the selected problem in full."""

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 
 from plasmatui.inventory.ranges import fold
 from plasmatui.model import wire
 from plasmatui.model.operation import NodeRecord, OperationRecord, Order, Plan
-from plasmatui.model.retries import failed_nodes, plan_of_retry
+from plasmatui.model.retries import can_start_anew, failed_nodes, plan_of_retry
 from plasmatui.model.starting import retry_request
 from plasmatui.model.words import OperationState
 from plasmatui.report.decision import Row, labelled
@@ -94,30 +94,36 @@ class AnswerDialog(Confirm[wire.ReleaseOperation]):
 
 
 class RetryDialog(OrderDialog):
-    """Retries the failed nodes: shows their plan, with the same confirmation as the original order."""
+    """Retries the failed nodes: shows their plan, with the same confirmation as the original order.
 
-    def __init__(self, record: OperationRecord, order: Order) -> None:
+    Where the others of its nodes are still at work, or `only` some are wanted, these begin anew by themselves.
+    """
+
+    def __init__(self, record: OperationRecord, order: Order, only: Collection[str] = ()) -> None:
         self._record = record
         self._order = order
-        self.retries, self.retry_of = record.state.ended, record.number
-        targets = tuple(node.node for node in failed_nodes(record))
+        failed = tuple(node.node for node in failed_nodes(record))
+        wanted = tuple(name for name in failed if name in only)
+        targets = wanted if wanted and can_start_anew(record) else failed
+        self.retries, self.retry_of = record.state.ended and targets == failed, record.number
         super().__init__(f"Try operation {record.number} ({order_text(record)}) again", targets, frozenset())
 
     def order(self) -> Order:
         return self._order
 
     def request(self, plan: Plan, override: str) -> Request:
-        if not self._record.state.ended:  # others of its nodes are at work: these begin anew, by themselves
+        if not self.retries:
             return super().request(plan, override)
         return retry_request(self._record.number, plan, override, self._break_lock, guards=self._guards)
 
     def seen(self, plan: Plan) -> Plan:
-        if not self._record.state.ended:
+        if not self.retries:
             return plan
         return plan_of_retry(plan, {node.node: node for node in self._record.nodes}, self._record.number)
 
     def reason_lines(self) -> list[TextLine]:
-        failed = [node for node in self._record.nodes if node.state is OperationState.FAILED]
+        rows = (node for node in self._record.nodes if node.node in self.targets)
+        failed = [node for node in rows if node.state is OperationState.FAILED]
         lines = [
             text_line((f"{fold(names)} failed: ", "bold role-error"), (why, "role-error"), hang=2)
             for why, names in by_reason(failed)[:REASONS]

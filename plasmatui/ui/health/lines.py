@@ -135,10 +135,11 @@ def fact_rows(context: Context, node: str) -> list[tuple[str, list[Part]]]:
         said = "" if word in ("ok", "-") else f" {word}"
         told.append((f"{context.glyphs[glyph]} {each.service}{said}  ", f"role-{colour}"))
     is_on = state.power.value is Power.ON
+    away = "drained" if state.is_drained else ""
     groups: list[Part] = [
         (
-            f"{group.name} {_role(member)}{'' if member.healthy else f', {member.condition}'}  ",
-            "" if member.healthy else "role-warning",
+            f"{group.name} {_role(member)}{'' if member.healthy else f', {away or member.condition}'}  ",
+            "" if member.healthy or away else "role-warning",
         )
         for group in context.store.groups
         for member in group.members

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from plasmatui import units
 from plasmatui.model.judgement import judge
+from plasmatui.model.words import Health
 from plasmatui.report.conditions import IMPAIRED, MOVING, URGENT, Condition, sign_of, style_of
 from plasmatui.report.faults import fault_words, faults_to_show, serials_of
 from plasmatui.report.standing import silenced_words, standing
@@ -40,6 +41,8 @@ def face_of(context: Context, name: str, condition: Condition, *, card: bool) ->
         role = ""
     if silenced := silenced_words(state):
         return Face(sign, style, loud, told.word, (silenced, ""))
+    if condition is Condition.ON and state.health is Health.OK:  # its sign says the rest, and a card is narrow
+        word = ("health unknown", told.style)
     runs = "" if condition in (Condition.OFF, Condition.READY) else load_of(state)
     return Face(sign, style, loud, role, word, runs)
 

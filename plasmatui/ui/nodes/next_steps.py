@@ -79,8 +79,9 @@ def _at_rest(state: NodeState, condition: Condition, *, has_system: bool) -> tup
         return (drain, _SHELL, ("silence", "known fault"), _REBOOT)
     if condition is Condition.UNWATCHED:
         return (drain, _SHELL, _REBOOT)
-    if condition is Condition.ON and state.facts.system is not None and state.facts.system.kind is SystemKind.NIXOS:
-        return _IN_SERVICE  # it has no services whose health is known
+    runs_nixos = state.facts.system is not None and state.facts.system.kind is SystemKind.NIXOS
+    if condition is Condition.ON and (runs_nixos or state.health is Health.OK):
+        return _IN_SERVICE  # only its system or only its services are known
     return _STEPS.get(condition, (_POWER, _BOOT))
 
 

@@ -54,6 +54,7 @@ class NodeDetail(Vertical):
         self.pane.can_focus = False
         self.tile: Tile | None = None
         self._drawn = ("", "")
+        self._history_drawn: object = None
         self._asked: set[Asked] = set()
         self.evidence = False
         self._queries = tuple(QUERIES)
@@ -108,8 +109,20 @@ class NodeDetail(Vertical):
 
     def refresh_detail(self, dirt: Dirt) -> None:
         """Redraw if a change concerns this node."""
-        if self.name_shown in dirt.names or not dirt.topics.isdisjoint(_TOPICS.get(self.tab, ())):
+        topics = dirt.topics.intersection(_TOPICS.get(self.tab, ()))
+        if topics <= {Topic.BOOTS, Topic.OPERATIONS} and not self._follows_operations():
+            topics = frozenset()
+        if self.name_shown in dirt.names or topics:
             self._redraw()
+
+    def _follows_operations(self) -> bool:
+        """Whether a change of some boot or operation may show here. While many others boot, that is seldom so."""
+        store = self.context.store
+        return bool(store.state(self.name_shown).findings) or self._own_history() != self._history_drawn
+
+    def _own_history(self) -> object:
+        store = self.context.store
+        return store.boots.get(self.name_shown), store.work_index.parts_of(self.name_shown)
 
     def ask_again(self) -> bool:
         """Query the BMC again if the tab shows its answers. Return False on other tabs."""
@@ -131,6 +144,7 @@ class NodeDetail(Vertical):
         if self._drawn != (name, self.tab):
             self._drawn = (name, self.tab)
             self.pane.begin(follow=self.tab == "history")
+        self._history_drawn = self._own_history()
         is_cut = False
         if not name or self.tab == "console":
             self.pane.set_lines(())

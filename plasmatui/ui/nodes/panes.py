@@ -9,6 +9,10 @@ from plasmatui.ui.nodes.room import WIDE as WIDE  # released under this module
 from plasmatui.ui.nodes.tail import Tail
 from plasmatui.ui.nodes.tiles import ConsoleBox
 from plasmatui.ui.state.store import Dirt, Topic
+from plasmatui.ui.terminal.pacing import in_background
+
+NEXT_FRAME = 0.04
+"""Seconds after which a frame has been drawn."""
 
 
 class Panes:
@@ -24,7 +28,8 @@ class Panes:
     def display(self) -> bool:
         return self.detail.display
 
-    def show(self, name: str) -> None:
+    def show(self, name: str, *, in_two_frames: bool = False) -> None:
+        """`in_two_frames`: the console follows a moment later, so that the next cursor key waits for half the work."""
         self._open = True
         self.detail.show(name)
         if self.tail.display:
@@ -32,7 +37,10 @@ class Panes:
             self.tail.keep_error_of(name)
         else:
             self.tail.close()
-        self._follow()
+        if in_two_frames:
+            in_background(self.console, NEXT_FRAME, self._follow, "console-follow")
+        else:
+            self._follow()
 
     def close(self) -> None:
         self._open = False
@@ -61,7 +69,7 @@ class Panes:
 
     def _follow(self) -> None:
         name = self.detail.name_shown
-        if self.console.display and name in context_of(self.detail).store.nodes:
+        if self._open and self.console.display and name in context_of(self.detail).store.nodes:
             self.console.follow(name)
         else:
             self.console.close()

@@ -5,8 +5,12 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 
+from msgspec.structs import replace
+
 from plasmatui import units
+from plasmatui.inventory.ranges import fold
 from plasmatui.model.next_step import ByHand, NextStep, Run, Wait
+from plasmatui.model.retries import can_start_anew
 from plasmatui.report.lines import TextLine, text_line
 from plasmatui.report.majority import QUORUM_LOST
 from plasmatui.report.next_steps import RESCUE as RESCUE  # released under this module
@@ -24,7 +28,26 @@ def step_for(context: Context, nodes: Sequence[str]) -> NextStep | None:
         return None
     cursor_first = sorted(nodes, key=lambda name: name != context.current)
     steps = merged(map(context.situation.next_step, cursor_first))
+    return _narrowed(context, _first_to_do(steps), nodes)
+
+
+def _first_to_do(steps: Sequence[NextStep]) -> NextStep | None:
     return min(steps, key=lambda step: isinstance(step, Wait), default=None)
+
+
+def _narrowed(context: Context, step: NextStep | None, selection: Collection[str]) -> NextStep | None:
+    """Return a command without its nodes that are not selected. It keeps them if it has no others, or if it is a retry
+    that goes on where its operation has stopped."""
+    if not isinstance(step, Run):
+        return step
+    selected = tuple(filter(set(selection).__contains__, step.nodes))
+    if not selected or selected == step.nodes:
+        return step
+    if step.name == RETRY:
+        record = context.store.operations.get(int(step.options[0]))
+        if record is None or not can_start_anew(record):
+            return step
+    return replace(step, nodes=selected, node_set=fold(selected))
 
 
 def step_of_problem(context: Context, problem: Problem) -> NextStep | None:
@@ -36,10 +59,8 @@ def step_of_problem(context: Context, problem: Problem) -> NextStep | None:
     if problem.source is not Source.NODE:
         return None
     if problem.key == QUORUM_LOST:
-        steps = situation.steps(problem.nodes)
-    else:
-        steps = merged(situation.next_step(name, problem.finding.id) for name in problem.nodes)
-    return min(steps, key=lambda step: isinstance(step, Wait), default=None)
+        return _first_to_do(situation.steps(problem.nodes))
+    return _first_to_do(merged(situation.next_step(name, problem.finding.id) for name in problem.nodes))
 
 
 def label_of(step: NextStep | None, obvious: Collection[str] = ()) -> str:
@@ -49,7 +70,7 @@ def label_of(step: NextStep | None, obvious: Collection[str] = ()) -> str:
     if not isinstance(step, Run):
         return ""
     if step.name == RETRY:
-        return "retry"
+        return "retry" if set(step.nodes) <= set(obvious) else f"retry {fold(step.nodes)}"
     if step.nodes and set(step.nodes) <= set(obvious):
         return " ".join((step.name, *step.options))
     return step.line

@@ -41,7 +41,7 @@ _NODES_LEAST, _NODE_LEAST, _CONSOLE_LEAST, _LOGS_LEAST = 5, 3, 5, 3
 """Fewest lines inside the boxes of the compact layout."""
 _NODE_USUAL: Final = 9
 """Lines in which a stopped boot is explained. The compact layout gives its logs a box only beyond them."""
-_UPPER_LEAST: Final = 13
+_UPPER_LEAST: Final = 14
 """Fewest lines beside the health and the problems of the wide layout."""
 
 
@@ -146,7 +146,7 @@ def _summaries(upper: Region, wishes: Wishes) -> tuple[Region | None, Region | N
         return None, None
     if upper.height < 11:
         return upper, None
-    return upper.split_horizontal(min(7, upper.height * 2 // 5))
+    return upper.split_horizontal(min(7, upper.height * 4 // 9))
 
 
 def _compact(nodes: Region, width: int, lines: int, wishes: Wishes, *, has_panes: bool) -> Room:

@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 from collections import Counter
-from itertools import zip_longest
 
 from msgspec.structs import replace
 from rich.cells import cell_len
 
-from plasmatui import units
 from plasmatui.model.facts import WorkloadFacts, total_load
 from plasmatui.model.health import GroupState
 from plasmatui.model.words import Health
@@ -17,11 +15,11 @@ from plasmatui.report.conditions import URGENT, Condition, sign_of, style_of
 from plasmatui.report.glyphs import Glyphs
 from plasmatui.report.lines import Part, TextLine, text_line
 from plasmatui.report.majority import QUORUM_LOST, voter_lines
-from plasmatui.report.problems import Problem, Source
+from plasmatui.report.problems import Problem
 from plasmatui.report.standing import silenced_words
 from plasmatui.report.systems import most_common
 from plasmatui.ui.context import Context
-from plasmatui.ui.lines import wrapped
+from plasmatui.ui.nodes.problem_rows import problem_rows, step_below
 from plasmatui.ui.nodes.remedies import step_for, step_lines, step_of_problem
 
 _NAME = 11
@@ -29,8 +27,6 @@ _NAME = 11
 _REVISIONS = 3
 _PROBLEMS_LEAST = 4
 """Lines that problems get before any other row."""
-_CAUSE_LINES = 2
-"""Most lines of a problem's cause in the box of problems."""
 
 
 def count_parts(glyph: Glyphs, counts: Counter[Condition], room: int) -> list[Part]:
@@ -60,13 +56,29 @@ def health_lines(context: Context, width: int, height: int) -> list[TextLine]:
 
 
 def problem_lines(context: Context, width: int, height: int) -> list[TextLine]:
-    """Return the problems, the worst first. Spare lines explain them, and those that do not fit are counted."""
-    headlines = _headlines(context, width)
-    if context.problems and context.problems[0].key == QUORUM_LOST:
-        entry = [headlines[0], *_majority_lines(context, context.problems[0])]
-        if len(entry) + len(headlines[1:2]) <= height:
-            return entry + _fitted(context, headlines[1:], context.problems[1:], width, height - len(entry))
-    return _fitted(context, headlines, context.problems, width, height)
+    """Return a line for each problem, the worst first. Those that do not fit are counted."""
+    problems, lines = context.problems, list[TextLine]()
+    if not problems:
+        return [*_all_is_well(context), *_silenced(context)][:height]
+    if problems[0].key == QUORUM_LOST:
+        entry = _majority_lines(context, problems[0])
+        if len(entry) + len(problems[1:2]) <= height:
+            lines, problems = entry, problems[1:]
+    elif height > 2 and (below := step_below(context, problems[0], width)):
+        lines, problems = below, problems[1:]
+    room = height - len(lines)
+    if len(problems) <= room:
+        return [*lines, *problem_rows(context, problems, width), *_silenced(context)][:height]
+    shown = problems[: room - 1]
+    rest = f" {len(problems) - len(shown)}{' more' if lines or shown else ''} problems"
+    key: Part = (f" {context.keymap.first('global.problems')}", "bold role-busy")
+    return [*lines, *problem_rows(context, shown, width), text_line(key, (rest, ""))]
+
+
+def _all_is_well(context: Context) -> list[TextLine]:
+    if any(group.health is not Health.OK and not group.at_risk for group in context.store.groups):
+        return []
+    return [text_line((f" {context.glyphs['ok']} ", "role-ok"), ("no problems", "role-muted"))]
 
 
 def _majority_lines(context: Context, majority: Problem) -> list[TextLine]:
@@ -75,34 +87,17 @@ def _majority_lines(context: Context, majority: Problem) -> list[TextLine]:
     if step != step_for(context, (context.first_target(),)):  # the list of problems has it for any selection
         keys = f"{context.keymap.first('global.problems')} F"
     advice = [replace(line, cut=True) for line in step_lines(step, keys)[-1:]]
-    return [*voter_lines(majority, context.store.states), *advice]
-
-
-def _fitted(
-    context: Context, headlines: list[TextLine], problems: list[Problem], width: int, height: int
-) -> list[TextLine]:
-    if len(headlines) > height:
-        key = context.keymap.first("global.problems")
-        rest = f" {len(headlines) - height + 1} more problems" if height > 1 else f" {len(headlines)} problems"
-        return [*headlines[: height - 1], text_line((f" {key}", "bold role-busy"), (rest, ""))]
-    silenced = _silenced(context)
-    spare = height - len(headlines) - len(silenced)
-    lines = []
-    for headline, problem in zip_longest(headlines, problems):
-        lines.append(headline)
-        if problem is not None and problem.state:
-            cause = wrapped(text_line((f"   {problem.finding.cause}", "role-muted"), hang=3), width)
-            if len(cause) <= min(spare, _CAUSE_LINES):
-                lines += cause
-                spare -= len(cause)
-    return [*lines, *silenced][:height]
+    sign, style = majority.look(context.glyphs)
+    headline = text_line((f" {sign} {majority.state}  ", f"bold {style}"), (majority.subject, ""), cut=True)
+    return [headline, *voter_lines(majority, context.store.states), *advice]
 
 
 def summary_lines(context: Context, width: int, height: int) -> list[TextLine]:
     """Return health and problems for one small box. The health makes room for the first problems."""
-    wanted = min(_PROBLEMS_LEAST, height, len(_headlines(context, width)))
+    most = min(_PROBLEMS_LEAST, height)
     if context.problems and context.problems[0].key == QUORUM_LOST:  # it says more than the rows of its groups
-        wanted = height
+        most = height
+    wanted = len(problem_lines(context, width, most)) if context.problems else len(_all_is_well(context))
     lines = health_lines(context, width, height - wanted)
     return lines + problem_lines(context, width, max(1, height - len(lines)))
 
@@ -185,30 +180,3 @@ def workload_lines(context: Context, width: int) -> list[TextLine]:
         load = load if load and _NAME + 3 + len(counts[0] + load) <= width else "ready"
         lines.append(_row((context.glyphs[sign], role), name, counts, (load, "role-muted")))
     return lines
-
-
-def _headlines(context: Context, width: int) -> list[TextLine]:
-    lines = []
-    day_ago = context.clock() - 24 * 3600
-    for problem in context.problems:
-        sign, style = problem.look(context.glyphs)
-        who = problem.subject
-        if problem.key == QUORUM_LOST:
-            lines.append(text_line((f" {sign} {problem.state}  ", f"bold {style}"), (who, ""), cut=True))
-            continue
-        if problem.source is Source.NODE and problem.nodes[1:] and len(who) + len(problem.state) + 5 >= width:
-            who = f"{len(problem.nodes)} nodes"
-        parts: list[Part] = [(f" {sign} ", style), (f"{who} ", "bold"), (problem.state, style)]
-        since = problem.finding.since if problem.condition is not None else 0.0
-        details = (problem.serials, f"since {units.clock(since, seconds=False, zone=False)}" if since > day_ago else "")
-        for detail in filter(None, details):
-            if sum(cell_len(text) for text, _ in parts) + cell_len(detail) + 2 <= width:
-                parts.append((f"  {detail}", "role-muted"))
-        if not problem.state:
-            parts.append((problem.finding.cause, "role-muted"))
-        elif problem.scope:
-            parts.append((f" {problem.scope}", ""))
-        lines.append(text_line(*parts, cut=True))
-    if lines or any(group.health is not Health.OK for group in context.store.groups):
-        return lines
-    return [text_line((f" {context.glyphs['ok']} ", "role-ok"), ("no problems", "role-muted"))]

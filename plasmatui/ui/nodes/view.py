@@ -88,6 +88,8 @@ class NodesView(FilteringView):
         self._zoomed = False
         self._steered = False
         self._has_nodes = False
+        self._visited = ""
+        """The node to which the key for the next problem has gone last."""
         self._summary_due = False
         self._moved_at = 0.0
         self._started = 0
@@ -216,12 +218,12 @@ class NodesView(FilteringView):
     def lists_problems(self) -> bool:
         return self.problems.display
 
-    def _show_panes(self) -> None:
+    def _show_panes(self, *, in_two_frames: bool = False) -> None:
         """The first frame does not wait for them."""
         self._detail_timer = None
         self._summary_due = True  # the key for a lost majority depends on the selection
         if self.is_in_sight and self.panes.display and self.context.drawn:
-            self.panes.show(self.grid.cursor_key or "")
+            self.panes.show(self.grid.cursor_key or "", in_two_frames=in_two_frames)
         else:
             self.panes.close()
         self.refresh_bars()
@@ -297,7 +299,7 @@ class NodesView(FilteringView):
     def _tick(self) -> None:
         if not self.is_in_sight or self.context.frozen:
             return
-        if self._summary_due:
+        if self._summary_due or self.context.problems:  # a wait for a next step may have ended
             self._summarise()
         if self.as_table:
             self.table.update(self.grid.in_sight())
@@ -314,7 +316,7 @@ class NodesView(FilteringView):
         health, problems = self.frames.boxes.get(self.health), self.frames.boxes.get(self.problems)
         if health is not None:
             lines_of = summary_lines if problems is None else health_lines
-            self.health.set_lines(lines_of(self.context, health.width - 2, health.height - 2))
+            self.health.set_lines(lines_of(self.context, health.width - 3, health.height - 2))
         if problems is not None:
             self.problems.set_lines(problem_lines(self.context, problems.width - 3, problems.height - 2))
 
@@ -328,7 +330,8 @@ class NodesView(FilteringView):
         self.frames.entitle(self.grid if self.as_table else self.cells, [(" Nodes ", "bold")], hints)
         whole_list: list[Part] = []
         if self.context.problems:
-            whole_list = [(f" {first('global.problems')}", "bold role-busy"), (" list ", "role-muted")]
+            whole_list = [(f" {first('nodes.attention')}", "bold role-busy"), (" select ", "role-muted")]
+            whole_list += [(f" {first('global.problems')}", "bold role-busy"), (" list ", "role-muted")]
         self.frames.entitle(self.health, [(" Health ", "bold")], [] if self.lists_problems else whole_list)
         self.frames.entitle(self.problems, [(" Problems ", "bold")], whole_list)
 
@@ -503,7 +506,7 @@ class NodesView(FilteringView):
     def _follow_cursor(self) -> None:
         """Do nothing if the cursor has moved again: its own timer follows."""
         if time.monotonic() - self._moved_at >= DETAIL_DELAY / 2:
-            self._show_panes()
+            self._show_panes(in_two_frames=True)
 
     def on_node_grid_marks_changed(self, event: NodeGrid.MarksChanged) -> None:
         event.stop()
@@ -570,17 +573,25 @@ class NodesView(FilteringView):
         return self.panes.display and self.detail.evidence
 
     def action_attention(self, step: int) -> None:
-        """Go to the next node that has failed or asks; if there is none, to the next with a warning."""
+        """Go to the node of the worst problem, and from there on through the problems in their order."""
         self.catch_up()
         self._steered = True
-        here = self._order.index(self.grid.cursor_key) if self.grid.cursor_key in self._order else 0
-        around = [self._order[(here + step * (1 + index)) % len(self._order)] for index in range(len(self._order))]
-        listed = self._of_operations()
-        urgent = [name for name in around if self.conditions.get(name) in URGENT or name in listed]
-        if urgent:
-            self._go(min(urgent, key=lambda name: self.conditions[name] is Condition.WARNING))
-        else:
+        urgent, here = self._needing_attention(), self.grid.cursor_key
+        if not urgent:
             self.tell("no node needs attention")
+            return
+        is_on_the_way = here in urgent and (here in (self._visited, urgent[0]) or step < 0)
+        place = urgent.index(here or "") + step if is_on_the_way else min(0, step)
+        self._visited = urgent[place % len(urgent)]
+        self._go(self._visited)
+
+    def _needing_attention(self) -> list[str]:
+        """Return the listed nodes in the order of the problems, and then those whose condition alone is urgent."""
+        of_operations, listed = self._of_operations(), set(self._order)
+        names = dict.fromkeys((*(name for each in self.context.problems for name in each.nodes), *self._order))
+        return [
+            name for name in names if name in listed and (self.conditions.get(name) in URGENT or name in of_operations)
+        ]
 
     def _of_operations(self) -> set[str]:
         """Return the nodes that are in the list of problems because of an operation. They may be healthy."""

@@ -3,6 +3,9 @@ line there, too."""
 
 from __future__ import annotations
 
+import asyncio
+from collections.abc import Sequence
+
 from plasmatui import units
 from plasmatui.model.operation import NodeRecord, OperationRecord
 from plasmatui.model.progress import Estimate, estimate
@@ -44,28 +47,47 @@ def bar_parts(context: Context, part: float | None) -> list[Part]:
 
 
 class Estimates:
-    """An estimate walks all phases of all nodes, so that of a large operation is made at most once a second."""
+    """An estimate walks all phases of all nodes. Those of large operations are made by `renew`, in a thread."""
 
     def __init__(self) -> None:
         self._made: dict[int, Estimate] = {}
+        self._is_renewing = False
 
-    def outdate(self) -> None:
-        self._made.clear()
+    def is_due(self, running: Sequence[OperationRecord]) -> bool:
+        return not self._is_renewing and (bool(self._made) or any(map(_is_large, running)))
+
+    async def renew(self, running: Sequence[OperationRecord], now: float) -> None:
+        def estimate_all() -> dict[int, Estimate]:
+            return {each.number: estimate(each.nodes, now, each.pace) for each in filter(_is_large, running)}
+
+        self._is_renewing = True
+        try:
+            self._made = await asyncio.to_thread(estimate_all)
+        finally:
+            self._is_renewing = False
 
     def of(self, record: OperationRecord, now: float) -> Estimate:
-        if len(record.nodes) <= FEW or record.number not in self._made:
+        if not _is_large(record):
+            return estimate(record.nodes, now, record.pace)
+        if record.number not in self._made:
             self._made[record.number] = estimate(record.nodes, now, record.pace)
         return self._made[record.number]
 
 
-def job_lines(context: Context, width: int, estimates: Estimates | None = None) -> list[tuple[list[Part], list[Part]]]:
+def _is_large(record: OperationRecord) -> bool:
+    return len(record.nodes) > FEW
+
+
+def job_lines(context: Context, width: int, estimates: Estimates) -> list[tuple[list[Part], list[Part]]]:
     """Return left and right parts of each line, the most urgent operations first."""
     running = by_urgency(context.store.running)
     lines = []
     for place, record in enumerate(running[:JOBS_SHOWN]):
         more = len(running) - JOBS_SHOWN if place == JOBS_SHOWN - 1 else 0
-        found = (estimates or Estimates()).of(record, context.clock())
+        found = estimates.of(record, context.clock())
         left, time = [*job_parts(context, record), *bar_parts(context, found.fraction)], outlook(record, found)
+        if _has_only_stopped_boots(context, record):
+            time = ""
         if time and found.overdue is not None:
             step = next((running_step(node) for node in record.nodes if node.node == found.overdue.node), None)
             end = gives_up(step, context.clock()) if step is not None else ""
@@ -76,6 +98,18 @@ def job_lines(context: Context, width: int, estimates: Estimates | None = None) 
         room = width - sum(len(text) for text, _ in (*left, *right))
         lines.append((left + _foremost_parts(context, record, room), right))
     return lines
+
+
+def _has_stopped_boot(context: Context, node: NodeRecord) -> bool:
+    """Whether a node's step waits for a boot that has stopped. The operation gives it a moment to go on."""
+    step, stage = running_step(node), context.store.state(node.node).stage
+    if step is None or stage is None or not watches_boot(step):
+        return False
+    return stage.outcome == "stopped" and stage.since >= step.begin
+
+
+def _has_only_stopped_boots(context: Context, record: OperationRecord) -> bool:
+    return all(_has_stopped_boot(context, node) for node in record.nodes if not node.state.ended)
 
 
 def pending_lines(context: Context) -> list[tuple[list[Part], list[Part]]]:
@@ -143,6 +177,8 @@ def step_parts(context: Context, node: NodeRecord) -> list[Part]:
             return [(_waiting(context, node), "role-muted")]
         # The guard waits between two steps, and says why in the message.
         return [(node.message or ("between two steps" if node.steps else "starting"), "role-muted")]
+    if _has_stopped_boot(context, node):
+        return [("its boot has stopped", "role-error")]
     doing, begin, usual = step.text, step.begin, step.usual
     stage = context.store.state(node.node).stage
     if stage is not None and stage.outcome == "running" and watches_boot(step):

@@ -58,7 +58,7 @@ class Tally:
             state, work, services = store.states.get(name), works.get(name), store.services.get(name)
             seen = self._seen.get(name)
             if seen is not None:
-                if seen[0] is state and seen[2] is services and _is_same_row(seen[1], work):
+                if seen[0] is state and seen[2] is services and (seen[1] is work or _is_same_row(seen[1], work)):
                     continue
                 self._remove(name)
             self._seen[name] = (state, work, services)
@@ -102,7 +102,7 @@ class Tally:
 def _is_same_row(before: Work | None, work: Work | None) -> bool:
     """The times of an operation's other nodes change often, and no sum depends on them."""
     if before is None or work is None:
-        return before is work
+        return False
     return before.node is work.node and before.held == work.held
 
 

@@ -108,3 +108,18 @@ def test_synonyms_have_one_or_two_words() -> None:
 def test_the_answer_is_among_the_first_three_hits(query: str, answer: str) -> None:
     sections = [hit.section for hit in search(query)[:3]]
     assert any(re.search(answer, section.own_text) for section in sections), [each.heading for each in sections]
+
+
+@pytest.mark.parametrize(
+    ("query", "excerpt"),
+    [
+        ("excluding hosts", "all nodes except one: `plasmatui update '@all!node07'`"),
+        ("nix-darwin", "nix-darwin hosts: not supported: only NixOS is deployed"),
+    ],
+)
+def test_excerpt_is_the_row_that_answers_without_its_bars(query, excerpt):
+    assert excerpt in [hit.excerpt for hit in search(query)[:3]]
+
+
+def test_excerpts_have_no_fences():
+    assert not [hit.excerpt for hit in search("No space left on /boot") if "```" in hit.excerpt]

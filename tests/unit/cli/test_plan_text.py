@@ -1,5 +1,6 @@
 """A plan shows alike nodes once, and fits on a screen for any number of nodes."""
 
+import pytest
 from msgspec.structs import replace
 
 from plasmatui.cli.orders.plans import SCREEN, plan_lines
@@ -58,3 +59,9 @@ def test_shortened_plan_names_every_disk_that_is_erased():
     nodes = tuple(replace(node, disks=(Disk(f"disk-of-{node.node}"),)) for node in plan.nodes)
     text = " ".join(shown(replace(plan, nodes=nodes)))
     assert all(f"disk-of-{node.node}" in text for node in nodes)
+
+
+@pytest.mark.parametrize("steps", [False, True])
+def test_plan_says_nothing_twice(steps):
+    text = "\n".join(shown(update_of(1), steps=steps))
+    assert [text.count(words) for words in ("It reboots", "returns to generation 1", "linux 6.12.41")] == [1, 1, 1]

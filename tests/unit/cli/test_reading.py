@@ -142,6 +142,7 @@ def test_the_summary_of_a_destructive_order_says_what_is_lost(typed, about):
         ("shs node01", "Did you mean 'ssh'?"),
         ("decom node01", "Did you mean 'decommission'?"),
         ("reinstal node01", "Did you mean 'reprovision'?"),
+        ("undo", "Did you mean 'rollback' or 'setup undo'?"),
         ("retry 3", "Did you mean 'ops retry'?"),
         ("rotate", "Did you mean 'certs rotate' or 'sshkeys rotate'?"),
         ("node01 drain", "Did you mean 'drain'?"),
@@ -155,3 +156,25 @@ def test_the_summary_of_a_destructive_order_says_what_is_lost(typed, about):
 )
 def test_a_mistyped_command_gets_advice(typed, line, advice):
     assert advice in typed(line, 2)
+
+
+@pytest.mark.parametrize(
+    ("command", "example"),
+    [
+        ("update", "update 'web[1-2]'"),
+        ("power on", "power on @all"),
+        ("bootdev pxe", "bootdev pxe web1"),
+        ("timeline", "timeline web1"),
+    ],
+)
+def test_a_command_without_nodes_shows_examples_with_the_names_of_the_site(typed, tmp_path, command, example):
+    path = tmp_path / "inventory.yaml"
+    path.write_text("version: 1\ncluster: {name: lab}\nnodes:\n  web1: {}\n  web2: {}\n")
+    assert f"  plasmatui -i {path} {example}\n" in typed(f"-i {path} {command}", 2)
+
+
+def test_help_of_an_operation_begins_with_the_common_options_and_has_all(typed):
+    options = re.findall(r"(?m)^  (?:-\w, )?(--[\w-]+)", typed("update --help"))
+    declared = program.get_command(click.Context(program), "update").params
+    assert options[:2] == ["--plan", "--yes"]
+    assert len(options) == 1 + sum(isinstance(each, click.Option) and not each.hidden for each in declared)

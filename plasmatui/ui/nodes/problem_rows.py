@@ -1,0 +1,114 @@
+"""A problem as one line: its nodes, what is wrong with them, and the key for its next step. The box of problems and
+their list both show these lines."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from msgspec.structs import replace
+from rich.cells import cell_len
+
+from plasmatui import units
+from plasmatui.model.next_step import ByHand, Wait
+from plasmatui.report.lines import Part, TextLine, text_line
+from plasmatui.report.majority import QUORUM_LOST
+from plasmatui.report.problems import Problem, Source
+from plasmatui.ui.context import Context
+from plasmatui.ui.lines import shorter
+from plasmatui.ui.nodes.remedies import label_of, step_for, step_of_problem
+
+_SAMPLE = 8
+"""Nodes of a problem from which the words for its step are taken."""
+_NAMES = 18
+"""Most cells of a node set. A longer one is counted."""
+_FACT_LEAST = 12
+"""Fewest cells to which a fact or a detail is cut."""
+_DAY = 86400.0
+_KEY = "role-busy"
+"""Not the style of a button: a click would do the step of the selected node."""
+
+
+def problem_rows(context: Context, problems: Sequence[Problem], width: int) -> list[TextLine]:
+    """Return the lines of the box, where the key acts on the selected node."""
+    rows = []
+    for problem in problems:
+        steps = _steps(context, problem, _keys_for(context, problem))
+        rows.append(_row(_head(context, problem), _detail(context, problem), steps, width))
+    return rows
+
+
+def step_below(context: Context, problem: Problem, width: int) -> list[TextLine]:
+    """Return a problem with its step on a line of its own, nothing if they fit into one."""
+    head, steps = _head(context, problem), _steps(context, problem, _keys_for(context, problem))
+    if not steps or _cells(head) + _cells(steps[-1]) <= width:
+        return []
+    return [text_line(*head, cut=True), text_line((" ", ""), *steps[0], cut=True)]
+
+
+def list_rows(context: Context, key: str, width: int) -> list[TextLine]:
+    """Return the lines of the list, where `key` acts on the problem under the cursor."""
+    names = max((cell_len(_subject(problem)) for problem in context.problems), default=0)
+    rows = []
+    for problem in context.problems:
+        sign, subject, fact = _head(context, problem)
+        age = units.age(context.clock() - problem.finding.since) if problem.finding.since else ""
+        gap = " " * (names - cell_len(_subject(problem)))
+        head = [sign, subject, (f"{gap}{age:>4}  ", "role-muted"), fact]
+        row = _row(head, problem.detail and f": {problem.detail}", _steps(context, problem, key), width)
+        rows.append(replace(row, key=problem.key))
+    return rows
+
+
+def _subject(problem: Problem) -> str:
+    is_long = problem.nodes[1:] and len(problem.subject) > _NAMES and problem.source is not Source.FAILED
+    return f"{len(problem.nodes)} nodes" if is_long and problem.key != QUORUM_LOST else problem.subject
+
+
+def _head(context: Context, problem: Problem) -> list[Part]:
+    sign, style = problem.look(context.glyphs)
+    return [(f" {sign} ", style), (f"{_subject(problem)} ", "bold"), (problem.fact, style)]
+
+
+def _detail(context: Context, problem: Problem) -> str:
+    if problem.detail:
+        return f": {problem.detail}"
+    since = problem.finding.since
+    return f"  since {units.clock(since, seconds=False, zone=False)}" if since > context.clock() - _DAY else ""
+
+
+def _keys_for(context: Context, problem: Problem) -> str:
+    """A node's key is for its worst problem. The others need the list."""
+    key = context.keymap.first("nodes.retry")
+    first = replace(problem, nodes=problem.nodes[:1])
+    is_nodes_own = label_of(step_for(context, first.nodes), problem.nodes) == label_of(
+        step_of_problem(context, first), problem.nodes
+    )
+    return key if is_nodes_own else f"{context.keymap.first('global.problems')} F"
+
+
+def _steps(context: Context, problem: Problem, keys: str) -> list[list[Part]]:
+    """Return the ways to word a problem's step, the longest first."""
+    step = step_of_problem(context, replace(problem, nodes=problem.nodes[:_SAMPLE]))
+    if step is None:
+        return []
+    if isinstance(step, Wait):
+        return [[("  wait", "role-muted")]]
+    if problem.source is Source.HELD:
+        return [[(f"  {context.keymap.first('global.answer')}", _KEY), (" answer", "")]]
+    short = "fix" if isinstance(step, ByHand) else step.name.removeprefix("ops ")
+    return [[(f"  {keys}", _KEY), (f" {label}", "")] for label in (label_of(step, problem.nodes), short)]
+
+
+def _row(head: list[Part], detail: str, steps: list[list[Part]], width: int) -> TextLine:
+    """The step stands at the right end. The detail gives way to it first, and then the end of the fact."""
+    step = next((each for each in steps if _cells(head) + _cells(each) <= width), steps[-1] if steps else [])
+    if _cells(head[:-1]) + min(_FACT_LEAST, _cells(head[-1:])) + _cells(step) > width:
+        step = []
+    room = width - _cells(step)
+    has_detail = room - _cells(head) >= min(cell_len(detail), _FACT_LEAST + 2)
+    left = shorter(text_line(*head, (detail if has_detail else "", "role-muted")), room).parts
+    return text_line(*left, (" " * (room - _cells(left)), ""), *step, cut=True)
+
+
+def _cells(parts: Sequence[Part]) -> int:
+    return sum(cell_len(text) for text, _ in parts)

@@ -1,0 +1,108 @@
+"""Each problem is one line with its nodes, its fact and its step. Screen, commands and alerts agree on it."""
+
+import pytest
+from msgspec.structs import replace
+
+from plasmatui.cli.show.next_steps import print_problems
+from plasmatui.model.findings import FINDINGS
+from plasmatui.model.health import GroupState, MemberState
+from plasmatui.model.judgement import judge
+from plasmatui.model.node import BmcState, NodeState, PowerState
+from plasmatui.model.operation import BootOrder, NodeRecord, StepRecord
+from plasmatui.model.parts import PartKind
+from plasmatui.model.step import Phase, PhaseRecord, PhaseState
+from plasmatui.model.words import BmcStatus, Health, Lifecycle, OperationState, Power
+from plasmatui.report.glyphs import PLAIN
+from plasmatui.report.message import Subject, problem_lines
+from plasmatui.report.problems import problems
+from plasmatui.report.standing import standing
+from tests.ui.fake import NOW
+from tests.ui.pipelines import operation
+from tests.ui.test_bad_day import found, of_parts, part
+from tests.ui.test_first_view import ON, calm
+from tests.ui.test_remedies import STOPPED
+
+UNIT = part("unit-warning", "backup.service", PartKind.UNIT, label="backup")
+SUPPLY = part("part-failed", "PSU2 Status", PartKind.SUPPLY, "PSU2 Status: Power input lost", label="PSU2")
+FACTS = ["node08 power lost", "node05 PSU2 fault", "node02 backup.service failed"]
+
+
+def three_faults():
+    world = calm()
+    changes = {
+        "node02": {"findings": of_parts(UNIT)},
+        "node05": {"findings": of_parts(SUPPLY)},
+        "node08": {"findings": found("power-lost"), "power": PowerState(Power.OFF), "bmc": BmcState(BmcStatus.UP)},
+    }
+    for name, fields in changes.items():
+        world.states[name] = replace(world.states[name], **fields)
+    return world
+
+
+def squeezed(text):
+    return [" ".join(line.split()) for line in text.splitlines()]
+
+
+async def test_box_list_key_command_and_alert_have_the_same_facts_in_the_same_order(cockpit, capfd):
+    async with cockpit(three_faults(), (160, 48), grid=True) as ui:
+        await ui.settle(lambda: "backup.service" in ui.main.view.problems.text)
+        assert squeezed(ui.main.view.problems.text) == [
+            "⊘ node08 power lost since 22:10 F power on",
+            "◪ node05 PSU2 fault: Power input lost F how to fix it",
+            "△ node02 backup.service failed since 22:01 F how to fix it",
+        ]
+        await ui.press("right")
+        visited = []
+        for _ in range(4):
+            await ui.press("n")
+            visited.append(ui.context.current)
+        assert visited == ["node08", "node05", "node02", "node08"]
+        await ui.press("exclamation_mark")
+        assert squeezed(ui.dialog.pane.text)[2] == "△ node02 12m backup.service failed F how to fix it"
+        situation = ui.context.situation
+
+    print_problems(situation, situation.states)
+    printed = capfd.readouterr().err
+    faults = {
+        Subject(name, each.finding.id): each for name, state in situation.states.items() for each in judge(state).faults
+    }
+    alert = "\n".join(problem_lines(faults, NOW))
+    for text in (printed, alert):
+        places = [text.index(fact.replace(" ", ": ", 1)) for fact in FACTS]
+        assert places == sorted(places)
+        assert FINDINGS["part-failed"].cause not in text
+
+
+@pytest.mark.parametrize("size", [(80, 24), (120, 40)])
+async def test_a_small_screen_has_every_step(cockpit, size):
+    async with cockpit(three_faults(), size, grid=True) as ui:
+        await ui.settle(lambda: "backup.service failed" in ui.text())
+        for fact in FACTS:
+            [line] = [line for line in ui.text().splitlines() if fact in line]
+            assert " F " in line.partition(fact)[2]
+
+
+@pytest.mark.parametrize(("lifecycle", "listed"), [(Lifecycle.DRAINED, []), (Lifecycle.ACTIVE, ["quorum at risk"])])
+def test_a_drained_voter_is_no_problem(lifecycle, listed):
+    members = tuple(MemberState(name, name, healthy=name != "n1") for name in ("n1", "n2", "n3"))
+    group = GroupState("etcd", members, "n2", 2, 3, 2, True)
+    states = {"n1": NodeState("n1", ON, lifecycle=lifecycle)}
+    assert [each.state for each in problems(states, (group,), (), (), (), NOW)] == listed
+
+
+def test_a_node_that_no_login_has_read_is_not_called_healthy():
+    assert standing(NodeState("n1", ON, health=Health.OK), PLAIN, NOW).word == "on, health unknown"
+
+
+async def test_a_stopped_boot_has_no_time_left(cockpit):
+    world = calm()
+    step = StepRecord("watch", "Wait until the installer is up", "", NOW - 20, phase=Phase.BOOT)
+    phases = (PhaseRecord(Phase.BOOT, PhaseState.RUNNING, since=NOW - 20),)
+    world.operations[1] = operation(
+        1, BootOrder(), [NodeRecord("node01", OperationState.RUNNING, (step,), phases=phases)]
+    )
+    async with cockpit(world, grid=True) as ui:
+        await ui.settle(lambda: " left" in ui.text().splitlines()[-2])
+        world.change("node01", stage=STOPPED)
+        await ui.settle(lambda: "node01: its boot has stopped" in ui.text())
+        assert " left" not in ui.text().splitlines()[-2]
