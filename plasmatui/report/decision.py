@@ -82,18 +82,30 @@ def decision_lines(glyph: Glyphs, plan: Plan, now: Now | None = None) -> list[Te
 
 
 def further_lines(plan: Plan, *, whole: bool) -> list[TextLine]:
-    """Return the rows that say something which `brief_lines` does not. Unless the `whole` plan is wanted, that is
-    only why the guards agree, and not even that where "Quorum is safe" sums it up."""
+    """Return the rows that say something which `brief_lines` does not. Unless the `whole` plan is wanted, these are
+    only what a person checks before confirming: the units, the flake, and the machine that is wiped."""
     taking = [node for node in plan.nodes if not node.skipped]
     guards: list[Row] = [[(note, "")] for note in plan.routine]
     if not whole:
-        return labelled({"Guards": [] if has_voter(taking) else _first(guards, MOST_ROWS)})
+        where, flake = _where(plan, taking), flake_of(plan.order)
+        checked = {
+            "Changes": each_once(_texts(taking, _unnamed_restarts), "", len(taking)),
+            "Guards": [] if has_voter(taking) else guards,  # else the summary has their verdict
+            "Machine": where["Machine"] if plan.confirm >= 3 else [],
+            "Flake": [] if flake is not None and flake.dirty else where["Flake"],
+        }
+        return labelled({label: _first(rows, MOST_ROWS) for label, rows in checked.items()})
     sections = {
         "Changes": each_once(_texts(taking, _changes), "", len(taking)),
         "Guards": guards,
         "Nodes" if plan.nodes[1:] else "Node": _nodes([node.node for node in taking], _power(taking), whole=True),
     }
     return labelled(sections | _where(plan, taking))
+
+
+def _unnamed_restarts(known: Consequences) -> str:
+    is_in_summary = known.reboots is Reboot.NO and not known.boot_changes and len(known.restarts) <= FEW
+    return f"restarts {', '.join(known.restarts)}" if known.restarts and not is_in_summary else ""
 
 
 def _where(plan: Plan, taking: list[NodePlan]) -> dict[str, list[Row]]:
