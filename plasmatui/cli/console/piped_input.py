@@ -17,11 +17,10 @@ import sys
 import termios
 from typing import Final
 
+from plasmatui.cli.console.socket_buffer import may_be_full
+
 LEFT_IN_PIPE: Final = 1024 * 1024
 """Bytes that a pipe of an ordinary user can hold (pipe(7), pipe-max-size)."""
-
-_LEFT_IN_SOCKET: Final = 64 * 1024
-"""Bytes that a socket surely holds. Its reader can neither enlarge it nor see that it is full."""
 
 
 class PipedInput:
@@ -84,7 +83,7 @@ class PipedInput:
             data, self.is_full = _peek_pipe(self._descriptor, size)
         else:
             data = _peek_socket(self._descriptor, size)
-            self.is_full = size > _LEFT_IN_SOCKET
+            self.is_full = may_be_full(self._descriptor, size)
         piece = data[self._copied :]
         if not piece:  # the rest cannot be copied
             self.take()

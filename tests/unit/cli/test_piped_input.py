@@ -1,11 +1,13 @@
 """The input of `ssh SET` is copied, and stays for the next reader."""
 
+import contextlib
 import os
 import socket
 import subprocess
 
 import pytest
 
+from plasmatui.cli.console import socket_buffer
 from plasmatui.cli.console.piped_input import LEFT_IN_PIPE, PipedInput
 from tests.support.processes import Program
 
@@ -35,6 +37,21 @@ def test_input_is_given_as_it_arrives_and_stays_for_a_loop(connect):
     assert (piped.read(), piped.read()) == (b"node03\n", b"")
     assert os.read(reader, 99) == b"node02\nnode03\n"
     os.close(reader)
+
+
+@pytest.mark.parametrize("kernel_tells", [True, False])
+@pytest.mark.parametrize("size", [1, 40, 65536])
+def test_a_socket_that_takes_no_more_is_full_whatever_the_size_of_the_writes(monkeypatch, size, kernel_tells):
+    if not kernel_tells:
+        monkeypatch.setattr(socket_buffer, "_writer_is_blocked", lambda _: None)
+    reader, writer = socket.socketpair()
+    with reader, writer:
+        written = 0
+        with contextlib.suppress(BlockingIOError):
+            while True:
+                written += writer.send(bytes(size), socket.MSG_DONTWAIT)
+        piped = PipedInput(reader.fileno())
+        assert (len(piped.read()), piped.is_full) == (written, True)
 
 
 def test_file_is_read_from_its_position_which_stays(tmp_path):
