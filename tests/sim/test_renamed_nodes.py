@@ -320,6 +320,31 @@ def test_edited_secrets_follow_when_the_flake_shows_that_nothing_has_moved(capfd
         assert [site.owners(name) for name in "ba"] == [all_of(1), all_of(2)]
 
 
+@pytest.mark.parametrize("reloads_between", [False, True])
+def test_secrets_that_were_moved_by_hand_and_edited_stay(capfd, reloads_between):
+    nodes, names, _ = ARRIVALS["exchange"]
+    with Folder(capfd) as site:
+        site.move("secrets", names)
+        for name in "ab":
+            (site.top / "secrets" / name / "disk.key").write_text("added")
+        if reloads_between:
+            site.restart()
+        site.write(nodes)
+        assert "may have been renamed" not in site.type("engine reload")
+        assert [site.owners(name) for name in "ba"] == [all_of(1), all_of(2)]
+
+
+def test_secrets_that_were_moved_by_hand_and_all_rewritten_stay_with_a_warning(capfd):
+    nodes, names, _ = ARRIVALS["exchange"]
+    with Folder(capfd) as site:
+        site.move("secrets", names)
+        for name, machine in (("a", 2), ("b", 1)):
+            (site.top / "secrets" / name / "tls.key").write_text(f"machine-{machine}\n")
+        site.write(nodes)
+        assert "may have been renamed already" in site.type("engine reload")
+        assert [site.owners(name) for name in "ba"] == [all_of(1), all_of(2)]
+
+
 def test_what_operations_have_noted_of_a_machine_follows_it(capfd):
     prefixes = ("virtual-cd:", "out:", "wiped:", "served:", "bmc-password-unproven/")
     with Folder(capfd) as site:

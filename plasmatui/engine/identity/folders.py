@@ -10,6 +10,7 @@ import tempfile
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Final
 
 from plasmatui import units
 from plasmatui.engine.identity.whereabouts import Directory, decide
@@ -20,6 +21,11 @@ from plasmatui.inventory.inventory import Inventory
 from plasmatui.inventory.renames import Machine, machine_of
 from plasmatui.inventory.secret_paths import node_secrets
 from plasmatui.paths import make_directory
+
+_FILE: Final = "file:"
+"""Begins the fingerprint of a single file."""
+
+_MAX_FILES: Final = 64
 
 
 @dataclass(frozen=True)
@@ -78,8 +84,10 @@ def machines_of_other_entries(inventory: Inventory, nodes: Collection[str]) -> d
 
 
 def fingerprints(inventory: Inventory, nodes: Collection[str]) -> dict[str, frozenset[str]]:
-    """Return the fingerprints of these nodes' folders, by which they are recognised after a rename."""
-    tops = node_secrets(inventory)
+    """Return the fingerprints of these nodes' folders, by which they are recognised after a rename. Each file among the
+    secrets has its own one, too, because nothing else shows whose an edited folder is."""
+    secrets = node_secrets(inventory)
+    tops = list(secrets)
     if inventory.flake_directory is not None:
         tops.append(inventory.flake_directory / "nodes")
     found: dict[str, set[str]] = {}
@@ -87,6 +95,8 @@ def fingerprints(inventory: Inventory, nodes: Collection[str]) -> dict[str, froz
         with contextlib.suppress(OSError):
             for name in _folders_in(top).intersection(nodes):
                 found.setdefault(name, set()).add(_fingerprint(top / name))
+                if top in secrets:
+                    found[name] |= _file_fingerprints(top / name)
     return {name: frozenset(each - {""}) for name, each in found.items()}
 
 
@@ -95,15 +105,26 @@ def _fingerprint(folder: Path) -> str:
 
     It covers no content, because the digest of a passphrase would let a reader of the journal test guesses.
     """
+    files = _files_in(folder)
+    return _digest(sorted(files)) if files else ""
+
+
+def _file_fingerprints(folder: Path) -> set[str]:
+    return {_FILE + _digest(file) for file in sorted(_files_in(folder))[:_MAX_FILES]}
+
+
+def _digest(value: object) -> str:
+    return hashlib.sha256(ascii(value).encode()).hexdigest()[:16]
+
+
+def _files_in(folder: Path) -> list[tuple[str, int, int, int]]:
     files = []
     for parent, _, names in os.walk(folder):
         for name in names:
             with contextlib.suppress(OSError):
                 status = os.lstat(os.path.join(parent, name))
                 files.append((name, status.st_ino, status.st_size, status.st_mtime_ns))
-    if not files:
-        return ""
-    return hashlib.sha256(ascii(sorted(files)).encode()).hexdigest()[:16]
+    return files
 
 
 def _folders_in(top: Path) -> frozenset[str]:
@@ -181,7 +202,13 @@ def _secrets_directory(top: Path, owners: Owners) -> Directory:
             return True
         return _fingerprint(top / folder) in owners.fingerprints(machine)
 
-    return Directory(_folders_in(top), belongs_to)
+    def has_file_of(folder: str, machine: str) -> bool | None:
+        known = {each for each in owners.fingerprints(machine) if each.startswith(_FILE)}
+        if not known:
+            return None
+        return not known.isdisjoint(_file_fingerprints(top / folder))
+
+    return Directory(_folders_in(top), belongs_to, has_file_of)
 
 
 def _generated_for(folder: Path) -> Machine:

@@ -28,10 +28,12 @@ class Directory:
     Attributes:
         folders: the names of the folders that exist.
         belongs_to: whether the folder with the first name is proven to be that of the machine with the second name.
+        has_file_of: whether it has one of that machine's files unchanged. None: its files were never recorded.
     """
 
     folders: frozenset[str]
     belongs_to: Callable[[str, str], bool]
+    has_file_of: Callable[[str, str], bool | None] = lambda _, __: None
 
 
 @dataclass(frozen=True)
@@ -64,7 +66,7 @@ def _observe(directory: Directory, renames: Mapping[str, str], nodes: Collection
     """Return what a directory proves, by the machines' old names. A machine that has no folder there is omitted."""
     found = {}
     for old, new in renames.items():
-        has_arrived = new in directory.folders and directory.belongs_to(new, new)
+        has_arrived = new in directory.folders and _has_arrived(directory, old, new)
         if old not in directory.folders:
             if has_arrived:
                 found[old] = Whereabouts.NEW_NAME
@@ -79,6 +81,18 @@ def _observe(directory: Directory, renames: Mapping[str, str], nodes: Collection
     return found
 
 
+def _has_arrived(directory: Directory, old: str, new: str) -> bool:
+    """Whether a machine's folder has its new name, even if a person has edited it since."""
+    if directory.belongs_to(new, new):
+        return True
+    return bool(directory.has_file_of(new, new)) and not directory.has_file_of(old, new)
+
+
+def _may_have_left(directory: Directory, old: str, new: str) -> bool:
+    """Whether a machine's files are no longer under its old name, or no longer only there."""
+    return directory.has_file_of(old, new) is False or bool(directory.has_file_of(new, new))
+
+
 def _due_in_group(
     group: Mapping[str, str], directory: Directory, here: Mapping[str, Whereabouts], witnesses: set[Whereabouts]
 ) -> dict[str, str] | None:
@@ -86,6 +100,10 @@ def _due_in_group(
     possible = {old: new for old, new in group.items() if old in directory.folders}
     if all(here[old] is not Whereabouts.UNKNOWN for old in possible):
         return {old: new for old, new in possible.items() if here[old] is Whereabouts.OLD_NAME}
+    # Another directory shows only that no `git pull` has brought the rename. A person may have moved this one alone.
+    unproven = (old for old in possible if here[old] is Whereabouts.UNKNOWN)
+    if any(_may_have_left(directory, old, possible[old]) for old in unproven):
+        return None
     if Whereabouts.OLD_NAME in witnesses and Whereabouts.NEW_NAME not in witnesses:
         return possible
     return None
