@@ -193,7 +193,9 @@ class Shell:
         if not simple.append and self._keep(kept, complain_of_shell, append=False) != 0:
             return 1
         code = 0
-        if argv and (builtin := self._builtin(argv)) is not None:
+        if simple.group:
+            code = await self._list(simple.group, read, write, complain)
+        elif argv and (builtin := self._builtin(argv)) is not None:
             code = builtin
         elif argv:
             call = Call(self._host, argv, read, write, complain, self._over, self._user, self._variables | assigned)

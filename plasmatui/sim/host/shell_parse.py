@@ -51,7 +51,10 @@ class Word:
 
 @dataclass
 class Simple:
-    """One command with its redirections: `errors_out` and `out_errors` are `2>&1` and `>&2`."""
+    """One command with its redirections: `errors_out` and `out_errors` are `2>&1` and `>&2`.
+
+    `group`: the list in `{ ...; }`, which takes the place of the words.
+    """
 
     words: list[Word] = field(default_factory=list)
     assignments: dict[str, Word] = field(default_factory=dict)
@@ -61,6 +64,7 @@ class Simple:
     stderr: Word | None = None
     errors_out: bool = False
     out_errors: bool = False
+    group: list[Pipeline] = field(default_factory=list)
 
 
 @dataclass
@@ -190,7 +194,8 @@ class _Parser:
         self._tokens = tokens
         self._at = 0
 
-    def parse(self) -> list[Pipeline]:
+    def parse(self, depth: int = 0) -> list[Pipeline]:
+        """`depth`: how many groups are open."""
         pipelines: list[Pipeline] = []
         when = "always"
         while (token := self._peek()) is not None:
@@ -198,7 +203,10 @@ class _Parser:
                 self._at += 1
                 when = "always"
                 continue
-            pipeline = self._pipeline(when)
+            if depth and pipelines and token == _reserved("}"):
+                self._at += 1
+                return pipelines
+            pipeline = self._pipeline(when, depth)
             pipelines.append(pipeline)
             end = self._peek()
             when = {"&&": "and", "||": "or"}.get(end if isinstance(end, str) else "", "always")
@@ -207,24 +215,28 @@ class _Parser:
                 self._at += 1
                 if when != "always" and self._peek() is None:
                     raise ShellSyntaxError("syntax error: unexpected end of file")
+        if depth:
+            raise ShellSyntaxError("syntax error: unexpected end of file")
         return pipelines
 
     def _peek(self) -> Token | None:
         return self._tokens[self._at] if self._at < len(self._tokens) else None
 
-    def _pipeline(self, when: str) -> Pipeline:
-        first = self._peek()
-        negated = isinstance(first, Word) and first == Word((Part("text", "!"),))
+    def _pipeline(self, when: str, depth: int) -> Pipeline:
+        negated = self._peek() == _reserved("!")
         if negated:
             self._at += 1
-        commands = [self._simple()]
+        commands = [self._simple(depth)]
         while self._peek() == "|":
             self._at += 1
-            commands.append(self._simple())
+            commands.append(self._simple(depth))
         return Pipeline(commands, when, negated=negated)
 
-    def _simple(self) -> Simple:
+    def _simple(self, depth: int) -> Simple:
         command = Simple()
+        if self._peek() == _reserved("{") and depth < _DEEPEST:
+            self._at += 1
+            command.group = self.parse(depth + 1)
         while (token := self._peek()) is not None:
             if isinstance(token, Word):
                 begins = all(word.literal in ("while", "do") for word in command.words)
@@ -243,7 +255,7 @@ class _Parser:
             else:
                 break
             self._at += 1
-        if not command.words and not command.assignments and command.stdout is None:
+        if not (command.words or command.assignments or command.group) and command.stdout is None:
             raise ShellSyntaxError(f"syntax error near unexpected token `{_shown(self._peek())}'")
         return command
 
@@ -257,6 +269,10 @@ class _Parser:
             command.stdout, command.append = target, operator == ">>"
         else:
             command.stderr = target
+
+
+def _reserved(word: str) -> Word:
+    return Word((Part("text", word),))
 
 
 def _assignment(word: Word) -> tuple[str, Word] | None:

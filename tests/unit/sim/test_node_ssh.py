@@ -24,6 +24,7 @@ from plasmatui.nix.anywhere import parse_installer
 from plasmatui.nix.disks import disks
 from plasmatui.remote.facts import FACTS_ARGV, parse_facts
 from plasmatui.remote.hosts import Hosts
+from plasmatui.setup import servers
 from plasmatui.sim.host.shell_parse import ShellSyntaxError, parse
 from plasmatui.sim.host.system import make_toplevel
 from plasmatui.sim.host.units import UnitState
@@ -66,6 +67,16 @@ async def test_a_machine_answers_while_its_system_is_up_and_drops_everybody_when
         await asyncio.wait_for(connection.wait_closed(), 5)
     with pytest.raises(ConnectionRefusedError):
         await connect(rack, "node01")
+
+
+async def test_setup_adds_its_key_once(rack: Rack) -> None:
+    async with connect(rack, "node01") as connection:
+        for _ in range(2):
+            await connection.run(shlex.join(("sh", "-c", servers._AUTHORIZE, "sh", "ssh-ed25519 NEWKEY")), check=True)
+        keys = await connection.run(
+            "false && { echo skipped; echo too; }; { cat /root/.ssh/authorized_keys; } | grep NEWKEY"
+        )
+    assert keys.stdout == "ssh-ed25519 NEWKEY plasmatui\n"
 
 
 async def test_a_taken_port_costs_ssh_and_nothing_else(rack: Rack) -> None:
