@@ -59,8 +59,10 @@ def endings_of(unit: Unit, runs: int, journal: str) -> Endings:
     """Judge a unit's last `runs` runs. `journal`: the messages about their ends as JSON lines, the oldest first."""
     endings = Endings()
     for line in journal.splitlines():
-        message = _message_id(line)
-        if message == ENDED_WELL:
+        message, result = _parse_entry(line)
+        # systemd calls the planned end at `RuntimeMaxSec=` a timeout. A unit whose start times out is never active.
+        is_planned = result == "timeout" and unit.has_runtime_limit and unit.active == "active"
+        if message == ENDED_WELL or is_planned:
             endings = Endings(has_good_run=True)
         elif message == ENDED_BADLY:
             endings = replace(endings, crashes=endings.crashes + 1)
@@ -72,17 +74,19 @@ def endings_of(unit: Unit, runs: int, journal: str) -> Endings:
     return Endings(has_good_run=unit.waits_to_restart or unit.restart_policy == "on-success")
 
 
-def _message_id(line: str) -> object:
+def _parse_entry(line: str) -> tuple[object, object]:
+    """Return the id of a message, and the unit's result that it names."""
     try:
-        return json.loads(line)["MESSAGE_ID"]
+        entry = json.loads(line)
+        return entry["MESSAGE_ID"], entry.get("UNIT_RESULT")
     except (ValueError, TypeError, KeyError, RecursionError):
-        return None
+        return None, None
 
 
 def _journal_argv(unit: str, runs: int, *options: str) -> tuple[str, ...]:
     of_unit = ("_PID=1", f"UNIT={unit}")
     matches = (*of_unit, f"MESSAGE_ID={ENDED_WELL}", "+", *of_unit, f"MESSAGE_ID={ENDED_BADLY}")
-    shown = ("--quiet", "--no-pager", "--output=json", "--output-fields=MESSAGE_ID")
+    shown = ("--quiet", "--no-pager", "--output=json", "--output-fields=MESSAGE_ID,UNIT_RESULT")
     return ("journalctl", *shown, "--boot", f"--lines={min(runs, _MAX_RUNS)}", *options, *matches)
 
 

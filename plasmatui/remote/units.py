@@ -19,11 +19,18 @@ if TYPE_CHECKING:
 
 FAILED_ARGV: Final = ("systemctl", "list-units", "--state=failed", "--output=json", "--no-pager")
 
-_PROPERTIES: Final = "Id,Names,LoadState,ActiveState,SubState,Result,NRestarts,InvocationID,Restart"
+_PROPERTIES: Final = "Id,Names,LoadState,ActiveState,SubState,Result,NRestarts,InvocationID,Restart,RuntimeMaxUSec"
 _MULTI_USER: Final = "multi-user.target"
 _SUFFIX: Final = re.compile(r"\.(service|socket|target|mount|timer|path|slice|scope)$")
 _OF_SESSIONS: Final = re.compile(
-    r".*\.scope|(?:user|user-runtime-dir|sshd?|systemd-coredump)@.*\.service|run-[upr][0-9a-f]+(?:-i\d+)?\.service"
+    r"""
+    .*\.scope
+    | (?:user|user-runtime-dir|sshd?|systemd-coredump)@.*\.service
+    | .+@\d+-.+:\d+-.+:\d+\.service            # one connection of a socket with Accept=yes
+    | run-[upr][0-9a-f]+(?:-i\d+)?\.service     # systemd-run without a name
+    | [0-9a-f]{64}(?:-startup)?(?:-[0-9a-f]+)?\.(?:service|timer)  # a probe of podman's health checks
+    """,
+    re.VERBOSE,
 )
 """Units that stand for one login, one connection or one command. Their failure says nothing about the node."""
 
@@ -31,7 +38,8 @@ _OF_SESSIONS: Final = re.compile(
 @dataclass(frozen=True)
 class Unit:
     """A unit that systemd has loaded. `restarts`: how often systemd has restarted it by itself. `run`: an id
-    that changes at each start. `id`: its main name. `restart_policy`: its `Restart=`."""
+    that changes at each start. `id`: its main name. `restart_policy`: its `Restart=`.
+    `has_runtime_limit`: `RuntimeMaxSec=` ends each of its runs after a while."""
 
     active: str
     sub: str = ""
@@ -40,6 +48,7 @@ class Unit:
     run: str = ""
     id: str = ""
     restart_policy: str = ""
+    has_runtime_limit: bool = False
 
     @property
     def waits_to_restart(self) -> bool:
@@ -147,6 +156,7 @@ def parse_units(output: bytes) -> Units:
             clean_line(values.get("InvocationID", ""), 32),
             clean_line(values.get("Id", ""), 120),
             clean_line(values.get("Restart", ""), 40),
+            values.get("RuntimeMaxUSec", "infinity") != "infinity",
         )
         loaded |= {clean_line(name, 120): unit for name in f"{values.get('Id', '')} {values.get('Names', '')}".split()}
     booting = state.strip() in (b"initializing", b"starting")

@@ -83,3 +83,9 @@ def test_unit_in_a_restart_loop_is_undone(shared_container: Node) -> None:
 def test_unit_that_crashes_within_settle_is_undone(shared_container: Node) -> None:
     broken = shared_container.lab.next_system(extraService='ExecStart=/bin/sh -c "sleep 12; exit 1"')
     assert_undone(shared_container, broken, "extra", settle=LONG)
+
+
+def test_unit_that_runs_between_its_crashes_is_undone(shared_container: Node) -> None:
+    """It is down for 100 ms at a time, so only the journal shows that its runs end badly."""
+    broken = shared_container.lab.next_system(extraService='Restart=always\nExecStart=/bin/sh -c "sleep 3; exit 1"')
+    assert_undone(shared_container, broken, "extra.service restarts in a loop.*healthy again", "--soak", "8", settle=8)

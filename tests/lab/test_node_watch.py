@@ -34,3 +34,53 @@ def test_a_healthy_node_and_its_update_send_nothing(container):
     assert "disk-full" in [fault["finding"] for fault in read()["faults"]]
     lab.wait_for(lambda: "disk-full" in inbox.read_text(), "a second message")
     assert headlines([inbox.read_text()]) == [["PROBLEM node01: unit-failed", "PROBLEM node01: disk-full"]]
+
+
+HABITS = r"""
+cd /etc/systemd/system
+mkdir -p multi-user.target.wants /srv/vault /srv/data
+unit() { name=$1.service; shift; printf '%s\n' '[Service]' "$@" >$name; ln -s ../$name multi-user.target.wants/; }
+unit runner 'ExecStart=/usr/bin/sleep 4' Restart=on-success
+# As on NixOS, whose unit lacks the "-" that makes agetty's exit code a success.
+unit serial-getty@ttyS7 'ExecStart=/usr/sbin/agetty ttyS7' Restart=always
+unit data Type=oneshot RemainAfterExit=yes \
+    "ExecStart=/bin/sh -c 'test -e /unplugged || mount -t tmpfs /dev/sdx /srv/data'"
+fstab=$(cat /etc/fstab); rm /etc/fstab
+printf '%s\n' "$fstab" '/dev/mapper/vault /srv/vault ext4 nofail' '/dev/sdx /srv/data ext4 nofail' >/etc/fstab
+systemctl reboot
+"""
+
+
+def test_harmless_habits_fail_no_update_and_a_dead_disk_rejects_no_system(container):
+    """A disk is unlocked by hand, a runner restarts after each job, and a getty lacks its serial port."""
+    lab = container.lab
+    first_boot = container.boot_id()
+    container.succeeds(HABITS)
+    lab.wait_for(lambda: container.succeeds(f"! grep {first_boot} /proc/sys/kernel/random/boot_id"), "the reboot")
+    container.wait_until_healthy()
+    container.ssh("mount -t tmpfs /dev/mapper/vault /srv/vault")
+    inbox = lab.directory / "inbox"
+    lab.inventory.write_text(f"{lab.inventory.read_text()}\nhooks: {{notify: [tee, -a, '{inbox}']}}\n")
+    assert container.plasmatui("engine", "start") == container.plasmatui("engine", "reload") == 0
+
+    def faults():
+        node = container.json("health", "node01", "--systems")["nodes"]["node01"]
+        return [(each["finding"], each["part"]["name"]) for each in node["faults"] if each["part"]]
+
+    assert faults() == []
+    good = lab.next_system()
+    assert container.update("--reboot", "instead", "--soak", "15", settle=20) == 0
+    container.assert_runs(good)
+    time.sleep(float(os.environ.get("PLASMATUI_LAB_QUIET", 0)))
+    assert int(container.ssh("systemctl show --value --property=NRestarts serial-getty@ttyS7")) > 0
+    assert faults() == []
+    assert not inbox.exists()
+
+    container.ssh("touch /unplugged")
+    lab.next_system()
+    assert container.update("--reboot", "instead") == 1
+    error = container.json("ops", "list")["operations"][0]["nodes"]["node01"]["error"]
+    assert (error["id"], "the update was not the cause" in error["message"]) == ("storage-missing", True)
+    generations = container.json("generations", "node01")["nodes"]["node01"]["generations"]
+    assert [each["mark"] for each in generations] == ["", "good", "good"]
+    assert ("storage-missing", "/srv/data") in faults()

@@ -57,7 +57,7 @@ LOADER_FAILED = "bootloader-failed"
 
 ONLY = "the new system is unhealthy"
 
-_SAME_FAULT = "The old system has the same fault, so the update was not the cause, and has not been rejected for it"
+_SAME_FAULT = "The old system has the same fault, so the update was not the cause. The new system is not rejected"
 
 _NOT_THE_SYSTEMS_FAULT = (
     "uncertain",

@@ -38,6 +38,20 @@ def test_only_runs_that_end_badly_are_crashes(text, policy, expected):
     assert endings_of(Unit("active", restart_policy=policy), 3, text) == expected
 
 
+@pytest.mark.parametrize(
+    ("state", "has_limit", "result", "crashes"),
+    [
+        ("active", True, "timeout", 0),
+        ("active", True, "exit-code", 1),
+        ("active", False, "timeout", 1),
+        ("activating", True, "timeout", 1),
+    ],
+)
+def test_the_end_at_a_runtime_limit_is_no_crash(state, has_limit, result, crashes):
+    entry = json.dumps({"MESSAGE_ID": ENDED_BADLY, "UNIT_RESULT": result})
+    assert endings_of(Unit(state, has_runtime_limit=has_limit), 1, entry).crashes == crashes
+
+
 @pytest.mark.parametrize(("runs", "loops"), [("---", {"app"}), ("-+-", set()), ("--", set()), ("", set())])
 async def test_an_older_crash_loop_needs_recent_crashes(monkeypatch, runs, loops):
     answer(monkeypatch, unit_endings, journal(runs))

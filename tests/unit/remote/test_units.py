@@ -1,4 +1,4 @@
-from plasmatui.remote.units import Unit, Units, parse_units
+from plasmatui.remote.units import Unit, Units, is_ignored, parse_units
 
 SHOWN = b"""starting
 --
@@ -42,6 +42,12 @@ def test_a_boot_waits_only_for_a_passphrase_once_its_services_have_started():
     started = {"multi-user.target": Unit("active")}
     waits = [Units(loaded=loaded).waits_for_passphrase for loaded in (asking, started, asking | started)]
     assert waits == [False, False, True]
+
+
+def test_single_connections_and_probes_are_ignored_but_other_instances_are_not():
+    harmless = ("tangd@0-127.0.0.1:7654-127.0.0.1:60258.service", f"{'8a6f' * 16}-7d7e481dea95779e.service")
+    others = ("backup@2026-01-01.service", "podman-db.service", "getty@tty1.service")
+    assert tuple(unit for unit in (*harmless, *others) if is_ignored(unit, ())) == harmless
 
 
 def test_output_without_systemd_says_nothing():
