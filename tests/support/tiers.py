@@ -114,13 +114,15 @@ LEFT_OUT = (
 
 LONGEST = (
     *_files("lab", "libvirt node_vm node_recover first_hour"),
-    *_files("sim", "unanswered disturbed_trial"),
-    *_files("lab", "cluster_ceph cluster_kubernetes cluster_slurm node_update node_rollback node_drain pxe_boots"),
+    *_files("lab", "node_update node_rollback cluster_ceph cluster_kubernetes cluster_slurm node_drain pxe_boots"),
+    *_files("lab", "node_watch cluster_etcd cluster_consul"),
+    *_files("sim", "drawn_days boot_waits unanswered disturbed_trial last_good"),
     *_files("sim", "engine_killed_anywhere mistakes bad_days two_engines new_rack engine_killed change_system"),
     *_files("sim", "site_life provision way_back etcd update update_boots boot_watch voters_die"),
     *_files("pty", "survival terminals hostile_screen"),
     *_files("lab", "sushy_emulator pxe_servers"),
     *_files("ui", "system_orders operations"),
+    *_files("engine", "quorum_properties"),
 )
 """Files that begin first, so that none is left to a single worker at the end."""
 
@@ -171,7 +173,7 @@ def _outside_of_samples(items: list[pytest.Item]) -> Iterator[pytest.Item]:
         yield from (case for position, case in enumerate(cases) if position not in chosen)
 
 
-def tiers_of(items: list[pytest.Item]) -> dict[pytest.Item, str]:
+def _tiers_of(items: list[pytest.Item]) -> dict[pytest.Item, str]:
     tiers = {item: _tier_by_name(item) for item in items}
     in_rest = [item for item in items if tiers[item] == "rest"]
     return tiers | dict.fromkeys(_outside_of_samples(in_rest), "more")
@@ -196,14 +198,28 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
 @pytest.hookimpl(tryfirst=True)  # a sample is drawn from the whole table, before -k and -m choose
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     if wanted := config.option.tier:
-        tiers = tiers_of(items)
+        tiers = _tiers_of(items)
         config.hook.pytest_deselected(items=[item for item in items if tiers[item] != wanted])
         items[:] = [item for item in items if tiers[item] == wanted]
     index = {path: number for number, path in enumerate(LONGEST)}
     items.sort(key=lambda item: index.get(item.path, len(index)))
 
 
+def _stale_entries() -> Iterator[str]:
+    """Name the listed functions that are gone. A renamed test loses nothing: it runs in its earlier tier again."""
+    for section in LISTS.values():
+        for file, names in section.items():
+            source = (TESTS / file).read_text() if (TESTS / file).exists() else ""
+            for name in names:
+                start = "def test_" if name == WHOLE_FILE else f"def {name.partition('[')[0]}("
+                if start not in source:
+                    yield f"{file}: {name}"
+
+
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: pytest.Config) -> None:
+    if config.option.tier:
+        for entry in _stale_entries():
+            terminalreporter.line(f"tests/tiers.toml lists a test that does not exist: {entry}", yellow=True)
     if config.option.tier == "default":
         terminalreporter.section("left out; ./tests/run --all runs these too, and the linters")
         for group in LEFT_OUT:
