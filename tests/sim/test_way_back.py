@@ -278,7 +278,7 @@ def test_node_that_is_back_with_a_failed_unit_is_known_to_be_back(rack, node):
     rack.rack.fault(node, "switch-fails=4")
     (part,) = update(rack, node).nodes
     assert (part.state, part.after) == (FAILED, f"{part.before} again")
-    assert "is unhealthy" in part.message.partition("again, but")[2]
+    assert "failed" in part.message.partition("again, but")[2]
     rack.rack.clear(node)
     assert Operator(rack).run(UndrainOrder(), node).state is DONE
 

@@ -322,7 +322,7 @@ async def _own_check(work: NodeWork) -> str:
 async def _failure(work: NodeWork, found: list[Problem]) -> NodeFailedError:
     """Return the error, with the last journal lines of the first service or unit that is wrong."""
     lines = [each.text for each in found]
-    summary = f"{work.node} is unhealthy: {'; '.join(lines[:3])}"
+    summary = f"{work.node}: {'; '.join(lines[:3])}"
     if subject := next((each.subject for each in found if each.subject), ""):
         service = work.site.inventory().services.get(subject)
         unit = service.unit_name if service is not None else subject

@@ -196,7 +196,14 @@ def _unhealthy(sample: Sample, service: str) -> Problem:
     health = sample.health.get(service)
     if health is None:
         return Problem("service-unhealthy", f"{service} is no longer in the inventory", service)
-    return Problem(health.finding or "service-unhealthy", f"{service} {health.status}: {health.message}", service)
+    state = sample.unit_state(service)
+    if health.status is not Health.UNKNOWN:
+        text = f"{service} {health.status}: {health.message}"
+    elif state not in ("", "active"):
+        text = f"{service} does not run: its unit is {state}"
+    else:
+        text = f"{service} {'does not answer' if _silent(health) else 'cannot be checked'}: {health.message}"
+    return Problem(health.finding or "service-unhealthy", text, service)
 
 
 def _in_group(sample: Sample, group: RaftGroup, *, votes: bool) -> list[Problem]:

@@ -14,7 +14,7 @@ from plasmatui.model.facts import SystemFacts
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Case, Effect
 from plasmatui.model.system import Mark
-from plasmatui.model.words import Power, PowerAction, StepResult
+from plasmatui.model.words import Power, PowerAction, StepResult, without_node
 from plasmatui.nix import trials
 from plasmatui.nix.generations import PROFILE, delete_argv
 from plasmatui.operations.members.gate import UnhealthyError, gate_step, run_gate_step, sample_of, soak_of, wait_healthy
@@ -261,7 +261,7 @@ async def _left_out(work: NodeWork, change: Change, reason: Reason, error: NodeF
         return LeftOutError(error.id, error.message, (*error.evidence, reason.message), error.remedy)
     if facts is not None and facts.running == change.old.running and work.history.begun("see-back"):
         work.update(after=f"{old} again")
-        text = f"{reason.message.rstrip('.')}. It runs {old} again, but {error.message}"
+        text = f"{reason.message.rstrip('.')}. It runs {old} again, but {without_node(error.message, work.node)}"
     else:
         work.update(after="not known")
         text = f"{reason.message}; the rollback to {old} failed: {error.message}"
