@@ -104,8 +104,10 @@ def further_lines(plan: Plan, *, whole: bool) -> list[TextLine]:
 
 
 def _unnamed_restarts(known: Consequences) -> str:
+    if not known.restarts:
+        return ""
     is_in_summary = known.reboots is Reboot.NO and not known.boot_changes and len(known.restarts) <= FEW
-    return f"restarts {', '.join(known.restarts)}" if known.restarts and not is_in_summary else ""
+    return "" if is_in_summary else f"restarts {', '.join(known.restarts)}"
 
 
 def _where(plan: Plan, taking: list[NodePlan]) -> dict[str, list[Row]]:

@@ -67,9 +67,9 @@ def test_plan_says_nothing_twice(steps):
     assert [text.count(words) for words in ("It reboots", "returns to generation 1", "linux 6.12.41")] == [1, 1, 1]
 
 
-@pytest.mark.parametrize("units", [("nginx",), ("app", "db", "nginx")])
+@pytest.mark.parametrize("units", [None, ("nginx",), ("app", "db", "nginx")])
 def test_shortened_plan_names_each_unit_that_restarts_once(units):
     plan = update_of(1)
     [node] = plan.nodes
     node = replace(node, consequences=replace(node.consequences, reboots=Reboot.NO, restarts=units))
-    assert " ".join(shown(replace(plan, nodes=(node,)))).count("nginx") == 1
+    assert " ".join(shown(replace(plan, nodes=(node,)))).count("nginx") == bool(units)
