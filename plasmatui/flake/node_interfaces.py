@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from plasmatui.inventory.interfaces import Interface, IpAddress, Route
+from plasmatui.inventory.interfaces import DhcpIdentity, Interface, IpAddress, Route
 from plasmatui.pxe.render.nix import Value
 
 Units = dict[str, Value]
 
 _LACP: Final = {"LACPTransmitRate": "fast", "TransmitHashPolicy": "layer3+4"}
+_DUID_TYPES: Final = {1: "link-layer-time", 2: "vendor", 3: "link-layer", 4: "uuid"}
 
 NO_ADDRESS: Final[Units] = {
     "networkConfig": {"LinkLocalAddressing": "no"},
@@ -116,11 +117,18 @@ def _settings(interface: Interface) -> Units:
         "routes": [*map(default_route, interface.gateways), *map(_route, interface.routes)],
         "dns": [str(address) for address in interface.dns],
     }
-    if interface.dhcp:  # a hoster's DHCP server knows the machine by its MAC address
-        settings["dhcpV4Config"] = {"ClientIdentifier": "mac"}
+    if interface.dhcp:
+        settings["dhcpV4Config"] = _dhcp_client(interface.dhcp_client_id)
     if interface.mtu is not None:
         settings["linkConfig"] = {"MTUBytes": str(interface.mtu)}
     return {key: value for key, value in settings.items() if value}
+
+
+def _dhcp_client(identity: DhcpIdentity | None) -> Units:
+    if identity is None:  # a hoster's DHCP server knows the machine by its MAC address
+        return {"ClientIdentifier": "mac"}
+    duid: Units = {"DUIDType": _DUID_TYPES[identity.duid_type], "DUIDRawData": identity.duid.hex(":")}
+    return {"ClientIdentifier": "duid", "IAID": identity.iaid, **duid}
 
 
 def _route(route: Route) -> Units:

@@ -20,6 +20,26 @@ class Route:
 
 
 @dataclass(frozen=True)
+class DhcpIdentity:
+    """A DHCP client identifier that consists of an IAID and a DUID (RFC 4361), as networkd sends it by default."""
+
+    iaid: int
+    duid_type: int
+    duid: bytes
+
+    @classmethod
+    def from_bytes(cls, client_id: bytes) -> DhcpIdentity | None:
+        """Return None for another kind of identifier. RFC 8415 has the DUID types 1 to 4, and at most 128 bytes."""
+        duid_type, duid = int.from_bytes(client_id[5:7]), client_id[7:]
+        if client_id[:1] != b"\xff" or not 1 <= duid_type <= 4 or not 1 <= len(duid) <= 128:
+            return None
+        return cls(int.from_bytes(client_id[1:5]), duid_type, duid)
+
+    def __str__(self) -> str:
+        return (b"\xff" + self.iaid.to_bytes(4) + self.duid_type.to_bytes(2) + self.duid).hex(":")
+
+
+@dataclass(frozen=True)
 class Interface:
     """One network interface.
 
@@ -29,6 +49,7 @@ class Interface:
         bond: the bond's mode, or "". vlan: it is this tagged VLAN on top of the NIC or its bond.
         dhcp: it asks for an IPv4 address. accept_ra: it takes IPv6 addresses and routes from router advertisements.
         gateways: default routes. A gateway may lie outside the interface's subnets, or be link-local.
+        dhcp_client_id: what it sends to the DHCP server; None for its MAC address.
     """
 
     macs: tuple[str, ...] = ()
@@ -42,6 +63,7 @@ class Interface:
     routes: tuple[Route, ...] = ()
     dns: tuple[IpAddress, ...] = ()
     mtu: int | None = None
+    dhcp_client_id: DhcpIdentity | None = None
 
 
 def macs_of(interfaces: tuple[Interface, ...]) -> tuple[str, ...]:

@@ -50,6 +50,11 @@ APPLY: Final = r"""(config: let
     has_other_manager = on (net.networkmanager or { }) || on (net.ifstate or { }) || on (config.services.connman or { })
       || on (config.services.cloud-init or { }) || has "ip +[-alr]|ifconfig|dhc" net.localCommands
       || !net.useNetworkd && is_layered;
+    is_scripted = !net.useNetworkd && (net.useDHCP || net.interfaces != { });
+    has_routing_daemon = b.any (name: config.systemd.services ? ${name}) [ "bird" "bird2" "frr" "babeld" ];
+    renames = !net.usePredictableInterfaceNames || has "NAME *=" config.services.udev.extraRules
+      || b.any (has "^net[.](ifnames|naming.scheme)=") config.boot.kernelParams;
+    name_servers = net.nameservers;
     sshd = sshd.enable;
     ports = sshd.ports ++ b.filter (port: port != null) (map (each: each.port) sshd.listenAddresses);
     listens = map (each: toString each.addr) sshd.listenAddresses;
@@ -61,6 +66,7 @@ APPLY: Final = r"""(config: let
 """A nix function that returns `Access` for a configuration of NixOS, or else null. `b` stands for nix's builtins."""
 
 _TRUE: Final = ("yes", "true", "on", "1")
+_WITH_SECRETS: Final = ("WireGuard", "WireGuardPeer", "MACsecTransmitAssociation", "MACsecReceiveAssociation")
 _ANYWHERE: Final = {4: ip_network("0.0.0.0/0"), 6: ip_network("::/0")}
 
 
@@ -70,6 +76,9 @@ class Access(msgspec.Struct, frozen=True):
     Attributes:
         units: the texts of its `.network` and `.netdev` files, by name.
         has_other_manager: something else may set up its network, such as NetworkManager.
+        is_scripted: some `units` only describe what NixOS's own scripts do.
+        renames: udev's rules or the kernel's parameters give its NICs other names than they have in the installer.
+        name_servers: those that belong to no interface.
         listens: the addresses of its sshd; none for all.
     """
 
@@ -82,6 +91,10 @@ class Access(msgspec.Struct, frozen=True):
     passwords: bool = False
     firewall: bool = True
     open_ports: tuple[int, ...] = (22,)
+    is_scripted: bool = False
+    has_routing_daemon: bool = False
+    renames: bool = False
+    name_servers: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -90,6 +103,7 @@ class Obstacle:
 
     text: str
     is_certain: bool
+    is_of_network: bool = False
 
 
 @dataclass(frozen=True)
@@ -122,7 +136,41 @@ class _Unit:
 
 def obstacles(access: Access, network: RunningNetwork, user: str) -> list[Obstacle]:
     """Return why the login that has read the running network would fail on the new system."""
-    return [*_sshd_obstacles(access, network, user), *_network_obstacles(access, network)]
+    of_network = (replace(each, is_of_network=True) for each in _network_obstacles(access, network))
+    return [*_sshd_obstacles(access, network, user), *of_network]
+
+
+def why_not_triable(access: Access, network: RunningNetwork) -> str:
+    """Return why networkd in the installer would not behave as the new system does, or "" if it would."""
+    networks, devices = _units(access, ".network"), _units(access, ".netdev")
+    if access.has_other_manager or access.is_scripted or not networks:
+        return "it is not set up by systemd-networkd alone"
+    if access.has_routing_daemon:
+        return "a routing daemon may bring its routes"
+    if any("Key" in key and section in _WITH_SECRETS for unit in devices for section, key in unit.values):
+        return "it has a tunnel with secrets"
+    if any(unit.words("Link", "MACAddress") for unit in _units(access, ".link")):
+        return "a .link file changes a MAC address"
+    if any(unit.words("Match", "Host") for unit in (*networks, *devices)):
+        return "its files depend on the host name"
+    if _names_nics(networks, devices) and _may_have_other_names(access, network):
+        return "its NICs may have other names than in the installer"
+    if any(each.is_certain for each in _network_obstacles(access, network)):
+        return "it would not answer at the present address"
+    return ""
+
+
+def _names_nics(networks: Sequence[_Unit], devices: Sequence[_Unit]) -> bool:
+    virtual = {"lo", *(name for unit in devices for name in unit.words("NetDev", "Name"))}
+    return any(name not in virtual for unit in networks for name in unit.words("Match", "Name"))
+
+
+def _may_have_other_names(access: Access, network: RunningNetwork) -> bool:
+    """A system that has the kernel's own names tells nothing about the predictable ones."""
+    naming = ("Name", "NamePolicy", "AlternativeName")
+    if access.renames or any(unit.words("Link", *naming) for unit in _units(access, ".link")):
+        return True
+    return any(link.is_nic and fnmatchcase(link.ifname, "eth[0-9]*") and not link.altnames for link in network.links)
 
 
 def exposures(access: Access, network: RunningNetwork) -> Iterator[str]:

@@ -6,13 +6,19 @@ from dataclasses import dataclass, replace
 from ipaddress import ip_address, ip_interface, ip_network
 from typing import Final
 
-from plasmatui.inventory.interfaces import Interface, IpInterface, Route
+from plasmatui.inventory.interfaces import DhcpIdentity, Interface, IpAddress, IpInterface, IpNetwork, Route
 from plasmatui.inventory.sections.links import MODES
 from plasmatui.nix.running_network import Address, KernelRoute, Link, RunningNetwork, is_made_from_mac
 from plasmatui.text import clean_line
+from plasmatui.units import first_few
 
 _AUTOMATIC: Final = ("kernel", "dhcp", "ra", "redirect")
 """Origins of routes that a new system gets by itself."""
+_DAEMONS: Final = (
+    *("gated", "mrt", "zebra", "bird", "xorp", "keepalived", "babel", "openr"),
+    *("bgp", "isis", "ospf", "rip", "eigrp", "186", "187", "188", "189", "192"),
+)
+"""Origins of the routes of routing daemons (iproute2's rt_protos). Without that file, `ip` prints numbers."""
 _DEFAULT_RULES: Final = {(0, "local"), (32766, "main"), (32767, "default")}
 _ANYWHERE: Final = {4: "0.0.0.0/0", 6: "::/0"}
 _ETHERNET_MTU: Final = 1500
@@ -40,6 +46,7 @@ class _Reproduction:
         self._network = network
         self._omissions: list[str] = []
         self._interfaces: dict[str, Interface] = {}
+        self._lost_routes: list[str] = []
 
     def result(self) -> Reproduced:
         for link in self._network.links:
@@ -47,6 +54,8 @@ class _Reproduction:
                 self._add_link(link, addresses)
         for version in (4, 6):
             self._add_routes(version)
+        if self._lost_routes:
+            self._omissions.append(f"These routes are not reproduced: {first_few(self._lost_routes)}.")
         self._add_name_servers()
         omissions = dict.fromkeys(clean_line(text, 300) for text in self._omissions)
         return Reproduced(tuple(self._interfaces.values()), tuple(omissions))
@@ -62,10 +71,35 @@ class _Reproduction:
         self._interfaces[link.ifname] = replace(
             interface,
             dhcp=4 in dynamic,
-            accept_ra=6 in dynamic or self._has_route_from(link, "ra"),
-            addresses=tuple(_static(each) for each in addresses if _must_be_static(each, link)),
+            dhcp_client_id=self._dhcp_identity(link, addresses) if 4 in dynamic else None,
+            accept_ra=6 in dynamic or self._has_route_from(link.ifname, "ra", 6),
+            addresses=tuple(self._as_routed(_static(each), link) for each in addresses if _must_be_static(each, link)),
             routes=tuple(Route(_peers(each).network) for each in addresses if each.address and _has_many_peers(each)),
         )
+
+    def _dhcp_identity(self, link: Link, addresses: list[Address]) -> DhcpIdentity | None:
+        """Return the identity by which the DHCP server knows this interface, unless that is its MAC address."""
+        client_id = self._network.client_ids.get(link.ifindex)
+        login = self._network.login.address
+        # A provider binds a public address to the machine. In a private network, it may come from a pool.
+        may_be_from_pool = not login.is_global and any(each.dynamic and each.local == str(login) for each in addresses)
+        if client_id is None and login.version == 4 and may_be_from_pool:
+            self._omissions.append(
+                f"The DHCP client identifier of {link.ifname} could not be read. The new system will send its MAC "
+                f"address, and may get another address than {login} unless the DHCP server reserves that one."
+            )
+        return DhcpIdentity.from_bytes(client_id or b"")
+
+    def _as_routed(self, address: IpInterface, link: Link) -> IpInterface:
+        """Return an address without its subnet if a gateway leads there, as where a provider isolates its servers.
+        networkd would add that route behind the one which the kernel makes for the subnet."""
+        routes = [
+            route
+            for route in self._network.routes[address.version]
+            if (route.dev, route.table, route.dst) == (link.ifname, "main", str(address.network))
+        ]
+        first = min(routes, key=lambda route: route.metric or 0, default=None)
+        return ip_interface(address.ip) if first is not None and first.next_hop else address
 
     def _identify(self, link: Link) -> Interface:
         """Return an interface without addresses. A VLAN also adds the bond or NIC below it, if that is needed."""
@@ -119,8 +153,10 @@ class _Reproduction:
         self._omissions.append(f"The bridge {bridge.ifname} is not reproduced. {uplinks[0].ifname} gets its addresses.")
         return interface
 
-    def _has_route_from(self, link: Link, protocol: str) -> bool:
-        return any(route.dev == link.ifname and route.protocol == protocol for route in self._network.routes[6])
+    def _has_route_from(self, name: str, protocol: str, version: int) -> bool:
+        """A route through several routers names its interfaces only in its next hops."""
+        routes = (route for route in self._network.routes[version] if route.protocol == protocol)
+        return any(hop.dev == name for route in routes for hop in (route, *route.nexthops))
 
     def _add_routes(self, version: int) -> None:
         for rule in self._network.rules[version]:
@@ -133,12 +169,12 @@ class _Reproduction:
         ]
         for route in routes:
             interface = self._interfaces[route.dev]
-            to = ip_network(_ANYWHERE[version] if route.dst == "default" else route.dst, strict=False)
+            to = _destination(route, version)
             via = route.next_hop
             if via is None and to.num_addresses == 1 and (route.dev, to.network_address) in gateways:
                 continue  # it only puts the gateway on the link, as every gateway of ours is
-            if to.prefixlen == 0 and version == 4 and interface.dhcp:
-                continue  # dhclient does not mark its routes
+            if to.prefixlen == 0 and version == 4 and interface.dhcp and self._may_be_leased(route):
+                continue
             if route.prefsrc and len([each for each in interface.addresses if each.version == version]) > 1:
                 self._omissions.append(f"The route to {to} will not prefer the source address {route.prefsrc}.")
             if to.prefixlen == 0 and len(default_routes) == 1 and via is not None and via.version == version:
@@ -147,10 +183,20 @@ class _Reproduction:
                 interface = replace(interface, routes=(*interface.routes, Route(to, via, _metric(route, version))))
             self._interfaces[route.dev] = interface
 
+    def _may_be_leased(self, route: KernelRoute) -> bool:
+        """dhclient does not mark its routes. Beside a client that does, a route without a mark is static."""
+        return route.protocol in ("", "boot") and not self._has_route_from(route.dev, "dhcp", 4)
+
     def _is_wanted(self, route: KernelRoute, version: int) -> bool:
         """Whether a route must be written down and can be. One that cannot is named."""
         if route.table == "local" or route.protocol in _AUTOMATIC:
             return False
+        if route.protocol in _DAEMONS:
+            self._omissions.append(
+                f"The routes of a routing daemon ({route.protocol}) are not reproduced, except for a default route."
+            )
+            if route.dst != "default":
+                return False
         if route.table != "main":
             self._omissions.append(f"Policy routing is not reproduced: the IPv{version} routing table {route.table}.")
         elif route.nexthops:
@@ -158,7 +204,7 @@ class _Reproduction:
                 f"The IPv{version} route to {route.dst} has several gateways, and is not reproduced."
             )
         elif route.type != "unicast" or route.dev not in self._interfaces:
-            self._omissions.append(f"The route to {route.dst} ({route.dev or route.type}) is not reproduced.")
+            self._lost_routes.append(f"{route.dst} ({route.dev or route.type})")
         else:
             return True
         return False
@@ -171,9 +217,27 @@ class _Reproduction:
             name = next(iter(self._interfaces), "")
         if not name or self._interfaces[name].dhcp:
             return
-        self._interfaces[name] = replace(self._interfaces[name], dns=self._network.name_servers)
-        if not self._network.name_servers:
-            self._omissions.append("No name server was found outside the machine itself. Add one as `dns`.")
+        kept = []
+        for server in self._network.name_servers:
+            if tunnel := self._lost_link_to(server):
+                self._omissions.append(f"The name server {server} is not kept, because it is behind {tunnel}.")
+            else:
+                kept.append(server)
+        self._interfaces[name] = replace(self._interfaces[name], dns=tuple(kept))
+        if not kept:
+            self._omissions.append("No name server was found that the new system can reach. Add one as `dns`.")
+
+    def _lost_link_to(self, address: IpAddress) -> str:
+        """Return the interface that leads to an address if it is not reproduced, or else "". Default routes do not
+        count, since the new system has its own."""
+        routes = [route for route in self._network.routes[address.version] if route.dev and route.dst != "default"]
+        fitting = [route for route in routes if address in _destination(route, address.version)]
+        best = max(fitting, key=lambda route: _destination(route, address.version).prefixlen, default=None)
+        return best.dev if best is not None and best.dev not in self._interfaces else ""
+
+
+def _destination(route: KernelRoute, version: int) -> IpNetwork:
+    return ip_network(_ANYWHERE[version] if route.dst == "default" else route.dst, strict=False)
 
 
 def _must_be_static(address: Address, link: Link) -> bool:

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import contextlib
 import re
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from ipaddress import IPv6Address, ip_address
 from typing import Any, Final, TypeVar
 
@@ -33,6 +33,8 @@ done
 set -- $SSH_CONNECTION
 section reply; ip -json route get "${1%%%*}" from "${3%%%*}"
 section resolver; cat /run/systemd/resolve/resolv.conf /etc/resolv.conf
+section memory; grep MemTotal /proc/meminfo
+section leases; grep -Hs ^CLIENTID= /run/systemd/netif/leases/*
 section end
 """,
 )
@@ -40,6 +42,8 @@ section end
 
 _SECTION: Final = re.compile(r"(?m)^==== (\w+)\r?$")
 _NAME_SERVER: Final = re.compile(r"(?m)^nameserver[ \t]+([^\s%]+)")
+_MEMORY: Final = re.compile(r"MemTotal: +([0-9]{1,15}) kB")
+_CLIENT_ID: Final = re.compile(r"(?m)/([0-9]{1,10}):CLIENTID=((?:[0-9a-f]{2})+)\r?$")
 
 
 class Address(msgspec.Struct, frozen=True):
@@ -72,6 +76,7 @@ class Link(msgspec.Struct, frozen=True):
     altnames: tuple[str, ...] = ()
     linkinfo: LinkInfo = LinkInfo()
     addr_info: tuple[Address, ...] = ()
+    ifindex: int = 0
 
     @property
     def kind(self) -> str:
@@ -102,7 +107,7 @@ class KernelRoute(msgspec.Struct, frozen=True):
     table: str = "main"
     metric: int | None = None
     prefsrc: str = ""
-    nexthops: tuple[Any, ...] = ()
+    nexthops: tuple[KernelRoute, ...] = ()
 
     @property
     def next_hop(self) -> IpAddress | None:
@@ -127,13 +132,20 @@ class Login:
 
 @dataclass(frozen=True)
 class RunningNetwork:
-    """`routes` and `rules` are by IP version."""
+    """`routes` and `rules` are by IP version.
+
+    Attributes:
+        memory: bytes of the machine; None if not known.
+        client_ids: what networkd has sent to get each DHCP lease, by the index of the interface.
+    """
 
     links: tuple[Link, ...]
     routes: dict[int, tuple[KernelRoute, ...]]
     rules: dict[int, tuple[Rule, ...]]
     name_servers: tuple[IpAddress, ...]
     login: Login
+    memory: int | None = None
+    client_ids: dict[int, bytes] = field(default_factory=dict)
 
     def link(self, name: str | None) -> Link | None:
         return next((link for link in self.links if link.ifname == name), None)
@@ -189,7 +201,12 @@ def parse_network(output: bytes) -> RunningNetwork:
         login = Login(_plain(client), _plain(address), int(port), reply[0].next_hop if reply else None)
     except (KeyError, ValueError, RecursionError, msgspec.MsgspecError) as error:
         raise OutputError("the network as JSON, from iproute2 4.15 or newer", output) from error
-    return RunningNetwork(links, routes, rules, _name_servers(sections.get("resolver", "")), login)
+    name_servers = _name_servers(sections.get("resolver", ""))
+    memory = _MEMORY.search(sections.get("memory", ""))
+    client_ids = {int(index): bytes.fromhex(id_) for index, id_ in _CLIENT_ID.findall(sections.get("leases", ""))}
+    return RunningNetwork(
+        links, routes, rules, name_servers, login, int(memory[1]) << 10 if memory else None, client_ids
+    )
 
 
 def _plain(text: str) -> IpAddress:

@@ -59,14 +59,19 @@ class ServerFacts:
 
 
 def read_destinations(text: str) -> list[Destination]:
-    """Return the servers in `USER@HOST` and `ssh://[USER@]HOST[:PORT]`. Return none if the text has other words.
+    """Return the servers in `USER@HOST` and `ssh://[USER@]HOST[:PORT]`. Return none if the text has no such word.
 
     Raises:
-        ValueError: a host or a port is wrong.
+        ValueError: a host or a port is wrong, or other words stand beside the logins.
     """
     matches = [_DESTINATION.fullmatch(word) for word in text.replace(",", " ").split()]
-    if not all(matches):
+    if not any(matches):
         return []
+    if not all(matches):
+        raise ValueError(
+            "found other words beside an SSH login, expected a whole login for each server, as in "
+            "root@HOST1,root@HOST2. With a port, write ssh://root@HOST:2222"
+        )
     destinations = []
     for match in filter(None, matches):
         try:

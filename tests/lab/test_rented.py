@@ -4,6 +4,7 @@ The flake is generated, and evaluated with a whole nixpkgs. The system that is b
 networkd gets the evaluated network file. On request: see docs/develop/testing.md.
 """
 
+import json
 import os
 import re
 import shutil
@@ -16,7 +17,8 @@ from plasmatui.inventory.loader import load
 from tests.lab.jump import installing
 from tests.lab.node.debian import HERE as NODE
 from tests.lab.node.lab import PLASMATUI, Lab, Setup, missing
-from tests.lab.rented.inside import GATEWAY, IPV4, IPV6, WITHOUT_IPV4
+from tests.lab.node.machine import DISK
+from tests.lab.rented.inside import GATEWAY, IPV4, IPV6, WITH_LEASE, WITHOUT_IPV4
 
 pytestmark = [
     pytest.mark.lab,
@@ -43,6 +45,13 @@ class RentedLab(Lab):
         options = ("-F", "none", "-o", "BatchMode=yes", "-o", "ConnectTimeout=30", "-i", key, *options)
         return self.run("ssh", *options, f"root@{address}", command)
 
+    def runs_old_system(self, address=IPV4):
+        known_hosts = ("-o", "UserKnownHostsFile=home/.ssh/known_hosts")
+        return "ID=debian" in self.ssh(address, "home/.ssh/id_ed25519", "cat /etc/os-release", *known_hosts).stdout
+
+    def answers(self):
+        return self.run("timeout", "5", "bash", "-c", f": </dev/tcp/{IPV4}/22").returncode == 0
+
     def point_flake_at_checkouts(self):
         flake, checkouts = self.directory / "flake", installing.checkouts()
         inputs = re.compile(r'"github:[^/]*/(nixpkgs|disko)[^"]*"')
@@ -64,8 +73,7 @@ def test_running_debian_is_installed_over_and_keeps_its_addresses(tmp_path, monk
     lab = RentedLab(tmp_path / "lab")
     try:
         lab.start(Setup(qemu=True))
-        as_user = ("home/.ssh/id_ed25519", "cat /etc/os-release", "-o", "UserKnownHostsFile=home/.ssh/known_hosts")
-        lab.wait_for(lambda: "ID=debian" in lab.ssh(addresses[0], *as_user).stdout, "the rescue system")
+        lab.wait_for(lambda: lab.runs_old_system(addresses[0]), "the rescue system")
         options = ("--names", "web1", "--no-services", "--no-nix", "-y")
         assert lab.plasmatui("setup", "--machines", f"root@{addresses[0]}", *options) == 0
         inventory = load(lab.inventory)
@@ -84,3 +92,80 @@ def test_running_debian_is_installed_over_and_keeps_its_addresses(tmp_path, monk
     finally:
         lab.stop()
         print(lab.logs())  # noqa: T201 - shown if the test failed
+
+
+INSTALL = ("install", "--kexec", "web1", "--confirm", "web1")
+
+# Each is added to the generated network. The gateway then does not exist, the lease is for another address, or the
+# default route leads into a VLAN that the switch does not have.
+_ROUTE = '[ {{ Gateway = "{}"; GatewayOnLink = true; }} ]'
+BROKEN = {
+    "gateway": (
+        f'networks."15-interface1".routes = lib.mkForce {_ROUTE.format("198.51.100.99")};',
+        "via 198.51.100.99",
+    ),
+    "lease": (
+        'networks."15-interface1".dhcpV4Config = lib.mkForce { ClientIdentifier = "mac"; };',
+        "address 203.0.113.8",
+    ),
+    "vlan": (
+        'networks."15-interface1" = { vlan = [ "v" ]; routes = lib.mkForce [ ]; };'
+        'netdevs.v = { netdevConfig = { Name = "v"; Kind = "vlan"; }; vlanConfig.Id = 41; };'
+        f'networks."16-v" = {{ name = "v"; address = [ "10.0.0.2/24" ]; routes = {_ROUTE.format(GATEWAY)}; }};',
+        f"via {GATEWAY} on v",
+    ),
+}
+
+
+@pytest.fixture
+def leased(tmp_path, monkeypatch):
+    """A server with a lease that names no router, and its generated flake."""
+    assert (missing(qemu=True), bool(shutil.which("kexec"))) == ("", True)
+    monkeypatch.setenv(WITH_LEASE, "1")
+    lab = RentedLab(tmp_path / "lab")
+    try:
+        lab.start(Setup(qemu=True))
+        lab.wait_for(lab.runs_old_system, "the rescue system")
+        options = ("--names", "web1", "--no-services", "--no-nix", "-y")
+        assert lab.plasmatui("setup", "--machines", f"root@{IPV4}", *options) == 0
+        assert lab.plasmatui("setup", "flake", "-y") == 0
+        lab.point_flake_at_checkouts()
+        lab.wait_for(lambda: lab.plasmatui("engine", "start") == 0, "the engine")
+        yield lab
+    finally:
+        lab.stop()
+        print(lab.logs())  # noqa: T201 - shown if the test failed
+
+
+def fail_trial(lab, number, fault, *, kills_engine=False):
+    settings, difference = BROKEN[fault]
+    module = f"{{ lib, ... }}: {{ systemd.network = {{ {settings} }}; }}"
+    (lab.directory / "flake/nodes/web1/local.nix").write_text(module)
+    written = ("stat", "--format=%y %b", DISK)
+    before = lab.run(*written).stdout
+
+    def log():
+        return lab.run(*PLASMATUI, "ops", "show", number, "--json").stdout
+
+    assert lab.plasmatui(*INSTALL, "--detach") == 0
+    if kills_engine:
+        lab.wait_for(lambda: "waiting for a login" in log() or '"state": "failed"' in log(), "the trial")
+        lab.wait_for(lambda: not lab.answers(), "the broken network")
+        engine = json.loads(lab.run(*PLASMATUI, "engine", "status", "--json").stdout)["engine"]["pid"]
+        assert lab.run("sh", "-c", f"kill -KILL {engine}").returncode == 0
+        lab.wait_for(lambda: lab.plasmatui("engine", "start") == 0, "the next engine")
+    assert lab.plasmatui("ops", "follow", number) != 0
+    assert ("No login got through" in log(), difference in log()) == (True, True), log()
+    assert lab.run(*written).stdout == before != ""
+
+
+def test_server_with_a_lease_is_wiped_only_for_a_network_that_passes_its_trial(leased):
+    fail_trial(leased, "1", "gateway", kills_engine=True)
+    fail_trial(leased, "2", "lease")
+    fail_trial(leased, "3", "vlan")
+    for name in ("rescue", "reset"):
+        (leased.directory / name).touch()
+    leased.wait_for(leased.runs_old_system, "the old system")
+    (leased.directory / "flake/nodes/web1/local.nix").unlink()
+    assert leased.plasmatui(*INSTALL) == 0
+    assert "-nixos-system-web1-" in leased.run(*PLASMATUI, "ssh", "web1", "readlink", "/run/current-system").stdout

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import re
+import signal
 
 import pytest
 
@@ -50,6 +51,7 @@ def test_server_is_installed_updated_rolled_back_rebooted_and_protected(site):
     assert not [note for note in plan.nodes[0].notes if "unreachable" in note or "reproduced" in note]
     record = operator.ended(operator.begin(plan))
     assert (record.state, disk.wipes) == (DONE, 1), told(record)
+    assert (bool(step_of(node_of(record, "node02"), "try-network")), node_of(record, "node02").message) == (True, "")
 
     change_flake(site, "node02", version="25.11.20260101.abcdef0")
     record = operator.run(UpdateOrder(), "node02")
@@ -71,10 +73,10 @@ def test_server_is_installed_updated_rolled_back_rebooted_and_protected(site):
     assert (record.state, disk.wipes) == (DONE, 2), told(record)
 
 
-def test_generated_system_with_another_gateway_is_refused_by_the_plan_and_by_the_run(site, monkeypatch):
+def test_generated_system_with_a_doubt_that_cannot_be_tried_is_refused_by_the_plan_and_by_the_run(site, monkeypatch):
     monkeypatch.setattr("plasmatui.operations.install.same_address._is_strict", lambda *_: True)
     operator, boot = Operator(site), machine(site, "node03").host.boot_id
-    evaluate(site, "node03", lambda text: text.replace(GATEWAY, "198.51.100.99"))
+    evaluate(site, "node03", lambda text: text.replace(GATEWAY, "198.51.100.99") + "\n[Match]\nHost=node03")
     (plan,) = operator.plan(KEXEC, "node03").nodes
     assert (plan.error, "through 198.51.100.99" in plan.skipped) == ("install-unreachable", True)
 
@@ -95,6 +97,26 @@ def test_own_system_without_the_address_waits_for_an_answer_before_kexec(site):
     operator.ask(wire.ReleaseOperation(number, "node03", "stop"))
     assert step_of(node_of(operator.ended(number), "node03"), "kexec") is None
     assert machine(site, "node03").disks[0].wipes == 0
+
+
+def test_network_that_fails_its_trial_leaves_the_disks_intact_also_if_the_engine_is_killed(site, monkeypatch):
+    monkeypatch.setattr("plasmatui.operations.install.same_address._is_strict", lambda *_: True)
+    evaluate(site, "node03", lambda text: text.replace(GATEWAY, "198.51.100.99"))
+    operator = Operator(site)
+    plan = operator.plan(KEXEC, "node03")
+    assert any("network is tried in the installer" in note for note in plan.nodes[0].notes)
+    number = operator.begin(plan)
+    operator.wait(number, "the trial", lambda record: bool(step_of(node_of(record, "node03"), "try-network")))
+    site.do(asyncio.sleep(20))
+    site.stop_engine(signal.SIGKILL)
+    site.engine()
+    row = node_of(Operator(site).ended(number, 4000), "node03")
+    assert (row.error, machine(site, "node03").disks[0].wipes) == ("install-unreachable", 0), row.message
+    assert "To start the old system, run `reboot`" in row.message
+
+    evaluate(site, "node03")
+    record = Operator(site).run(KEXEC, "node03")
+    assert record.state is DONE, told(record)
 
 
 def test_array_that_reaches_onto_a_kept_disk_is_refused_before_kexec(site):

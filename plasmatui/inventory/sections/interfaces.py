@@ -6,7 +6,7 @@ from ipaddress import ip_address, ip_interface, ip_network
 
 from plasmatui.inventory import fields, values
 from plasmatui.inventory.fields import Section
-from plasmatui.inventory.interfaces import Interface, IpAddress, IpInterface, IpNetwork, Route
+from plasmatui.inventory.interfaces import DhcpIdentity, Interface, IpAddress, IpInterface, IpNetwork, Route
 from plasmatui.inventory.sections.links import MODES
 from plasmatui.inventory.text.splice import Value
 from plasmatui.inventory.text.tree import Node
@@ -17,6 +17,7 @@ INTERFACE_KEYS = (
     "bond",
     "vlan",
     "dhcp",
+    "dhcp_client_id",
     "accept_ra",
     "addresses",
     "gateways",
@@ -59,6 +60,7 @@ def _interface(section: Section) -> Interface:
         bond=section.get("bond", fields.one_of(MODES), ""),
         vlan=section.get("vlan", fields.integer(1, 4094), None),
         dhcp=section.get("dhcp", fields.boolean, False),
+        dhcp_client_id=section.get("dhcp_client_id", fields.as_text(_client_id), None),
         accept_ra=section.get("accept_ra", fields.boolean, False),
         addresses=tuple(each for each, _ in section.each("addresses", fields.as_text(_address_with_prefix))),
         gateways=tuple(each for each, _ in section.each("gateways", fields.as_text(_host))),
@@ -96,10 +98,23 @@ def _check(section: Section, interface: Interface, count: int) -> None:
         raise ValueError("found `bond` and `vlan`, expected the VLAN as a second entry with the `mac` of a member")
     if len(interface.macs) > 1 and not interface.bond:
         raise ValueError("found several MAC addresses, expected one, or their mode as in `bond: 802.3ad`")
+    if interface.dhcp_client_id and not interface.dhcp:
+        raise ValueError("found `dhcp_client_id`, expected `dhcp: true` with it")
     versions = {address.version for address in interface.addresses}
     needs_address = not (interface.network or interface.dhcp or 4 in versions)
     if needs_address and any(gateway.version == 4 for gateway in interface.gateways):
         raise ValueError("found an IPv4 gateway, expected an IPv4 address or `dhcp: true` with it")
+
+
+def _client_id(text: str) -> DhcpIdentity:
+    expected = "ff, an IAID and a DUID as hexadecimal bytes, such as ff:00:00:00:01:00:03:00:01:52:54:00:12:34:56"
+    try:
+        identity = DhcpIdentity.from_bytes(bytes.fromhex(text.replace(":", " ")))
+    except ValueError:
+        raise ValueError(expected) from None
+    if identity is None:
+        raise ValueError(expected)
+    return identity
 
 
 def _address_with_prefix(text: str) -> IpInterface:
@@ -141,6 +156,7 @@ def as_value(interface: Interface) -> dict[str, Value]:
         "bond": interface.bond,
         "vlan": interface.vlan,
         "dhcp": interface.dhcp,
+        "dhcp_client_id": str(interface.dhcp_client_id or ""),
         "accept_ra": interface.accept_ra,
         "addresses": [str(each) for each in interface.addresses],
         "gateways": [str(each) for each in interface.gateways],

@@ -131,8 +131,11 @@ findings:
     cause: The new system of a rented server might not accept the SSH login that works now.
     remedy: >-
       Make the node's `interfaces` in the inventory match `ip address` and `ip route` on the server, or correct the
-      module that changes its network or sshd. Make any network change with an update after the installation.
-    seen: The evaluated system lacks the address, the gateway, the port or the key of the present login.
+      module that changes its network or sshd. Make any network change with an update after the installation. If the
+      server runs the installer, its disks are intact, and a reboot or a reset starts the old system.
+    seen: >-
+      No login got through the new network when the installer tried it. Or the evaluated system lacks the address, the
+      gateway, the port or the key of the present login.
     example:
       - 'web1: The new system could be unreachable: it would have no route back to 192.0.2.10.'
 

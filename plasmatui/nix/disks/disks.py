@@ -27,6 +27,11 @@ LINKS_ARGV: Final = ("find", "/dev/disk/by-id", "/dev/disk/by-path", "-type", "l
 
 LASTING: Final = "/dev/disk/by-id/"
 
+_BUSES: Final = ("ata-", "nvme-", "virtio-", "wwn-", "usb-", "mmc-", "memstick-", "ieee1394-", "cciss-", "pmem-")
+"""How the names begin that systemd's 60-persistent-storage.rules makes. Others, such as google-, need more rules."""
+_SCSI_IDS: Final = ("scsi-3", "scsi-2", "scsi-1", "scsi-0", "scsi-")
+"""systemd makes only the first of these that a disk offers (scsi_id). The rules of sg3_utils make all of them."""
+
 SMALLEST: Final = 4_000_000_000
 """Smallest disk in bytes on which NixOS fits."""
 
@@ -212,9 +217,12 @@ def parse_links(output: str) -> dict[str, tuple[str, ...]]:
 
 
 def lasting_name(disk: Disk) -> str:
-    """Return the disk's name by serial number, or else by another unique id."""
-    links = sorted((link for link in disk.links if link.startswith(LASTING)), key=lambda link: (_is_number(link), link))
-    return links[0] if links else ""
+    """Return the disk's name by serial number, or else by another unique id. It is one that NixOS has, too."""
+    names = [link.removeprefix(LASTING) for link in disk.links if link.startswith(LASTING)]
+    standard = [name for name in names if name.startswith(_BUSES)]
+    standard += next(filter(None, ([name for name in names if name.startswith(kind)] for kind in _SCSI_IDS)), [])
+    best = min(standard, key=lambda name: (_is_number(name), name), default="")
+    return LASTING + best if best else ""
 
 
 def is_lasting(name: str) -> bool:
@@ -222,8 +230,8 @@ def is_lasting(name: str) -> bool:
     return name.startswith(LASTING) or not name.startswith("/")
 
 
-def _is_number(link: str) -> bool:
-    return link.removeprefix(LASTING).startswith(("wwn-", "nvme-eui.", "nvme-nvme.", "scsi-"))
+def _is_number(name: str) -> bool:
+    return name.startswith(("wwn-", "nvme-eui.", "nvme-nvme.", "scsi-"))
 
 
 def _disk(block: _Block, names: dict[str, tuple[str, ...]], volumes: dict[str, tuple[str, str]]) -> Disk:

@@ -22,6 +22,7 @@ from plasmatui.nix.configuration import Configuration
 from plasmatui.nix.disks import disks as nix_disks
 from plasmatui.nix.flake import Built
 from plasmatui.nix.hardware import Hardware, obstacles
+from plasmatui.operations.install import network_trial
 from plasmatui.operations.install.anywhere import Calls, call_steps
 from plasmatui.operations.install.boot_order import bios_warning, boot_from
 from plasmatui.operations.install.disks import (
@@ -64,7 +65,12 @@ _Machine = tuple[Seen, tuple[nix_disks.Disk, ...]]
 def steps(order: InstallOrder, node: str, site: Site) -> tuple[Step, ...]:
     """Return the steps: check, build, wipe, install, reboot, check the new system."""
     kexec = kexec_steps(node) if order.kexec else ()
-    return (*prepare_steps(node, site), *kexec, *install_steps(node, site), *system_steps(node, site))
+    return (
+        *prepare_steps(node, site),
+        *kexec,
+        *install_steps(node, site, kexec=order.kexec),
+        *system_steps(node, site),
+    )
 
 
 def prepare_steps(node: str, site: Site) -> tuple[Step, ...]:
@@ -88,7 +94,7 @@ def overlapped_steps(node: str, site: Site, boot: Iterable[Step]) -> tuple[Step,
     return (check, secrets, begin, *boot, wait)
 
 
-def install_steps(node: str, site: Site) -> tuple[Step, ...]:
+def install_steps(node: str, site: Site, *, kexec: bool = False) -> tuple[Step, ...]:
     """Return the steps from the check of the installer to its reboot."""
     return (
         Step(
@@ -111,6 +117,7 @@ def install_steps(node: str, site: Site) -> tuple[Step, ...]:
             f"ssh {node} (installer) nixos-generate-config --no-filesystems --show-hardware-config",
             BUILD_LIMIT,
         ),
+        *((network_trial.STEP,) if kexec else ()),
         *call_steps(node),
     )
 
@@ -263,12 +270,13 @@ async def install_prepared(work: NodeWork, prepared: Prepared, confirmed: tuple[
         wiped = work.history.was_done("disko")
         if wiped or not work.site.state(work.node).holds_system:  # a system counts until its wipe begins
             work.tell(LifecycleChanged(Lifecycle.DEPLOYING))
-        await work.look("check-installer", lambda: check_installer(work))
+        await work.look("check-installer", lambda: _check_installer(work))
         disks = await work.look(
             "check-disks", lambda: check_disks(work, prepared.configuration.layout, confirmed, wiped=wiped)
         )
         work.log("disks: " + "; ".join(disk.title for disk in disks))
         prepared = await _fit(work, prepared, _kernel_names(disks))
+    await network_trial.try_network(work, prepared.configuration)
     calls = Calls(work, prepared.tools, prepared.built, prepared.source)
     await calls.wipe(prepared.configuration.layout, disks)
     await record_layout(work)
@@ -276,9 +284,15 @@ async def install_prepared(work: NodeWork, prepared: Prepared, confirmed: tuple[
     await calls.install()
     system = installed_system(work, prepared.built.toplevel)
     await boot_from(work, [disk.path for disk in disks], prepared.configuration)
+    network_trial.add_warning(work)
     await leave_to_disk(work)
     await calls.reboot()
     return system
+
+
+async def _check_installer(work: NodeWork) -> None:
+    await network_trial.end_interrupted_trial(work)
+    await check_installer(work)
 
 
 async def _fit(work: NodeWork, prepared: Prepared, disks: tuple[str, ...]) -> Prepared:
@@ -302,7 +316,7 @@ async def _fit(work: NodeWork, prepared: Prepared, disks: tuple[str, ...]) -> Pr
         await check_hardware(work, configuration, disks, seen)
         is_checked = work.is_planned("check-running") or work.history.was_begun("disko")
         if inventory.is_ssh_only(work.node) and not is_checked:
-            await check_reachable(work, installer(work), configuration)
+            await check_reachable(work, installer(work), configuration, has_trial=False)
         built = await build(Nix.of(work), configuration) if changed else prepared.built
         return dataclasses.replace(prepared, configuration=configuration, built=built)
 

@@ -119,7 +119,7 @@ async def start_installer(work: NodeWork, tools: Tools, built: Built, configurat
     """Run the steps of `kexec_steps`."""
 
     async def check_running() -> str:
-        await check_reachable(work, system(work), configuration)
+        await check_reachable(work, system(work), configuration, has_trial=True)
         return await _host_key(system(work))
 
     await work.remember("check-running", check_running, str)

@@ -1,7 +1,8 @@
 """Checks that a new system would accept the login that works now, before a machine without a console is changed.
 
-A generated system of a rented server is refused in any doubt, since its `interfaces` can simply say what works now. For
-any other system, a certain obstacle needs a person's answer, and a doubt is a warning in the plan.
+These are predictions. A doubt about a network that will be tried in the installer is only a warning. A generated system
+of a rented server is refused in any other doubt, since its `interfaces` can simply say what works now. For any other
+system, a certain obstacle needs a person's answer, and a doubt is a warning in the plan.
 """
 
 from __future__ import annotations
@@ -12,12 +13,13 @@ from dataclasses import dataclass, replace
 from ipaddress import ip_address
 from typing import TYPE_CHECKING
 
+from plasmatui import units
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.nix import reachability
 from plasmatui.nix.configuration import Configuration
 from plasmatui.nix.reachability import Obstacle
 from plasmatui.nix.reproduced_network import reproduce
-from plasmatui.nix.running_network import NETWORK_ARGV, RunningNetwork, parse_network
+from plasmatui.nix.running_network import NETWORK_ARGV, Link, RunningNetwork, parse_network
 from plasmatui.operations.runner.endings import LEAVE, STOP, NodeFailedError, NodeLeftError
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.work import NodeWork
@@ -29,6 +31,8 @@ if TYPE_CHECKING:
 UNREACHABLE = "install-unreachable"
 GO_ON = "install"
 LIMIT = 30.0
+LEAST_MEMORY = 1_400_000_000
+"""Bytes that Linux shows of the 1.5 GB which nixos-anywhere requires for its installer."""
 
 
 @dataclass(frozen=True)
@@ -75,8 +79,11 @@ def plan_notes(node: str, configuration: Configuration, connection: Connection) 
     Raises:
         NodeFailedError: "install-unreachable".
     """
-    notes = []
-    for obstacle in _checked_obstacles(node, configuration, connection):
+    if reason := why_not_tried(configuration, connection):
+        notes = [f"its new network is not tried before the wipe, because {reason}"]
+    else:
+        notes = ["its new network is tried in the installer, and the disks are wiped only after a login through it"]
+    for obstacle in _checked_obstacles(node, configuration, connection, has_trial=True):
         verb = "would" if obstacle.is_certain else "may"
         notes.append(f"the new system {verb} be unreachable: {obstacle.text}")
     if connection.network is not None and configuration.access is not None:
@@ -90,29 +97,47 @@ def plan_notes(node: str, configuration: Configuration, connection: Connection) 
 
 
 def kexec_notes(connection: Connection) -> tuple[str, ...]:
-    """Warn of a network that the installer cannot take over: it sets addresses only on NICs (nixos-images,
-    restore_routes.py)."""
-    network = connection.network
-    found = network.find(network.login.address) if network is not None else None
-    if network is None or found is None:
+    """Warn of a machine on which the installer may not answer."""
+    if connection.network is None:
         return ()
-    for layer in network.layers_of(found[0]):
-        if layer.kind == "vlan" or layer.linkinfo.info_data.get("mode") == "802.3ad":
-            return (
-                f"this login needs the {layer.kind} {layer.ifname}, which the installer of nixos-images does not set "
-                "up. If the installer does not answer, nothing is wiped, and a reset brings the old system back",
-            )
-    return ()
+    outcome = "If the installer does not answer, nothing is wiped, and a reset brings the old system back"
+    return tuple(f"{text}. {outcome}" for text in _installer_doubts(connection.network))
 
 
-async def check_reachable(work: NodeWork, host: Host, configuration: Configuration) -> None:
+def _installer_doubts(network: RunningNetwork) -> Iterator[str]:
+    """The installer sets addresses only on NICs, each from the first interface by name that had its MAC address
+    (nixos-images, restore_routes.py)."""
+    if network.memory is not None and network.memory < LEAST_MEMORY:
+        yield f"it has {units.size(network.memory)} of memory, and the installer of nixos-images needs 1.5 GB"
+    found = network.find(network.login.address)
+    if found is None:
+        return
+    link, address = found
+    for layer in network.layers_of(link):
+        is_lost_bridge = layer.kind == "bridge" and not address.dynamic and not _is_taken_for_nic(layer, network)
+        if is_lost_bridge or layer.kind == "vlan" or layer.linkinfo.info_data.get("mode") == "802.3ad":
+            needed = f"the {layer.kind} {layer.ifname}"
+            yield f"this login needs {needed}, which the installer of nixos-images does not set up"
+            return
+
+
+def _is_taken_for_nic(bridge: Link, network: RunningNetwork) -> bool:
+    namesakes = [link.ifname for link in network.links if link.address == bridge.address]
+    return len(namesakes) > 1 and min(namesakes) == bridge.ifname
+
+
+async def check_reachable(work: NodeWork, host: Host, configuration: Configuration, *, has_trial: bool) -> None:
     """Check again when the operation runs, since a plan may not have waited for the evaluation.
+
+    Args:
+        has_trial: the operation will try the new network, if that can be tried.
 
     Raises:
         NodeFailedError: "install-unreachable". NodeLeftError: a person declined. CommandError: no login.
     """
     connection = await read_connection(work.node, host, work.site)
-    certain = [each.text for each in _checked_obstacles(work.node, configuration, connection) if each.is_certain]
+    obstacles = _checked_obstacles(work.node, configuration, connection, has_trial=has_trial)
+    certain = [each.text for each in obstacles if each.is_certain]
     if not certain:
         return
     answer = await work.ask(
@@ -124,12 +149,34 @@ async def check_reachable(work: NodeWork, host: Host, configuration: Configurati
         raise NodeLeftError("nothing was wiped, since the answer was stop")
 
 
-def _checked_obstacles(node: str, configuration: Configuration, connection: Connection) -> list[Obstacle]:
+def check_untried(node: str, configuration: Configuration, connection: Connection) -> None:
+    """Apply the checks that were left to a trial which has not taken place.
+
+    Raises:
+        NodeFailedError: "install-unreachable".
+    """
+    _checked_obstacles(node, configuration, connection, has_trial=False)
+
+
+def why_not_tried(configuration: Configuration, connection: Connection) -> str:
+    """Return why the installer cannot stand in for the new system's network, or "" if it can."""
+    if configuration.access is None:
+        return "its configuration does not show that network"
+    if connection.network is None:
+        return "its present network cannot be read"
+    return reachability.why_not_triable(configuration.access, connection.network)
+
+
+def _checked_obstacles(
+    node: str, configuration: Configuration, connection: Connection, *, has_trial: bool
+) -> list[Obstacle]:
     obstacles = list(_obstacles(configuration, connection))
-    if obstacles and connection.is_strict:
+    is_tried = has_trial and not why_not_tried(configuration, connection)
+    unsettled = [each for each in obstacles if not (is_tried and each.is_of_network)]
+    if unsettled and connection.is_strict:
         raise NodeFailedError(
             UNREACHABLE,
-            f"{node}: The new system could be unreachable: {'; '.join(each.text for each in obstacles)}. Nothing was "
+            f"{node}: The new system could be unreachable: {'; '.join(each.text for each in unsettled)}. Nothing was "
             "wiped. Correct its `interfaces` or the flake. To move the node to another network, install it with the "
             "one that works now, and then run an update, which rolls back by itself.",
         )

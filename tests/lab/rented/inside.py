@@ -22,9 +22,17 @@ from tests.lab.rented import images
 
 MAC, IPV4, GATEWAY, IPV6 = "52:54:00:00:00:01", "203.0.113.7", "198.51.100.1", "2001:db8:2::2"
 WITHOUT_IPV4 = "PLASMATUI_LAB_WITHOUT_IPV4"
+WITH_LEASE = "PLASMATUI_LAB_WITH_LEASE"
+"""The server gets its IPv4 address by a lease that names no router, and has a default route of its own. A client that
+sends its MAC address instead of a DUID gets another address."""
 
 _UNIT = f"[Match]\nType=ether\n[Network]\nIPv6AcceptRA=no\nAddress={IPV6}/64\nGateway=fe80::1\n"
 _UNIT_IPV4 = f"Address={IPV4}/32\n[Route]\nGateway={GATEWAY}\nGatewayOnLink=yes\n"
+_UNIT_LEASE = f"DHCP=ipv4\n[Route]\nGateway={GATEWAY}\nGatewayOnLink=yes\n"
+_DHCP = f"""
+    dnsmasq -d -u root -C /dev/null --port=0 --no-ping --dhcp-leasefile=/lab/leases --dhcp-option=3
+    --shared-network=tap0,{IPV4} --dhcp-range={IPV4},{IPV4},255.255.255.0 --dhcp-host=id:01:{MAC},203.0.113.8
+"""
 _ROUTER = f"""\
 link set lo up
 address add 192.0.2.9/32 dev lo
@@ -81,6 +89,9 @@ def main(directory: Path) -> None:
     write_management_host()
     images.prepare()
     unit = _UNIT if WITHOUT_IPV4 in os.environ else _UNIT + _UNIT_IPV4
+    if WITH_LEASE in os.environ:
+        unit = _UNIT + _UNIT_LEASE
+        subprocess.Popen(_DHCP.split(), stdin=subprocess.DEVNULL)
     images.build_rescue(unit, Path("home/.ssh/id_ed25519.pub"))
     Path("home/.ssh/known_hosts").write_text(f"{IPV4},{IPV6} {images.RESCUE_KEY.with_suffix('.pub').read_text()}")
     create_blank_disk()

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from plasmatui.nix.disks.disks import Disk, match, parse_disks
+from plasmatui.nix.disks.disks import Disk, lasting_name, match, parse_disks
 from plasmatui.nix.disks.layout import DiskoDevice
 from plasmatui.nix.tools import OutputError
 from plasmatui.text import is_clean
@@ -121,3 +121,17 @@ def test_a_model_alone_never_rules_a_disk_out(model, transport, name, accepted):
 def test_a_mounted_disk_whose_file_system_lsblk_cannot_read_is_not_called_empty(mountpoints, contents):
     listed = {"blockdevices": [{"name": "vda", "type": "disk", "size": 10**11, "mountpoints": mountpoints}]}
     assert parse_disks(json.dumps(listed).encode(), "")[0].contents == contents
+
+
+@pytest.mark.parametrize(
+    ("names", "chosen"),
+    [
+        ("google-boot scsi-0Google_PersistentDisk_boot", "scsi-0Google_PersistentDisk_boot"),
+        ("scsi-14d534654202020 scsi-360022480aa wwn-0x60022480aa", "scsi-360022480aa"),
+        ("scsi-0ATA_WDC_A1 scsi-35000c5 ata-WDC_A1", "ata-WDC_A1"),
+        ("google-local", ""),
+    ],
+)
+def test_lasting_name_is_one_that_the_installer_has_too(names: str, chosen: str) -> None:
+    disk = Disk("sda", "/dev/sda", tuple(f"/dev/disk/by-id/{name}" for name in names.split()))
+    assert lasting_name(disk).rpartition("/")[2] == chosen

@@ -8,13 +8,15 @@ from ipaddress import ip_address
 
 import pytest
 
+from plasmatui.inventory.diagnostics import InventoryError
 from plasmatui.inventory.loader import load
 from plasmatui.inventory.sections.interfaces import as_value
 from plasmatui.inventory.text.splice import flow
-from plasmatui.nix.reachability import Access, exposures, obstacles
+from plasmatui.nix.reachability import Access, exposures, obstacles, why_not_triable
 from plasmatui.nix.reproduced_network import reproduce
 from plasmatui.nix.running_network import parse_network
 from plasmatui.nix.tools import OutputError
+from plasmatui.operations.install.same_address import Connection, kexec_notes
 from tests.support.rented import unit_texts
 
 A, B = "52:54:00:12:34:56", "52:54:00:12:34:57"
@@ -36,14 +38,14 @@ def default(gateway, dev="eth0", **more):
     return {"dst": "default", "gateway": gateway, "dev": dev, **more}
 
 
-def running(links, routes4=(), routes6=(), login=V4, gateway=GATEWAY, rules=(), dns="198.51.100.53"):
+def running(links, routes4=(), routes6=(), login=V4, gateway=GATEWAY, rules=(), dns="198.51.100.53", more=""):
     loopback = {"ifname": "lo", "link_type": "loopback", "addr_info": [address("127.0.0.1/8", scope="host")]}
     sections = {"links": [loopback, *links], "routes4": routes4, "routes6": routes6, "rules4": [*RULES, *rules]}
     sections |= {"rules6": RULES, "reply": [{"gateway": gateway} if gateway else {}]}
     client = "2001:db8:9::9" if ":" in login.removeprefix("::ffff:") else "192.0.2.9"
     text = "Welcome to the rescue system\n" + "".join(f"==== {k}\n{json.dumps(v)}\n" for k, v in sections.items())
     text += f"==== connection\n{client} 50000 {login} 22\n==== resolver\nnameserver 127.0.0.53\nnameserver {dns}\n"
-    return parse_network(f"{text}==== end\n".encode())
+    return parse_network(f"{text}{more}==== end\n".encode())
 
 
 def bond(*addresses, **data):
@@ -54,7 +56,19 @@ def bond(*addresses, **data):
 DUAL = link("eth0", address(f"{V4}/32", address=GATEWAY), address(f"{V6}/64"), address("fe80::2/64"))
 ROUTED = running([DUAL], [default(GATEWAY)], [default("fe80::1", metric=1024)])
 ONLY_IPV6 = running([link("eth0", address(f"{V6}/64"))], [], [default("fe80::1")], V6, "fe80::1", dns="2001:db8::53")
-LEASED = running([link("eth0", address(f"{V4}/26", dynamic=True))], [default("203.0.113.1")], gateway="203.0.113.1")
+DUID = "ff:b6:22:0f:eb:00:02:00:00:ab:11:5e:30:c9:2f:71:04:8d:e6"
+
+
+def leased(*routes, client_id=f"01:{A}"):
+    nic = link("eth0", address(f"{V4}/26", dynamic=True), ifindex=2)
+    lease = f"==== leases\n/run/systemd/netif/leases/2:CLIENTID={client_id.replace(':', '')}\n"
+    return running([nic], routes, gateway="203.0.113.1", more=lease)
+
+
+LEASED = leased(default("203.0.113.1"))
+LEASE_ROUTE = {"dst": "203.0.113.1", "dev": "eth0", "protocol": "dhcp"}
+SUBNET = {"dst": "203.0.113.0/26", "dev": "eth0"}
+STATIC = link("eth0", address(f"{V4}/26"))
 VLAN = {"kind": "vlan", "data": {"protocol": "802.1Q", "id": 4000}}
 DNS = {"dns": ["198.51.100.53"]}
 
@@ -68,6 +82,39 @@ NETWORKS = {
         [{"mac": A, "addresses": [f"{V6}/64"], "gateways": ["fe80::1"], "dns": ["2001:db8::53"]}],
     ),
     "dhclient": (LEASED, [{"mac": A, "dhcp": True}]),
+    "a static route beside a lease": (
+        leased(default("203.0.113.1", protocol="static")),
+        [{"mac": A, "dhcp": True, "gateways": ["203.0.113.1"]}],
+    ),
+    "a route by hand beside a client that marks its own": (
+        leased(default("203.0.113.1"), LEASE_ROUTE),
+        [{"mac": A, "dhcp": True, "gateways": ["203.0.113.1"]}],
+    ),
+    "a lease for a DUID": (
+        leased(default("203.0.113.1", protocol="dhcp"), client_id=DUID),
+        [{"mac": A, "dhcp": True, "dhcp_client_id": DUID}],
+    ),
+    "the own subnet through the gateway": (
+        running([STATIC], [default(GATEWAY), SUBNET | {"gateway": GATEWAY}, SUBNET | {"protocol": "kernel"}]),
+        [
+            {
+                "mac": A,
+                "addresses": [f"{V4}/32"],
+                "gateways": [GATEWAY],
+                "routes": [{"to": SUBNET["dst"], "via": GATEWAY}],
+                **DNS,
+            }
+        ],
+    ),
+    "a static address and two advertising routers": (
+        running(
+            [link("eth0", address(f"{V6}/64"))],
+            routes6=[{"dst": "default", "protocol": "ra", "nexthops": [default("fe80::1"), default("fe80::3")]}],
+            login=V6,
+            gateway="fe80::1",
+        ),
+        [{"mac": A, "accept_ra": True, "addresses": [f"{V6}/64"], **DNS}],
+    ),
     "an IPv6 gateway behind a host route": (
         running(
             [link("eth0", address(f"{V4}/24", dynamic=True), address(f"{V6}/128"))],
@@ -151,6 +198,7 @@ def test_network_is_reproduced_and_the_generated_system_is_reachable(tmp_path, n
         ({"links": [link("e", master="br0"), link("br0", address(f"{V4}/32"), kind="bridge")]}, "e gets its addresses"),
         ({"links": [link("eth0", address(f"{V4}/32"), permaddr=B)]}, f"uses the MAC address {A}"),
         ({"dns": "127.0.0.1"}, "No name server"),
+        ({"links": [link("eth0", address(f"{V4}/26", dynamic=True))]}, "client identifier of eth0 could not be read"),
     ],
 )
 def test_what_cannot_be_reproduced_is_named(changes, named):
@@ -210,3 +258,55 @@ def test_passwords_and_a_missing_firewall_are_named_only_on_a_public_address(mon
     assert list(exposures(access, ROUTED)) == []
     monkeypatch.setattr(type(ip_address(V4)), "is_global", True)
     assert (len(list(exposures(access, ROUTED))), list(exposures(Access(), ROUTED))) == (2, [])
+
+
+def test_name_server_of_a_tunnel_and_routes_of_a_daemon_are_not_copied():
+    tunnel = link("tailscale0", address("100.101.1.2/32"), kind="tun")
+    routes = [default(GATEWAY, protocol="bird"), {"dst": "100.100.100.100", "dev": "tailscale0", "table": "52"}]
+    routes += [default(GATEWAY, protocol="bird") | {"dst": f"10.{number}.0.0/16"} for number in range(200)]
+    routes += [{"type": "blackhole", "dst": f"172.16.{number}.0/24"} for number in range(200)]
+    reproduced = reproduce(running([STATIC, tunnel], routes, dns="100.100.100.100"))
+    assert list(map(as_value, reproduced.interfaces)) == [{"mac": A, "addresses": [f"{V4}/26"], "gateways": [GATEWAY]}]
+    assert len(reproduced.omissions) == 6
+
+
+def test_dhcp_identity_reaches_networkd_and_a_wrong_one_is_refused(tmp_path):
+    (text,) = generated(tmp_path, leased(client_id=DUID)).units.values()
+    assert "IAID=3055685611\nDUIDType=vendor\nDUIDRawData=00:00:ab:11:5e:30:c9:2f:71:04:8d:e6" in text
+    file = tmp_path / "inventory.yaml"
+    file.write_text(file.read_text().replace("ff:b6", "01:b6"))
+    with pytest.raises(InventoryError, match="an IAID and a DUID"):
+        load(file)
+
+
+BY_NAME = GOOD.replace(f"MACAddress={A}", "Name=eth0")
+
+
+@pytest.mark.parametrize(
+    ("access", "reason"),
+    [
+        ({"units": {"a.network": GOOD}, "renames": True}, ""),
+        ({"units": {"a.network": GOOD.replace(GATEWAY, "198.51.100.2")}}, ""),
+        ({"units": {"a.network": GOOD}, "is_scripted": True}, "networkd alone"),
+        ({"units": {"a.network": GOOD}, "has_other_manager": True}, "networkd alone"),
+        ({"units": {"a.network": GOOD}, "has_routing_daemon": True}, "routing daemon"),
+        ({"units": {"a.network": GOOD, "w.netdev": "[WireGuard]\nPrivateKeyFile=/run/key"}}, "secrets"),
+        ({"units": {"a.network": GOOD, "a.link": f"[Link]\nMACAddress={B}"}}, "changes a MAC address"),
+        ({"units": {"a.network": BY_NAME}, "renames": True}, "other names"),
+        ({"units": {"a.network": GOOD.replace(V4, "203.0.113.8")}}, "present address"),
+    ],
+)
+def test_network_is_tried_only_where_the_installer_can_stand_in(access, reason):
+    found = why_not_triable(Access(**access), ROUTED)
+    assert (reason in found, bool(found)) == (True, bool(reason))
+
+
+@pytest.mark.parametrize(
+    ("bridge", "kilobytes", "warning"),
+    [("vmbr0", 2_000_000, "bridge vmbr0"), ("br0", 980_000, "1.5 GB"), ("br0", 1_480_000, "")],
+)
+def test_plan_warns_if_the_installer_may_not_answer(bridge, kilobytes, warning):
+    links = [link("eno1", master=bridge), link(bridge, address(f"{V4}/26"), kind="bridge")]
+    network = running(links, more=f"==== memory\nMemTotal:  {kilobytes} kB\n")
+    notes = kexec_notes(Connection(network, "", "root", (), is_by_name=False, is_strict=True))
+    assert [warning in note for note in notes] == [True] * bool(warning)

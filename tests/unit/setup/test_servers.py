@@ -148,3 +148,9 @@ def test_person_can_refuse_the_key(host, server):
 )
 def test_only_logins_are_taken_for_servers(text, expected):
     assert read_destinations(text) == expected
+
+
+@pytest.mark.parametrize("text", ["root@a.example,b.example", "root@a.example -p 2222"])
+def test_login_beside_other_words_gets_an_error_that_shows_the_right_form(text):
+    with pytest.raises(ValueError, match="ssh://root@HOST:2222"):
+        read_destinations(text)

@@ -14,6 +14,7 @@ FROM_IP = "ip -json -details address show"
 
 GATEWAY = "198.51.100.1"
 _CLIENT = "192.0.2.10"
+_TRIAL = "/run/plasmatui-network-trial"
 _RULES = [
     {"priority": 0, "src": "all", "table": "local"},
     {"priority": 32766, "src": "all", "table": "main"},
@@ -46,4 +47,29 @@ async def show_network(call: Call) -> int:
     for name, value in sections.items():
         call.say(f"==== {name}", json.dumps(value))
     call.say("==== resolver", "nameserver 198.51.100.53", "==== end")
+    return 0
+
+
+async def run_trial(call: Call, words: list[str]) -> int:
+    """Imitate `nix/network_trial.sh`. A network works if it has the machine's address and its gateway."""
+    await call.input()  # the script
+    host, files = call.host, call.files
+    state = files.read(_TRIAL).decode() if files.find(_TRIAL) is not None else "none"
+
+    async def restore(seconds: float) -> None:
+        await host.clock.sleep(seconds)
+        files.write(_TRIAL, b"restored")
+
+    if words[0] == "start":
+        needed = {f"Address={host.identity.production}/32", f"Gateway={GATEWAY}"}
+        works = needed <= {line for text in words[3::2] for line in text.splitlines()}
+        files.write(_TRIAL, b"trying" if works else b"cut off")
+        if not works:
+            host.spawn(restore(float(words[1])), "network trial")
+    elif state == "cut off":
+        return call.fail("No route to host", 255)
+    elif words[0] == "state":
+        call.say(state)
+    elif words[0] == "stop":
+        await restore(0.0)
     return 0

@@ -108,6 +108,8 @@ async def _shell(call: Call) -> int:
             return await _fenced(call, int(arguments[3]), arguments[4:])
     elif arguments[:1] in ([erase.SCRIPT], ["clear"]):
         return await erase.run_script(call, call.arguments[1:])
+    elif arguments[:1] == ["network-trial"]:
+        return await network.run_trial(call, arguments[1:])
     elif arguments:
         script = call.files.read(arguments[0]).decode(errors="replace")
     else:

@@ -1,0 +1,83 @@
+"""Try a new system's networkd files in the installer, under a timer. `network_trial.sh` does the work there."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from enum import StrEnum
+from importlib import resources
+from typing import Final
+
+import msgspec
+
+from plasmatui.nix.running_network import KernelRoute, Link
+from plasmatui.text import clean_line
+from plasmatui.units import first_few
+
+DURATION: Final = 180
+"""Seconds until the installer restores its own network. LACP at its slow rate takes up to 90 s (IEEE 802.1AX), a port
+with spanning tree 30 s (IEEE 802.1D), and a DHCP client waits up to 64 s between two requests (RFC 2131, 4.1)."""
+
+
+class TrialState(StrEnum):
+    NONE = "none"
+    APPLYING = "applying"
+    TRYING = "trying"
+    """Nothing is left of the installer's network, and networkd runs with the new files."""
+    RESTORING = "restoring"
+    RESTORED = "restored"
+    UNSUPPORTED = "unsupported"
+    """The installer could not start networkd with the new files. It has its own network."""
+
+    @property
+    def is_over(self) -> bool:
+        return self in (TrialState.NONE, TrialState.RESTORED, TrialState.UNSUPPORTED)
+
+
+def script() -> bytes:
+    """Return the standard input for `trial_argv`."""
+    return resources.files(__package__).joinpath("network_trial.sh").read_bytes()
+
+
+def trial_argv(*words: str) -> tuple[str, ...]:
+    return ("bash", "-s", "network-trial", *words)
+
+
+def start_argv(units: Mapping[str, str], duration: int) -> tuple[str, ...]:
+    files = {name: text for name, text in units.items() if name.endswith((".network", ".netdev")) and "/" not in name}
+    return trial_argv("start", str(duration), *(word for file in files.items() if file[1] for word in file))
+
+
+def parse_state(output: bytes) -> TrialState | None:
+    """Return None if the output has no state. A login shell may have printed other lines before it."""
+    words = output.decode(errors="replace").split()
+    return next((state for state in TrialState if words[-1:] == [state.value]), None)
+
+
+def describe_difference(report: bytes) -> str:
+    """Return in sentences how the addresses and routes of the trial differed from those of the installer."""
+    lines = report.splitlines()[-6:]
+    try:
+        before, after = list(_facts(*lines[:3])), list(_facts(*lines[3:]))
+    except (TypeError, ValueError, RecursionError, msgspec.MsgspecError):
+        return "Its addresses and routes could not be read."
+    lost = [fact for fact in before if fact not in after]
+    added = [fact for fact in after if fact not in before]
+    sentences = []
+    if lost:
+        sentences.append(f"The new network lacked: {first_few(lost, 6)}.")
+    if added:
+        sentences.append(f"It had instead: {first_few(added, 6)}.")
+    return " ".join(sentences) or "Its addresses and routes were those of the installer."
+
+
+def _facts(links: bytes, routes4: bytes, routes6: bytes) -> Iterator[str]:
+    for link in msgspec.json.decode(links, type=list[Link]):
+        for own in link.addr_info:
+            if own.scope == "global":
+                yield clean_line(f"address {own.local}/{own.prefixlen} on {link.ifname}", 120)
+    for version, routes in ((4, routes4), (6, routes6)):
+        for route in msgspec.json.decode(routes or b"[]", type=list[KernelRoute]):
+            via = f" via {route.next_hop}" if route.next_hop else ""
+            to = f"default (IPv{version})" if route.dst == "default" else route.dst
+            if route.protocol != "kernel":  # those follow from the addresses
+                yield clean_line(f"route {to}{via} on {route.dev or route.type}", 160)

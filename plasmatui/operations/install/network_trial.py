@@ -1,0 +1,202 @@
+"""Proves before the wipe that a login gets through the new system's network.
+
+The installer takes that network for a limited time, and restores its own without the engine.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Final
+
+import msgspec
+
+from plasmatui.model.command import CommandError
+from plasmatui.model.operation import Step
+from plasmatui.model.step import Effect
+from plasmatui.nix import network_trial
+from plasmatui.nix.configuration import Configuration
+from plasmatui.nix.network_trial import DURATION, TrialState, trial_argv
+from plasmatui.nix.reachability import Access
+from plasmatui.operations.install.same_address import UNREACHABLE, check_untried, read_connection, why_not_tried
+from plasmatui.operations.runner.endings import NodeFailedError, NodeLeftError
+from plasmatui.operations.runner.polling import Polls
+from plasmatui.operations.runner.ssh import installer
+from plasmatui.operations.runner.work import NodeWork
+from plasmatui.text import clean_line
+
+if TYPE_CHECKING:
+    from plasmatui.remote.host import Host
+
+COMMAND_TIMEOUT: Final = 30.0
+POLL_INTERVAL: Final = 1.0
+SETTLE_TIME: Final = 5.0
+"""Seconds between two logins that must both succeed. A lease may still bring a route that breaks the first one."""
+RETURN_TIMEOUT: Final = 2.0 * DURATION
+"""Seconds for the timer to end, and for the installer's own network to come up, which may be as slow as the new one."""
+
+STEP: Final = Step(
+    "try-network",
+    "Try the new system's network in the installer, under a timer that restores the installer's own",
+    "systemd-run in the installer: systemd-networkd with the new system's files",
+    4 * RETURN_TIMEOUT,
+    proof="a new SSH login succeeds through that network",
+    effect=Effect.HARMLESS,
+    repeatable=True,
+)
+
+_INTACT: Final = "Nothing was wiped. To start the old system, run `reboot` in the installer, or reset the server."
+
+
+class Outcome(msgspec.Struct, frozen=True):
+    """What `STEP` has found. `untried`: why there was no trial."""
+
+    untried: str = ""
+    silent_resolvers: tuple[str, ...] = ()
+
+    @property
+    def warning(self) -> str:
+        if self.untried:
+            return f"Its network was not tried before the wipe, because {self.untried}."
+        if self.silent_resolvers:
+            return f"These name servers did not answer through its new network: {', '.join(self.silent_resolvers)}."
+        return ""
+
+
+@dataclass
+class Trial:
+    """One trial in an installer. `progress` gets a line for the user, and `cancelled` ends the trial early."""
+
+    host: Host
+    progress: Callable[[str], None]
+    duration: int = DURATION
+    cancelled: bool = False
+
+    def cancel(self) -> None:
+        self.cancelled = True
+
+    async def run(self, access: Access) -> list[str] | None:
+        """Return the name servers that did not answer, or None if the installer cannot run a trial.
+
+        Raises:
+            NodeFailedError: "install-unreachable". NodeLeftError: it was cancelled.
+        """
+        await self.end()
+        try:
+            started = await self._call(network_trial.start_argv(access.units, self.duration))
+        except CommandError as error:
+            if error.id not in ("ssh-lost", "ssh-timeout"):  # the trial itself may have cut the connection
+                raise
+        else:
+            if network_trial.parse_state(started) is TrialState.UNSUPPORTED:
+                return None
+        is_proven = await self._logs_in()
+        silent = await self._silent_resolvers(access.name_servers) if is_proven else []
+        state = await self.end()
+        if state is TrialState.UNSUPPORTED:
+            return None
+        if state is TrialState.NONE:  # the old system has the installer's host key, so it may be what answers now
+            text = "The trial of the new network has not begun, or the machine has restarted during it."
+            raise NodeFailedError(
+                "install-failed", f"{self.host.node}: {text} Nothing was wiped. Run the command again."
+            )
+        if not is_proven:
+            difference = network_trial.describe_difference(await self._call(trial_argv("report")))
+            text = f"{self.host.node}: No login got through the new system's network in {self.duration} s."
+            raise NodeFailedError(UNREACHABLE, f"{text} {difference} {_INTACT}")
+        return silent
+
+    async def end(self) -> TrialState:
+        """End a trial if one runs, and wait until the installer answers through its own network.
+
+        Raises:
+            NodeFailedError: "install-unreachable". NodeLeftError: it was cancelled.
+        """
+        async for _ in Polls(POLL_INTERVAL, RETURN_TIMEOUT):
+            state = await self._state()
+            if state is not None and state.is_over:
+                return state
+            self.progress("waiting for the installer's own network")
+            if state is TrialState.TRYING:
+                with contextlib.suppress(CommandError):  # the timer ends it too
+                    await self._call(trial_argv("stop"))
+        text = "The installer does not answer after the trial of the new network. Nothing was wiped."
+        raise NodeFailedError(UNREACHABLE, f"{self.host.node}: {text} To start the old system, reset the server.")
+
+    async def _logs_in(self) -> bool:
+        async for poll in Polls(POLL_INTERVAL, self.duration):
+            self.progress(f"waiting for a login through the new network, {poll.elapsed:.0f} of {self.duration} s")
+            state = await self._state()
+            if state is TrialState.TRYING:
+                await asyncio.sleep(SETTLE_TIME)
+                if await self._state() is TrialState.TRYING:
+                    return True
+            elif state is not None and state.is_over:
+                break
+        return False
+
+    async def _state(self) -> TrialState | None:
+        """Ask over a new connection. Return None if no login succeeds."""
+        if self.cancelled:
+            raise NodeLeftError(f"The timer restores the installer's network within {self.duration} s. {_INTACT}")
+        await self.host.drop()
+        try:
+            return network_trial.parse_state(await self._call(trial_argv("state")))
+        except CommandError:
+            return None
+
+    async def _silent_resolvers(self, name_servers: Sequence[str]) -> list[str]:
+        try:
+            output = await self._call(trial_argv("resolvers", *name_servers))
+        except CommandError:  # the timer has ended the trial
+            return []
+        return sorted({clean_line(word, 60) for word in output.decode(errors="replace").split()})
+
+    async def _call(self, argv: Sequence[str]) -> bytes:
+        return (await self.host.run(argv, input=network_trial.script(), limit=COMMAND_TIMEOUT, check=True)).out
+
+
+async def try_network(work: NodeWork, configuration: Configuration) -> None:
+    """Run `STEP`, if it is planned.
+
+    Raises:
+        NodeFailedError: "install-unreachable". NodeLeftError: the operation was cancelled.
+    """
+    if not work.is_planned(STEP.id):
+        return
+    if work.history.was_begun("disko"):
+        if work.history.was_done(STEP.id):
+            work.done_before(STEP.id)
+        else:
+            work.skip(STEP.id, "the wipe has begun already")
+        return
+    trial = Trial(installer(work), work.progress)
+
+    async def run() -> None:
+        connection = await read_connection(work.node, trial.host, work.site)
+        reason = why_not_tried(configuration, connection)
+        silent = await trial.run(configuration.access) if configuration.access and not reason else None
+        if silent is None:
+            check_untried(work.node, configuration, connection)
+            outcome = Outcome(untried=reason or "the installer cannot run networkd with it")
+        else:
+            outcome = Outcome(silent_resolvers=tuple(silent))
+        work.log(outcome.warning or "A new login has succeeded through the new system's network.")
+        work.keep(STEP.id, outcome)
+
+    await work.act(STEP.id, run, stop=trial.cancel)
+
+
+def add_warning(work: NodeWork) -> None:
+    """Add to the node's result what `STEP` has not proven, in this run or an earlier one."""
+    if work.is_planned(STEP.id) and (outcome := work.recall(STEP.id, Outcome)) and outcome.warning:
+        work.update(message=f"{work.record.message} {outcome.warning}".strip())
+
+
+async def end_interrupted_trial(work: NodeWork) -> None:
+    """Wait for the installer if an engine has ended during `STEP`. The trial may have left it without a network."""
+    if work.history.was_begun(STEP.id) and not work.history.was_done(STEP.id):
+        with work.unlimited():
+            await Trial(installer(work), work.progress).end()

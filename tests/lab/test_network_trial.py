@@ -1,0 +1,58 @@
+"""The trial of a new network, with real systemd and networkd. The lab's container stands in for the installer."""
+
+import asyncio
+import shlex
+
+import pytest
+
+from plasmatui.model.command import CommandError, Completed
+from plasmatui.nix.reachability import Access
+from plasmatui.operations.install import network_trial
+from plasmatui.operations.runner.endings import NodeFailedError
+from tests.lab.node.lab import ADDRESS
+from tests.lab.node.marks import REAL_NODE
+from tests.lab.node.node import SSH
+
+pytestmark = REAL_NODE
+
+
+class OpenSsh:
+    """A host that logs in anew for each program, from the lab's network."""
+
+    node = "node01"
+
+    def __init__(self, lab):
+        self.lab = lab
+
+    async def drop(self):
+        pass
+
+    async def run(self, argv, **options):
+        ssh = self.lab.command("ssh", "-o", "ConnectTimeout=3", "-o", "ServerAliveInterval=3", *SSH[1:])
+        pipes = dict.fromkeys(("stdin", "stdout"), asyncio.subprocess.PIPE)
+        process = await asyncio.create_subprocess_exec(*ssh, shlex.join(argv), env=self.lab.environment(), **pipes)
+        output, _ = await process.communicate(options["input"])
+        if process.returncode:
+            raise CommandError("ssh-lost", f"exit code {process.returncode}")
+        return Completed(0, output)
+
+
+def network(*lines):
+    return Access({"10-new.network": "\n".join(("[Match]", "Type=ether", "[Network]", *lines))})
+
+
+async def test_only_a_network_that_lets_a_login_through_passes_and_the_old_one_returns(container, monkeypatch):
+    monkeypatch.setattr(network_trial, "SETTLE_TIME", 0.5)
+    host = OpenSsh(container.lab)
+    show = "ip -brief -4 address; ip route; cat /sys/class/net/host0/mtu"
+    before = container.ssh(show)
+
+    good = network(f"Address={ADDRESS}/24", "Address=10.9.0.2/24", "DNS=10.9.0.53", "[Link]", "MTUBytes=1400")
+    assert await network_trial.Trial(host, print).run(good) == ["10.9.0.53"]
+    assert container.ssh(show) == before
+
+    # The address is right, so only a trial that has removed the old routes can fail.
+    without_route = network(f"Address={ADDRESS}/32")
+    with pytest.raises(NodeFailedError, match=f"lacked: address {ADDRESS}/24.*instead: address {ADDRESS}/32"):
+        await network_trial.Trial(host, print, duration=15).run(without_route)
+    assert container.ssh(show) == before
