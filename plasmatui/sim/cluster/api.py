@@ -26,7 +26,7 @@ class Api:
 
     async def answer(self, node: ClusterNode, service: str, request: Request) -> Response:
         """Answer a request to a service of a node. With the fault `service-silent` there is no answer."""
-        if "service-silent" in node.faults:
+        if "service-silent" in node.faults or "network-down" in node.faults:
             await asyncio.sleep(SILENCE)
             raise TimeoutError
         self._cluster.now()

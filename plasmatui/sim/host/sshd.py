@@ -45,12 +45,21 @@ class Sshd:
 
     Args:
         keys: returns the lines of authorized_keys from images and configurations.
+        has_vanished: returns whether the machine's last system has ended without a shutdown.
 
     Attributes:
         connections: the open ones.
     """
 
-    def __init__(self, address: str, port: int, keys: Callable[[], str], faults: NodeFaults) -> None:
+    def __init__(
+        self,
+        address: str,
+        port: int,
+        keys: Callable[[], str],
+        faults: NodeFaults,
+        has_vanished: Callable[[], bool] = bool,
+    ) -> None:
+        self._has_vanished = has_vanished
         self.address = address
         self.port = port
         self.connections: set[asyncssh.SSHServerConnection] = set()
@@ -71,17 +80,27 @@ class Sshd:
         self.faults_changed()
 
     def faults_changed(self) -> None:
-        """Start or stop listening according to the faults."""
-        wanted = self._host is not None and not self._host.isolated and "ssh-refused" not in self._faults
-        if wanted and self._socket is None:
+        """Start or stop listening according to the faults.
+
+        Only a kernel that runs refuses a connection (RFC 9293, section 3.10.7.1). On the loopback interface, the
+        nearest thing to a lost packet is a connection that nobody accepts.
+        """
+        is_silent = "network-down" in self._faults or (self._host is None and self._has_vanished())
+        answers = self._host is not None and not self._host.isolated and "ssh-refused" not in self._faults
+        if not (is_silent or answers):
+            self._hang_up()
+            return
+        if self._socket is None:
             try:
                 self._socket = listen(self.address, self.port)
             except OSError as error:  # the machine keeps running, as with a failed sshd
                 _log.warning("sshd cannot listen on %s port %d: %s", self.address, self.port, error.strerror)
                 return
+        if is_silent:
+            asyncio.get_running_loop().remove_reader(self._socket)
+            self.drop()
+        else:
             asyncio.get_running_loop().add_reader(self._socket, self._accept)
-        elif not wanted:
-            self._hang_up()
 
     def drop(self) -> None:
         """Break all connections, as if a cable was pulled. The server keeps running."""
@@ -90,7 +109,8 @@ class Sshd:
         self.connections.clear()
 
     def close(self) -> None:
-        self.host_changed(None)
+        self._host = None
+        self._hang_up()
 
     def _hang_up(self) -> None:
         bound, self._socket = self._socket, None

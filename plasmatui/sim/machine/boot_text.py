@@ -146,6 +146,8 @@ def _stage1(facts: Boot) -> Scene[bool]:
         yield line(0.1, "mounting nix-store.squashfs on /nix/.ro-store...")
     else:
         yield line(0.1, "kbd_mode: KDSKBMODE: Inappropriate ioctl for device")
+        if "long-fsck" in facts.faults:
+            yield from _file_system_check(facts)
         yield line(facts.around(0.4), "mounting /dev/disk/by-label/nixos on /...")
         root = "nvme0n1p2" if identity.uefi else "sda2"
         yield line(0.2, f"[{4.302:12.6f}] EXT4-fs ({root}): mounted filesystem r/w with ordered data mode.")
@@ -154,6 +156,15 @@ def _stage1(facts: Boot) -> Scene[bool]:
     yield line(facts.around(0.8), "setting up /etc...")
     yield line(0.2, "starting systemd...")
     return True
+
+
+def _file_system_check(facts: Boot) -> Iterator[Step]:
+    """Write a progress bar as `e2fsck -C 0` does. A check that is interrupted begins again at the next boot."""
+    yield line(0.1, "nixos contains a file system with errors, check forced.")
+    count = max(1, int(facts.faults.number("long-fsck") / 10))
+    for done in range(1, count + 1):
+        yield Step(10.0, f"nixos: |{'=' * (40 * done // count):<40}| {100 * done / count:4.1f}%\r".encode())
+    yield Step(0.1, b"\r\n", lambda: facts.faults.clear("long-fsck"))
 
 
 _UNITS = (

@@ -79,6 +79,8 @@ CATALOGUE: dict[str, FaultKind] = {
             "kernel-crashes", "the running kernel panics and restarts the machine; after how many seconds", 300.0
         ),
         FaultKind("kernel-hangs", "the running kernel freezes without a word, until the machine is reset"),
+        FaultKind("network-down", "the system runs, but SSH and its services get no packet from this host"),
+        FaultKind("long-fsck", "the next boot from disk checks its file system; seconds", 2400.0),
         FaultKind("other-system", "the firmware prefers another disk, which has an old system"),
         FaultKind("ssh-refused", "sshd does not listen"),
         FaultKind("ssh-denied", "sshd does not accept the rack's key"),

@@ -74,6 +74,7 @@ class Machine(Hosting):
     Attributes:
         powered: power state that the BMC reports.
         flags: the boot override; booted: the device of the last boot.
+        has_vanished: it froze, was unplugged or tests itself for long, so no kernel could refuse a connection.
     """
 
     def __init__(
@@ -92,6 +93,7 @@ class Machine(Hosting):
         self.console_rate = console_rate
         self.tireless = tireless
         self.powered = False
+        self.has_vanished = False
         self.phase = Phase.OFF
         self.booted: Device | None = None
         self.flags = BootFlags()
@@ -158,10 +160,12 @@ class Machine(Hosting):
         if new == "kernel-hangs":
             self.faults.clear(new)  # it strikes once, and a reset ends it
             if self.system is not None:
+                self.has_vanished = True
                 self._run(self._freeze())
         if new == "system-disk-gone" and self.system is not None:
             self._run(self._crash())
         if "machine-down" in self.faults:
+            self.has_vanished = True
             if self._task is not None:
                 self._task.cancel()
             if self.powered:
@@ -270,6 +274,7 @@ class Machine(Hosting):
     # Boot
 
     async def _boot_up(self) -> None:
+        self.has_vanished |= "slow-post" in self.faults
         self._enter(Phase.BOOTING)
         self.counters.boots += 1
         device = self._choose_device()
@@ -376,6 +381,7 @@ class Machine(Hosting):
             self._enter(Phase.UP)
             await self._numbered_lines()
         self._enter(Phase.UP)
+        self.has_vanished = False
         assert self.host is not None
         if self.host.system is not None:
             self.host.system.start_units()
