@@ -219,6 +219,9 @@ def expect(reply: wire.ReplyBody, kind: type[Reply]) -> Reply:
     return reply
 
 
+PLANNER_TIMEOUT = 3.0
+
+
 class Watcher:
     """The engine's state as received by this client. `changed` is set at every change and when the connection ends."""
 
@@ -255,6 +258,16 @@ class Watcher:
         welcome = self.client.welcome
         nodes = {node.name: node for node in welcome.nodes}
         return Situation(self.states, self.groups, running, self.failed, time.time(), nodes, welcome.cluster)
+
+    async def checked_situation(self) -> Situation:
+        """The same, once the planner has checked the commands of the steps. A slow guard is not waited for."""
+        end = time.monotonic() + PLANNER_TIMEOUT
+        while (situation := self.situation()).awaits_planner() and (left := end - time.monotonic()) > 0:
+            try:
+                await self.wait(left)
+            except EngineUnreachableError:  # the result that the caller has is still worth showing
+                break
+        return situation
 
     async def wait(self, limit: float | None = None) -> None:
         """Wait for the next change, at most `limit` seconds.

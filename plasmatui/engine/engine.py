@@ -18,6 +18,7 @@ from plasmatui.engine.backend import Backend, MakeBackend
 from plasmatui.engine.boots.watch import WatchHub
 from plasmatui.engine.consoles.consoles import ConsoleHub
 from plasmatui.engine.health.checks import ChecksRequests
+from plasmatui.engine.health.for_operations import MonitoringForOperations
 from plasmatui.engine.health.guard import QuorumGuard
 from plasmatui.engine.health.hardware import HardwareWatch
 from plasmatui.engine.health.health import HealthWatch
@@ -36,6 +37,7 @@ from plasmatui.engine.operations.ledger import JournalLedger
 from plasmatui.engine.operations.lifecycles import Lifecycles
 from plasmatui.engine.operations.ordered import OrderedNodes
 from plasmatui.engine.operations.pending import PendingPlans
+from plasmatui.engine.operations.plan_checks import PlanChecks
 from plasmatui.engine.operations.step_logs import OperationLogs, tidy
 from plasmatui.engine.operations.withheld import Withheld
 from plasmatui.engine.process.description import Description
@@ -78,6 +80,7 @@ from plasmatui.journal.memory import Memory
 from plasmatui.journal.past import PastJournal
 from plasmatui.journal.sqlite import SqliteJournal
 from plasmatui.model import wire
+from plasmatui.model.boot import Signal
 from plasmatui.model.event import AuditLine, ConsoleChanged, Event, LifecycleChanged
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import Origin, Pace
@@ -176,7 +179,7 @@ class Engine:
         )
         self._known = KnownMachines(self._store, in_use, self._memory)
         self._survey = Survey(self._store, self._known, self._backend, self._systems)
-        self._store.on_identity, self._watch.boots.on_signal = self._survey.on_facts, self._known.on_signal
+        self._store.on_identity, self._watch.boots.on_signal = self._survey.on_facts, self._on_signal
         self._standstills = Standstills(self._stood_still)
         id_ = engine_id(paths.engine_id)
         locks = MemoryLocks()
@@ -222,6 +225,9 @@ class Engine:
             workloads=workloads,
             console=self._consoles.tail,
             console_until=self._consoles.until,
+            monitoring=MonitoringForOperations(
+                self._store, lambda: self._health.machines.signs, lambda node: self._looks.look(node)
+            ),
         )
         self._runner = Runner(site, locks, pace=self._pace, first_number=numbers.operation + 1)
         self._team_consoles = TeamConsoles(
@@ -254,6 +260,10 @@ class Engine:
         self._forwarder = LogForwarder(self._store, journal, self._memory, in_use)
         machines = self._health.machines
         machines.restarts.console_until = self._consoles.until
+        machines.signs.last_output = self._consoles.last_output
+        self._plan_checks = PlanChecks(
+            self._store, journal, self._runner.objections, lambda: in_use().cluster, self._is_heard
+        )
         self._notifier = Notifier(self._store, self._memory, in_use, machines, LastHook(paths))
         self._hardware = HardwareWatch(self._store, in_use, machines, self._backend.query)
         self._looks = SystemLooks(self._store, in_use, lambda: self._systems.hosts, machines, self._hardware.check)
@@ -270,6 +280,7 @@ class Engine:
             {
                 "system": self._looks.why_unwatched,
                 "hardware": self._hardware.why_unwatched,
+                "restart history": self._looks.why_restarts_unwatched,
                 "disk health": self._looks.disks.why_unwatched,
             },
         )
@@ -408,6 +419,7 @@ class Engine:
         self._tasks.spawn(self._workloads.run(), "workloads")
         self._tasks.spawn(self._looks.run(self._is_heard), "looks at systems")
         self._tasks.spawn(self._hardware.rounds.run(self._is_heard), "sensors")
+        self._tasks.spawn(self._plan_checks.run(), "plan checks")
         self._tasks.spawn(self._notifier.collect(), "messages")
         self._tasks.spawn(self._notifier.deliver(), "hook notify")
         self._tasks.spawn(self._guard.run(), "effects on voters")
@@ -535,6 +547,10 @@ class Engine:
         """Whether a finding reaches somebody without a client."""
         inventory = self._inventory.current
         return bool(inventory.policy.metrics or inventory.policy.syslog or "notify" in inventory.hooks)
+
+    def _on_signal(self, node: str, signal: Signal, heard: float) -> None:
+        self._known.on_signal(node, signal, heard)
+        self._health.machines.signs.on_signal(node, signal)
 
     def _is_heard(self) -> bool:
         return bool(self._server.clients) or self._is_monitored()

@@ -50,7 +50,7 @@ class Entry(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     Attributes:
         remedy: what a person can check or repair. The command that follows is left to the next step.
-        command: what the screen's key `F` runs, without `plasmatui`; NODE stands for the node.
+        command: has no effect, since `repairs.py` has the commands. A site's own findings may still have the key.
         recipe: the steps that `F` opens if no order helps. Without it, `F` opens the finding's own section.
         disk_recipe: the steps for a disk or an array, if the finding is also about other parts.
         seen: what raises the finding, for `explain`.

@@ -3,9 +3,21 @@
 import msgspec
 
 from plasmatui.model.bmc import BootDevice
+from plasmatui.model.expected import Expected
 from plasmatui.model.facts import Identity, SystemFacts, WorkloadFacts
 from plasmatui.model.health import GroupState, NodeServices
-from plasmatui.model.node import Attempt, BmcState, ConsoleState, Finding, NodeLock, NodeNote, NodeState, StageState
+from plasmatui.model.life_signs import LifeSigns
+from plasmatui.model.node import (
+    Attempt,
+    BmcState,
+    ConsoleState,
+    Finding,
+    NodeLock,
+    NodeNote,
+    NodeState,
+    PlanCheck,
+    StageState,
+)
 from plasmatui.model.operation import NodeRecord
 from plasmatui.model.words import Health, Lifecycle, OperationState, Power
 
@@ -89,6 +101,23 @@ class AttemptsChanged(msgspec.Struct, frozen=True, tag="attempts"):
     """See `NodeState.attempts`."""
 
     attempts: tuple[Attempt, ...]
+
+
+class ExpectedChanged(msgspec.Struct, frozen=True, tag="expected"):
+    """See `NodeState.expected` and `NodeState.is_staged`."""
+
+    expected: Expected
+    is_staged: bool = False
+
+
+class LifeSignsSeen(msgspec.Struct, frozen=True, tag="life-signs"):
+    signs: LifeSigns
+
+
+class PlansChecked(msgspec.Struct, frozen=True, tag="plan-checks"):
+    """See `NodeState.plan_checks`."""
+
+    checks: tuple[PlanCheck, ...]
 
 
 class StageSeen(msgspec.Struct, frozen=True, tag="stage"):
@@ -177,6 +206,9 @@ Payload = (
     | SystemHeld
     | RaftRemovalSeen
     | AttemptsChanged
+    | ExpectedChanged
+    | LifeSignsSeen
+    | PlansChecked
 )
 
 

@@ -24,6 +24,8 @@ class FailedOperation(msgspec.Struct, frozen=True):
         nodes: the rows of the failed nodes, without their steps. went_back: those that returned to their old system.
         not_begun: the nodes that were left unchanged because of the failure.
         is_retry: it was itself a retry.
+        retried: all nodes that a retry would take, also those that another operation has dealt with since. Empty in
+            records of version 0.9.0.
     """
 
     number: int
@@ -34,6 +36,7 @@ class FailedOperation(msgspec.Struct, frozen=True):
     went_back: tuple[str, ...] = ()
     not_begun: tuple[str, ...] = ()
     is_retry: bool = False
+    retried: tuple[str, ...] = ()
 
     @property
     def wipes(self) -> bool:

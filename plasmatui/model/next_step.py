@@ -5,6 +5,7 @@ import shlex
 import msgspec
 
 from plasmatui.model.findingkind import Recipe
+from plasmatui.model.operation import Order
 
 
 class Run(msgspec.Struct, frozen=True, tag="run", tag_field="kind"):
@@ -12,10 +13,12 @@ class Run(msgspec.Struct, frozen=True, tag="run", tag_field="kind"):
 
     Attributes:
         name: the command, such as "power on" or "ops retry".
-        nodes: the nodes that it acts on, which need not be those with the problem. Empty if it takes none.
+        nodes: the nodes that it acts on, which need not be those with the problem. Empty if it acts on none.
         options: the words after them.
         why: one sentence.
         node_set: a short form of many `nodes`, such as "node[01-12]".
+        order: the operation that it starts.
+        retry_of: the operation that it tries again. Its nodes then follow from that, and are not on the command line.
     """
 
     name: str
@@ -23,12 +26,19 @@ class Run(msgspec.Struct, frozen=True, tag="run", tag_field="kind"):
     options: tuple[str, ...] = ()
     why: str = ""
     node_set: str = ""
+    order: Order | None = None
+    retry_of: int = 0
 
     @property
     def line(self) -> str:
         """The command line without the word `plasmatui`."""
-        node_set = (self.node_set or ",".join(self.nodes),) if self.nodes else ()
-        return f"{self.name} {shlex.join((*node_set, *self.options))}".rstrip()
+        if self.retry_of or not self.nodes:
+            return self.without_nodes
+        return f"{self.name} {shlex.join((self.node_set or ','.join(self.nodes), *self.options))}"
+
+    @property
+    def without_nodes(self) -> str:
+        return f"{self.name} {shlex.join(self.options)}".rstrip()
 
 
 class Wait(msgspec.Struct, frozen=True, tag="wait", tag_field="kind"):

@@ -3,7 +3,10 @@
 import msgspec
 
 from plasmatui.model.bmc import BootDevice
+from plasmatui.model.diagnosis import Cause
+from plasmatui.model.expected import Expected
 from plasmatui.model.facts import NodeFacts, SystemKind
+from plasmatui.model.life_signs import LifeSigns
 from plasmatui.model.parts import Part
 from plasmatui.model.words import INSTALLED, BmcStatus, ConsoleStatus, Health, Lifecycle, Power, Severity, Stage
 
@@ -168,11 +171,39 @@ class NodeNote(msgspec.Struct, frozen=True):
 
 
 class Attempt(msgspec.Struct, frozen=True):
-    """An operation that has ended on a node. `words`: such as "power on". `end`: Unix seconds."""
+    """An operation that has ended on a node.
+
+    Attributes:
+        words: such as "power on". end: Unix seconds.
+        cause: the node's diagnosis when it began. None if the node was well, and in records of version 0.9.0.
+        message: why it has failed. operation: its number.
+        could_run: False if it lacked its means, such as the installer, so that it says nothing about the node.
+        over: Unix seconds at which its cause was seen to be gone; 0 while that lasts.
+    """
 
     words: str
     end: float
     succeeded: bool
+    cause: Cause | None = None
+    message: str = ""
+    operation: int = 0
+    could_run: bool = True
+    over: float = 0.0
+
+
+class PlanCheck(msgspec.Struct, frozen=True):
+    """What the planner says of a command that would be a node's next step.
+
+    Attributes:
+        command: `Run.without_nodes`. refusal: why it would be refused; "" if it is accepted.
+        override: the options that overrule the refusal, if a guard has made it.
+        protects_quorum: that guard is the quorum guard.
+    """
+
+    command: str
+    refusal: str = ""
+    override: tuple[str, ...] = ()
+    protects_quorum: bool = False
 
 
 class NodeState(msgspec.Struct, frozen=True):
@@ -199,7 +230,11 @@ class NodeState(msgspec.Struct, frozen=True):
     last_event_kind: str = ""  # `Event.kind` of `last_event`
     holds_system: bool = False  # a login or an installation sets it, and only a wipe clears it
     removed_from_raft: bool = False  # a voter with a system, which a group that has a leader does not list
-    attempts: tuple[Attempt, ...] = ()  # the last of each kind since it was last well
+    attempts: tuple[Attempt, ...] = ()  # those whose cause lasts, and the repairs of the last day
+    expected: Expected = Expected.SERVING
+    is_staged: bool = False  # a person has chosen the system of its next boot
+    signs: LifeSigns = LifeSigns()
+    plan_checks: tuple[PlanCheck, ...] | None = None  # None: there is no planner, as in a view of the past
 
     def __post_init__(self) -> None:
         # States that versions up to 0.7.0 have stored, or that a program makes, name only the lifecycle.

@@ -1,65 +1,98 @@
-"""Which repair is the smallest that may do, for every condition of a node."""
+"""The diagnosis, and the repairs that `recover` takes from it."""
 
 from __future__ import annotations
 
 import pytest
 
+from plasmatui.model.diagnosis import Boot, Cause, Evidence, Installer, diagnose
+from plasmatui.model.expected import Expected
 from plasmatui.model.health import is_no_member
-from plasmatui.model.words import Power
-from plasmatui.operations.members.condition import Condition, Repair, next_repair
-
-ON = Condition(power=Power.ON)
-UNITS = ("chainfire.service",)
-ILL = ("chainfire unknown: no answer",)
-GONE = ("chainfire: it is no member",)
+from plasmatui.model.life_signs import LastScreen, LifeSigns
+from plasmatui.model.repairs import TREATMENTS, Repair
+from plasmatui.operations.members.condition import Condition
 
 
-@pytest.mark.parametrize(
-    ("now", "tried", "repair"),
-    [
-        (ON, (), None),
-        (Condition(power=Power.OFF, ssh="no answer", ill=ILL), (), Repair.POWER_ON),
-        (Condition(power=Power.OFF, ssh="no answer", ill=ILL), (Repair.POWER_ON,), Repair.PERSON),
-        (Condition(power=Power.ON, units=UNITS, ill=ILL), (), Repair.RESTART),
-        (Condition(power=Power.ON, units=UNITS, ill=ILL), (Repair.RESTART,), Repair.REBOOT),
-        (Condition(power=Power.ON, ill=ILL), (), Repair.REBOOT),
-        (Condition(power=Power.ON, ssh="no answer", ill=ILL), (), Repair.REBOOT),
-        (Condition(power=Power.ON, ssh="no answer", ill=ILL), (Repair.REBOOT,), Repair.PERSON),
-        (Condition(power=Power.ON, ssh="no answer", boot="panic"), (), Repair.REBOOT),
-        (Condition(power=Power.ON, ssh="no answer", boot="panic"), (Repair.REBOOT,), Repair.LAST_GOOD),
-        (Condition(ssh="no answer", boot="panic", lost=True), (Repair.REBOOT, Repair.LAST_GOOD), Repair.BOOT_MENU),
-        (Condition(bmc="no answer", ssh="no answer", boot="panic"), (), Repair.BOOT_MENU),
-        (Condition(ssh="no answer", is_booting=True), (), Repair.REBOOT),
-        (Condition(ssh="no answer", is_booting=True), (Repair.REBOOT,), Repair.PERSON),
-        (Condition(ssh="denied", boot="stalled", lives=True), (Repair.REBOOT,), Repair.PERSON),
-        (Condition(power=Power.ON, ill=ILL), (Repair.REBOOT,), Repair.ROLLBACK),
-        (Condition(power=Power.ON, ill=ILL), (Repair.REBOOT, Repair.ROLLBACK), Repair.JOURNAL),
-        (Condition(power=Power.ON, ssh="no answer"), (), Repair.REBOOT),
-        (Condition(power=Power.ON, ssh="no answer", is_seen_working=True), (), Repair.PERSON),
-        (Condition(power=Power.ON, ssh="no answer", holds_system=False), (), Repair.PERSON),
-        (Condition(power=Power.ON, ssh="no answer", holds_system=False, boot="panic"), (), Repair.REBOOT),
-        (Condition(ssh="installer", in_installer=True, in_rescue=True), (), Repair.END_RESCUE),
-        (Condition(ssh="installer", in_installer=True), (), Repair.REBOOT),
-        (Condition(ssh="installer", in_installer=True), (Repair.REBOOT,), Repair.RESCUE),
-        (Condition(default_is_broken=True), (), Repair.LAST_GOOD),
-        (Condition(ill=ILL, down_voters=("n2",)), (), Repair.OTHER_VOTERS),
-        (Condition(part_faults=("mirror-degraded: sda",)), (), None),
-        (Condition(power=Power.ON, ssh="denied", ill=ILL, lives=True), (), Repair.PERSON),
-        (Condition(power=Power.ON, units=("smartd.service",)), (), Repair.RESTART),
-        (Condition(power=Power.ON, units=("smartd.service",)), (Repair.RESTART,), Repair.UNIT),
-        (Condition(power=Power.ON, units=UNITS, stopped=True), (Repair.RESTART,), Repair.REBOOT),
-        (Condition(power=Power.ON, missed=GONE, lost=True), (), Repair.REPLACE),
-        (Condition(power=Power.ON, units=UNITS, missed=GONE, lost=True), (), Repair.RESTART),
-        (Condition(bmc="no answer", ssh="no answer", ill=ILL), (), Repair.PERSON),
-        (Condition(bmc="no answer", ill=ILL), (), Repair.REBOOT),
-    ],
-)
-def test_the_smallest_repair_that_may_do(now: Condition, tried: tuple[Repair, ...], repair: Repair | None) -> None:
-    assert next_repair(now, frozenset(tried)) is repair
+def silent(**evidence):
+    signs = {name: evidence.pop(name) for name in LifeSigns.__struct_fields__ if name in evidence}
+    return Evidence(accepts_login=False, signs=LifeSigns(**signs), **evidence)
 
 
-def test_what_is_well_is_not_cured_whatever_was_tried() -> None:
-    assert next_repair(ON, frozenset(Repair)) is None
+CASES = [
+    (Evidence(), None),
+    (silent(is_off=True, expected=Expected.OFF), None),
+    (silent(installer=Installer.SEEN, expected=Expected.RESCUE), Cause.RESCUE),
+    (silent(is_off=True, last_screen=LastScreen.SHUTDOWN), Cause.SHUT_DOWN),
+    (silent(boot=Boot.STOPPED, last_screen=LastScreen.SETUP), Cause.FIRMWARE_SETUP),
+    (silent(boot=Boot.STOPPED, console_is_in_use=True), Cause.CONSOLE_IN_USE),
+    (silent(installer=Installer.SEEN), Cause.INSTALLER),
+    (silent(installer=Installer.SEEN, expected=Expected.DRAINED), Cause.POSSIBLE_RESCUE),
+    (silent(installer=Installer.LOADED, boot=Boot.OVERDUE), Cause.POSSIBLE_RESCUE),
+    (silent(installer=Installer.OF_HOSTER, is_rented=True, has_bmc=False), Cause.HOSTERS_RESCUE),
+    (silent(outage=1), Cause.SHARED_OUTAGE),
+    (silent(outage=1, has_bmc=False), Cause.SHARED_OUTAGE),
+    (silent(is_rented=True, has_bmc=False), Cause.DOWN_AT_HOSTER),
+    (silent(boot=Boot.STOPPED, has_bmc=False), Cause.BOOT_WITHOUT_BMC),
+    (silent(has_bmc=False), Cause.OUT_OF_REACH),
+    (silent(is_off=True, has_lost_storage=True, is_vouched_for=True), Cause.POWER),
+    (Evidence(keeps_restarting=True, has_failed_service=True), Cause.CRASHES),
+    (silent(boot=Boot.RUNNING, waits_for_passphrase=True), Cause.PASSPHRASE),
+    (silent(boot=Boot.RUNNING, console_moves=True), Cause.BOOTING),
+    (silent(boot=Boot.OVERDUE, console_moves=True), Cause.BUSY),
+    (silent(boot=Boot.STOPPED, console_moves=True), Cause.BUSY),
+    (silent(boot=Boot.STOPPED, keeps_restarting=True), Cause.BOOT),
+    (silent(boot=Boot.STOPPED, is_vouched_for=True, refuses_connections=True), Cause.BOOT),
+    (silent(holds_system=False), Cause.NEVER_SEEN),
+    (silent(), Cause.SILENT),
+    (silent(has_lost_storage=True, has_failed_service=True), Cause.SILENT),
+    (Evidence(default_is_broken=True, has_full_disk=True), Cause.BROKEN_DEFAULT),
+    (Evidence(has_lost_storage=True, has_failed_service=True, is_left_cordoned=True), Cause.LOST_STORAGE),
+    (Evidence(has_full_disk=True, has_failed_service=True), Cause.FULL_DISK),
+    (silent(answers=True, boot=Boot.STOPPED), Cause.LOGIN),
+    (silent(refuses_connections=True, has_failed_service=True), Cause.LOGIN),
+    (silent(console_moves=True), Cause.LOGIN),
+    (silent(is_vouched_for=True, has_failed_service=True), Cause.LOGIN),
+    (Evidence(was_removed_from_raft=True, has_failed_service=True), Cause.REMOVED_FROM_RAFT),
+    (Evidence(lacks_voters=True, has_failed_service=True), Cause.OTHER_VOTERS),
+    (Evidence(is_left_cordoned=True, has_failed_service=True), Cause.CORDON),
+    (Evidence(has_failed_service=True, has_failed_unit=True, has_bmc=False), Cause.SERVICE),
+    (Evidence(has_failed_workload=True), Cause.WORKLOAD),
+    (Evidence(has_failed_unit=True, console_is_in_use=True), Cause.UNIT),
+]
+
+
+@pytest.mark.parametrize(("evidence", "cause"), CASES)
+def test_cause_comes_before_its_effects(evidence, cause):
+    assert diagnose(evidence) is cause
+
+
+def test_each_cause_has_a_case_and_a_treatment():
+    assert {cause for _, cause in CASES} - {None} == set(TREATMENTS) == set(Cause)
+
+
+def test_only_these_causes_lead_to_a_restart():
+    restarting = {cause for cause, treatment in TREATMENTS.items() if Repair.REBOOT in treatment.repairs}
+    assert restarting == {Cause.INSTALLER, Cause.BOOTING, Cause.BOOT, Cause.SILENT, Cause.SERVICE}
+    assert not TREATMENTS[Cause.INSTALLER].is_clear
+    assert TREATMENTS[Cause.LOST_STORAGE].repairs == ()
+
+
+def repairs_of(condition):
+    tried = []
+    while (repair := condition.untried_repair(tried)) is not None:
+        tried.append(repair)
+    return tried
+
+
+def test_repairs_are_tried_once_each_from_the_smallest():
+    failed = Evidence(has_failed_service=True)
+    assert repairs_of(Condition(failed, units=("iam.service",))) == [Repair.RESTART, Repair.REBOOT, Repair.ROLLBACK]
+    assert repairs_of(Condition(failed)) == [Repair.REBOOT, Repair.ROLLBACK]
+    assert repairs_of(Condition(silent(boot=Boot.STOPPED), ssh="no answer")) == [Repair.REBOOT, Repair.LAST_GOOD]
+    assert repairs_of(Condition(Evidence(has_failed_unit=True), units=("smartd.service",))) == [Repair.RESTART]
+
+
+def test_node_that_works_needs_no_repair_for_a_part():
+    assert Condition(Evidence(has_lost_storage=True)).cause is None
 
 
 @pytest.mark.parametrize(

@@ -135,7 +135,8 @@ def test_rebuilt_states_are_those_that_were(told: list[tuple[str, Any]], recalle
 
 
 FLEETING = {"name", "last_event", "last_event_at", "last_event_kind", "attempts"}
-"""Fields of a state that the journal does not keep as such. The past gets no advice, so it needs no attempts."""
+FLEETING |= {"expected", "is_staged", "signs", "plan_checks"}
+"""Fields of a state that the journal does not keep as such. The past gets no advice, which needs them."""
 
 
 def test_no_field_of_a_state_is_forgotten() -> None:

@@ -2,6 +2,8 @@
 
 quiet: without a fault, no operation fails, no alert is sent, and no BMC restarts a machine.
 complete: each fault that lasts is reported in time, whatever else runs, and `RESOLVED` is true.
+harmless: no step restarts a working or busy machine, loses a majority, starts a service without its storage, or undoes
+    what a person has asked for.
 progress: when the faults stop, following the next steps brings every node back, without a wipe.
 
 PLASMATUI_DAYS=100-199 draws the days with these seeds. A failure prints its seed and its story.
@@ -115,6 +117,94 @@ def test_restart_of_the_leader_raises_no_alert_for_the_other_voters():
         day.story.order("reboot @voter")
         day.finish()
         assert day.site.alerts == []
+
+
+def restarts_of(day):
+    return sum(machine.counters.boots for machine in day.site.machines.values())
+
+
+def test_dead_switch_is_one_alert_with_a_step_for_a_person_and_recover_restarts_nothing():
+    with new_day(1, Shape()) as day:
+        day.story.is_on_duty = True
+        day.story.switch_fails(None, seconds=1300)
+        day.story.order("recover node01")
+        day.story.wait(1200)
+        assert steps_of(day) == ["plasmatui help repair bring-back-nodes-that-fell-silent-together"]
+        assert len({alert.text for alert in day.site.alerts if not alert.id.startswith("operation")}) == 1
+        assert "Their BMCs answer" in day.site.alerts[-1].text
+        day.finish()
+        assert restarts_of(day) == 0
+
+
+def test_recover_that_was_held_restarts_no_node_that_is_back():
+    with new_day(1, Shape(has_voters=True)) as day:
+        site = day.site
+        day.story.mishap(lambda node: day.story.fault(node, "service-silent"), "node01")
+        with site.patch.context() as patch:
+            enter = site.terminal.engine._guard.enter
+
+            async def hold_at_guard(*arguments, **options):
+                patch.undo()
+                site.terminal.engine._runner.hold(1, "colleague")
+                return await enter(*arguments, **options)
+
+            patch.setattr(site.terminal.engine._guard, "enter", hold_at_guard)
+            day.story.order("recover node01")
+            site.until(lambda: site.operations()[0].held, 120)
+        site.quick.do(site.rack.clear_faults("node01", "service-silent"))
+        site.type("ops release 1")
+        assert site.type("ops follow 1").code == 0
+        assert restarts_of(day) == 0
+
+
+@pytest.mark.many
+def test_file_system_check_is_not_interrupted():
+    with new_day(1, Shape()) as day:
+        day.story.is_on_duty = True
+        day.story.mishap(day.story.checks_its_file_system, "node01")
+        day.story.wait(60)
+        day.story.order("recover node01")
+        day.finish()
+        assert restarts_of(day) == 1
+
+
+@pytest.mark.many
+@pytest.mark.parametrize("act", ["is_shut_down", "boots_an_installer", "enters_its_setup", "tries_a_system"])
+def test_no_command_is_proposed_against_a_colleagues_work(act):
+    with new_day(1, Shape()) as day:
+        getattr(day.story, act)("node01")
+        day.story.is_on_duty = True
+        day.story.wait(1000 if act == "enters_its_setup" else 150)
+        assert [step["kind"] for step in day.owner.steps()] == ["by-hand"]
+        assert not day.judge.acts.proposed
+        day.finish()
+
+
+def test_staged_update_is_no_fault():
+    with new_day(1, Shape()) as day:
+        day.story.gets_a_staged_update("node01")
+        assert day.site.system("node01").default != day.site.system("node02").default
+        assert steps_of(day) == []
+
+
+def test_service_is_not_started_without_its_disk_although_monitoring_has_not_missed_that_yet():
+    with new_day(1, Shape(has_voters=True)) as day:
+        site = day.site
+        day.story.mishap(lambda node: day.story.fault(node, "data-disk-gone"), "node01")
+        site.outside(site.system("node01").units.fail, "iam")
+        ran = site.type("recover node01 -y")
+        assert (ran.code, site.system("node01").units.is_active("iam")) == (1, False)
+        assert "Start nothing until that is back" in ran.out + ran.err
+
+
+@pytest.mark.many
+def test_power_that_keeps_failing_beside_a_failed_unit_is_switched_on_three_times():
+    with new_day(1, Shape()) as day:
+        day.story.is_on_duty = True
+        day.story.mishap(lambda node: day.story.fault(node, "unit-failed"), "node01")
+        day.story.mishap(day.story.keeps_losing_power, "node01")
+        day.finish()
+        assert len(day.judge.acts.proposed) == 3
 
 
 def test_lost_majority_has_one_step_and_the_last_voter_is_left_alone():

@@ -130,6 +130,6 @@ def test_what_only_a_person_may_do_is_named_and_not_done(rack: Site, operator: O
     do(rack, lambda: [group.remove("node03", cluster.now()) for group in cluster.groups.values()])
     record = operator.run(RecoverOrder(), "node03")
     assert (record.nodes[0].state, record.nodes[0].error) == (FAILED, "not-recovered"), told(record)
-    assert "its raft group has removed it" in record.nodes[0].message
+    assert "raft group of node03 has removed it" in record.nodes[0].message
     assert cures(record) == []
     assert sum(disk.wipes for disk in rack.rack.rack.nodes["node03"].machine.disks) == 0

@@ -92,7 +92,8 @@ def test_voter_that_resets_after_each_panic_is_seen_to_be_down_in_its_firmware(v
 def test_last_voter_that_runs_is_not_rebooted(voters):
     stop_booting(voters, "node01", "node02")
     notes = " ".join(Operator(voters).plan(RecoverOrder(), "node03").nodes[0].notes)
-    assert "nothing can be done: it runs, and its raft group has no majority without node[01-02]" in notes
+    assert "voters that are down: node[01-02]" in notes
+    assert "nothing can be done: node03 runs, and its raft group has no majority" in notes
 
 
 @pytest.fixture

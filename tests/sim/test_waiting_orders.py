@@ -85,13 +85,13 @@ def test_power_order_acts_at_once_on_a_node_that_an_update_waits_for(rack, opera
 
 @pytest.mark.parametrize("action", [PowerAction.RESET, PowerAction.OFF])
 def test_power_order_acts_at_once_while_recover_waits_out_a_silence(rack, operator, monkeypatch, action):
-    monkeypatch.setattr(recover, "SILENCE", 100.0)
+    monkeypatch.setattr(recover, "SILENCE", 200.0)
     rack.rack.fault(NODE, "slow-post=100000")
     do(rack, lambda: rack.rack.rack.machines[NODE].order(PowerAction.RESET))
     time.sleep(2)
     number = at(operator, operator.start(RecoverOrder(), NODE), "wait-silence")
     time.sleep(60)
-    rack.rack.fault(NODE, "slow-post=1600")  # 80 s at this speed, which outlasts the first wait
+    rack.rack.fault(NODE, "slow-post=3200")  # 160 s at this speed, which outlasts the first wait
     plan = operator.plan(PowerOrder(action), NODE)
     assert "acts at once" in plan.nodes[0].notes[0]
     assert carry_out(rack, plan).state is DONE

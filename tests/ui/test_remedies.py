@@ -15,7 +15,9 @@ from plasmatui.model.node import BmcState, Finding, PowerState, StageState
 from plasmatui.model.operation import NodeRecord, PowerOrder
 from plasmatui.model.orders import ORDERS
 from plasmatui.model.parts import Part, PartKind
+from plasmatui.model.repairs import TREATMENTS
 from plasmatui.model.words import BmcStatus, Health, Lifecycle, OperationState, Power, PowerAction, Severity, Stage
+from plasmatui.report.operation_steps import run
 from plasmatui.ui.nodes.remedies import RESCUE, label_of, step_for
 from plasmatui.ui.screens.docs import DocsScreen
 from tests.ui.fake import NOW, FakeWorld
@@ -31,13 +33,12 @@ def way_out(context, node):
     return label_of(step_for(context, (node,)), (node,))
 
 
-def test_every_declared_command_is_an_order_for_a_node_of_any_name() -> None:
-    declared = [kind for kind in FINDINGS.values() if kind.command not in ("", "console NODE")]
-    assert len(declared) > 10
-    for kind in declared:
-        words = kind.command.replace("NODE", "GPU-01").split()
-        order = next(each for each, about in ORDERS.items() if " ".join(words).startswith(f"{about.words} "))
-        assert parse(order, words[len(ORDERS[order].words.split()) :])[1] == "GPU-01", kind.id
+def test_command_of_each_cause_is_read_back_as_its_order_for_a_node_of_any_name() -> None:
+    orders = {treatment.command for treatment in TREATMENTS.values()} - {None}
+    assert orders
+    for order in orders:
+        words = run(order, "GPU-01").line.split()[len(ORDERS[type(order)].words.split()) :]
+        assert parse(type(order), words) == (order, "GPU-01")
 
 
 async def test_a_small_screen_explains_in_the_lines_that_are_free(cockpit) -> None:
@@ -53,10 +54,10 @@ async def test_a_small_screen_explains_in_the_lines_that_are_free(cockpit) -> No
 
 async def test_the_key_runs_the_command_that_a_remedy_names(cockpit) -> None:
     async with cockpit() as ui:
-        kind = FINDINGS["rebooted-to-network"]
+        kind = FINDINGS["certificate-ends-soon"]
         finding = Finding(kind.id, kind.severity, kind.cause, kind.remedy, NOW)
         ui.world.change("node01", findings=(finding,))
-        await ui.settle(lambda: "F bootdev disk node01" in ui.text())
+        await ui.settle(lambda: "F certs rotate" in ui.text())
         assert "plasmatui" not in ui.main.view.detail.pane.text
         await ui.press("F")
         await ui.settle(lambda: ui.world.of(wire.PlanOrder))

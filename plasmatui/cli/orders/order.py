@@ -268,7 +268,7 @@ async def follow_on(
     async with contextlib.AsyncExitStack() as stack:
         for ends in itertools.count(1):
             try:
-                return await follow(watcher, record, unattended=unattended), watcher.situation()
+                return await follow(watcher, record, unattended=unattended), await watcher.checked_situation()
             except EngineUnreachableError as lost:
                 if ends > MOST_ENDS:
                     raise

@@ -206,7 +206,8 @@ async def _health(settings: Settings, node_set: str, wanted: _Wanted) -> int:
         seen.named = frozenset(plain_names(node_set))
         await seen.look(names, wanted)
         if wanted.as_json:
-            print_json(with_next_steps(_json(seen, names, wanted), seen.situation()))
+            situation = await seen.checked_situation()
+            print_json(with_next_steps(_json(seen, names, wanted), situation))
             return _code(seen, names)
         shown = _text(seen, names)
         result(shown)
@@ -215,7 +216,7 @@ async def _health(settings: Settings, node_set: str, wanted: _Wanted) -> int:
             result(f"\n{coloured(report.systems_lines(PLAIN, asked)) or NO_SYSTEM}")
         if wanted.replication and not seen.replications:
             result("\nNo profile runs a raft group, so replication cannot be tested.")
-        print_problems(seen.situation(), names)
+        print_problems(await seen.checked_situation(), names)
         if wanted.watch:
             await _watch(seen, names, shown)
         return _code(seen, names)

@@ -65,8 +65,8 @@ async def _nodes(settings: Settings, node_set: str, as_json: bool, watch: bool) 
         watcher = Watcher(client)
         snapshot = await watcher.begin()
         await _first_answers(watcher, names)
+        situation = await watcher.checked_situation()
         states = [watcher.states[name] for name in names if name in watcher.states]
-        situation = watcher.situation()
         if as_json:
             nodes = {state.name: node_json(state, situation) for state in states}
             print_json(with_next_steps({"nodes": nodes}, situation))

@@ -48,6 +48,7 @@ class _Line:
     sender: asyncio.TimerHandle | None = None
     sent: float = 0.0
     needed: float = 0.0  # monotonic time of the last use
+    printed: float = float("-inf")  # the same for the machine's last output
 
 
 class ConsoleHub:
@@ -172,6 +173,7 @@ class ConsoleHub:
         line = self._lines.get(node)
         if line is None or not data:
             return
+        line.printed = time.monotonic()
         offset = self._recorder.append(node, data)
         self._tap(node, data)
         if not line.readers:
@@ -186,6 +188,10 @@ class ConsoleHub:
                 self._send(node)
             else:
                 line.sender = loop.call_later(delay, self._send, node)
+
+    def last_output(self, node: str) -> float:
+        """Return the monotonic seconds at which a machine last printed something."""
+        return self._lines[node].printed if node in self._lines else float("-inf")
 
     def on_state(self, node: str, state: ConsoleState) -> None:
         """Update the console's state as reported by the keeper."""

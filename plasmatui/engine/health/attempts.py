@@ -1,4 +1,4 @@
-"""Remember what was tried on a node since it was last well, so that the next step is another one."""
+"""Remember what was tried against each cause, so that no repair is proposed twice, and none for ever."""
 
 from __future__ import annotations
 
@@ -6,18 +6,29 @@ import time
 from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.memory import Memory
+from plasmatui.model.diagnosis import Cause, diagnose
 from plasmatui.model.event import AttemptsChanged
-from plasmatui.model.judgement import is_up, judge
+from plasmatui.model.evidence import evidence_of
 from plasmatui.model.node import Attempt, NodeState
-from plasmatui.model.operation import NodeRecord, OperationRecord, order_words
-from plasmatui.model.parts import Verdict
+from plasmatui.model.operation import NodeRecord, OperationRecord, RecoverOrder, order_words
+from plasmatui.model.step import Phase, PhaseState
 from plasmatui.model.words import OperationState
 
 ATTEMPTS: Final = "attempts:"
 """Journal key prefix, before a node's name."""
+
+DAY: Final = 86400.0
+"""Seconds for which a repair is remembered after its cause has gone."""
+
+MOST: Final = 40
+"""Attempts that are kept for a node."""
+
+_REFUSALS: Final = ("refused", "locked", "busy")
+"""The planner is asked about these before each step, so they need not be remembered."""
 
 _DECODER: Final = msgspec.msgpack.Decoder(tuple[Attempt, ...])
 
@@ -28,6 +39,7 @@ class Attempts:
     def __init__(self, store: Store, memory: Memory) -> None:
         self._store = store
         self._memory = memory
+        self._causes: dict[tuple[int, str], Cause | None] = {}  # when each operation began on each node
         store.on_row.append(self._on_row)
 
     def recall(self) -> None:
@@ -39,21 +51,63 @@ class Attempts:
         self._store.tell(node, "health", AttemptsChanged(attempts))
         self._memory.put(ATTEMPTS + node, msgspec.msgpack.encode(attempts))
 
+    def _cause_of(self, state: NodeState) -> Cause | None:
+        is_rented = bool(self._store.nodes[state.name].outside_address)
+        return diagnose(evidence_of(state, self._store.groups, time.time(), is_rented=is_rented))
+
     def _on_row(self, record: OperationRecord, row: NodeRecord) -> None:
-        """An operation that was cancelled has not shown whether it would help."""
+        """An operation that was cancelled or refused has not shown whether it would help."""
         state = self._store.states.get(row.node)
-        if state is None or row.state not in (OperationState.DONE, OperationState.FAILED):
+        key = (record.number, row.node)
+        if not row.state.ended:
+            if state is not None and key not in self._causes:
+                self._causes[key] = self._cause_of(state) if state.holds_system else None
             return
-        attempt = Attempt(order_words(record.order), time.time(), succeeded=row.state is OperationState.DONE)
-        others = (each for each in state.attempts if each.words != attempt.words)
-        self._set(row.node, (*others, attempt))
+        cause = self._causes.pop(key, None)
+        if state is None or row.state is OperationState.CANCELLED or row.error in _REFUSALS:
+            return
+        if any(each.operation == record.number for each in state.attempts):
+            return
+        succeeded = row.state is OperationState.DONE
+        message = "" if succeeded else row.message
+        attempt = Attempt(
+            order_words(record.order), time.time(), succeeded, cause, message, record.number, _could_run(record, row)
+        )
+        others = (each for each in state.attempts if each.over or (each.words, each.cause) != (attempt.words, cause))
+        self._set(row.node, (*others, attempt)[-MOST:])
 
     def observe(self, state: NodeState) -> None:
-        """Forget the attempts on a node that works again. A failed part stays, but none of them was meant for it."""
+        """Close the attempts whose cause is gone, and forget the old ones."""
         if not state.attempts or state.operation:
             return
-        is_back = is_up(state) if state.holds_system else state.runs_installer
-        works = judge(state).verdict not in (Verdict.DOWN, Verdict.FAILED)
-        has_failed_undrain = "cordoned" in state.flags and not state.attempts[-1].succeeded
-        if is_back and works and not has_failed_undrain:
-            self._set(state.name, ())
+        now, cause = time.time(), self._cause_of(state)
+        is_blank = not state.holds_system and not state.runs_installer
+        attempts = (
+            each if each.over or is_blank or _may_last(each.cause, cause) else replace(each, over=now)
+            for each in state.attempts
+        )
+        kept = tuple(each for each in attempts if _still_counts(each, state, now))
+        if kept != state.attempts:
+            self._set(state.name, kept)
+
+
+def _could_run(record: OperationRecord, row: NodeRecord) -> bool:
+    """`recover` boots from the network only to select a generation. If that fails, it has not tried one."""
+    has_failed_netboot = any(each.phase is Phase.BOOT and each.state is PhaseState.FAILED for each in row.phases)
+    return not (isinstance(record.order, RecoverOrder) and has_failed_netboot)
+
+
+def _may_last(then: Cause | None, now: Cause | None) -> bool:
+    """A cause that comes earlier in the diagnosis hides the later ones. An attempt without a cause counts for as long
+    as the node does not do its work."""
+    if now is None:
+        return False
+    if then is None:
+        return now.precedes(Cause.LOST_STORAGE) or now in (Cause.LOGIN, Cause.CORDON, Cause.SERVICE)
+    return not then.precedes(now)
+
+
+def _still_counts(attempt: Attempt, state: NodeState, now: float) -> bool:
+    if attempt.over:
+        return attempt.cause is not None and abs(now - attempt.over) < DAY
+    return attempt.succeeded or not state.bmc.finding  # without its BMC, it could not run

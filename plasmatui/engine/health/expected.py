@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-from enum import Enum
 from typing import Final
 
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.memory import Memory
+from plasmatui.model.event import ExpectedChanged
+from plasmatui.model.expected import Expected as Expected  # released under this module
 from plasmatui.model.health import ANSWERED
 from plasmatui.model.node import NodeState
-from plasmatui.model.operation import BootOrder, NodeRecord, OperationRecord, PowerOrder
+from plasmatui.model.operation import BootOrder, NodeRecord, OperationRecord, PowerOrder, RollbackOrder, UpdateOrder
 from plasmatui.model.orders.bmc import RestartBmcOrder, SetBmcPasswordOrder
 from plasmatui.model.step import Effect
 from plasmatui.model.words import INSTALLED, Lifecycle, OperationState, Power, PowerAction, StepResult
@@ -20,46 +21,14 @@ RESCUE: Final = "rescue:"
 """Journal key prefixes, before a node's name: its installed system has accepted a login; a person has switched it
 off; a person has booted its installer. They are stored because each may outlast an engine."""
 
+STAGED: Final = "staged:"
+"""The same for the id of the boot during which a person has chosen the system of the next one."""
+
 _ORDERED: Final = b"ordered"
 _NOT_ORDERED: Final = b"0"
 
 _OF_MACHINE: Final = frozenset((Effect.POWERS_ON, Effect.INTERRUPTS, Effect.STOPS_MACHINE, Effect.DESTROYS))
 _WITHOUT_SYSTEM: Final = frozenset((Lifecycle.READY, Lifecycle.RESCUE, Lifecycle.RETIRED))
-
-
-class Expected(Enum):
-    SERVING = "serving"
-    """Its installed system runs, and so do its services."""
-
-    RUNNING = "running"
-    """Its installed system runs. An operation moves its work, or stops or starts its services."""
-
-    DISRUPTED = "disrupted"
-    """An operation changes its system or its power, and judges the result itself."""
-
-    HELD = "held"
-    """The same, but the operation waits for a person."""
-
-    DRAINED = "drained"
-    OFF = "off"
-    RESCUE = "rescue"
-
-    UNUSED = "unused"
-    """It has never been seen to run a system of its own, or has none any more."""
-
-    @property
-    def runs_system(self) -> bool:
-        return self in (Expected.SERVING, Expected.RUNNING)
-
-    @property
-    def is_changing(self) -> bool:
-        """Whether a reading of its system would say nothing about how the operation leaves it."""
-        return self in (Expected.DISRUPTED, Expected.HELD)
-
-    @property
-    def is_out_of_service(self) -> bool:
-        """Whether its services were stopped on purpose."""
-        return self.is_changing or self in (Expected.RUNNING, Expected.DRAINED)
 
 
 def disrupts_machine(row: NodeRecord) -> bool:
@@ -105,13 +74,23 @@ class Expectations:
         return isinstance(self._store.operations.header(state.operation).order, RestartBmcOrder | SetBmcPasswordOrder)
 
     def observe(self, state: NodeState) -> None:
-        """Forget what a person has asked for, once the node has left that state."""
-        if self.of(state).is_changing:
-            return
-        if state.power.value is Power.ON:
-            self._forget(OFF, state.name)
-        if state.stage is not None and state.stage.outcome == "healthy":
-            self.system_seen(state.name)
+        """Forget what a person has asked for, once the node has left that state. Publish what is expected now."""
+        if not self.of(state).is_changing:
+            if state.power.value is Power.ON:
+                self._forget(OFF, state.name)
+            if state.stage is not None and state.stage.outcome == "healthy":
+                self.system_seen(state.name)
+        self.publish(state)
+
+    def publish(self, state: NodeState) -> None:
+        expected, is_staged = self.of(state), self.is_staged(state.name)
+        if (expected, is_staged) != (state.expected, state.is_staged):
+            self._store.tell(state.name, "health", ExpectedChanged(expected, is_staged))
+
+    def is_staged(self, node: str) -> bool:
+        """Whether a person has chosen the system of the node's next boot, and it has not booted since."""
+        staged = self._memory.get(STAGED + node)
+        return bool(staged) and staged == _boot_id(self._store.states[node])
 
     def system_seen(self, node: str) -> None:
         self._memory.put(RESCUE + node, _NOT_ORDERED)
@@ -148,6 +127,18 @@ class Expectations:
         if disrupts_machine(row):
             begins_rescue = isinstance(order, BootOrder) and not order.disk and not has_failed
             self._memory.put(RESCUE + row.node, _ORDERED if begins_rescue else _NOT_ORDERED)
+        state = self._store.states.get(row.node)
+        if state is not None and isinstance(order, UpdateOrder | RollbackOrder):
+            if order.next_boot and row.state is OperationState.DONE:
+                self._memory.put(STAGED + row.node, _boot_id(state))
+            elif disrupts_machine(row) and self._memory.get(STAGED + row.node):
+                self._memory.put(STAGED + row.node, b"")
+        if state is not None:
+            self.publish(state)
+
+
+def _boot_id(state: NodeState) -> bytes:
+    return state.facts.system.boot_id.encode() if state.facts.system is not None else b""
 
 
 def _is_in_installer(state: NodeState) -> bool:

@@ -448,7 +448,7 @@ class HealthWatch:
 def _known(state: NodeState) -> tuple[object, ...]:
     """Return the values that make a silent node worth a new query when they change."""
     boot = None if state.stage is None else (state.stage.stage, state.stage.outcome)
-    return state.power.value, state.lifecycle, state.operation, boot
+    return state.power.value, state.lifecycle, state.operation, boot, state.signs.is_silent
 
 
 def _statuses(services: NodeServices | None) -> list[tuple[str, Health]]:

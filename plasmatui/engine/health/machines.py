@@ -16,6 +16,7 @@ from msgspec.structs import replace
 from plasmatui.engine.health.attempts import Attempts
 from plasmatui.engine.health.expected import LOGGED_IN as LOGGED_IN  # released under this module
 from plasmatui.engine.health.expected import Expectations
+from plasmatui.engine.health.life_signs import LifeSignWatch
 from plasmatui.engine.health.part_faults import NodeParts, findings_of, from_earlier_version, with_reading
 from plasmatui.engine.health.restarts import Restarts
 from plasmatui.engine.state.store import Store
@@ -77,6 +78,7 @@ class Machines:
         self.expectations = Expectations(store, memory)
         self.restarts = Restarts(store, memory)
         self._attempts = Attempts(store, memory)
+        self.signs = LifeSignWatch(store, memory, self.services_answer)
         store.on_row.append(self._on_row)
         self._failures: dict[tuple[str, str], _Failures] = {}
 
@@ -213,6 +215,7 @@ class Machines:
             self._compare(state)
         for id_, evidence in self.restarts.findings(node).items():
             self.report(node, id_, evidence)
+        self.signs.observe(node)
         self._attempts.observe(self._store.states[node])
         if not self.has_services(node) and (health := self._health(self._store.states[node])) is not state.health:
             self._store.tell(node, SOURCE, HealthSeen(health))

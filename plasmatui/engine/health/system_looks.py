@@ -85,12 +85,13 @@ _ROOMS: Final = (
 @dataclass(frozen=True)
 class _Look:
     """The result of a check. Without a login there is no `examination`. `refused`: as opposed to being silent.
-    `login`: its monotonic seconds."""
+    `login`: its monotonic seconds. `is_port_closed`: the machine has refused the connection."""
 
     system: NodeSystem
     examination: Examination | None = None
     refused: bool = False
     login: float = 0.0
+    is_port_closed: bool = False
 
 
 class SystemLooks:
@@ -114,6 +115,7 @@ class SystemLooks:
         self._machines = machines
         self._hardware = hardware
         self._rounds = Rounds(store, PACE, self._follow, self._look_in_turn)
+        machines.signs.read_soon = lambda node: self._rounds.within(node, 0.0)
         self._started = time.time()
         self._hurried = float("-inf")
         self._silences = Silences(machines)
@@ -155,7 +157,7 @@ class SystemLooks:
             if self._connected.pop(node).vanished:
                 self._silences.vanished(node)
             last = self._store.systems.get(node)
-            self._rounds.within(node, last.at + SILENT_AGAIN - time.time() if last else 0.0)
+            self._rounds.within(node, min(last.at - time.time(), 0.0) + SILENT_AGAIN if last else 0.0)
         if node in self._silences and self._machines.is_away(state):
             self._silences.forget(node)
         self._silences.judge(state)
@@ -316,7 +318,8 @@ class SystemLooks:
             refused = error.lasting or (isinstance(error, ConnectError) and error.why is Why.DENIED)
             hangs = error.id == "ssh-timeout" and not isinstance(error, ConnectError)
             problem = "it accepts a login, but its programs hang" if hangs else clean_line(error.message, 300)
-            return _Look(NodeSystem(node, time.time(), problem=problem), refused=refused)
+            is_closed = isinstance(error, ConnectError) and error.why is Why.REFUSED
+            return _Look(NodeSystem(node, time.time(), problem=problem), refused=refused, is_port_closed=is_closed)
         except TimeoutError:
             return _Look(NodeSystem(node, time.time(), problem=f"it did not answer within {NODE_LIMIT:.0f} s"))
 
@@ -335,6 +338,7 @@ class SystemLooks:
             system = msgspec.structs.replace(system, disks=self.disks.disks(node))
         self._store.node_system(system)
         if look.examination is None:
+            self._machines.signs.login_failed(node, refuses_connections=look.is_port_closed, is_denied=look.refused)
             self._login_failed(system, refused=look.refused)
         elif not self._store.states[node].runs_installer:
             recheck = self._examiner.take(node, look.examination)
@@ -357,7 +361,7 @@ class SystemLooks:
         skipped = examination.storage.skipped
         beyond_limit = f"{skipped} file systems beyond the first {MAX_FILE_SYSTEMS} are not read"
         self._machines.report(node, "file-systems-skipped", (beyond_limit,) if skipped else ())
-        for id_, lines in _evidence(system).items():
+        for id_, lines in _evidence(system, is_staged=self._machines.expectations.is_staged(node)).items():
             self._machines.report(node, id_, lines)
         # Each question to a dead disk may leave a process behind that nothing can end.
         stays_unreadable = any(
@@ -510,11 +514,12 @@ def drift_of(state: SystemFacts) -> str:
     return ""
 
 
-def _evidence(system: NodeSystem) -> dict[str, tuple[str, ...]]:
+def _evidence(system: NodeSystem, *, is_staged: bool) -> dict[str, tuple[str, ...]]:
     """Return the evidence for each finding that this reading decides. It is empty where all is well."""
     versions = f"runs {system.active}, boots next {system.next}, was booted {system.booted}"
+    has_drifted = system.drift and system.active != system.next and not is_staged
     evidence = {
-        "generation-drift": (system.drift, versions) if system.drift and system.active != system.next else (),
+        "generation-drift": (system.drift, versions) if has_drifted else (),
         "peer-unreachable": system.unreached,
     }
     if system.usage is not None:

@@ -16,7 +16,8 @@ import msgspec
 
 from plasmatui.engine.health.attempts import ATTEMPTS
 from plasmatui.engine.health.effects import OUT
-from plasmatui.engine.health.expected import LOGGED_IN, OFF, RESCUE
+from plasmatui.engine.health.expected import LOGGED_IN, OFF, RESCUE, STAGED
+from plasmatui.engine.health.life_signs import LAST_SCREEN
 from plasmatui.engine.health.machines import FOUND, PARTS
 from plasmatui.engine.health.restarts import RESTARTS
 from plasmatui.engine.identity.folders import (
@@ -63,6 +64,8 @@ _FOLLOWING: Final = (
     ANSWERED,
     OFF,
     RESCUE,
+    STAGED,
+    LAST_SCREEN,
     RESTARTS,
     ATTEMPTS,
     FOUND,

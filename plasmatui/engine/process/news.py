@@ -15,13 +15,13 @@ from plasmatui.engine.health.machines import Machines
 from plasmatui.engine.process.same_disk import repeats
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.memory import Memory
+from plasmatui.model.evidence import NETWORK_ATTEMPT
 from plasmatui.model.health import IN_INSTALLER, LOGIN_LOST, NODE_DOWN, POWER_LOST, RESTARTED
 from plasmatui.model.judgement import Fault, boot_fault, is_up, judge
 from plasmatui.model.node import NodeState
 from plasmatui.model.parts import Verdict
 from plasmatui.model.words import BmcStatus, Health, Severity
 from plasmatui.report.message import Ending, Subject
-from plasmatui.report.next_steps import NETWORK_ATTEMPT
 from plasmatui.report.problems import Source, problems
 
 NOTIFIED: Final = "notified:"

@@ -10,6 +10,7 @@ from typing import Final
 
 from plasmatui.base import process
 from plasmatui.engine.health.machines import Machines
+from plasmatui.engine.operations.plan_checks import situation_of
 from plasmatui.engine.process.last_hook import LastHook
 from plasmatui.engine.process.news import LONGEST_WAIT as LONGEST_WAIT  # released under this module
 from plasmatui.engine.process.news import NOTIFIED as NOTIFIED  # released under this module
@@ -23,7 +24,6 @@ from plasmatui.inventory.inventory import Inventory
 from plasmatui.journal.memory import Memory
 from plasmatui.report.message import MAX_EVIDENCE as MAX_EVIDENCE  # released under this module
 from plasmatui.report.message import ending_lines, message, problem_lines
-from plasmatui.report.next_steps import Situation
 from plasmatui.text import clean_line
 
 UNSENT: Final = "unsent-message"
@@ -65,14 +65,9 @@ class Notifier:
             hook_since = self._memory.get(HOOK_SINCE)
             news = self._desk.take(float(hook_since)) if hook_since else None
             if news is not None:
-                problems = problem_lines(news.faults, time.time(), self._situation())
+                situation = situation_of(self._store, self._inventory().cluster)
+                problems = problem_lines(news.faults, time.time(), situation)
                 self._queue((*problems, *ending_lines(news.endings)))
-
-    def _situation(self) -> Situation:
-        store, operations = self._store, self._store.operations
-        running = {number: operations[number] for number in operations if not operations.header(number).state.ended}
-        cluster = self._inventory().cluster
-        return Situation(store.states, store.groups, running, store.failed, time.time(), store.nodes, cluster)
 
     async def deliver(self) -> None:
         """Run the hook until cancelled."""

@@ -10,6 +10,7 @@ from plasmatui.model.event import (
     BootProgressSeen,
     ConsoleChanged,
     Event,
+    ExpectedChanged,
     FactsSeen,
     FindingCleared,
     FindingRaised,
@@ -17,11 +18,13 @@ from plasmatui.model.event import (
     HealthSeen,
     IdentifySeen,
     LifecycleChanged,
+    LifeSignsSeen,
     LockChanged,
     NodesKnown,
     Note,
     NotesChanged,
     OperationTouched,
+    PlansChecked,
     PowerSeen,
     RaftRemovalSeen,
     ServicesSeen,
@@ -84,7 +87,17 @@ def describe(before: NodeState, event: Event) -> str:
             text = payload.text
         case FactsSeen():
             text = "; ".join(filter(None, (_cordon(before, each) for each in payload.workloads or ())))
-        case NodesKnown() | ServicesSeen() | GroupsSeen() | SystemHeld() | AttemptsChanged() | RaftRemovalSeen():
+        case (
+            NodesKnown()
+            | ServicesSeen()
+            | GroupsSeen()
+            | SystemHeld()
+            | AttemptsChanged()
+            | ExpectedChanged()
+            | LifeSignsSeen()
+            | PlansChecked()
+            | RaftRemovalSeen()
+        ):
             text = ""  # for the journal alone
     return clean_line(text, own=True)
 

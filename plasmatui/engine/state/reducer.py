@@ -12,15 +12,18 @@ from plasmatui.model.event import (
     BootDeviceSeen,
     ConsoleChanged,
     Event,
+    ExpectedChanged,
     FactsSeen,
     FindingCleared,
     FindingRaised,
     HealthSeen,
     IdentifySeen,
     LifecycleChanged,
+    LifeSignsSeen,
     LockChanged,
     NotesChanged,
     OperationTouched,
+    PlansChecked,
     PowerSeen,
     RaftRemovalSeen,
     StageSeen,
@@ -123,6 +126,12 @@ def _apply(state: NodeState, event: Event) -> NodeState:
             return _different(state, removed_from_raft=payload.removed)
         case AttemptsChanged():
             return _different(state, attempts=payload.attempts)
+        case ExpectedChanged():
+            return _different(state, expected=payload.expected, is_staged=payload.is_staged)
+        case LifeSignsSeen():
+            return _different(state, signs=payload.signs)
+        case PlansChecked():
+            return _different(state, plan_checks=payload.checks)
         case LockChanged():
             others = tuple(flag for flag in state.flags if flag != LOCKED)
             flags = (*others, LOCKED) if payload.lock is not None else others

@@ -104,6 +104,7 @@ class Store:
         self.on_system_held: Callable[[str, SystemHeld], None] = lambda _, __: None
         self.on_header: Callable[[OperationRecord], None] = lambda _: None
         self.on_row: list[Callable[[OperationRecord, NodeRecord], None]] = []
+        self.on_change: Callable[[], None] = lambda: None  # before each change set
         self._on_line = on_line
         self._on_audit = on_audit
         self._on_heard = on_heard
@@ -440,6 +441,7 @@ class Store:
             return
         batch, self._batch = self._batch, Batch()
         self.seq += 1
+        self.on_change()
         if not self._subscribers:
             return
         changes = batch.changes(self.seq)

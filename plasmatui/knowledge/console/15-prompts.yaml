@@ -6,8 +6,9 @@ rules:
     example: Press F1 to Run SETUP
 
   - signal: console-waits
-    match: (?P<text>(?:Aptio|BIOS|Insyde\w*|Phoenix \w+|Award) ?(?:Setup|SETUP) (?:Utility|UTILITY)|System Setup Main Menu|Front Page\b)
+    match: (?P<text>(?:Aptio|BIOS|Insyde\w*|Phoenix \w+|Award) ?(?:Setup|SETUP) (?:Utility|UTILITY)|System Setup Main Menu|Front Page\b|Save & Exit)
     phases: [firmware]
+    code: setup
     example: Aptio Setup Utility - (C) American Megatrends, Inc.
 
   - signal: console-waits

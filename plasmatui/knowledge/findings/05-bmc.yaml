@@ -130,7 +130,6 @@ findings:
 
   - id: identity-mismatch
     severity: error
-    command: identify NODE
     cause: The node's BMC, address and name belong to different machines, or the machine has changed.
     remedy: >-
       Correct the lines of the inventory that the evidence names; `plasmatui identify NODE` shows which machine a BMC

@@ -12,7 +12,6 @@ findings:
 
   - id: wrong-boot
     severity: error
-    command: boot NODE --uefi
     cause: The machine booted from its disk instead of the network.
     remedy: >-
       Check the firmware's boot order. `plasmatui timeline NODE` shows whether the boot server answered. Some BMCs need

@@ -51,7 +51,6 @@ findings:
 
   - id: loader-cannot-load
     severity: error
-    command: boot NODE
     cause: A boot loader does not find or cannot start its next file.
     remedy: >-
       If the machine booted from a disk, check that this disk holds the system. Then boot a rescue system (`plasmatui

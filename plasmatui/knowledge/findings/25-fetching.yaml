@@ -220,7 +220,6 @@ findings:
 
   - id: initrd-truncated
     severity: error
-    command: boot NODE
     cause: The initial RAM disk is incomplete or damaged.
     remedy: >-
       Compare the initrd's size on the server with the size in the web server's log. Check for a proxy or a full disk,

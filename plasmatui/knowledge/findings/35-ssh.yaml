@@ -72,7 +72,6 @@ findings:
 
   - id: not-an-installer
     severity: error
-    command: boot NODE
     cause: The node does not run a NixOS installer. It may be a system in use, so nothing was wiped.
     remedy: Boot a NixOS installer. In your own installer image, set `system.nixos.variant_id = "installer"`.
     seen: /etc/os-release on the node does not say `VARIANT_ID=installer`.

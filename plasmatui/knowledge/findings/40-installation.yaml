@@ -52,7 +52,6 @@ findings:
   - id: kexec-failed
     severity: error
     fails_again: true
-    command: boot NODE
     cause: The node could not be turned into an installer.
     remedy: >-
       Boot the installer from the network instead (`plasmatui boot NODE`); kexec needs 1.5 GB of memory and no lockdown

@@ -3,7 +3,6 @@ about: Stages `reboot`, `disk-boot`, `first-boot`, `services-up`, `joining`.
 findings:
   - id: rebooted-to-network
     severity: warning
-    command: bootdev disk NODE
     cause: After the installation, the machine booted from the network again.
     remedy: 'Boot from disk: `plasmatui bootdev disk NODE`, or make the iPXE script `exit` for installed machines.'
     seen: >-
@@ -15,7 +14,6 @@ findings:
 
   - id: install-loop
     severity: error
-    command: bootdev disk NODE --persistent
     cause: The machine boots the installer from the network again and again.
     remedy: >-
       Boot from disk: `plasmatui bootdev disk NODE --persistent`, and make the iPXE script `exit` for installed

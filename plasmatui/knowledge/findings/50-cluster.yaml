@@ -329,7 +329,6 @@ findings:
 
   - id: certificate-ends-soon
     severity: warning
-    command: certs rotate NODE
     cause: A service's TLS certificate expires soon.
     remedy: 'Renew the certificate before it expires: `plasmatui certs rotate NODE`.'
     seen: The certificate of a service expires within 30 days.
@@ -364,7 +363,6 @@ findings:
   - id: generation-drift
     severity: warning
     machine: drift
-    command: rollback NODE
     cause: The node runs or would boot an unintended system.
     remedy: List the node's generations with `plasmatui generations NODE`, and decide which one to keep.
     seen: The running system, the boot loader's default and the last installed system differ.

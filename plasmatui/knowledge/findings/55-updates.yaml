@@ -70,7 +70,6 @@ findings:
 
   - id: drain-ended
     severity: warning
-    command: drain NODE
     cause: Services run on a drained node, because it was booted or they were started by hand.
     remedy: Stop the services with `plasmatui drain NODE`, or end the drain with `plasmatui undrain NODE`.
     seen: A service of a drained node answers while no operation works on the node.

@@ -1,26 +1,35 @@
-"""Observes a node's condition, then chooses the smallest action that may repair it."""
+"""Asks a node, its BMC and its clusters for the evidence on which `recover` acts."""
 
 from __future__ import annotations
 
 import asyncio
 import time
-from dataclasses import dataclass
-from enum import StrEnum
+from collections.abc import Collection
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
+
+from msgspec import structs
 
 from plasmatui.bmc.controller import BmcError
 from plasmatui.inventory.inventory import NO_UNIT
+from plasmatui.inventory.nodesets import fold
 from plasmatui.model.command import CommandError
+from plasmatui.model.diagnosis import Boot, Cause, Evidence, Installer, diagnose
+from plasmatui.model.evidence import evidence_of, failed_workloads
+from plasmatui.model.expected import Expected
 from plasmatui.model.health import IN_INSTALLER, UNIT_FAILED, is_no_member
 from plasmatui.model.judgement import Fault, judge
+from plasmatui.model.node import NodeState
 from plasmatui.model.parts import Verdict
+from plasmatui.model.repairs import TREATMENTS
+from plasmatui.model.repairs import Repair as Repair  # released under this module
 from plasmatui.model.words import Health, Power
 from plasmatui.nix import loader
 from plasmatui.nix.fallback import system_of_entry
 from plasmatui.operations.install.joining import groups_of, services_of
 from plasmatui.operations.members import hosters_rescue
 from plasmatui.operations.members.membership import groups_now
-from plasmatui.operations.members.silence import Life, is_booting, signs_of
+from plasmatui.operations.members.silence import Life, Signs, is_booting, signs_of
 from plasmatui.operations.runner.down import is_seen_down
 from plasmatui.operations.runner.endings import NodeFailedError
 from plasmatui.operations.runner.site import Site
@@ -28,6 +37,7 @@ from plasmatui.operations.update.generations import nixos_facts
 from plasmatui.operations.update.known_marks import known_marks
 from plasmatui.remote.batch import ask_batch
 from plasmatui.remote.facts import FACTS_ARGV
+from plasmatui.remote.unit_endings import without_idle_gettys
 from plasmatui.remote.units import is_ignored, read_units
 from plasmatui.text import clean_line
 
@@ -37,68 +47,29 @@ if TYPE_CHECKING:
 LOOK_LIMIT = 20.0
 """Seconds for one query to the node."""
 
-
-class Repair(StrEnum):
-    """Actions that may repair a node, from the smallest to the largest."""
-
-    POWER_ON = "power-on"
-    UNLOCK = "unlock"
-    RESTART = "restart-units"
-    REBOOT = "reboot"
-    ROLLBACK = "rollback"
-    LAST_GOOD = "last-good"
-    """Its system does not boot, so another generation is selected from the installer."""
-
-    BOOT_MENU = "boot-menu"
-    """The same, where a person must do it."""
-
-    JOURNAL = "journal"
-    """It runs, but nothing has cured its services."""
-
-    REPLACE = "replace"
-    """Deletes data, so a person must order it."""
-
-    UNIT = "unit"
-    """Only units outside its profile have failed. The node does its work, so nothing that disturbs it is done."""
-
-    END_RESCUE = "end-rescue"
-    """Somebody may be working on its disks, so a person must order the boot."""
-
-    RESCUE = "rescue"
-    """Its firmware finds nothing to boot on its disks, and goes on to the installer."""
-
-    OTHER_VOTERS = "other-voters"
-    """It runs, and waits for voters that are down."""
-
-    PERSON = "person"
-    """Nothing can be done remotely."""
+_INSTEAD_OF_SSH = {
+    Installer.SEEN: "it runs the installer",
+    Installer.OF_HOSTER: "it shows another host key, as the hoster's rescue system would",
+}
 
 
 @dataclass(frozen=True)
 class Condition:
-    """A node's condition.
+    """A node's condition: the evidence for its diagnosis, and the same in words.
 
     Attributes:
         power: power state reported by the BMC; `bmc` says why it is unknown, or "".
         boot: why its last boot stopped, or "".
         ssh: why its system does not answer, or "".
-        units: failed units, and services of its profile that do not run. stopped: there is one of the latter.
-        lives: SSH does not let us in, but sshd or a service answers.
-        disk_locked: it waits for the passphrase of its disk.
+        units: failed units, and services of its profile that do not run.
         ill: unhealthy services, each with what it reports.
         missed: raft groups in which it is not a healthy member, each with what they report.
-        lost: a group that has a leader does not list the node at all.
-        is_booting: a boot is under way. A system that resets after each panic is seen so most of the time.
-        in_installer: it runs an installer. in_rescue: a person has started that.
-        holds_system: see `NodeState`.
-        is_seen_working: it accepts no login, but a raft group or a workload's cluster says that it works.
-        default_is_broken: it runs another generation than its default, which was seen not to boot.
         down_voters: other voters that are seen to be down, while a group of the node has no leader.
-        in_hosters_rescue: a rented server shows another host key, as its hoster's rescue system does.
-        part_faults: what no restart mends, such as a dead disk.
+        faults: what monitoring has found and no restart fixes, such as a dead disk.
         unit_faults: what monitoring last said of its units. One that crashes in a loop runs at most moments.
     """
 
+    evidence: Evidence = field(default_factory=Evidence)
     power: Power = Power.UNKNOWN
     bmc: str = ""
     boot: str = ""
@@ -106,158 +77,129 @@ class Condition:
     units: tuple[str, ...] = ()
     ill: tuple[str, ...] = ()
     missed: tuple[str, ...] = ()
-    lost: bool = False
-    stopped: bool = False
-    lives: bool = False
-    disk_locked: bool = False
-    in_rescue: bool = False
-    is_booting: bool = False
-    in_installer: bool = False
-    holds_system: bool = True
-    is_seen_working: bool = False
-    default_is_broken: bool = False
     down_voters: tuple[str, ...] = ()
-    part_faults: tuple[str, ...] = ()
+    faults: tuple[str, ...] = ()
     unit_faults: tuple[str, ...] = ()
-    in_hosters_rescue: bool = False
 
     @property
     def accepts_login(self) -> bool:
         return not self.ssh
 
     @property
-    def has_bmc(self) -> bool:
-        """Whether its BMC answers."""
-        return not self.bmc
-
-    @property
-    def boot_has_failed(self) -> bool:
-        return bool(self.boot) and not self.accepts_login and not self.lives
-
-    @property
-    def was_removed_from_raft(self) -> bool:
-        return self.lost
-
-    @property
     def serves(self) -> bool:
-        """Whether its services and raft groups report no problem."""
-        return not self.ill and not self.missed
+        """Whether its system and its services run, and its raft groups report no problem."""
+        return self.accepts_login and not self.evidence.has_failed_service
 
     @property
     def works(self) -> bool:
-        """Whether its system, units and services run. It may still need a part, or fail its next boot."""
-        return self.serves and self.accepts_login and not self.units
+        """Whether its other units run, too. It may still need a part, or fail its next boot."""
+        return self.serves and not self.units
+
+    @property
+    def cause(self) -> Cause | None:
+        """Its diagnosis, or None if nothing is left that a restart could concern."""
+        return None if self.works and not self.evidence.default_is_broken else diagnose(self.evidence)
+
+    def untried_repair(self, tried: Collection[Repair] = ()) -> Repair | None:
+        """Return the first repair of its cause that was not tried yet. Only units that do not run can be started."""
+        repairs = () if self.cause is None else TREATMENTS[self.cause].repairs
+        possible = (each for each in repairs if each is not Repair.RESTART or self.units)
+        return next((each for each in possible if each not in tried), None)
 
     def lines(self) -> tuple[str, ...]:
         """Return the condition in words, one problem per line."""
         found = [f"power: {self.power}" + (f" ({self.bmc})" if self.bmc else "")]
         if self.boot:
             found.append(f"boot: {self.boot}")
-        if self.disk_locked:
+        if self.evidence.waits_for_passphrase:
             found.append("disk: it waits for its passphrase")
         found.append(f"SSH: {self.ssh or 'answers'}")
         if self.units:
             found.append(f"units that do not run: {', '.join(self.units)}")
-        if self.default_is_broken:
+        if self.evidence.default_is_broken:
             found.append("default generation: it does not boot")
-        found += self.part_faults
+        if self.down_voters:
+            found.append(f"voters that are down: {fold(self.down_voters)}")
+        found += self.faults
         found += self.ill or ("services: all that can be queried are healthy",)
         found += self.missed or ("raft groups: nothing against it",)
         return tuple(found)
 
 
-def next_repair(now: Condition, tried: frozenset[Repair] = frozenset()) -> Repair | None:
-    """Return the smallest suitable action that was not tried yet, or None for a node that needs none. Pure."""
-    if now.works and now.default_is_broken and Repair.LAST_GOOD not in tried:
-        return Repair.LAST_GOOD
-    if now.works:
-        return None
-    if now.power is Power.OFF:
-        return Repair.POWER_ON if Repair.POWER_ON not in tried else Repair.PERSON
-    if now.in_rescue:
-        return Repair.END_RESCUE
-    if now.in_hosters_rescue:
-        return Repair.LAST_GOOD if Repair.LAST_GOOD not in tried else Repair.PERSON
-    if now.in_installer:  # from its disk first, since a person may have repaired that meanwhile
-        return Repair.REBOOT if now.has_bmc and Repair.REBOOT not in tried else Repair.RESCUE
-    if now.disk_locked:
-        return Repair.UNLOCK if Repair.UNLOCK not in tried else Repair.PERSON
-    if now.accepts_login:
-        return _repair_of_running(now, tried)
-    return _repair_of_silent(now, tried)
-
-
-def _repair_of_running(now: Condition, tried: frozenset[Repair]) -> Repair:
-    if now.units and Repair.RESTART not in tried:
-        return Repair.RESTART
-    if now.serves and not now.stopped:
-        return Repair.UNIT
-    if now.was_removed_from_raft:
-        return Repair.REPLACE  # no restart brings it back with its old data
-    if now.down_voters and not now.stopped:
-        return Repair.OTHER_VOTERS
-    if Repair.REBOOT not in tried:
-        return Repair.REBOOT
-    if Repair.ROLLBACK not in tried:
-        return Repair.ROLLBACK
-    return Repair.JOURNAL
-
-
-def _repair_of_silent(now: Condition, tried: frozenset[Repair]) -> Repair:
-    if now.lives:
-        return Repair.PERSON  # a reboot would disturb its work, and would not mend a login
-    has_restarted = now.boot_has_failed or now.is_booting
-    if not has_restarted and now.is_seen_working:
-        return Repair.PERSON
-    if not has_restarted and now.serves and not now.holds_system:
-        return Repair.PERSON  # nothing of it has ever answered, so its silence says nothing
-    if now.has_bmc and Repair.REBOOT not in tried:
-        return Repair.REBOOT  # the cause may have passed, and then it keeps its newest system
-    if not now.boot_has_failed:
-        return Repair.PERSON
-    if now.has_bmc and Repair.LAST_GOOD not in tried:
-        return Repair.LAST_GOOD
-    return Repair.BOOT_MENU
-
-
-async def observe(node: str, site: Site) -> Condition:
+async def observe(node: str, site: Site, *, with_storage: bool = True) -> Condition:
     """Query BMC, node, services and raft groups at the same time. Raises nothing: missing answers are part of the
-    result."""
+    result. `with_storage`: if something is to be started, let monitoring check first that its storage is there."""
     (power, bmc), (ssh, units, stopped), ill, groups = await asyncio.gather(
         _power(node, site), _units(node, site), _services(node, site), groups_now(site)
     )
-    missed, lost = _missed(groups, node, groups_of(node, site))
+    missed, is_removed = _missed(groups, node, groups_of(node, site))
+    signs = Signs(Life.ANSWERS)
+    if ssh and not site.state(node).in_rescue:
+        signs = await signs_of(node, site)
+    if ssh and signs.life is not Life.ANSWERS:
+        is_denied = signs.life is Life.LOCKED
+        site.monitoring.login_failed(node, refuses_connections=signs.refuses_connections, is_denied=is_denied)
+    if not ssh:
+        site.monitoring.login_worked(node)
+    if not ssh and with_storage and (units or ill or missed):
+        await site.monitoring.read_system(node)
+    installer = await _installer(node, site) if ssh and power is not Power.OFF else Installer.NONE
+    voters = await down_voters(node, site, groups)
+    boot = why_boot_stopped(node, site) if installer is Installer.NONE else ""
     state = site.state(node)
-    if ssh and power is not Power.OFF and state.in_rescue:
-        in_rescue = state.finding(IN_INSTALLER) is None
-        runs = "it runs the installer for a rescue" if in_rescue else "it runs the installer"
-        return Condition(power, bmc, ssh=runs, ill=ill, missed=missed, in_installer=True, in_rescue=in_rescue)
-    if ssh and await hosters_rescue.may_run(node, site):
-        runs = "it shows another host key, as the hoster's rescue system would"
-        return Condition(power, bmc, ssh=runs, ill=ill, missed=missed, in_hosters_rescue=True)
-    life = (await signs_of(node, site)).life if ssh else Life.ANSWERS
-    lives, disk_locked = life in (Life.LOCKED, Life.RUNS), life is Life.PASSPHRASE
-    faults = judge(site.state(node)).faults
+    known = evidence_of(state, site.groups(), time.time(), is_rented=hosters_rescue.applies_to(node, site))
+    evidence = replace(
+        known,
+        expected=_expected(state),
+        signs=structs.replace(state.signs, answers=bool(ssh) and signs.life in (Life.LOCKED, Life.RUNS)),
+        has_bmc=not bmc,
+        is_off=power is Power.OFF,
+        boot=Boot.STOPPED if boot else Boot.RUNNING if is_booting(node, site) else known.boot,
+        installer=installer,
+        keeps_restarting=False,  # no reason to leave it down
+        waits_for_passphrase=signs.life is Life.PASSPHRASE,
+        accepts_login=not ssh,
+        is_vouched_for=bool(ssh) and await _is_seen_working(node, site, groups),
+        default_is_broken=not ssh and await _default_is_broken(node, site),
+        was_removed_from_raft=is_removed,
+        lacks_voters=bool(voters) and not stopped,
+        is_left_cordoned=False,  # that is for `undrain`
+        has_failed_service=bool(ill or missed or stopped),
+        has_failed_unit=bool(units),
+    )
+    faults = judge(state).faults
+    workloads = failed_workloads(state)
+    lasting = (
+        each for each in faults if each.verdict is Verdict.NEEDS_PART or (each.part and each.part.name in workloads)
+    )
     return Condition(
+        evidence=evidence,
         power=power,
         bmc=bmc,
-        boot=why_boot_stopped(node, site),
-        ssh=ssh,
+        boot=boot,
+        ssh=_INSTEAD_OF_SSH.get(installer, ssh),
         units=units,
         ill=ill,
         missed=missed,
-        lost=lost,
-        stopped=stopped,
-        lives=lives,
-        disk_locked=disk_locked,
-        is_booting=is_booting(node, site),
-        holds_system=site.state(node).holds_system,
-        is_seen_working=bool(ssh) and await _is_seen_working(node, site, groups),
-        default_is_broken=not ssh and await _default_is_broken(node, site),
-        down_voters=await down_voters(node, site, groups),
-        part_faults=tuple(_describe(fault) for fault in faults if fault.verdict is Verdict.NEEDS_PART),
+        down_voters=voters,
+        faults=tuple(map(_describe, lasting)),
         unit_faults=tuple(_describe(fault) for fault in faults if fault.finding.id == UNIT_FAILED),
     )
+
+
+def _expected(state: NodeState) -> Expected:
+    """A person who runs `recover` wants the node back, also if they have switched it off. An installer that an
+    operation has booted is nobody's rescue."""
+    is_rescue = state.in_rescue and state.finding(IN_INSTALLER) is None and not state.expected.is_changing
+    return Expected.RESCUE if is_rescue else Expected.SERVING
+
+
+async def _installer(node: str, site: Site) -> Installer:
+    if site.state(node).in_rescue:
+        return Installer.SEEN
+    if await hosters_rescue.may_run(node, site):
+        return Installer.OF_HOSTER
+    return evidence_of(site.state(node), (), time.time()).installer
 
 
 async def _is_seen_working(node: str, site: Site, groups: tuple[RaftGroup, ...]) -> bool:
@@ -320,7 +262,8 @@ async def _units(node: str, site: Site) -> tuple[str, tuple[str, ...], bool]:
     names = [known[service].unit_name for service in services_of(node, site) if service in known]
     own = [name for name in names if name != NO_UNIT]
     try:
-        units = await read_units(site.hosts().system(node), own, LOOK_LIMIT)
+        host = site.hosts().system(node)
+        units = await without_idle_gettys(host, await read_units(host, own, LOOK_LIMIT))
     except CommandError as error:
         return clean_line(error.message), (), False
     states = {name: unit for name in own if (unit := units.get(name)) is not None}

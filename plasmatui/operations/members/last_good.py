@@ -41,7 +41,7 @@ from plasmatui.operations.power.boot_wait import POWER_CUT, wait_for_boot
 from plasmatui.operations.power.bootdev import READ_OVERRIDE, in_mode
 from plasmatui.operations.power.netboot import leave_to_disk
 from plasmatui.operations.power.power import restart, restart_from
-from plasmatui.operations.runner.endings import LEAVE, STOP, NodeFailedError, NodeLeftError
+from plasmatui.operations.runner.endings import LEAVE, STOP, NodeFailedError, NodeLeftError, NotNeededError
 from plasmatui.operations.runner.limits import ASK_LIMIT, CYCLE_LIMIT
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import installer, system
@@ -333,6 +333,8 @@ def _explained(work: NodeWork) -> Iterator[None]:
     """Add to an error where the node stands, and remember a generation that has failed."""
     try:
         yield
+    except NotNeededError:
+        raise
     except NodeFailedError as error:
         may_boot = error.id in _NOT_ITS_FAULT or work.history.last("wait-good") is None
         if not may_boot:

@@ -3,26 +3,26 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import dataclasses
-import time
 from functools import partial
 
 import msgspec
 
 from plasmatui.bmc.controller import BmcError
 from plasmatui.cluster.calls import members_calls
-from plasmatui.inventory.nodesets import fold
 from plasmatui.model.bmc import BootDevice, Device
 from plasmatui.model.command import CommandError
-from plasmatui.model.health import LOGIN_LOST, NODE_DOWN
+from plasmatui.model.diagnosis import Boot, Cause, Installer
 from plasmatui.model.operation import NodePlan, Order, RecoverOrder, Step
+from plasmatui.model.repairs import TREATMENTS, Repair
 from plasmatui.model.step import Effect, Phase
-from plasmatui.model.words import Lifecycle, Power, PowerAction, RebootRule
+from plasmatui.model.words import Lifecycle, Power, PowerAction, RebootRule, StepResult, without_node
 from plasmatui.operations.install.provision import with_note
 from plasmatui.operations.kind import does
 from plasmatui.operations.members import hosters_rescue, last_good
 from plasmatui.operations.members.accept import way_back
-from plasmatui.operations.members.condition import LOOK_LIMIT, Condition, Repair, next_repair, observe, why_boot_stopped
+from plasmatui.operations.members.condition import LOOK_LIMIT, Condition, observe, why_boot_stopped
 from plasmatui.operations.members.other_voters import wait_for_voters
 from plasmatui.operations.members.silence import (
     RESTART_TIMEOUT,
@@ -40,7 +40,8 @@ from plasmatui.operations.power.boot_wait import wait_for_boot
 from plasmatui.operations.power.bootdev import in_mode
 from plasmatui.operations.power.netboot import leave_to_disk
 from plasmatui.operations.power.power import restart_from
-from plasmatui.operations.runner.endings import NodeFailedError, NodeLeftError
+from plasmatui.operations.runner.down import is_seen_down
+from plasmatui.operations.runner.endings import NodeFailedError, NodeLeftError, NotNeededError
 from plasmatui.operations.runner.limits import ASK_LIMIT
 from plasmatui.operations.runner.plans import is_off
 from plasmatui.operations.runner.polling import Polls
@@ -65,7 +66,10 @@ PACE = 2.0
 DIAGNOSE_LIMIT = 60.0
 RESTART_LIMIT = 300.0
 
-_REPAIRS = (Repair.POWER_ON, Repair.UNLOCK, Repair.RESTART, Repair.REBOOT, Repair.ROLLBACK, Repair.LAST_GOOD)
+QUIET_WAITS = 2
+"""How often a node is waited for. One that gives a sign during the first wait gets its whole time again."""
+
+_SILENCES = (Cause.BOOTING, Cause.BOOT, Cause.SILENT)
 _FIRST_STEPS = {Repair.REBOOT: "read-boot", Repair.ROLLBACK: "read-generations", Repair.LAST_GOOD: last_good.FIRST_STEP}
 
 _METHOD = Method(RebootRule.AUTO, True, SETTLE, confirm=90, purpose=Purpose.ATTEMPT, lifecycle=Lifecycle.ROLLING_BACK)
@@ -182,22 +186,24 @@ async def look(order: RecoverOrder, plans: tuple[NodePlan, ...], site: Site) -> 
 async def _look(plan: NodePlan, site: Site) -> NodePlan:
     node = plan.node
     now = await observe(node, site)
-    hangs = now.power is not Power.OFF and not now.accepts_login and not now.lives and not now.in_rescue
-    if _is_out_on_purpose(node, site) and not (hangs or now.boot_has_failed or now.default_is_broken):
+    is_down = now.power is not Power.OFF and not now.evidence.lives and now.cause is not Cause.RESCUE
+    if _is_out_on_purpose(node, site) and not (is_down or now.evidence.default_is_broken):
         return NodePlan(
             node, skipped=f"{node} is out of service on purpose. To bring it back, run `plasmatui undrain {node}`."
         )
     if _seems_blank(node, site, now):
         text = f"{node}: no installed system is known on it, so there is nothing to recover. {_if_blank(node)}"
         return NodePlan(node, skipped=f"{text} If it has a system, run `plasmatui power on {node}`.")
-    repair = next_repair(now)
-    if repair is None:
+    if now.cause is None:
         text = f"{node}: it is healthy, so there is nothing to recover."
-        if faults := (*now.part_faults, *now.unit_faults):
+        if faults := (*now.faults, *now.unit_faults):
             text = f"{node}: its system and services run. {_beyond_restarts(faults)}"
         return NodePlan(node, skipped=" ".join((text, *_left_out(node, site))))
-    heading = "suggested" if repair in _REPAIRS else "nothing can be done"
-    for line in (*now.lines(), f"{heading}: {_describe(repair, now)}"):
+    repair = now.untried_repair()
+    outlook = (
+        f"nothing can be done: {_by_hand(node, now)}" if repair is None else f"suggested: {_describe(repair, now)}"
+    )
+    for line in (*now.lines(), outlook):
         plan = with_note(plan, f"{node}: {line}")
     if repair in (Repair.POWER_ON, Repair.REBOOT) and not now.accepts_login:
         plan = with_note(plan, await _about_last_good(node, site))
@@ -234,10 +240,10 @@ async def _about_last_good(node: str, site: Site) -> str:
 
 def _new_hardware(node: str, site: Site, now: Condition) -> str:
     """Return the way back for a silent node. From outside, a new card looks like any other dead network."""
-    has_other_cause = now.lives or now.boot_has_failed or now.in_installer or now.disk_locked
-    if hosters_rescue.applies_to(node, site):
-        has_other_cause = True  # that way needs a console
-    return "" if now.accepts_login or has_other_cause else way_back(node, site)
+    has_dead_network = now.cause in (Cause.SILENT, Cause.NEVER_SEEN, Cause.OUT_OF_REACH, Cause.BOOTING, Cause.POWER)
+    has_dead_network |= now.cause is Cause.LOGIN and not now.evidence.signs.answers
+    needs_console = hosters_rescue.applies_to(node, site)
+    return way_back(node, site) if has_dead_network and not needs_console else ""
 
 
 def _left_out(node: str, site: Site) -> tuple[str, ...]:
@@ -248,10 +254,10 @@ def _left_out(node: str, site: Site) -> tuple[str, ...]:
 
 
 def _describe(repair: Repair, now: Condition) -> str:
-    """Return the action that `recover` takes, or why it has none. What a person can do then is the next step's."""
-    if repair is Repair.LAST_GOOD and now.default_is_broken:
+    """Return the action that `recover` takes."""
+    if now.cause is Cause.BROKEN_DEFAULT:
         return "making the generation that it runs its default"
-    if repair is Repair.LAST_GOOD and now.in_hosters_rescue:
+    if now.cause is Cause.HOSTERS_RESCUE:
         return "a boot of its last good generation, once you have confirmed the host key of the rescue system"
     return {
         Repair.POWER_ON: "switching it on",
@@ -260,15 +266,14 @@ def _describe(repair: Repair, now: Condition) -> str:
         Repair.REBOOT: "a boot",
         Repair.ROLLBACK: "a rollback to its previous generation",
         Repair.LAST_GOOD: "a boot of its last good generation",
-        Repair.RESCUE: "it starts the installer instead of the system on its disk",
-        Repair.OTHER_VOTERS: f"it runs, and its raft group has no majority without {fold(now.down_voters)}",
-        Repair.BOOT_MENU: "it does not boot, and another generation can only be chosen on its console",
-        Repair.JOURNAL: "it runs, and its services fail. Its journal may say why",
-        Repair.REPLACE: "its raft group has removed it, and no restart brings it back with its data",
-        Repair.UNIT: f"its services work, so it is not restarted for {', '.join(now.units)}",
-        Repair.END_RESCUE: "a person has booted it for a rescue, so it is left alone",
-        Repair.PERSON: "SSH does not let us in, and its console shows no failed boot",
     }[repair]
+
+
+def _by_hand(node: str, now: Condition) -> str:
+    """Return the cause for which no repair is left, and what a person can do."""
+    assert now.cause is not None
+    treatment = TREATMENTS[now.cause]
+    return f"{treatment.fact} {treatment.by_hand}".replace("NODE", node).rstrip(". ")
 
 
 @does(RecoverOrder, steps, bmc=False, look=look, revives=True)
@@ -280,43 +285,53 @@ async def recover(work: NodeWork, order: RecoverOrder) -> None:
     """
     now = await work.look("diagnose", lambda: observe(work.node, work.site))
     _tell(work, now)
+    first_cause = now.cause
     tried: set[Repair] = set()
-    for repair in (each for each in _REPAIRS if work.is_planned(f"see-{each}")):
+    for repair in (each for each in Repair if work.is_planned(f"see-{each}")):
         if work.history.was_done(f"see-{repair}") and not work.history.was_begun(f"see-{repair}"):
             _skip(work, repair, "it would not help")
         elif work.history.was_done(f"see-{repair}"):
             tried.add(repair)
             work.done_before(f"see-{repair}")
-        elif next_repair(now, frozenset(tried)) is repair or _halfway(work, repair):
-            tried.add(repair)
-            now = await _repaired(work, repair, now)
+        elif now.untried_repair(tried) is repair or _halfway(work, repair):
+            now = await _tried(work, repair, now, tried)
         else:
             _skip(work, repair, "it is healthy" if now.works else "it would not help")
-    after, done = next_repair(now, frozenset(tried)), ", ".join(each for each in _REPAIRS if each in tried)
-    if after is None:
+    done = ", ".join(each for each in Repair if each in tried)
+    if now.cause is None or (now.serves and _was_outage(first_cause) and not now.evidence.default_is_broken):
         _succeed(work, now, done)
         return
+    raise NodeFailedError("not-recovered", _why_not_recovered(work, now, tried, done), now.lines())
+
+
+def _was_outage(cause: Cause | None) -> bool:
+    """Whether a node did no work. Once it does again, a failed unit beside that does not make the repair a failure."""
+    return cause is not None and (cause.precedes(Cause.LOST_STORAGE) or cause is Cause.SERVICE)
+
+
+def _why_not_recovered(work: NodeWork, now: Condition, tried: set[Repair], done: str) -> str:
+    after = now.untried_repair(tried)
     if after is Repair.LAST_GOOD and not work.is_planned("see-last-good"):
         why = last_good.why_impossible(work.node, work.site) or "its boot device cannot be set"
-        text = f"{work.node} does not boot, and no other generation can be tried, because {why}"
-        raise NodeFailedError("not-recovered", f"{text}. {last_good.BY_HAND}", now.lines())
-    reason = _describe(after, now)
-    if after in _REPAIRS:  # its step came before the one that led to it, or the node has no means for it
-        reason = f"this operation has not tried {reason}"
-    text = f"{work.node} is still unhealthy after {done or 'the check'}: {reason}"
+        return f"{work.node} does not boot, and no other generation can be tried, because {why}. {last_good.BY_HAND}"
+    reason = _by_hand(work.node, now)
+    if after is not None:  # its step came before the one that led to it, or the node has no means for it
+        reason = f"This operation has not tried {_describe(after, now)}"
+    text = f"{work.node} is still unhealthy after {done or 'the check'}. {reason}"
     if way := _new_hardware(work.node, work.site, now):
         text += f". {way}"
     if not work.site.state(work.node).holds_system:
         text = f"{text.removesuffix('.')}. No installed system is known on it. {_if_blank(work.node)}"
-    raise NodeFailedError("not-recovered", text, now.lines())
+    return text
 
 
 def _succeed(work: NodeWork, now: Condition, done: str) -> None:
     state = "well"
     remarks = [last_good.outcome(work), *_left_out(work.node, work.site)]
-    if now.part_faults:  # monitoring has not read its units again yet
+    failed_units = (f"units that do not run: {', '.join(now.units)}",) if now.units else ()
+    if faults := (*now.faults, *failed_units):
         state = "running"
-        remarks.append(_beyond_restarts(now.part_faults))
+        remarks.append(_beyond_restarts(faults))
     work.update(after=f"{state} after: {done}" if done else state, message=" ".join(filter(None, remarks)))
 
 
@@ -324,6 +339,36 @@ def _halfway(work: NodeWork, repair: Repair) -> bool:
     """Whether the previous engine started this action but did not see its result."""
     first = _FIRST_STEPS.get(repair, str(repair))
     return work.history.was_begun(first) or (repair is not Repair.ROLLBACK and work.history.was_begun(repair))
+
+
+async def _tried(work: NodeWork, repair: Repair, now: Condition, tried: set[Repair]) -> Condition:
+    """Run one repair unless its reason goes away first, and add it to `tried`. Return the node's condition then."""
+    latest = now
+
+    async def why_not() -> str:
+        nonlocal latest
+        latest = await observe(work.node, work.site)
+        is_same = latest.untried_repair(tried) is repair and latest.accepts_login == now.accepts_login
+        if is_same and (repair is not Repair.REBOOT or latest.cause not in _SILENCES or await _may_restart(work)):
+            return ""
+        return "it is healthy again" if latest.cause is None else _by_hand(work.node, latest)
+
+    try:
+        with contextlib.nullcontext() if _halfway(work, repair) else work.provided(why_not):
+            after = await _repaired(work, repair, now)
+    except NotNeededError as error:
+        _skip(work, repair, without_node(error.message, work.node))
+        _tell(work, latest)
+        return latest
+    tried.add(repair)
+    return after
+
+
+async def _may_restart(work: NodeWork) -> bool:
+    """Whether a node without a login is seen to be dead, or has alone given no sign for as long as a self-test."""
+    if await is_seen_down(work.node, work.site):
+        return True
+    return work.site.monitoring.quiet_for(work.node) >= SILENCE
 
 
 async def _repaired(work: NodeWork, repair: Repair, now: Condition) -> Condition:
@@ -336,7 +381,7 @@ async def _repaired(work: NodeWork, repair: Repair, now: Condition) -> Condition
         await work.act("power-on", lambda: _power_on(work))
     elif repair is Repair.RESTART:
         await work.act("restart-units", lambda: _restart(work, now.units))
-    elif repair is Repair.LAST_GOOD and now.default_is_broken and not _halfway(work, repair):
+    elif now.cause is Cause.BROKEN_DEFAULT and not _halfway(work, repair):
         await last_good.keep_running(work)
     elif repair is Repair.LAST_GOOD:
         await last_good.boot_last_good(work)
@@ -359,7 +404,7 @@ async def _power_on(work: NodeWork) -> None:
 async def _reboot(work: NodeWork, now: Condition) -> Condition:
     """Reboot the node in the gentlest way that works."""
     resumed = work.history.was_begun("reboot")
-    if now.in_installer and not resumed:
+    if now.evidence.installer is Installer.SEEN and not resumed:
         await work.act("reboot", lambda: _leave_installer(work))
         return await _see_result(work, Repair.REBOOT, "")
     if not now.accepts_login and not (resumed and work.history.was_done("read-boot")):
@@ -369,6 +414,8 @@ async def _reboot(work: NodeWork, now: Condition) -> Condition:
                 work.skip("reboot", "it has come up by itself")
                 return await _see_result(work, Repair.REBOOT, None)
             require_restartable(work, signs)
+            if signs.life is not Life.DEAD:  # its neighbours may not have been asked, if nobody watches
+                await work.site.monitoring.have_others_fallen_silent(work.node)
             await work.act("reboot", lambda: restart_by_bmc(work, signs))
         return await _see_result(work, Repair.REBOOT, "")
     async with in_maintenance(work, _METHOD, insist=False):
@@ -392,29 +439,25 @@ async def _wait_out_silence(work: NodeWork) -> Signs:
     Raises:
         NodeFailedError: "not-recovered": a person has switched it off.
     """
-    silence = SILENCE - _silent_for(work)
+    waits = 0
     while True:
-        interruptions = work.interruptions
+        interruptions, waits = work.interruptions, waits + 1
+        silence = SILENCE - work.site.monitoring.quiet_for(work.node)
         signs = await work.look("wait-silence", partial(wait_for_life, work, 0.0, silence))
         await work.check_plan()  # waits for the end of a power order that has cut in
         if work.interruptions == interruptions:
-            return signs
+            has_given_sign = signs.life is Life.SILENT and work.site.monitoring.quiet_for(work.node) < SILENCE
+            if not has_given_sign or waits >= QUIET_WAITS:
+                return signs
+            work.amend(StepResult.SKIPPED, "it has given a sign meanwhile, so it gets its whole time again")
+            continue
         if await is_off((work.node,), work.site):
             text = (
                 f"{work.node} was switched off by another operation, so it stays off. To switch it on, run `plasmatui "
                 f"power on {work.node}`."
             )
             raise NodeFailedError("not-recovered", text)
-        silence = SILENCE
-
-
-def _silent_for(work: NodeWork) -> float:
-    """Return for how many seconds the engine has seen nothing of the node answer, and no boot begin."""
-    state = work.site.state(work.node)
-    since = [each.since for each in state.findings if each.id in ("service-silent", LOGIN_LOST, NODE_DOWN)]
-    if not since:
-        return 0.0
-    return max(0.0, time.time() - max(*since, state.power.since, state.stage.since if state.stage else 0.0))
+        waits = 0
 
 
 async def _try_previous(work: NodeWork) -> None:
@@ -454,11 +497,13 @@ async def _settled(work: NodeWork, repair: Repair, former_boot: str | None) -> C
             work.log(error.message)
             stopped = why_boot_stopped(work.node, work.site)  # after a panic, the next boot may begin at any moment
             now = await observe(work.node, work.site)
-            return dataclasses.replace(now, boot=now.boot or stopped)
+            if now.boot or not stopped:
+                return now
+            return dataclasses.replace(now, boot=stopped, evidence=dataclasses.replace(now.evidence, boot=Boot.STOPPED))
     await wait_for_voters(work)
     same, before = 0, Condition()
     async for poll in Polls(PACE, SETTLE):
-        now = await observe(work.node, work.site)
+        now = await observe(work.node, work.site, with_storage=False)
         same = same + 1 if now.units and now.units == before.units else 0
         if now.works or same >= ENOUGH or poll.last:
             break
@@ -466,7 +511,7 @@ async def _settled(work: NodeWork, repair: Repair, former_boot: str | None) -> C
             raise NodeLeftError(f"{work.left}; {now.lines()[-1]}")
         before = now
         work.progress("; ".join((*now.ill, *now.missed)[:2]) or now.ssh)
-    return now
+    return now if now.works else await observe(work.node, work.site)
 
 
 def _tell(work: NodeWork, now: Condition) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import time
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from enum import Enum
 from typing import Final
@@ -53,10 +54,11 @@ class Life(Enum):
 
 @dataclass(frozen=True)
 class Signs:
-    """A node's `Life`, and the evidence in words."""
+    """A node's `Life`, and the evidence in words. `refuses_connections`: see `LifeSigns`."""
 
     life: Life
     text: str = ""
+    refuses_connections: bool = False
 
 
 async def signs_of(node: str, site: Site) -> Signs:
@@ -70,6 +72,7 @@ async def signs_of(node: str, site: Site) -> Signs:
         silent = (Why.REFUSED, Why.UNREACHABLE, Why.SILENT, Why.DROPPED)
         if error.lasting or (isinstance(error, ConnectError) and error.why not in silent):
             return Signs(Life.LOCKED, error.message)
+        is_refused = isinstance(error, ConnectError) and error.why is Why.REFUSED
     else:
         return Signs(Life.ANSWERS)
     for each in await HealthChecks(site.cluster()).node(node):
@@ -82,13 +85,13 @@ async def signs_of(node: str, site: Site) -> Signs:
         return Signs(Life.PASSPHRASE, "it waits for the passphrase of its disk")
     if boot is not None and boot.dead_end and boot.findings:
         return Signs(Life.DEAD, (boot.error or boot.findings[0]).cause)
-    return Signs(Life.SILENT, "neither SSH nor a service answers")
+    return Signs(Life.SILENT, "neither SSH nor a service answers", is_refused)
 
 
 def is_booting(node: str, site: Site) -> bool:
     """Whether a boot is under way that has not outlasted a long self-test."""
     boot = site.boots.current(node)
-    return boot is not None and boot.outcome == "running" and time.time() - (boot.begin or 0.0) < SILENCE
+    return boot is not None and boot.outcome == "running" and abs(time.time() - (boot.begin or 0.0)) < SILENCE
 
 
 async def _power(node: str, site: Site) -> Power:
@@ -132,6 +135,38 @@ def require_restartable(work: NodeWork, signs: Signs) -> None:
         raise NodeFailedError("ssh-refused", text, (signs.text,))
     if (problem := work.site.machines.unusable(work.node)) is not None:
         raise NodeFailedError(problem.id, f"it does not answer, and has no BMC to switch its power: {problem.message}")
+
+
+async def restart_for_rollback(
+    work: NodeWork,
+    id_: str,
+    signs: Signs,
+    observe: Callable[[], Awaitable[Signs]],
+    *,
+    seen: Callable[[], Awaitable[bool | None]] | None = None,
+) -> None:
+    """Run a step that restarts a node which has lost its login in an update. `observe` renews the `signs`.
+
+    Raises:
+        NotNeededError: the node has changed while the step waited.
+        NodeFailedError: "ssh-lost": its silence does not show that it needs a restart.
+    """
+
+    async def why_not() -> str:
+        now = await observe()
+        is_same = now.life in (signs.life, Life.DEAD)
+        return "" if is_same else f"it has changed meanwhile: {now.text or 'it answers'}"
+
+    if signs.life is not Life.DEAD and not work.history.was_begun(id_):
+        if await work.site.monitoring.have_others_fallen_silent(work.node):
+            text = "other nodes fell silent with it, so it may be running, and its power is left alone"
+            raise NodeFailedError("ssh-lost", text, (signs.text,))
+        state = work.site.state(work.node)
+        if state.signs.console_moves and state.stage is not None and state.stage.outcome != "healthy":
+            text = "its console still prints, as during a file system check, so its power is left alone"
+            raise NodeFailedError("ssh-lost", text, (signs.text,))
+    with work.provided(why_not):
+        await work.act(id_, lambda: restart_by_bmc(work, signs), seen=seen, restores=True)
 
 
 async def restart_by_bmc(work: NodeWork, signs: Signs) -> None:

@@ -22,7 +22,7 @@ async def is_seen_down(node: str, site: Site) -> bool:
         return False
     if boot.dead_end:
         return True
-    has_just_begun = boot.outcome == "running" and time.time() - (boot.begin or 0.0) < RESET_LOOP
+    has_just_begun = boot.outcome == "running" and abs(time.time() - (boot.begin or 0.0)) < RESET_LOOP
     if not has_just_begun:
         return False
     # A system that resets after each panic is in its firmware most of the time.

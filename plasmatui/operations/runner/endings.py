@@ -43,6 +43,13 @@ class NodeFailedError(Exception):
         self.remedy = remedy
 
 
+class NotNeededError(NodeFailedError):
+    """The reason for a step has gone while it waited, so it was not started."""
+
+    def __init__(self, message: str) -> None:
+        super().__init__("refused", message)
+
+
 def failed(node: str, failure: Failure) -> NodeFailedError:
     """Return the error for a node on which a nix program failed."""
     return NodeFailedError(failure.id, f"{node}: {failure.message}", failure.evidence, failure.remedy)

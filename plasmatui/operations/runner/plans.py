@@ -11,6 +11,7 @@ import msgspec
 
 from plasmatui.bmc.controller import BmcError
 from plasmatui.inventory.nodesets import fold
+from plasmatui.model.consequences import GuardRefusal
 from plasmatui.model.operation import NodePlan, Order, Pace, PaceChoice, Plan
 from plasmatui.model.order import command_line as written
 from plasmatui.model.system import flake_of
@@ -124,6 +125,23 @@ async def judged(plan: Plan, site: Site) -> Plan:
         judged=notes,
         routine=notes if _is_routine(kind_of(plan.order), site) else (),
     )
+
+
+async def objections(order: Order, site: Site, claims: Mapping[str, Claim]) -> dict[str, Problem | GuardRefusal]:
+    """Return why a plan would skip or refuse each of these nodes. It applies the rules of `make_plan`, but asks only
+    the guards: nothing is built, and nothing logs in to the nodes for their own sake."""
+    kind, contract = kind_of(order), Contract(order, site, len(claims))
+    found: dict[str, Problem | GuardRefusal] = {}
+    for node, claim in claims.items():
+        if (problem := obstacle(kind, node, site, claim) or contract.objection(node)) is not None:
+            found[node] = problem
+    plans = tuple(NodePlan(node, kind.steps(order, node, site)) for node in claims if node not in found)
+    disturbed = _disturbed(plans)
+    with snapshot():
+        refused, _, verdict = await _ask_guards(order, plans, disturbed, site)
+    if refused and not verdict.refused:
+        found |= dict.fromkeys(disturbed, Problem("refused", refused))
+    return found | verdict.refused
 
 
 def _disturbed(plans: Sequence[NodePlan]) -> tuple[str, ...]:

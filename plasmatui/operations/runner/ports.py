@@ -119,6 +119,44 @@ class Locks(Protocol):
         """Return the number of the operation that holds the node, 0 for none."""
 
 
+class Monitoring(Protocol):
+    """What the engine's own checks know of nodes. They publish it in `NodeState`."""
+
+    async def read_system(self, node: str) -> None:
+        """Log in to a node now, and compare its storage and its units with what it should have."""
+
+    def login_failed(self, node: str, *, refuses_connections: bool, is_denied: bool) -> None:
+        """Note a login that an operation has tried. See `LifeSigns`."""
+
+    def login_worked(self, node: str) -> None:
+        """The same for one that has worked."""
+
+    def quiet_for(self, node: str) -> float:
+        """Return for how many seconds a node has shown no sign of life."""
+
+    async def have_others_fallen_silent(self, node: str) -> bool:
+        """Log in to some of a silent node's neighbours. Return whether nodes have lost their logins along with it."""
+
+
+class NoMonitoring:
+    """For a site that nothing monitors. No node of it is ever known to have been quiet."""
+
+    async def read_system(self, node: str) -> None:
+        return None
+
+    def login_failed(self, node: str, *, refuses_connections: bool, is_denied: bool) -> None:
+        return None
+
+    def login_worked(self, node: str) -> None:
+        return None
+
+    def quiet_for(self, node: str) -> float:
+        return 0.0
+
+    async def have_others_fallen_silent(self, node: str) -> bool:
+        return False
+
+
 class Boots(Protocol):
     """Boot watch data of a node."""
 

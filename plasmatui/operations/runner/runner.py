@@ -14,6 +14,7 @@ import msgspec
 
 from plasmatui import __version__
 from plasmatui.inventory.nodesets import fold
+from plasmatui.model.consequences import GuardRefusal
 from plasmatui.model.operation import (
     NOWHERE,
     RECORD_FORMAT,
@@ -33,6 +34,7 @@ from plasmatui.model.phases import Phases
 from plasmatui.model.retries import failed_nodes
 from plasmatui.model.starting import taken_back
 from plasmatui.model.system import flake_of
+from plasmatui.model.wire import Problem
 from plasmatui.model.words import OperationState, StepResult
 from plasmatui.operations.kinds import kind_of, order_of, word_of
 from plasmatui.operations.power.identify import Lights
@@ -41,7 +43,7 @@ from plasmatui.operations.runner.contract import Contract
 from plasmatui.operations.runner.history import last_of_each
 from plasmatui.operations.runner.locking import is_foreign, locked
 from plasmatui.operations.runner.pacing import Budget
-from plasmatui.operations.runner.plans import command_line, judged, make_plan, obstacle, pace_options
+from plasmatui.operations.runner.plans import command_line, judged, make_plan, objections, obstacle, pace_options
 from plasmatui.operations.runner.ports import Locks
 from plasmatui.operations.runner.run import Run
 from plasmatui.operations.runner.sharing import Claimant, Sharing
@@ -141,6 +143,11 @@ class Runner:
             for each in plan.nodes
         )
         return msgspec.structs.replace(plan, nodes=plans, cli=plan.cli + pace_options(choice))
+
+    async def objections(self, order: Order, nodes: Collection[str]) -> dict[str, Problem | GuardRefusal]:
+        """Return why the planner would not accept an order for each of these nodes; see `plans.objections`."""
+        site = dataclasses.replace(self._site, read_only=True)
+        return await objections(order, site, self._claims(order, nodes))
 
     async def with_lock(self, order: Order, nodes: tuple[str, ...]) -> Order:
         """Return an order that is started without a plan with its flake as it is now."""

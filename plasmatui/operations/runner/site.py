@@ -23,7 +23,9 @@ from plasmatui.operations.runner.ports import (
     Ledger,
     Machines,
     Memory,
+    Monitoring,
     NoIdentities,
+    NoMonitoring,
     ShortMemory,
 )
 
@@ -128,3 +130,4 @@ class Site:
     asking: asyncio.Lock = field(default_factory=asyncio.Lock)
     writing: asyncio.Lock = field(default_factory=asyncio.Lock)
     cards: Cards = field(default_factory=Cards, kw_only=True)
+    monitoring: Monitoring = field(default_factory=NoMonitoring, kw_only=True)

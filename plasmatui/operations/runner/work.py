@@ -23,7 +23,7 @@ from plasmatui.model.command import CommandError
 from plasmatui.model.event import Payload
 from plasmatui.model.operation import Basis, NodeRecord, Step, StepRecord
 from plasmatui.model.phases import Phases
-from plasmatui.model.step import Phase, record_of
+from plasmatui.model.step import Effect, Phase, record_of
 from plasmatui.model.system import flake_of
 from plasmatui.model.words import OperationState, StepResult
 from plasmatui.operations.runner.checked_bmc import CheckedBmc
@@ -37,10 +37,12 @@ from plasmatui.operations.runner.endings import (
     STOP,
     NodeFailedError,
     NodeLeftError,
+    NotNeededError,
     unfinished,
 )
 from plasmatui.operations.runner.guard import LONG, PATIENCE, STOPPED_PATIENCE, GuardCheck
 from plasmatui.operations.runner.history import History, last_of_each
+from plasmatui.operations.runner.premise import Premise
 from plasmatui.operations.runner.records import unwritable
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.turn_check import TurnCheck
@@ -54,6 +56,9 @@ PROGRESS_PACE: Final = 0.5
 
 MAX_SENT: Final = 100
 """Different commands of one step that the audit gets."""
+
+_ENDS_PREMISE: Final = (Effect.INTERRUPTS, Effect.STOPS_MACHINE, Effect.POWERS_ON, Effect.STARTS_SERVICE)
+"""After such a step, the node's state is our own doing."""
 
 _QUOTING: Final = frozenset({"message", "evidence", "question"})
 """Fields of a record that may quote the output of a program."""
@@ -111,6 +116,8 @@ class NodeWork:
         self._context = context
         self._plan(steps)
         self.interruptions = 0
+        self._waits = 0  # how often a guard, a hold, another operation or a question has made it wait
+        self._premise: Premise | None = None
         self._compared: object = None  # the circumstances of the last comparison with the plan
         self._before_waiting: str | None = None
         self._reported = 0.0
@@ -191,7 +198,8 @@ class NodeWork:
         value: str = "",
     ) -> None:
         """Run a planned step that changes the machine. It is audited and never run twice. If it is disruptive, the
-        guard is asked right before it, each time. Before the first such step the node is compared with the plan.
+        guard is asked right before it, each time. Before the first such step the node is compared with the plan. After
+        any wait, all these checks are made again, and so is that of `provided`.
 
         Args:
             seen: checks whether an interrupted step took effect. True: it did. False: it certainly did nothing. None:
@@ -236,14 +244,17 @@ class NodeWork:
                 await self._pass_guard(step, restores=restores)
             elif step.destroys or switches or (self._untouched and checked != self._compared):
                 await self.check_plan()
+            waits = self._waits
             await self._open_gate()
-            if checked != self._circumstances():
+            if checked != self._circumstances() or waits != self._waits or await self._renew_premise(step):
                 prior = None
                 continue
             if step.destroys and not restores:
                 self.check_identity()
             started = await self._begin(step, value=value)
             self._untouched &= not (step.disruptive or step.destroys)
+            if step.effect in _ENDS_PREMISE:
+                self._premise = None
             if step.destroys and not self.destroyed:
                 self.destroyed = True
                 self._context.contract.wiped(self.node)
@@ -258,6 +269,34 @@ class NodeWork:
                     raise
         self._end(started, StepResult.DONE, "")
         self._audit(step, "done")
+
+    @contextlib.contextmanager
+    def provided(self, why_not: Callable[[], Awaitable[str]]) -> Iterator[None]:
+        """Let the enclosed steps disrupt the node only while the evidence holds that was just seen.
+
+        Args:
+            why_not: observes the node again, and returns why the steps are no longer needed, or "". `act` then raises
+                `NotNeededError`.
+        """
+        self._premise = Premise(why_not, self._waits)
+        try:
+            yield
+        finally:
+            self._premise = None
+
+    async def _renew_premise(self, step: Step) -> bool:
+        """Observe the node again if the evidence has expired. Return whether that was done, since it takes time in
+        which the guard's answer may expire, too."""
+        premise = self._premise
+        is_concerned = step.disruptive or step.effect in _ENDS_PREMISE
+        if premise is None or not is_concerned or premise.holds_for(step.id, self._waits):
+            return False
+        with self._cancellable():
+            why = await premise.renew(step.id, self._waits)
+        if why:
+            self._audit(step, f"not started: {why}")
+            raise NotNeededError(f"{self.node}: {why}")
+        return True
 
     @contextlib.contextmanager
     def _effect(self, step: Step) -> Iterator[None]:
@@ -671,6 +710,7 @@ class NodeWork:
         if undisturbed and self._leave:
             return STOP
         self._may_stop = undisturbed
+        self._waits += 1
         self._answer = asyncio.get_running_loop().create_future()
         meanings = tuple(answers.values()) if isinstance(answers, Mapping) else ()
         self.update(
@@ -720,8 +760,10 @@ class NodeWork:
         """Wait while the operation is held, unless the node's part must be finished, and while the node is lent."""
         try:
             if not self._committed:
+                self._waits += self._context.held()
                 await self._context.gate()
             if not self._is_left() and (steps := await self._context.regain()) is not None:
+                self._waits += 1
                 self._plan(steps)  # it may have been drained meanwhile
         except asyncio.CancelledError:
             if not self._leave:
@@ -842,6 +884,7 @@ class NodeWork:
                 self._before_waiting = None
             return
         if self._before_waiting is None:
+            self._waits += 1
             self._before_waiting = self.record.message
         if text != self.record.message:
             self.update(message=text)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+from functools import partial
 
 import msgspec
 
@@ -23,7 +24,8 @@ from plasmatui.operations.members.silence import (
     SILENCE,
     Life,
     require_restartable,
-    restart_by_bmc,
+    restart_for_rollback,
+    signs_of,
     wait_for_life,
 )
 from plasmatui.operations.members.subject import RESET, Subject, lines_before_boot, reset_error
@@ -31,7 +33,7 @@ from plasmatui.operations.members.verdict import Faults, problems, regressions
 from plasmatui.operations.power.boot_after import boot_after
 from plasmatui.operations.power.boot_goals import TO_NETWORK, System
 from plasmatui.operations.power.boot_wait import POWER_CUT, SHUTDOWN_HANGS, wait_for_boot
-from plasmatui.operations.runner.endings import NodeFailedError
+from plasmatui.operations.runner.endings import NodeFailedError, NotNeededError
 from plasmatui.operations.runner.rolling import LeftOutError
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import system
@@ -319,7 +321,11 @@ async def _reach(work: NodeWork, change: Change) -> bool:
     if not work.is_planned("power-cycle"):
         raise NodeFailedError("no-bmc", "it does not answer, and had no BMC when the operation started")
     before = work.recall("read-boot", str) or ""
-    await work.act("power-cycle", lambda: restart_by_bmc(work, signs), seen=lambda: _cycled(work), restores=True)
+    try:
+        observe = partial(signs_of, work.node, work.site)
+        await restart_for_rollback(work, "power-cycle", signs, observe, seen=lambda: _cycled(work))
+    except NotNeededError:
+        return await _reach(work, change)
     await work.look(
         "wait-back", lambda: wait_for_boot(work, System(other_than=before, toplevel=change.old.default), "power-cycle")
     )

@@ -11,7 +11,7 @@ from plasmatui.model.operation import Step
 from plasmatui.model.step import Case, Effect, Phase
 from plasmatui.model.words import PowerAction, Stage
 from plasmatui.operations.members.passphrase import DISK_LOCKED
-from plasmatui.operations.members.silence import RESTART_TIMEOUT, Life, Signs, restart_by_bmc, signs_of
+from plasmatui.operations.members.silence import RESTART_TIMEOUT, Life, Signs, restart_for_rollback, signs_of
 from plasmatui.operations.power.boot_after import boot_after
 from plasmatui.operations.power.boot_goals import System
 from plasmatui.operations.power.boot_wait import POWER_CUT, SHUTDOWN_HANGS, wait_for_boot
@@ -79,18 +79,21 @@ async def _force_boot(work: NodeWork, change: Change, error: NodeFailedError, ol
     """Restart the machine once, if the new system may not have started yet. Return whether that was done."""
     if not work.is_planned(FORCE_BOOT) or work.history.begun(FORCE_BOOT) or error.id in (DISK_LOCKED, POWER_CUT):
         return False
-    if error.id == SHUTDOWN_HANGS:
-        if not await _is_shutting_down(work, old_boot):
-            return False
-        signs = Signs(Life.DEAD, error.message)  # a system that shuts down ignores its power button
-    elif change.boots_on_trial and _may_be_untried(trial_boot(work)):
-        signs = await signs_of(work.node, work.site)
-    else:
+    is_stuck_in_shutdown = error.id == SHUTDOWN_HANGS
+    if not is_stuck_in_shutdown and not (change.boots_on_trial and _may_be_untried(trial_boot(work))):
         return False
+
+    async def observe() -> Signs:
+        if not is_stuck_in_shutdown:
+            return await signs_of(work.node, work.site)
+        # A system that shuts down ignores its power button.
+        return Signs(Life.DEAD, error.message) if await _is_shutting_down(work, old_boot) else Signs(Life.ANSWERS)
+
+    signs = await observe()
     if signs.life not in (Life.DEAD, Life.SILENT):
         return False
     try:
-        await work.act(FORCE_BOOT, lambda: restart_by_bmc(work, signs), restores=True)
+        await restart_for_rollback(work, FORCE_BOOT, signs, observe)
     except NodeFailedError as refusal:
         work.log(refusal.message)
         return False

@@ -3,13 +3,17 @@
 from __future__ import annotations
 
 from plasmatui.model.words import OperationState
-from tests.support.days.truth import Harm, harms_of
+from tests.support.days.acts import Acts
+from tests.support.days.causes import Causes
+from tests.support.days.truth import Harm, faults_of, harms_of
 
 SAMPLE = 5.0
 
 DEADLINES = {
     Harm.OUTAGE: 1200.0,
+    Harm.CUT_OFF: 1200.0,
     Harm.SERVICE: 300.0,
+    Harm.WORKLOAD: 360.0,
     Harm.MIRROR: 800.0,
     Harm.POWER_SUPPLY: 360.0,
     Harm.BMC: 300.0,
@@ -24,6 +28,7 @@ DEADLINES = {
 _OF_SERVICES = {"service-silent", "service-unhealthy"}
 ALERTS = {
     Harm.SERVICE: {*_OF_SERVICES, "unit-failed"},
+    Harm.WORKLOAD: _OF_SERVICES,
     Harm.MIRROR: {"mirror-degraded", "disk-failing"},  # both faults are of one disk
     Harm.FAILING_DISK: {"mirror-degraded", "disk-failing"},
     Harm.POWER_SUPPLY: {"part-failed"},
@@ -43,8 +48,10 @@ _OF_OUTAGES = {"node-down", "power-lost", "login-lost", "in-installer", "emergen
 class Judge:
     """Attributes:
     failures: the violations so far, each once.
+    acts: judges the invariant *harmless*.
     hit: the nodes to which the day has done something bad.
     away: the nodes that their owner has drained, switched off or booted for a rescue.
+    last_change: when a machine last became better or worse.
     has_held: the owner has held an operation, which is reported like any that waits for a person.
     cut_off: the `power` operations whose engine was killed. No engine repeats them without a person.
     """
@@ -60,6 +67,10 @@ class Judge:
         self._last_well = {}
         self._judged = len(site.alerts)
         self._alerted_at = {}
+        self.acts = Acts(site, self)
+        self.causes = Causes(site)
+        self.last_change = 0.0
+        self._truth = None
         site.every(SAMPLE, self._sample)
 
     def fail(self, invariant, text):
@@ -68,6 +79,13 @@ class Judge:
             self._site.note(f"NOT {invariant.upper()}: {text}")
 
     def _sample(self):
+        site = self._site
+        truth = [(harms_of(site, node), faults_of(site, node), each.phase) for node, each in site.machines.items()]
+        if truth != self._truth:
+            self._truth, self.last_change = truth, site.now
+        is_watched = site.terminal.engine is not None
+        disrupted = {node for node in site.machines if is_watched and self._is_disrupted(node)}
+        self.causes.sample((self.away | disrupted) - self.hit)
         for node in self._site.machines:
             harms = harms_of(self._site, node)
             for harm in Harm:
@@ -101,7 +119,12 @@ class Judge:
             return node not in site.shape.without_bmc and can_be_read
         if node in self.away:
             return False
-        accepts_login = not any(fault.startswith("ssh-") for fault in faults)
+        if harm is Harm.CUT_OFF:
+            return Harm.OUTAGE not in harms
+        if harm is Harm.WORKLOAD:  # the cluster itself must answer
+            others = (harms_of(site, each) for each in site.machines)
+            return all(each.isdisjoint((Harm.OUTAGE, Harm.CUT_OFF)) for each in others)
+        accepts_login = not any(fault.startswith(("ssh-", "network-down")) for fault in faults)
         has_run_lately = site.now - self._last_well.get((node, Harm.OUTAGE), 0.0) < 400
         is_up = has_run_lately if harm is Harm.CRASHES else Harm.OUTAGE not in harms
         return harm is Harm.OUTAGE or (accepts_login and is_up)
@@ -113,7 +136,10 @@ class Judge:
 
     def _is_reported(self, node, harm):
         standing = self._site.standing_alerts(node)
-        if harm is Harm.OUTAGE:  # the end of an operation's problem is never sent, so it stands for none
+        if harm in (
+            Harm.OUTAGE,
+            Harm.CUT_OFF,
+        ):  # the end of an operation's problem is never sent, so it stands for none
             return any(id_ not in _NO_OUTAGES and not id_.endswith(" failed") for id_ in standing)
         is_held = any(id_.endswith(" held") for id_ in standing)
         is_down = not standing.isdisjoint(_OF_OUTAGES)
@@ -127,16 +153,15 @@ class Judge:
     def _check_alert(self, alert):
         if alert.word == "PROBLEM":
             self._alerted_at.setdefault((alert.node, alert.id), alert.at)
-            is_of_site = alert.id.startswith(("operation", "quorum-", "service-", "peer-"))
             if alert.id.endswith(" held") and self.has_held:
                 return
             if alert.id.endswith(" failed") and int(alert.id.split()[1]) in self.cut_off:
                 return
-            if alert.node not in self.hit and not (is_of_site and self.hit):
-                self.fail("quiet", f"{alert.node} is well, and gets the alert {alert.id}")
+            if not self.hit or not self.causes.explains(alert):
+                self.fail("quiet", f"{alert.node} gets the alert {alert.id} without a cause")
             return
         alerted_at = self._alerted_at.pop((alert.node, alert.id), 0.0)
-        harms = [harm for harm, ids in ALERTS.items() if alert.id in ids]
+        harms = [harm for harm, ids in ALERTS.items() if alert.id in ids and harm is not Harm.WORKLOAD]
         for harm in [Harm.OUTAGE] if alert.id in _OF_OUTAGES else harms:
             # The harm may have ended while its alert was still being collected.
             was_well = self._last_well.get((alert.node, harm), 0.0) >= alerted_at - 120

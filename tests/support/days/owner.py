@@ -1,191 +1,101 @@
-"""The invariant *progress*: an owner who only follows the product's next steps brings every node back."""
+"""An owner who knows only what `plasmatui nodes --json` prints, and follows its next steps."""
 
 from __future__ import annotations
 
+import re
 import time
-
-from plasmatui.report.operation import is_queued
-from tests.support.days.truth import Harm, boots, harms_of, why_next_boot_fails
-
-MOST_STEPS = 16
+from collections import Counter
 
 WIPES = ("install", "provision", "add", "replace", "reprovision", "decommission", "restore", "recover-cluster")
 
-HANDS = {
-    "replace-a-mirrors-disk": ("mirror-degraded", "disk-failing"),
-    "replace-a-disk-that-still-works": ("mirror-degraded", "disk-failing"),
-    "replace-a-power-supply-or-a-fan": ("supply-failed",),
-    "find-out-why-a-node-restarts": ("kernel-crashes",),
-    "bring-back-a-node-that-is-in-the-installer": ("system-disk-gone",),
-    "bring-back-a-missing-file-system": ("data-disk-gone",),
-    "fix-a-failed-unit": ("unit-failed", "unit-crash-loop"),
-}
-"""The faults that a person removes who follows a recipe."""
+MOST_REPEATS = {"power": 3, "recover": 6}
+"""How often a command may be proposed for one node. `recover` repairs several causes."""
 
-AT_THE_MACHINE = (
-    "bring-back-a-node-that-is-down",
-    "choose-an-older-generation-by-hand",
-    "when-a-server-does-not-come-back",
-)
-"""Recipes for a machine without a BMC, in which a person presses its buttons and looks at its screen, or uses those
-of its hoster."""
+STALE = 75.0
+"""Seconds for which a step may be refused because monitoring has not seen a change yet."""
 
 
 class Owner:
-    """Knows only what `plasmatui nodes --json` prints, and what they have begun on purpose."""
+    """The judge is told what is typed, and `hands` does what a recipe says. Neither tells the owner anything."""
 
-    def __init__(self, site, judge, closing):
-        self._site, self._judge, self._closing = site, judge, closing
-        self._systems = {node: site.system(node) for node in site.machines}
-        self._done_by_hand = set()
-        self._findings = {}
-        self._has_worked_by_hand = False
+    def __init__(self, site, judge, hands):
+        self._site, self._judge, self._hands = site, judge, hands
+        self._followed = Counter()
+        self._proposed = Counter()
+        self._refused = set()
 
-    def bring_back(self):
-        site = self._site
-        site.note("The owner begins.")
-        for _ in range(MOST_STEPS):
-            step = self._next_step()
-            if step is None and not self._end_what_was_begun():
-                break
-            if step is not None:
-                site.note(f"Next: {step['text']} {self._findings}")
-                {"run": self._run, "wait": self._wait, "by-hand": self._by_hand}[step["kind"]](step)
-        else:
-            self._judge.fail("progress", f"{MOST_STEPS} steps have not been enough")
-        self._check_machines()
+    def steps(self):
+        return self._site.json("nodes").get("next_steps", [])
 
-    def _next_step(self):
-        """Return the first step that is new to the owner. A fault may take its time to be noticed."""
-        site = self._site
-        step = self._first_new_step()
-        if step is None and self._has_worked_by_hand:  # that fault hides the next step until it is read again
-            self._has_worked_by_hand = False
-            site.until(lambda: self._first_new_step() or not any(self._findings.values()), 150, pause=30)
-            step = self._first_new_step()
-        if step is None and not self._closing and not site.operations() and self._unwell():
-            site.until(lambda: self._first_new_step() or not self._unwell(), 1300, pause=30)
-            step = self._first_new_step()
-        return step
+    def run_commands(self):
+        """Type each command that is proposed now."""
+        if self._site.terminal.engine is None:  # a command would start one
+            return
+        for step in self.steps():
+            if step["kind"] == "run" and step["command"] not in self._refused:
+                self._run(step)
 
-    def _first_new_step(self):
-        shown = self._site.json("nodes")
-        self._findings = {name: [each["id"] for each in node["findings"]] for name, node in shown["nodes"].items()}
-        return next((step for step in shown["next_steps"] if step["text"] not in self._done_by_hand), None)
-
-    def _end_what_was_begun(self):
-        """End a drain or a rescue, or an operation that waits for its window. Return whether there was one."""
-        site = self._site
-        if site.operations():
-            site.until(lambda: not site.operations(), 60 if site.shape.has_window else 3600)
-            for record in site.operations():
-                site.type(f"ops cancel {record.number}")
-            time.sleep(5)
-            return True
-        if not self._closing:
-            return False
-        node, line = self._closing.pop()
-        if site.type(f"{line} -y").code == 0:
-            self._judge.away.discard(node)
-        return True
+    def take_step(self):
+        """Follow the first step that is new. Return its kind, or None if there is none."""
+        steps = self.steps()
+        for step in steps:
+            if step["kind"] == "run" and step["command"] not in self._refused:
+                self._run(step)
+                return "run"
+            if step["kind"] == "by-hand" and self._followed[_gist(step)] < 2:
+                self._by_hand(step)
+                return "by-hand"
+        return "wait" if any(step["kind"] == "wait" for step in steps) else None
 
     def _run(self, step):
-        self._type(step["command"])
-
-    def _type(self, command):
-        line = command.removeprefix("plasmatui ")
-        if line.split()[0] in WIPES:
-            self._judge.fail("progress", f"the next step is a wipe: {line}")
+        site, judge = self._site, self._judge
+        site.note(f"Next: {step['text']}")
+        line = step["command"].removeprefix("plasmatui ")
+        word = line.split()[0]
+        if word in WIPES or line.startswith("ops release"):
+            judge.fail("harmless", f"the next step is `{line}`")
+            self._refused.add(step["command"])
             return
-        known = len(self._site.terminal.operations())
-        is_operation = not line.startswith("ops") or line.startswith("ops retry")
-        ran = self._site.type(f"{line} -y --detach" if is_operation else line)
-        if ran.code and len(self._site.terminal.operations()) == known:
-            self._judge.fail("progress", f"the planner refuses the next step: {line}")
-            self._done_by_hand.update(each["text"] for each in self._site.json("nodes")["next_steps"])
-        elif is_operation:
-            self._wait({"operation": max(self._site.terminal.operations()), "until": None})
-
-    def _wait(self, step):
-        site = self._site
-        if step["operation"]:
-            time.sleep(5)
-            site.until(
-                lambda: not any(each.number == step["operation"] and is_working(each) for each in site.operations()),
-                7200,
-            )
-            time.sleep(1)
-        else:
-            site.until(lambda: self._first_new_step() != step, step["until"] - time.time() + 1, pause=20)
+        for node in step["nodes"]:
+            self._proposed[word, node] += 1
+            if self._proposed[word, node] > MOST_REPEATS.get(word, 4):
+                judge.fail("progress", f"`{word}` is proposed for {node} again and again")
+                self._refused.add(step["command"])
+        shown_at = site.now
+        judge.acts.is_proposing = True
+        number = site.json(f"{line} -y --detach").get("operation")
+        judge.acts.is_proposing = False
+        site.note(f"$ plasmatui {line}" + ("" if number else "    # refused"))
+        if number:
+            judge.acts.proposed.add(number)
+            acted_on = [row.node for row in site.quick._engines.record(number).nodes]
+            if set(acted_on) - set(step["nodes"]):
+                judge.fail("harmless", f"`{line}` names {step['nodes']}, and acts on {acted_on}")
+        elif judge.last_change < shown_at - STALE:
+            judge.fail("progress", f"the planner refuses the next step: {line}")
+            site.type(f"{line} --plan")
+            self._refused.add(step["command"])
+        time.sleep(2)
 
     def _by_hand(self, step):
         site = self._site
-        recipe = step["recipe"].split()[-1]
-        self._has_worked_by_hand = True
-        for node in step["nodes"]:
-            for fault in HANDS.get(recipe, ()):
-                site.quick.do(site.rack.clear_faults(node, fault))
-            if recipe in AT_THE_MACHINE and node in site.shape.without_bmc and not _works(site, node):
-                self._restart_at_the_machine(node)
-                if not step["then"] or (_is_repair(step["then"]) and _works(site, node)):
-                    return
-        if "disk-failing" in HANDS.get(recipe, ()):  # its recipe ends with this, since SMART is read once an hour
-            site.json(f"health {','.join(step['nodes'])} --systems")
-        if any(row.answers for record in site.operations() for row in record.nodes):
-            self._answer()
+        site.note(f"Next: {step['text']}")
+        self._followed[_gist(step)] += 1
+        self._hands.follow(step["recipe"].split()[-1], step["nodes"], step["parts"])
+        site.json(f"health {','.join(step['nodes'])} --systems")  # each recipe ends with this
+        if not step["then"]:
+            time.sleep(30)
             return
-        self._done_by_hand.add(step["text"])
-        needs_more = {*self._unwell(), *self._judge.away}
-        if step["then"] and (needs_more.intersection(step["nodes"]) or not _is_repair(step["then"])):
-            self._type(step["then"])
 
-    def _answer(self):
-        for record in self._site.operations():
-            for row in record.nodes:
-                if row.answers:
-                    self._site.type(f"ops release {record.number} {row.node} {row.answers[-1]}")
-        time.sleep(10)
+        def is_still_shown():
+            return any(each.get("then") == step["then"] for each in self.steps())
 
-    def _restart_at_the_machine(self, node):
-        site = self._site
-        machine, system = site.machines[node], site.system(node)
-        site.quick.do(site.rack.clear_faults(node, "system-disk-gone"))
-        if not boots(site, node, system.chosen):
-            system.oneshot = max(number for number in system.bootable if boots(site, node, number))
-        site.note(f"The owner restarts {node} at the machine, with generation {system.chosen}.")
-        site.outside(lambda: machine._run(machine._reset() if machine.powered else machine._power_on()))
-        site.until(lambda: site.runs(node), 600)
-        time.sleep(90)
-
-    def _unwell(self):
-        site = self._site
-        found = {node: sorted(harm.value for harm in harms_of(site, node)) for node in site.machines}
-        return {node: harms for node, harms in found.items() if harms}
-
-    def _check_machines(self):
-        site, judge = self._site, self._judge
-        for node, harms in self._unwell().items():
-            judge.fail("progress", f"in the end, {node} {' and '.join(harms)}")
-        for node, state in site.json("nodes")["nodes"].items():
-            if site.system(node) is not self._systems[node]:
-                judge.fail("progress", f"{node} was wiped")
-            elif why := why_next_boot_fails(site, node):
-                judge.fail("progress", f"{node} would not survive a reboot: {why}")
-            if state["lifecycle"] not in ("active", "enrolled", "installed") or "cordoned" in state["flags"]:
-                judge.fail("progress", f"{node} is left {state['lifecycle']} {state['flags']}")
+        site.until(lambda: not is_still_shown(), 60, pause=30)
+        if is_still_shown():
+            line = step["then"].removeprefix("plasmatui ")
+            site.type(line if line.startswith("ops release") else f"{line} -y --detach")
+            time.sleep(2)
 
 
-def _is_repair(command):
-    """Nobody repairs a node that the work by hand has brought back."""
-    return command.split()[1] == "recover"
-
-
-def _works(site, node):
-    return Harm.OUTAGE not in harms_of(site, node)
-
-
-def is_working(record):
-    """Whether an operation goes on by itself, and not only after a person or in its maintenance window."""
-    if record.held or any(row.answers for row in record.nodes):
-        return False
-    return not all(row.state.ended or is_queued(row) for row in record.nodes)
+def _gist(step):
+    return re.sub(r"\d+(?:\.\d+)? ?(?:s|m|h|min)\b", "", step["text"])

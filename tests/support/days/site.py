@@ -15,12 +15,14 @@ from dataclasses import dataclass
 import pytest
 
 from plasmatui.base import process
+from plasmatui.client import connection
 from plasmatui.engine.boots import boots, watch
 from plasmatui.engine.process import meter, standstill
 from plasmatui.inventory.ranges import expand
 from plasmatui.inventory.windows import DAYS
 from plasmatui.sim.machine.machine import Phase
 from plasmatui.watch.sources import file as log_files
+from tests.support.days.clusters import CLUSTERS
 from tests.support.plainhttp import drop_tls
 from tests.support.quicksite import quick_site
 from tests.support.rented import rent
@@ -28,6 +30,8 @@ from tests.support.walk.terminal import Terminal
 
 SERVICES = ("chainfire", "iam")
 """One with a raft group and one without. More would only cost time."""
+
+WORKER_SERVICES = ("prismnet",)
 
 HOUSEKEEPING = ((log_files, "QUIET_TICK"), (meter, "INTERVAL"), (standstill, "PACE"), (watch, "KEEP"), (boots, "LOOK"))
 """Intervals of a fraction of a second, which are half of an idle engine's work. No verdict depends on them."""
@@ -38,7 +42,9 @@ class Shape:
     """What kind of site it is.
 
     Attributes:
-        has_voters: three voters with services. Otherwise two nodes without services, as `setup` makes them.
+        has_voters: three voters with services. Otherwise the nodes have no services, as `setup` makes them.
+        workers: the number of nodes beyond the three voters, or beyond the first two.
+        cluster: "kubernetes" or "ceph" if the nodes are its members.
         without_bmc: the nodes that have neither a BMC nor a console.
         is_installed_by_us: the last node is blank at first. All others are found running.
         has_window: the maintenance window opens in three days.
@@ -50,10 +56,18 @@ class Shape:
     is_installed_by_us: bool = False
     has_window: bool = False
     is_rented: bool = False
+    workers: int = 0
+    cluster: str = ""
 
     @property
     def nodes(self):
-        return ("node01", "node02", "node03") if self.has_voters else ("node01", "node02")
+        count = self.workers + (3 if self.has_voters else 2)
+        return tuple(f"node{number:02}" for number in range(1, count + 1))
+
+    def services_of(self, node):
+        if not self.has_voters:
+            return ()
+        return SERVICES if node in self.nodes[:3] else WORKER_SERVICES
 
 
 @dataclass(frozen=True)
@@ -98,8 +112,12 @@ def open_site(shape, seed):
 def _inventory(text, shape):
     if shape.has_voters:
         text = re.sub(r"(voter: true, services: ).*\]", rf"\1[{', '.join(SERVICES)}]", text)
+        text = re.sub(r"(worker: \{services: ).*\]", rf"\1[{', '.join(WORKER_SERVICES)}]", text)
     else:
         text = re.sub(r"(?m)^(profiles|services):\n(  .*\n)+|^    profile:.*\n", "", text)
+    if shape.cluster:
+        text = re.sub(r"(?m)^(  node\d+:\n)", r"\1    profile: member\n", text)
+        text += f"profiles: {{member: {{services: [{shape.cluster}]}}}}\n"
     for node in shape.without_bmc:
         text = re.sub(rf"(?m)^(  {node}:\n(?:    .*\n)*?)    bmc: .*\n", r"\1", text)
     if shape.has_window:
@@ -118,6 +136,8 @@ class Site:
     def __init__(self, quick, shape, patch):
         self.quick = quick
         self.shape = shape
+        self.patch = patch
+        self.cluster = CLUSTERS[shape.cluster](self, patch) if shape.cluster else None
         self.terminal = Terminal(quick, patch, lambda _: None)
         self.rack = quick.rack.rack
         self.machines = self.rack.machines
@@ -198,6 +218,12 @@ class Site:
     def operations(self):
         """Return the records of the operations that have not ended."""
         return [self.quick._engines.record(number) for number in self.terminal.running()]
+
+    @contextlib.contextmanager
+    def as_colleague(self):
+        with self.patch.context() as patch:
+            patch.setattr(connection, "login_name", lambda: "colleague")
+            yield
 
     def outside(self, call, *arguments):
         """Do something to the rack, as no part of the engine."""

@@ -5,13 +5,20 @@ from __future__ import annotations
 import contextlib
 import time
 
+from plasmatui.model.bmc import Device
 from plasmatui.model.operation import PowerOrder
+from plasmatui.sim.bmc.boot_flags import BootFlags
 from plasmatui.sim.machine.faults import CATALOGUE, FaultError
-from tests.support.days.site import SERVICES, Shape
-from tests.support.days.truth import boots
+from tests.support.days.acts import Asked
+from tests.support.days.site import Shape
+from tests.support.days.truth import TRAITS, boots, works
 from tests.support.updates import release
 
-TRAITS = ("network-first", "slow-post=200", "hostile-console")
+POLL = 40.0
+"""Seconds between two looks of an owner who is on duty."""
+
+OUTAGES = (200, 400, 1300, 1300, 4000)
+"""Seconds. The longer ones outlast the patience of `recover`."""
 
 CHANGES_THE_MACHINE = {"data-lost", "new-board", "other-linux", "lanzaboote", "grub-on-raid", "disk-behind-vmd"}
 """Faults of the simulator that make another machine of a node. They have no end, so no day draws them."""
@@ -27,13 +34,17 @@ LASTING = (
 
 def draw_shape(chance):
     has_voters = chance.random() < 0.35
+    cluster = "" if has_voters else chance.choice(("", "", "", "", "kubernetes", "ceph"))
     without_bmc = chance.choice(((), (), (), ("node01",)))
+    is_plain = not has_voters and not cluster
     return Shape(
         has_voters,
         without_bmc,
-        is_installed_by_us=not has_voters and chance.random() < 0.15,
+        is_installed_by_us=is_plain and chance.random() < 0.15,
         has_window=chance.random() < 0.2,
-        is_rented=bool(without_bmc) and not has_voters and chance.random() < 0.5,
+        is_rented=bool(without_bmc) and is_plain and chance.random() < 0.5,
+        workers=max(chance.choice((0, 0, 0, 0, 0, 1, 1, 2, 5)), 1 if cluster else 0),
+        cluster=cluster,
     )
 
 
@@ -41,6 +52,7 @@ class Story:
     """Attributes:
     closing: the commands with which the owner ends what they have begun on purpose, each with its node.
     ordered_at_bmcs: the nodes for which the owner has given a command that uses the BMC.
+    is_on_duty: the owner calls `on_duty` all day, and not only when the faults have stopped.
     """
 
     def __init__(self, site, judge, chance):
@@ -48,21 +60,32 @@ class Story:
         self._nodes = site.shape.nodes
         self.closing = []
         self.ordered_at_bmcs = set(self._nodes[-1:] if site.shape.is_installed_by_us else ())
+        self.is_on_duty = False
+        self.on_duty = None
+        self._next_poll = 0.0
         self._endings = []
+        self._colleagues_work = {}
         self._releases = 0
 
     def draw(self):
         """Let the day happen."""
         chance = self._chance
-        has_faults = chance.random() < 0.8
+        has_faults = chance.random() < 0.85
+        self.is_on_duty = chance.random() < 0.7
         self.add_traits()
+        if has_faults and chance.random() < 0.2:
+            self.mishap(self.has_a_harmless_fault, chance.choice(self._nodes))
         for _ in range(chance.choice((1, 1, 2, 2, 3))):
             node = chance.choice(self._nodes)
-            if chance.random() < 0.6 or not has_faults:
+            if chance.random() < 0.1:
+                self.set_clock(chance.choice((-7200, -600, 600)))
+            if chance.random() < 0.25:
+                self.colleague_acts(node, has_faults=has_faults)
+            elif chance.random() < 0.5 or not has_faults:
                 node = self.begin_operation(node)
             if self._site.operations() and chance.random() < 0.4:
                 chance.choice((self.cancel, self.hold, self.kill_engine))()
-            if has_faults:
+            if has_faults and chance.random() < 0.9:
                 self.mishap(chance.choice(self._mishaps()), node)
             self.wait(chance.choice((20, 120, 300)))
 
@@ -77,12 +100,23 @@ class Story:
     def wait(self, seconds):
         site = self._site
         end = site.now + seconds
-        for ending in sorted(self._endings, key=lambda each: each[0]):
-            if ending[0] <= end:
-                time.sleep(max(0, ending[0] - site.now))
-                self._endings.remove(ending)
-                ending[1]()
-        time.sleep(max(0, end - site.now))
+        while True:
+            for ending in sorted(self._endings, key=lambda each: each[0]):
+                if ending[0] <= site.now:
+                    self._endings.remove(ending)
+                    ending[1]()
+            if self.is_on_duty and site.now >= self._next_poll:
+                self.on_duty()
+                self._next_poll = site.now + POLL
+            if site.now >= end:
+                return
+            times = (end, *(at for at, _ in self._endings), *([self._next_poll] if self.is_on_duty else ()))
+            time.sleep(max(0.01, min(times) - site.now))
+
+    def set_clock(self, seconds):
+        clock = time.time
+        self._site.note(f"The clock jumps by {seconds} s.")
+        self._site.patch.setattr(time, "time", lambda: clock() + seconds)
 
     def end_passing_faults(self):
         self.wait(max([0, *(at - self._site.now for at, _ in self._endings)]) + 1)
@@ -103,7 +137,7 @@ class Story:
     def begin_operation(self, node):
         """Begin an operation, and wait for one of its steps. Return the node that it then works on."""
         site, chance = self._site, self._chance
-        if site.terminal.engine is None or self.closing or site.operations():
+        if site.terminal.engine is None or self.closing or self._colleagues_work or site.operations():
             return node
         lines = [("update @all", ""), (f"update {node}", ""), (f"reboot {node}", ""), ("reboot @all", "")]
         lines += [(f"rollback {node} --reboot", ""), (f"drain {node}", f"undrain {node}")]
@@ -138,17 +172,25 @@ class Story:
         if number and closing:
             self.closing.append((node, closing))
             self._judge.away.add(node)
+            self._judge.acts.ask(node, {"drain": Asked.DRAINED, "boot": Asked.AT_WORK}.get(line.split()[0], Asked.OFF))
         if line.startswith(("boot", "power")):
             self.ordered_at_bmcs.add(node)
         return number
 
     def cancel(self):
         self._judge.hit.update(self._judge.away)  # a cancelled operation excuses nothing that it has begun
+        self._forget_unfinished()
         self._site.type(f"ops cancel {self._site.operations()[0].number}")
+
+    def _forget_unfinished(self):
+        for record in self._site.operations():
+            for row in record.nodes:
+                self._judge.acts.asked.pop(row.node, None)
 
     def hold(self):
         self._judge.has_held = True
-        self._site.type(f"ops hold {self._site.operations()[0].number}")
+        with self._site.as_colleague():
+            self._site.type(f"ops hold {self._site.operations()[0].number}")
 
     def kill_engine(self):
         site = self._site
@@ -162,19 +204,103 @@ class Story:
         self._site.note("An engine starts.")
         self._site.quick.engine()
 
+    # People
+
+    def colleague_acts(self, node, *, has_faults):
+        """What is done at the machine raises a true alert, so it happens only on days with faults."""
+        site = self._site
+        is_free = site.terminal.engine is not None and not site.operations() and node not in self._judge.acts.asked
+        if not is_free or not works(site, node) or node in self._judge.hit:
+            return
+        acts = [self.is_locked, self.gets_a_staged_update, self.tries_a_system]
+        if has_faults and node not in site.shape.without_bmc:
+            acts += [self.is_shut_down, self.boots_an_installer, self.enters_its_setup]
+        act = self._chance.choice(acts)
+        site.note(f"A colleague: {node} {act.__name__.replace('_', ' ')}.")
+        with site.as_colleague():
+            act(node)
+
+    def _colleague_begins(self, node, what, closing=""):
+        self._judge.acts.ask(node, what)
+        self._colleagues_work[node] = closing
+
+    def is_locked(self, node):
+        self._site.type(f"lock {node} --reason 'new memory'")
+        self._colleague_begins(node, Asked.LOCKED, f"unlock {node}")
+
+    def gets_a_staged_update(self, node):
+        self._releases += 1
+        release(self._site.quick, self._releases)
+        if self._site.type(f"update {node} -y --next-boot --any-time").code == 0:
+            self._colleague_begins(node, Asked.SYSTEM)
+            self._site.json(f"health {node} --systems")
+
+    def tries_a_system(self, node):
+        self._site.type(f"ssh {node},{node} -y -- nixos-rebuild test --rollback")
+        self._colleague_begins(node, Asked.SYSTEM)
+        self._site.json(f"health {node} --systems")
+
+    def is_shut_down(self, node):
+        self._judge.hit.add(node)
+        self._site.outside(self._site.machines[node].leave, "poweroff")
+        self._colleague_begins(node, Asked.OFF)
+        time.sleep(10)
+
+    def boots_an_installer(self, node):
+        self._boots_by_bmc(node, Device.PXE)
+
+    def enters_its_setup(self, node):
+        self._boots_by_bmc(node, Device.BIOS)
+
+    def _boots_by_bmc(self, node, device):
+        machine = self._site.machines[node]
+        self._site.outside(machine.set_flags, BootFlags.of(device, persistent=False, efi=machine.identity.uefi))
+        self.mishap(self.resets, node)
+        self._colleague_begins(node, Asked.AT_WORK)
+        time.sleep(40 + machine.faults.number("slow-post"))
+
+    def ask_about(self, node):
+        """Whoever works on the node has finished when the owner asks."""
+        self._judge.acts.asked.pop(node, None)
+        if closing := self._colleagues_work.pop(node, ""):
+            with self._site.as_colleague():
+                self._site.type(closing)
+
+    def end_one_intention(self):
+        """End a colleague's work, or the owner's own drain, shutdown or rescue. Return whether there was one."""
+        if self._colleagues_work:
+            self.ask_about(next(iter(self._colleagues_work)))
+            return True
+        if not self.closing:
+            return False
+        node, line = self.closing.pop()
+        self._judge.acts.asked.pop(node, None)
+        if self._site.type(f"{line} -y").code == 0:
+            self._judge.away.discard(node)
+        return True
+
     # Mishaps
 
     def _mishaps(self):
+        shape = self._site.shape
         return (
             self.loses_power, self.is_unplugged, self.rack_loses_power, self.loses_its_bmc, self.loses_its_network,
             self.resets, self.freezes, self.no_longer_boots, self.breaks_some_updates_ago, self.panics_for_a_while,
             self.gets_a_bad_update, self.loses_a_part, self.loses_a_part, self.loses_a_part, self.has_any_fault,
-            self.has_any_fault, *(self.loses_a_service, self.two_voters_fail) * self._site.shape.has_voters,
+            self.has_any_fault, self.switch_fails, self.switch_fails, self.bmc_network_fails, self.own_link_fails,
+            self.keeps_losing_power, self.checks_its_file_system, self.two_nodes_fail, self.loses_its_sshd,
+            *(self.loses_a_service, self.loses_a_disk_and_its_service, self.two_nodes_fail) * 2 * shape.has_voters,
+            *(self.stops_working_for_its_cluster,) * 4 * bool(shape.cluster),
         )  # fmt: skip
 
     def mishap(self, happen, node):
         self._site.note(f"{node}: {happen.__name__.replace('_', ' ')}.")
         self._judge.hit.add(node)
+        if happen not in (self.has_a_harmless_fault, self.loses_a_service) and self._judge.acts.asked.get(node) in (
+            Asked.AT_WORK,
+            Asked.OFF,
+        ):  # a reset or a power cut leaves no trace of what the person had asked for
+            del self._judge.acts.asked[node]
         happen(node)
 
     def fault(self, node, fault):
@@ -195,21 +321,54 @@ class Story:
     def is_unplugged(self, node):
         self._for_a_while(node, "machine-down")
 
+    def _on_all(self, nodes, *faults, seconds):
+        self._judge.hit.update(nodes)
+        for node in nodes:
+            self._for_a_while(node, *faults, seconds=seconds)
+
     def rack_loses_power(self, _):
-        seconds = self._chance.choice((45, 200, 400))
-        self._judge.hit.update(self._nodes)
-        for node in self._nodes:
-            self._for_a_while(node, "machine-down", seconds=seconds)
+        for node, what in tuple(self._judge.acts.asked.items()):
+            if what is Asked.AT_WORK:
+                del self._judge.acts.asked[node]
+        self._on_all(self._nodes, "machine-down", seconds=self._chance.choice((45, 200, 400)))
+
+    def switch_fails(self, _, seconds=None):
+        behind_it = self._chance.sample(self._nodes, self._chance.randint(2, len(self._nodes)))
+        self._on_all(behind_it, "network-down", seconds=seconds or self._chance.choice(OUTAGES))
+
+    def bmc_network_fails(self, _):
+        self._on_all(self._nodes, "bmc-dead", seconds=self._chance.choice(OUTAGES))
+
+    def own_link_fails(self, _):
+        self._on_all(self._nodes, "network-down", "bmc-dead", seconds=self._chance.choice(OUTAGES))
+
+    def keeps_losing_power(self, node):
+        for count in range(5):
+            self._endings.append((self._site.now + 400 * count, lambda: self.mishap(self.loses_power, node)))
+
+    def checks_its_file_system(self, node):
+        self.fault(node, "long-fsck=2400")
+        self.resets(node)
+
+    def has_a_harmless_fault(self, node):
+        self.fault(node, self._chance.choice(("unit-failed", "mirror-degraded")))
+
+    def stops_working_for_its_cluster(self, node):
+        self._site.cluster.sick.add(node)
+
+    def loses_its_sshd(self, node):
+        self._for_a_while(node, "ssh-refused", seconds=self._chance.choice(OUTAGES[:-1]))
 
     def loses_its_bmc(self, node):
         self._for_a_while(node, "bmc-dead")
 
     def loses_its_network(self, node):
-        self._for_a_while(node, "ssh-refused", "service-silent")
+        self._for_a_while(node, "network-down", seconds=self._chance.choice(OUTAGES[:-1]))
 
     def resets(self, node):
         machine = self._site.machines[node]
         if machine.powered:
+            self._judge.causes.note(node, "reset")
             self._site.outside(lambda: machine._run(machine._reset()))
 
     def freezes(self, node):
@@ -256,7 +415,7 @@ class Story:
     def has_any_fault(self, node):
         faults = self._site.machines[node].faults
         traits = {trait.partition("=")[0] for trait in TRAITS}
-        others = CATALOGUE.keys() - CHANGES_THE_MACHINE - traits - WRONG_MOUNTS - set(faults.names())
+        others = CATALOGUE.keys() - CHANGES_THE_MACHINE - traits - WRONG_MOUNTS - {"long-fsck"} - set(faults.names())
         with contextlib.suppress(FaultError):  # some are only for UEFI
             self._for_a_while(node, self._chance.choice(sorted(others)))
         if self._chance.random() < 0.3:
@@ -264,8 +423,14 @@ class Story:
 
     def loses_a_service(self, node):
         if self._site.runs(node):
-            self._site.outside(self._site.system(node).units.fail, self._chance.choice(SERVICES))
+            service = self._chance.choice(self._site.shape.services_of(node))
+            self._site.outside(self._site.system(node).units.fail, service)
 
-    def two_voters_fail(self, _):
-        for node in self._chance.sample(self._nodes, 2):
+    def loses_a_disk_and_its_service(self, node):
+        self.fault(node, "data-disk-gone")
+        self.wait(30)
+        self.loses_a_service(node)
+
+    def two_nodes_fail(self, _):
+        for node in self._chance.sample(self._nodes[:3], 2):
             self.mishap(self._chance.choice((self.loses_power, self.freezes, self.no_longer_boots)), node)

@@ -5,12 +5,17 @@ from __future__ import annotations
 from enum import Enum
 
 from plasmatui.model.bmc import Device
-from tests.support.days.site import SERVICES
+from plasmatui.sim.machine.machine import Phase
+
+TRAITS = ("network-first", "slow-post=200", "hostile-console")
+"""Faults of the simulator that healthy machines have."""
 
 
 class Harm(Enum):
     OUTAGE = "does not run its system"
+    CUT_OFF = "cannot be reached"
     SERVICE = "has a service that does not run"
+    WORKLOAD = "does no work for its cluster"
     MIRROR = "has lost a disk of its mirror"
     POWER_SUPPLY = "has lost a power supply"
     BMC = "has a BMC that does not answer"
@@ -22,6 +27,7 @@ class Harm(Enum):
 
 
 FAULTS = {
+    Harm.CUT_OFF: "network-down",
     Harm.MIRROR: "mirror-degraded",
     Harm.POWER_SUPPLY: "supply-failed",
     Harm.BMC: "bmc-dead",
@@ -39,9 +45,47 @@ def harms_of(site, node):
     harms = {harm for harm, fault in FAULTS.items() if fault in machine.faults}
     if not site.runs(node) or machine.host.isolated:
         harms.add(Harm.OUTAGE)
-    elif site.shape.has_voters and not all(map(machine.system.units.is_active, SERVICES)):
+    elif not all(map(machine.system.units.is_active, site.shape.services_of(node))):
         harms.add(Harm.SERVICE)
+    if site.cluster is not None and node in site.cluster.sick:
+        harms.add(Harm.WORKLOAD)
     return harms
+
+
+def faults_of(site, node):
+    """Return the names of the machine's faults, without its traits."""
+    return set(site.machines[node].faults.names()) - {trait.partition("=")[0] for trait in TRAITS}
+
+
+def works(site, node):
+    """Whether its system and its services do their work. It may be out of our reach, or need a part."""
+    is_broken = not harms_of(site, node).isdisjoint((Harm.OUTAGE, Harm.SERVICE))
+    has_services = bool(site.shape.services_of(node))
+    is_ill = has_services and any(fault.startswith(("service-", "raft-")) for fault in faults_of(site, node))
+    return not is_broken and not is_ill
+
+
+def why_busy(site, node):
+    """Return what a restart of the machine would interrupt, or None."""
+    machine = site.machines[node]
+    if machine.phase is Phase.SETUP:
+        return "in its firmware's set-up"
+    if machine.phase is not Phase.BOOTING:
+        return None
+    if machine._uptime() < machine.faults.number("slow-post"):
+        return "in its self-test"
+    checks_disk = "long-fsck" in machine.faults and machine.host is not None and machine.host.system is not None
+    return "in a file system check" if checks_disk else None
+
+
+def spare_voters(site):
+    """Return how many more voters may fail. It is negative if the majority is lost."""
+    group = site.rack.cluster.groups["chainfire"]
+    return sum(map(group.healthy, group.voters)) - group.majority
+
+
+def votes(site, node):
+    return site.shape.has_voters and site.rack.cluster.groups["chainfire"].healthy(node)
 
 
 def why_next_boot_fails(site, node):

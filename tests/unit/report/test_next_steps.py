@@ -5,22 +5,39 @@ from msgspec.structs import replace
 
 from plasmatui.base.pages import help_command
 from plasmatui.cli.main import run
+from plasmatui.model import repairs
+from plasmatui.model.diagnosis import Cause
+from plasmatui.model.expected import Expected
 from plasmatui.model.facts import NodeFacts, SystemFacts, SystemKind
 from plasmatui.model.failed import FailedOperation
 from plasmatui.model.findingkind import Recipe
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.health import GroupState, MemberState
+from plasmatui.model.life_signs import LastScreen, LifeSigns
 from plasmatui.model.next_step import ByHand, Run, Wait
-from plasmatui.model.node import Attempt, BmcState, Finding, NodeLock, NodeState, PowerState, StageState
-from plasmatui.model.operation import NodeRecord, OperationRecord, Pace, ProvisionOrder
+from plasmatui.model.node import (
+    Attempt,
+    BmcState,
+    Finding,
+    Node,
+    NodeLock,
+    NodeState,
+    PlanCheck,
+    PowerState,
+    StageState,
+)
+from plasmatui.model.operation import NodeRecord, OperationRecord, Pace, ProvisionOrder, UpdateOrder
+from plasmatui.model.parts import Part, PartKind
 from plasmatui.model.step import Phase, PhaseRecord, PhaseState
-from plasmatui.model.words import BmcStatus, OperationState, Power, Stage
+from plasmatui.model.words import BmcStatus, Lifecycle, OperationState, Power, Stage
 from plasmatui.report import next_steps
 from plasmatui.report.advice import step_json, step_text
 from plasmatui.report.next_steps import Situation
 
 NOW = 10_000.0
 STOPPED = StageState(Stage.FIRST_BOOT, 100.0, outcome="stopped")
+SILENT = LifeSigns(is_silent=True)
+GUARDED = (PlanCheck("recover", "etcd would be left with 1 of 3 voters.", ("--override-quorum", "lab"), True),)
 
 
 def node(name, *ids, power=Power.ON, **fields):
@@ -46,16 +63,108 @@ def test_nodes_that_need_the_same_share_one_step():
     dead = [node(name, "node-down", bmc=BmcState(finding="bmc-unreachable")) for name in ("n4", "n5")]
     power_on, by_hand = site(*off, *dead).steps()
     assert step_json(power_on)["command"] == "plasmatui power on 'n[1-3]'"
-    assert step_text(by_hand).startswith("Neither n[4-5] nor its BMC")
+    assert step_text(by_hand).startswith("Neither n[4-5] nor a BMC")
 
 
-def test_step_that_has_not_helped_is_followed_by_another_and_at_last_by_a_person():
-    state, lines = node("n1", "node-down"), []
-    while isinstance(step := site(state).next_step("n1"), Run):
-        lines.append(step.line)
-        state = replace(state, attempts=(*state.attempts, Attempt(step.name, 200.0, succeeded=False)))
-    assert lines == ["recover n1", "power cycle n1"]
-    assert "console" in step.what
+def test_repair_that_has_not_helped_is_followed_by_a_person_and_never_by_a_power_cycle():
+    assert site(node("n1", "node-down")).next_step("n1").line == "recover n1"
+    declined = Attempt("recover", 200.0, False, Cause.SILENT, "it runs", operation=7)
+    step = site(node("n1", "node-down", attempts=(declined,))).next_step("n1")
+    assert (step.recipe, step.then.line) == (repairs.DOWN, "recover n1")
+    assert "`plasmatui ops show 7` says why" in step.what
+
+
+def test_attempt_counts_only_against_its_own_cause():
+    against_service = Attempt("recover", 200.0, False, Cause.SERVICE)
+    state = node("n1", "emergency-shell", stage=STOPPED, attempts=(against_service,))
+    assert site(state).next_step("n1").line == "recover n1"
+
+
+def test_attempt_that_lacked_its_means_leads_to_them_and_not_to_the_disks():
+    attempt = Attempt("recover", 200.0, False, Cause.BOOT, "no kernel", 7, could_run=False)
+    step = site(node("n1", "emergency-shell", stage=STOPPED, attempts=(attempt,))).next_step("n1")
+    assert (step.recipe, step.then.line) == (repairs.FAILED_OPERATION, "recover n1")
+
+
+@pytest.mark.parametrize(("repaired", "kind"), [(2, Run), (3, ByHand)])
+def test_third_return_of_a_fault_goes_to_a_person(repaired, kind):
+    attempts = tuple(Attempt("power on", at, True, Cause.POWER, over=at) for at in range(1, repaired + 1))
+    assert isinstance(site(node("n1", "power-lost", power=Power.OFF, attempts=attempts)).next_step("n1"), kind)
+
+
+def test_time_from_before_the_clock_was_set_back_delays_no_step():
+    booted = StageState(Stage.FIRST_BOOT, NOW + 7200, outcome="healthy")
+    state = replace(node("n1", "node-down", stage=booted), power=PowerState(Power.ON, since=NOW + 7200))
+    assert site(state).next_step("n1").line == "recover n1"
+
+
+def test_nodes_that_fell_silent_together_have_one_step_that_names_what_they_share():
+    states = {name: node(name, "node-down", signs=LifeSigns(outage=1)) for name in ("n1", "n2")} | {"n3": node("n3")}
+    entries = {name: Node(name, rack="r1", production_ip=f"10.0.1.{name[1]}") for name in states}
+    (step,) = Situation(states, (), {}, (), NOW, entries).steps()
+    assert (step.nodes, step.recipe, step.then) == (("n1", "n2"), repairs.TOGETHER, None)
+    assert "They share the rack r1 and the address range 10.0.1.0/24. Their BMCs answer. Check" in step.what
+    del states["n3"]
+    assert "this host's own link" in Situation(states, (), {}, (), NOW, entries).steps()[0].what
+
+
+def test_lost_disk_comes_before_the_service_and_the_unit_above_it():
+    state = node("n1", "service-silent", "storage-missing", "unit-failed")
+    findings = [replace(each, subjects=(Part(f"of {each.id}", PartKind.SERVICE),)) for each in state.findings]
+    situation = site(replace(state, findings=tuple(findings)))
+    for finding in ("", "service-silent", "unit-failed"):
+        step = situation.next_step("n1", finding)
+        assert (step.recipe.page, step.parts, step.then) == ("disks", ("of storage-missing",), None)
+
+
+def test_service_that_has_just_failed_waits_until_its_storage_was_read():
+    assert isinstance(site(node("n1", "service-silent", signs=LifeSigns(awaits_reading=True))).next_step("n1"), Wait)
+
+
+@pytest.mark.parametrize(
+    ("state", "then"),
+    [
+        (node("n1", "power-lost", power=Power.OFF, signs=LifeSigns(last_screen=LastScreen.SHUTDOWN)), "power on n1"),
+        (node("n1", "generation-drift"), "rollback n1"),
+        (node("n1", "storage-not-mounted", "service-silent"), "recover n1"),
+        (node("n1", "generation-drift", "service-silent"), "recover n1"),
+        (node("n1", "in-installer", stage=StageState(Stage.INSTALLER_UP, 1.0, outcome="installer-up")), "recover n1"),
+        (node("n1", lifecycle=Lifecycle.MAINTENANCE, flags=("cordoned",)), "undrain n1"),
+    ],
+)
+def test_what_a_person_may_have_meant_is_left_to_a_person(state, then):
+    step = site(state).next_step("n1")
+    assert (type(step), step.then.line) == (ByHand, then)
+
+
+def test_held_operation_is_released_by_a_person():
+    rows = (NodeRecord("n1", OperationState.WAITING),)
+    record = OperationRecord(7, UpdateOrder(), "ada", "", 100.0, OperationState.HELD, rows, Pace(), held="held by ada")
+    step = Situation({"n1": node("n1", operation=7)}, (), {7: record}, (), NOW).next_step("n1")
+    assert (type(step), step.then.line) == (ByHand, "ops release 7")
+
+
+def test_node_that_was_switched_off_on_purpose_has_no_step():
+    off = [node(name, "quorum-lost", power=Power.OFF, expected=Expected.OFF) for name in ("n1", "n2", "n3")]
+    assert site(*off, failed=[failure("update")]).steps() == []
+    step = site(*off[:2], node("n3", "quorum-lost", "service-unhealthy")).next_step("n3")
+    assert (type(step), step.then.line) == (ByHand, "power on 'n[1-2]'")
+
+
+def test_retry_names_all_its_nodes_and_is_left_to_a_person_if_one_was_switched_off_or_locked():
+    failed = [failure("update", retried=("n1", "n2"))]
+    step = step_json(site(node("n1"), node("n2"), failed=failed).next_step("n1"))
+    assert (step["command"], step["nodes"]) == ("plasmatui ops retry 7", ["n1", "n2"])
+    for other in (node("n2", power=Power.OFF, expected=Expected.OFF), node("n2", lock=NodeLock("anna", 1, "", 0.0))):
+        assert isinstance(site(node("n1"), other, failed=failed).next_step("n1"), ByHand)
+
+
+def test_command_is_shown_only_once_the_planner_has_accepted_it():
+    unchecked = site(node("n1", "node-down", plan_checks=()))
+    assert (type(unchecked.next_step("n1")), unchecked.awaits_planner()) == (Wait, True)
+    assert [step.line for step in unchecked.commands()] == ["recover n1"]
+    checked = site(node("n1", "node-down", plan_checks=(PlanCheck("recover"),)))
+    assert (checked.next_step("n1").line, checked.awaits_planner()) == ("recover n1", False)
 
 
 def test_boot_that_runs_is_waited_for_until_its_time_is_up():
@@ -88,33 +197,34 @@ def test_lost_majority_is_brought_back_by_the_voter_that_is_only_off():
 def test_voter_that_still_votes_is_not_restarted_for_another_service_while_one_is_missing():
     missing = node("n1", "quorum-at-risk", "node-down", bmc=BmcState(finding="bmc-unreachable"))
     members = tuple(MemberState(str(number), node=f"n{number}", healthy=number > 1) for number in (1, 2, 3))
-    states = {"n1": missing, "n3": node("n3", "quorum-at-risk", "service-silent")}
+    states = {"n1": missing, "n3": node("n3", "quorum-at-risk", "service-silent", plan_checks=GUARDED)}
     situation = Situation(states, (GroupState("etcd", leader="n2", members=members),), {}, (), NOW)
     assert situation.next_step("n3").nodes == ("n1",)
 
 
 def test_node_whose_installer_was_not_seen_to_come_up_is_booted_from_its_disk():
     fetched = StageState(Stage.INSTALLER_UP, 100.0, begin=100.0)
-    assert site(node("n1", "login-lost", stage=fetched)).next_step("n1").line == "boot n1 --disk"
+    assert site(node("n1", "login-lost", stage=fetched)).next_step("n1").then.line == "boot n1 --disk"
 
 
-def test_rescue_whose_boot_from_disk_has_failed_leads_to_the_disk():
+def test_only_a_persons_rescue_is_called_one():
     in_installer = StageState(Stage.INSTALLER_UP, 100.0, outcome="installer-up")
-    state = node("n1", stage=in_installer, attempts=(Attempt("boot from disk", 200.0, succeeded=False),))
-    assert site(state).next_step("n1").recipe == next_steps.INSTALLER
+    assert site(node("n1", stage=in_installer, expected=Expected.RESCUE)).next_step("n1").recipe == repairs.RESCUE
+    assert site(node("n1", stage=in_installer, expected=Expected.DRAINED)).next_step("n1").recipe == repairs.INSTALLER
 
 
-def test_silent_voter_is_restarted_only_with_an_override_whose_risk_is_named():
-    hung = [node(name, "quorum-lost", "node-down") for name in ("n1", "n2")]
-    step = site(*hung, node("n3", "quorum-lost")).next_step("n3")
+@pytest.mark.parametrize("finding", ["node-down", "service-silent"])
+def test_voters_that_the_guard_protects_have_one_step_whose_override_is_a_persons(finding):
+    needed = [node(name, "quorum-lost", finding, plan_checks=GUARDED) for name in ("n1", "n2")]
+    (step,) = site(*needed, node("n3", "quorum-lost")).steps()
     assert step.then.line == "recover 'n[1-2]' --override-quorum lab"
-    assert "a restart stops the cluster" in step.what
+    assert "etcd would be left with 1 of 3 voters" in step.what
 
 
-def test_voter_whose_service_has_failed_needs_the_override_too_while_the_majority_is_lost():
-    step = site(node("n1", "quorum-lost", "service-silent"), node("n3", "quorum-lost")).next_step("n3")
-    assert step.then.line == "recover n1 --override-quorum lab"
-    assert "may then reboot" in step.what
+def test_voter_needs_no_override_if_another_one_is_only_off():
+    hung = node("n1", "quorum-lost", "node-down", plan_checks=GUARDED)
+    off = node("n2", "quorum-lost", "power-lost", power=Power.OFF)
+    assert [step.line for step in site(hung, off, node("n3", "quorum-lost")).steps()] == ["power on n2"]
 
 
 @pytest.mark.parametrize("kind", ["replace", "reprovision", "install"])
@@ -142,12 +252,11 @@ def test_step_after_a_failed_operation_follows_from_where_the_node_is():
     def step(state, *arguments, **fields):
         return site(state, failed=(failure("update", *arguments, **fields),)).step_after(7)
 
-    assert step(node("n1"), went_back=("n1",)).recipe == next_steps.FAILED_UPDATE
+    assert step(node("n1"), went_back=("n1",)).recipe == repairs.FAILED_UPDATE
     assert step(node("n1", "generation-drift"), went_back=("n1",)).line == "rollback n1"
     assert step(node("n1", "emergency-shell", stage=STOPPED)).line == "recover n1"
-    assert step(node("n1"), "ssh-lost").line == "recover n1"
-    is_back = NodeFacts(system=SystemFacts(300.0, SystemKind.NIXOS))
-    assert step(node("n1", facts=is_back), "ssh-lost").line == "ops retry 7"
+    assert step(node("n1", signs=SILENT), "ssh-lost").line == "recover n1"
+    assert step(node("n1"), "ssh-lost").line == "ops retry 7"
     assert isinstance(step(node("n1"), is_retry=True), ByHand)
 
 
@@ -173,13 +282,13 @@ def test_blank_node_need_not_wait_for_the_others_of_its_failed_provisioning(wipe
 def test_node_that_has_lost_its_storage_in_a_reboot_is_not_simply_undrained():
     cordoned = node("n1", flags=("cordoned",), facts=NodeFacts(system=SystemFacts(NOW, SystemKind.NIXOS)))
     step = site(cordoned, failed=[failure("reboot", "storage-missing")]).next_step("n1")
-    assert (step.recipe.page, step.then) == ("disks", Run("undrain", ("n1",)))
+    assert (step.recipe.page, step.then.line) == ("disks", "undrain n1")
     assert site(cordoned, failed=[failure("reboot")]).next_step("n1").name == "undrain"
 
 
 def test_node_that_an_operation_could_not_reach_is_brought_back_before_its_parts():
     lost = [failure("undrain", "ssh-lost")]
-    assert site(node("n1", "storage-missing"), failed=lost).next_step("n1").name == "recover"
+    assert site(node("n1", "storage-missing", signs=SILENT), failed=lost).next_step("n1").name == "recover"
     has_booted = node("n1", "storage-missing", stage=StageState(Stage.FIRST_BOOT, 300.0, outcome="healthy"))
     assert site(has_booted, failed=lost).next_step("n1").recipe.page == "disks"
     assert site(node("n1", "drain-ended"), failed=lost).next_step("n1").name == "ops retry"
@@ -192,11 +301,11 @@ def test_failed_reboot_is_not_retried_while_another_system_would_boot():
 
 def test_locked_node_needs_its_owner_first():
     step = site(node("n1", "power-lost", power=Power.OFF, lock=NodeLock("anna", 1, "", 0.0))).next_step("n1")
-    assert "anna has locked it" in step.what
+    assert "anna has locked n1" in step.what
     assert step.then.line == "power on n1"
 
 
-@pytest.mark.parametrize("recipe", [each for each in vars(next_steps).values() if isinstance(each, Recipe)], ids=str)
+@pytest.mark.parametrize("recipe", [each for each in vars(repairs).values() if isinstance(each, Recipe)], ids=str)
 def test_command_of_a_steps_recipe_prints_it(recipe, capsys):
     assert run(help_command(recipe.page, recipe.heading).split()[1:]) == 0
     assert recipe.heading in capsys.readouterr().out.splitlines()[0]

@@ -1,0 +1,45 @@
+"""Lets operations ask monitoring. See `operations.runner.ports.Monitoring`."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from typing import Final
+
+from plasmatui.engine.health.life_signs import LifeSignWatch
+from plasmatui.engine.state.store import Store
+
+NEIGHBOURS: Final = 4
+"""Nodes that are asked whether they are cut off too."""
+
+
+class MonitoringForOperations:
+    """`read` logs in to a node and publishes what it shows."""
+
+    def __init__(
+        self, store: Store, signs: Callable[[], LifeSignWatch], read: Callable[[str], Awaitable[None]]
+    ) -> None:
+        self._store = store
+        self._signs = signs
+        self._read = read
+
+    async def read_system(self, node: str) -> None:
+        await self._read(node)
+
+    def login_failed(self, node: str, *, refuses_connections: bool, is_denied: bool) -> None:
+        self._signs().login_failed(node, refuses_connections=refuses_connections, is_denied=is_denied)
+
+    def login_worked(self, node: str) -> None:
+        self._signs().login_worked(node)
+
+    def quiet_for(self, node: str) -> float:
+        return self._signs().quiet_for(node)
+
+    async def have_others_fallen_silent(self, node: str) -> bool:
+        signs, entries = self._signs(), self._store.nodes
+        if not signs.have_others_fallen_silent(node):
+            others = (name for name in signs.expected_to_answer() if name != node)
+            nearest_first = sorted(others, key=lambda name: entries[name].rack != entries[node].rack)
+            await asyncio.gather(*map(self._read, nearest_first[:NEIGHBOURS]))
+        signs.observe(node)
+        return signs.have_others_fallen_silent(node)

@@ -1,0 +1,283 @@
+"""Collect the signs of life of nodes that accept no login, and find those that fell silent together.
+
+All waits here use the monotonic clock, because they decide whether a machine may be restarted.
+"""
+
+from __future__ import annotations
+
+import itertools
+import math
+import time
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, field
+from typing import Final
+
+from plasmatui.engine.health.expected import disrupts_machine
+from plasmatui.engine.state.store import Store
+from plasmatui.journal.memory import Memory
+from plasmatui.model.boot import Signal, SignalKind
+from plasmatui.model.event import LifeSignsSeen
+from plasmatui.model.evidence import end_of_boot, failed_services
+from plasmatui.model.life_signs import LastScreen, LifeSigns
+from plasmatui.model.node import NodeState
+from plasmatui.model.operation import NodeRecord, OperationRecord
+from plasmatui.model.words import Power
+
+LAST_SCREEN: Final = "last-screen:"
+"""Journal key prefix, before a node's name. It is stored because a shutdown outlasts an engine."""
+
+CONSOLE_PAUSE: Final = 300.0
+"""Seconds without output after which a console no longer shows life. makedumpfile and e2fsck print their progress far
+more often, and an idle person is not waited for."""
+
+LAST_WORDS: Final = 30.0
+"""Seconds after a boot has stopped in which its console may still print about that."""
+
+TOGETHER: Final = 90.0
+"""Seconds by which the silences of one outage may seem to differ: a login waits for its turn and for its timeout."""
+
+CONVERGENCE: Final = 120.0
+"""Seconds after the first node of an outage is back for which the others still belong to it. Spanning tree blocks a
+port for up to 50 s (IEEE 802.1D), and then the node must be asked again."""
+
+OUTDATED: Final = 900.0
+"""Seconds after which a failed login must have been repeated. Monitoring tries even a drained node more often."""
+
+READING: Final = 45.0
+"""Seconds within which a node's system and services have been read again."""
+
+_OF_SSH: Final = ("ssh-refused", "ssh-lost", "ssh-timeout")
+_OF_A_BOOT: Final = (SignalKind.PXE_START, SignalKind.DISK_LOADER, SignalKind.KERNEL, SignalKind.LOGIN)
+
+
+@dataclass
+class _Silence:
+    """A time without a login. It has begun between `earliest` and `latest`. `confirmed`: when a login last failed.
+    Times are monotonic seconds."""
+
+    earliest: float
+    latest: float
+    confirmed: float = -math.inf
+    refuses_connections: bool = False
+    is_denied: bool = False
+    has_failed_operation: bool = False
+    outage: int = 0
+    had_fellows: float = -math.inf
+
+
+@dataclass
+class _Node:
+    """Monotonic seconds of what was last seen of a node, each beside the value whose change is awaited."""
+
+    silence: _Silence | None = None
+    login: float = -math.inf
+    login_stamp: float | None = None
+    came_back: float = -math.inf
+    moved: float = -math.inf
+    movement: object = None
+    stopped: float | None = None
+    service_failed: float = -math.inf
+    services: set[str] = field(default_factory=set)
+    was_off: bool = False
+
+
+class LifeSignWatch:
+    """Keeps `NodeState.signs`.
+
+    Args:
+        services_answer: whether a service shows that a machine runs.
+
+    Attributes:
+        last_output: returns the monotonic seconds of the last bytes of a node's console.
+        read_soon: asks monitoring to log in to a node.
+    """
+
+    def __init__(self, store: Store, memory: Memory, services_answer: Callable[[NodeState], bool]) -> None:
+        self._store = store
+        self._memory = memory
+        self._services_answer = services_answer
+        self._nodes: dict[str, _Node] = {}
+        self._outages = itertools.count(1)
+        self._grouped = -math.inf
+        self.last_output: Callable[[str], float] = lambda _: -math.inf
+        self.read_soon: Callable[[str], None] = lambda _: None
+        store.on_row.append(self._on_row)
+
+    def _node(self, name: str) -> _Node:
+        return self._nodes.get(name) or self._nodes.setdefault(name, _Node())
+
+    def on_signal(self, node: str, signal: Signal) -> None:
+        """Note a shutdown or the firmware's set-up on a console. What a BMC reports has no line."""
+        if node not in self._store.states:
+            return
+        if signal.kind is SignalKind.POWER_OFF and signal.evidence.line:
+            self._set_screen(node, LastScreen.SHUTDOWN)
+        elif signal.kind is SignalKind.CONSOLE_WAITS and signal.code == LastScreen.SETUP:
+            self._set_screen(node, LastScreen.SETUP)
+        elif signal.kind in _OF_A_BOOT:
+            self._set_screen(node, None)
+
+    def _set_screen(self, node: str, screen: LastScreen | None) -> None:
+        if screen is not self._screen(node):
+            self._memory.put(LAST_SCREEN + node, (screen or "").encode())
+            self.observe(node)
+
+    def _screen(self, node: str) -> LastScreen | None:
+        stored = self._memory.get(LAST_SCREEN + node)
+        return next((each for each in LastScreen if each.encode() == stored), None) if stored else None
+
+    def login_failed(self, name: str, *, refuses_connections: bool = False, is_denied: bool = False) -> None:
+        if name not in self._store.states:
+            return
+        self._notice_changes(self._store.states[name])
+        node = self._node(name)
+        node.silence = node.silence or _Silence(max(node.login, node.came_back), time.monotonic())
+        if node.silence.confirmed < node.moved:
+            self._grouped = -math.inf
+        node.silence.confirmed = time.monotonic()
+        node.silence.refuses_connections = refuses_connections
+        node.silence.is_denied = is_denied
+        self.observe(name)
+
+    def login_worked(self, name: str) -> None:
+        """Note a login that has read no facts. Others are noticed by those."""
+        if name in self._store.states and self._node(name).silence is not None:
+            self._end_silence(name, self._node(name))
+            self.observe(name)
+
+    def _on_row(self, _: OperationRecord, row: NodeRecord) -> None:
+        """A drained node gets no finding for its silence, so only a failed operation shows that it needs help."""
+        if disrupts_machine(row):  # a reset may begin a self-test that nothing else shows
+            self._node(row.node).moved = time.monotonic()
+        if row.state.ended and row.error in _OF_SSH and row.node in self._store.states:
+            self.login_failed(row.node)
+            silence = self._node(row.node).silence
+            assert silence is not None
+            silence.has_failed_operation = True
+            self.observe(row.node)
+            self.read_soon(row.node)
+
+    def quiet_for(self, name: str) -> float:
+        """Return for how many seconds a node has shown nothing: no login, no output, and no change of power or boot."""
+        self.observe(name)
+        node = self._node(name)
+        if node.silence is None:
+            return 0.0
+        return time.monotonic() - max(node.silence.latest, node.moved, self.last_output(name))
+
+    def expected_to_answer(self) -> list[str]:
+        """Return the nodes whose last login has worked, and that should still accept one."""
+        states = self._store.states.items()
+        return [name for name, state in states if _is_unexplained(state) and self._node(name).silence is None]
+
+    def have_others_fallen_silent(self, name: str) -> bool:
+        """Whether nodes that no operation changes have lost their logins since this one's last."""
+        node = self._node(name)
+        others = (each for each in self._unexplained_silences() if each is not node.silence)
+        return any(each.latest + TOGETHER >= node.login for each in others)
+
+    def observe(self, name: str) -> None:
+        """Publish the signs of a node. Nothing is asked."""
+        state = self._store.states.get(name)
+        if state is None:
+            return
+        self._notice_changes(state)
+        signs = self._signs(state, self._node(name))
+        if signs != self._store.states[name].signs:
+            self._store.tell(name, "health", LifeSignsSeen(signs))
+
+    def _notice_changes(self, state: NodeState) -> None:
+        node, now = self._node(state.name), time.monotonic()
+        stamp = state.facts.system.at if state.facts.system is not None else 0.0
+        if stamp != node.login_stamp:
+            is_recalled = node.login_stamp is None
+            node.login_stamp = stamp
+            if not is_recalled:
+                node.login = now
+                self._end_silence(state.name, node)
+        outcome = state.stage.outcome if state.stage is not None else ""
+        movement = (state.power.since, state.stage.since if state.stage is not None else 0.0, outcome)
+        if movement != node.movement:
+            node.movement, node.moved = movement, now
+            node.stopped = now if outcome == "stopped" else None
+        if state.power.value is not Power.UNKNOWN:
+            was_off, node.was_off = node.was_off, state.power.value is Power.OFF
+            if was_off and not node.was_off:
+                self._set_screen(state.name, None)
+        if state.findings or node.services:
+            before, node.services = node.services, failed_services(state)
+            if node.services - before:  # its cause may be a lost disk, which only a login shows
+                node.service_failed = now
+                self.read_soon(state.name)
+
+    def _end_silence(self, name: str, node: _Node) -> None:
+        if node.silence is not None:
+            node.silence, node.came_back = None, time.monotonic()
+            self._grouped = -math.inf
+        self._set_screen(name, None)
+
+    def _signs(self, state: NodeState, node: _Node) -> LifeSigns:
+        now, silence = time.monotonic(), node.silence
+        printed = self.last_output(state.name)
+        screen = self._screen(state.name)
+        if silence is None:
+            is_unread = node.login < node.service_failed and now - node.service_failed < READING
+            is_back = bool(node.services) and now - node.came_back < READING
+            has_gone_on = node.stopped is not None and node.stopped + LAST_WORDS < printed > now - CONSOLE_PAUSE
+            return LifeSigns(console_moves=has_gone_on, last_screen=screen, awaits_reading=is_unread or is_back)
+        failed = silence.latest if node.stopped is None else node.stopped + LAST_WORDS
+        self._group()
+        return LifeSigns(
+            is_silent=silence.has_failed_operation or bool(node.services),
+            answers=silence.is_denied or self._services_answer(state),
+            refuses_connections=silence.refuses_connections,
+            console_moves=printed > max(failed, now - CONSOLE_PAUSE),
+            last_screen=screen,
+            outage=silence.outage if _is_unexplained(state) else 0,
+        )
+
+    def _group(self) -> None:
+        """Give the nodes whose silences may have begun together one number. Do it at most once a second."""
+        now = time.monotonic()
+        if now - self._grouped < 1.0:
+            return
+        self._grouped = now
+        for group in _overlapping(sorted(self._unexplained_silences(), key=lambda each: each.earliest)):
+            if len(group) > 1:
+                number = min(filter(None, (each.outage for each in group)), default=0) or next(self._outages)
+                for silence in group:
+                    silence.outage, silence.had_fellows = number, now
+            elif now - group[0].had_fellows >= CONVERGENCE:
+                group[0].outage = 0
+
+    def _unexplained_silences(self) -> Iterator[_Silence]:
+        """A login that has failed before the last boot, or long ago, says nothing about the present."""
+        oldest = time.monotonic() - OUTDATED
+        for name, node in self._nodes.items():
+            state, silence = self._store.states.get(name), node.silence
+            if silence is None or silence.is_denied or silence.confirmed < max(node.moved, oldest):
+                continue
+            if state is not None and _is_unexplained(state):
+                yield silence
+
+
+def _is_unexplained(state: NodeState) -> bool:
+    """Whether nothing of a node's own explains why it accepts no login."""
+    has_stopped = state.stage is not None and state.stage.outcome == "stopped"
+    is_on = state.power.value is not Power.OFF and not state.runs_installer
+    is_left_alone = not state.expected.is_changing and not end_of_boot(state, time.time())
+    return state.holds_system and is_on and is_left_alone and not has_stopped
+
+
+def _overlapping(silences: list[_Silence]) -> Iterator[list[_Silence]]:
+    """Yield the groups of silences that may have begun together. They must be sorted by `earliest`."""
+    group: list[_Silence] = []
+    latest = -math.inf
+    for silence in silences:
+        if group and silence.earliest > latest + TOGETHER:
+            yield group
+            group = []
+        group.append(silence)
+        latest = max(latest, silence.latest)
+    if group:
+        yield group

@@ -1,0 +1,150 @@
+"""Asks the planner about each command that would be a next step, and publishes its answers."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import time
+from collections.abc import Awaitable, Callable, Collection, Mapping
+from dataclasses import dataclass
+from typing import Final
+
+from plasmatui.engine.state.store import Store
+from plasmatui.journal.journal import Journal
+from plasmatui.model.consequences import GuardName, GuardRefusal
+from plasmatui.model.event import PlansChecked
+from plasmatui.model.evidence import is_cordoned
+from plasmatui.model.next_step import Run
+from plasmatui.model.node import PlanCheck
+from plasmatui.model.operation import Order
+from plasmatui.model.retries import order_again
+from plasmatui.model.wire import Problem
+from plasmatui.model.words import without_node
+from plasmatui.report.next_steps import Situation
+
+VALID: Final = 20.0
+"""Seconds after which the guards are asked again, although nothing was seen to change."""
+
+TICK: Final = 5.0
+"""Seconds between two rounds while nothing changes. A step may also become due by the clock."""
+
+PAUSE: Final = 0.2
+PAUSE_PER_NODE: Final = 0.001
+"""Seconds between two rounds while things change. A round takes about 50 µs for each node that is in trouble."""
+
+Objections = Callable[[Order, Collection[str]], Awaitable[Mapping[str, Problem | GuardRefusal]]]
+
+
+@dataclass
+class _Asked:
+    """The last question about a command. `basis`: what its answer rests on. `at`: monotonic seconds."""
+
+    basis: object
+    at: float
+    task: asyncio.Task[None]
+
+
+def situation_of(store: Store, cluster: str) -> Situation:
+    operations = store.operations
+    running = {number: operations[number] for number in operations if not operations.header(number).state.ended}
+    return Situation(store.states, store.groups, running, store.failed, time.time(), store.nodes, cluster)
+
+
+class PlanChecks:
+    """Keeps `NodeState.plan_checks`.
+
+    Args:
+        objections: see `Runner.objections`. cluster: returns its name. heard: whether anybody reads the steps.
+    """
+
+    def __init__(
+        self,
+        store: Store,
+        journal: Journal,
+        objections: Objections,
+        cluster: Callable[[], str],
+        heard: Callable[[], bool],
+    ) -> None:
+        self._store = store
+        self._journal = journal
+        self._objections = objections
+        self._cluster = cluster
+        self._heard = heard
+        self._asked: dict[str, _Asked] = {}
+        self._changed = asyncio.Event()
+        store.on_change = self._changed.set
+
+    async def run(self) -> None:
+        """Check until cancelled. A cluster that is slow to answer delays no other command."""
+        async with asyncio.TaskGroup() as tasks:
+            while True:
+                self._changed.clear()
+                self._round(tasks)
+                await asyncio.sleep(PAUSE + PAUSE_PER_NODE * len(self._store.states))
+                with contextlib.suppress(TimeoutError):
+                    async with asyncio.timeout(TICK):
+                        await self._changed.wait()
+
+    def _round(self, tasks: asyncio.TaskGroup) -> None:
+        commands = {step.without_nodes: step for step in self._commands()}
+        for command in self._asked.keys() - commands.keys():
+            self._asked.pop(command).task.cancel()
+        nodes = {command: frozenset(step.nodes) for command, step in commands.items()}
+        for node, state in self._store.states.items():
+            if state.plan_checks != ():
+                kept = tuple(each for each in state.plan_checks or () if node in nodes.get(each.command, ()))
+                self._store.tell(node, "planner", PlansChecked(kept))
+        for command, step in commands.items():
+            last, basis = self._asked.get(command), self._basis(step)
+            is_outdated = last is not None and (last.basis != basis or time.monotonic() - last.at > VALID)
+            if last is None or (is_outdated and last.task.done()):
+                task = tasks.create_task(self._check(step), name=f"check of {command}")
+                self._asked[command] = _Asked(basis, time.monotonic(), task)
+
+    def _commands(self) -> list[Run]:
+        store = self._store
+        states = store.states.values()
+        is_quiet = not store.failed and not any(each.findings or each.attempts or is_cordoned(each) for each in states)
+        return [] if is_quiet or not self._heard() else situation_of(store, self._cluster()).commands()
+
+    def _basis(self, step: Run) -> object:
+        states = (self._store.states[node] for node in step.nodes if node in self._store.states)
+        own = tuple((each.name, each.operation, each.power.value, each.bmc.finding) for each in states)
+        return own, tuple((group.name, group.since) for group in self._store.groups)
+
+    async def _check(self, step: Run) -> None:
+        nodes = [node for node in step.nodes if node in self._store.states]
+        try:
+            order = step.order or await self._order_of_retry(step.retry_of)
+            found = (
+                dict.fromkeys(nodes, Problem("refused", order))
+                if isinstance(order, str)
+                else await self._objections(order, nodes)
+            )
+        except Exception as error:  # noqa: BLE001 - the boundary of a supervised task
+            context = {"message": f"the check of `{step.line}`", "exception": error}
+            asyncio.get_running_loop().call_exception_handler(context)
+            found = dict.fromkeys(nodes, Problem("internal", "the engine has failed to plan it"))
+        for node in nodes:
+            if (state := self._store.states.get(node)) is not None:
+                others = (each for each in state.plan_checks or () if each.command != step.without_nodes)
+                checks = (*others, self._answer(step.without_nodes, node, found.get(node)))
+                self._store.tell(node, "planner", PlansChecked(tuple(sorted(checks, key=lambda each: each.command))))
+
+    async def _order_of_retry(self, number: int) -> Order | str:
+        operations = self._store.operations
+        if number in operations:
+            return order_again(operations.header(number))
+        records = await self._journal.summaries(1, number, 0)
+        return order_again(records[0]) if records else f"the journal no longer has operation {number}"
+
+    def _answer(self, command: str, node: str, objection: Problem | GuardRefusal | None) -> PlanCheck:
+        if objection is None:
+            return PlanCheck(command)
+        if isinstance(objection, Problem):
+            return PlanCheck(command, without_node(objection.message, node))
+        if objection.guard is GuardName.QUORUM:
+            override = ("--override-quorum", self._cluster())
+            return PlanCheck(command, objection.summary or objection.reason, override, protects_quorum=True)
+        override_each = tuple(word for service in objection.services for word in ("--override", service))
+        return PlanCheck(command, objection.reason, override_each)

@@ -1,0 +1,161 @@
+"""The cause of a node's trouble. `recover` and the next step both ask `diagnose`, and then read `repairs.py`."""
+
+from dataclasses import dataclass, field
+from enum import Enum, StrEnum, auto
+
+from plasmatui.model.expected import Expected
+from plasmatui.model.life_signs import LastScreen, LifeSigns
+
+
+class Cause(StrEnum):
+    """In the order in which they are tried: a cause comes before its effects. The journal stores the values."""
+
+    # A person has asked for this state, or may have.
+    RESCUE = auto()
+    SHUT_DOWN = auto()
+    FIRMWARE_SETUP = auto()
+    CONSOLE_IN_USE = auto()
+    INSTALLER = auto()
+    POSSIBLE_RESCUE = auto()
+    HOSTERS_RESCUE = auto()
+    # We cannot see the machine.
+    SHARED_OUTAGE = auto()
+    DOWN_AT_HOSTER = auto()
+    BOOT_WITHOUT_BMC = auto()
+    OUT_OF_REACH = auto()
+    # Power and boot.
+    POWER = auto()
+    CRASHES = auto()
+    PASSPHRASE = auto()
+    BOOTING = auto()
+    BUSY = auto()
+    BOOT = auto()
+    NEVER_SEEN = auto()
+    SILENT = auto()
+    BROKEN_DEFAULT = auto()
+    # Its system runs.
+    LOST_STORAGE = auto()
+    FULL_DISK = auto()
+    LOGIN = auto()
+    REMOVED_FROM_RAFT = auto()
+    OTHER_VOTERS = auto()
+    CORDON = auto()
+    SERVICE = auto()
+    WORKLOAD = auto()
+    UNIT = auto()
+
+    def precedes(self, other: "Cause") -> bool:
+        """Whether this cause would hide the other one."""
+        return _RANKS[self] < _RANKS[other]
+
+
+_RANKS = {cause: rank for rank, cause in enumerate(Cause)}
+
+
+class Boot(Enum):
+    DONE = auto()
+    RUNNING = auto()
+    OVERDUE = auto()
+    """It shows no error, and has taken longer than a boot may."""
+
+    STOPPED = auto()
+
+
+class Installer(Enum):
+    NONE = auto()
+    SEEN = auto()
+    LOADED = auto()
+    """Its last boot has fetched one, which was not seen to come up."""
+
+    OF_HOSTER = auto()
+    """A rented server shows another host key, as its hoster's rescue system does."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Evidence:
+    """What is known of a node. The defaults are those of one that is well.
+
+    Attributes:
+        has_bmc: it has a BMC, and that answers.
+        is_vouched_for: a raft group or a workload's cluster says that it works.
+        console_is_in_use: a person has the right to type on its console.
+        default_is_broken: it runs another generation than its default, which was seen not to boot.
+        lacks_voters: it runs, in a raft group that has no majority.
+        is_left_cordoned: an operation has left it out of service, and no person has drained it.
+    """
+
+    expected: Expected = Expected.SERVING
+    signs: LifeSigns = field(default_factory=LifeSigns)
+    holds_system: bool = True
+    is_rented: bool = False
+    has_bmc: bool = True
+    is_off: bool = False
+    boot: Boot = Boot.DONE
+    installer: Installer = Installer.NONE
+    console_is_in_use: bool = False
+    keeps_restarting: bool = False
+    waits_for_passphrase: bool = False
+    accepts_login: bool = True
+    is_vouched_for: bool = False
+    default_is_broken: bool = False
+    has_lost_storage: bool = False
+    has_full_disk: bool = False
+    was_removed_from_raft: bool = False
+    lacks_voters: bool = False
+    is_left_cordoned: bool = False
+    has_failed_service: bool = False
+    has_failed_workload: bool = False
+    has_failed_unit: bool = False
+
+    @property
+    def lives(self) -> bool:
+        """Whether its system is seen to run. What others say of it may be older than its boot."""
+        if self.is_off:
+            return False
+        if self.accepts_login or self.signs.answers:
+            return True
+        is_heard_of = self.is_vouched_for or self.signs.refuses_connections or self.signs.console_moves
+        return is_heard_of and self.boot is Boot.DONE
+
+
+def diagnose(seen: Evidence) -> Cause | None:
+    """Return the first cause that applies, or None for a node that is well, or off on purpose."""
+    if seen.expected is Expected.OFF and seen.is_off:
+        return None
+    is_on = not seen.is_off
+    is_down = not seen.lives
+    lacks_login = is_on and not seen.accepts_login
+    runs_installer = seen.installer is Installer.SEEN
+    is_booting = seen.boot is Boot.RUNNING
+    applies = {
+        Cause.RESCUE: runs_installer and seen.expected is Expected.RESCUE,
+        Cause.SHUT_DOWN: seen.is_off and seen.signs.last_screen is LastScreen.SHUTDOWN,
+        Cause.FIRMWARE_SETUP: lacks_login and seen.signs.last_screen is LastScreen.SETUP,
+        Cause.CONSOLE_IN_USE: lacks_login and seen.console_is_in_use,
+        Cause.INSTALLER: runs_installer and seen.expected is not Expected.DRAINED,
+        Cause.POSSIBLE_RESCUE: runs_installer or (lacks_login and seen.installer is Installer.LOADED),
+        Cause.HOSTERS_RESCUE: seen.installer is Installer.OF_HOSTER,
+        Cause.SHARED_OUTAGE: lacks_login and bool(seen.signs.outage),
+        Cause.DOWN_AT_HOSTER: seen.is_rented and not seen.has_bmc and not seen.accepts_login,
+        Cause.BOOT_WITHOUT_BMC: is_down and not seen.has_bmc and seen.boot is Boot.STOPPED,
+        Cause.OUT_OF_REACH: is_down and not seen.has_bmc and not is_booting,
+        Cause.POWER: seen.is_off,
+        Cause.CRASHES: seen.keeps_restarting and seen.boot is not Boot.STOPPED,
+        Cause.PASSPHRASE: seen.waits_for_passphrase,
+        Cause.BOOTING: is_booting and is_down,
+        Cause.BUSY: is_down and seen.signs.console_moves,
+        Cause.BOOT: is_down and seen.boot is Boot.STOPPED,
+        Cause.NEVER_SEEN: is_down and not seen.holds_system and not seen.has_failed_service,
+        Cause.SILENT: is_down,
+        Cause.BROKEN_DEFAULT: seen.default_is_broken and not seen.has_failed_service,
+        Cause.LOST_STORAGE: seen.has_lost_storage,
+        Cause.FULL_DISK: seen.has_full_disk,
+        Cause.LOGIN: lacks_login,
+        Cause.REMOVED_FROM_RAFT: seen.was_removed_from_raft,
+        Cause.OTHER_VOTERS: seen.lacks_voters,
+        Cause.CORDON: seen.is_left_cordoned,
+        Cause.SERVICE: seen.has_failed_service,
+        Cause.WORKLOAD: seen.has_failed_workload,
+        Cause.UNIT: seen.has_failed_unit,
+    }
+    return next((cause for cause in Cause if applies[cause]), None)

@@ -1,0 +1,33 @@
+"""What shows whether a machine without a login lives. `engine/health/life_signs.py` collects it."""
+
+from enum import StrEnum
+
+import msgspec
+
+
+class LastScreen(StrEnum):
+    """What a person has done, as far as the last output of the console shows it."""
+
+    SHUTDOWN = "shutdown"
+    SETUP = "setup"
+
+
+class LifeSigns(msgspec.Struct, frozen=True, omit_defaults=True):
+    """Silence alone proves nothing, so these signs are kept beside it.
+
+    Attributes:
+        is_silent: a login has failed after a service or an operation did. It may have no finding yet.
+        answers: no login works, but sshd or a service answers.
+        refuses_connections: the port of sshd is closed, which only a kernel that runs can say.
+        console_moves: its console has printed lately, and later than the login or the boot has failed.
+        outage: the same number for all nodes that fell silent together; 0 if it is not one of them.
+        awaits_reading: a service has just failed or a login works again, and not all has been read since.
+    """
+
+    is_silent: bool = False
+    answers: bool = False
+    refuses_connections: bool = False
+    console_moves: bool = False
+    last_screen: LastScreen | None = None
+    outage: int = 0
+    awaits_reading: bool = False

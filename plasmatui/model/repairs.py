@@ -1,0 +1,166 @@
+"""The repairs of each cause. `recover` runs them, and the next step shows the command or the work by hand."""
+
+from dataclasses import dataclass
+from enum import StrEnum
+from typing import Final
+
+from plasmatui.model.diagnosis import Cause
+from plasmatui.model.findingkind import Recipe
+from plasmatui.model.operation import BootOrder, Order, PowerOrder, RecoverOrder, UndrainOrder
+from plasmatui.model.words import PowerAction
+
+DOWN: Final = Recipe("repair", "Bring back a node that is down")
+TOGETHER: Final = Recipe("repair", "Bring back nodes that fell silent together")
+OLDER_GENERATION: Final = Recipe("repair", "Choose an older generation by hand")
+CONSOLE: Final = Recipe("repair", "Log in on the console")
+FAILED_UNIT: Final = Recipe("repair", "Fix a failed unit")
+RESCUE: Final = Recipe("repair", "Rescue a system")
+AT_HOSTER: Final = Recipe("rented", "When a server does not come back")
+INSTALLER: Final = Recipe("repair", "Bring back a node that is in the installer")
+REPLACE: Final = Recipe("tasks/nodes", "Replace a dead node")  # `help nodes` is the command's help
+FAILED_UPDATE: Final = Recipe("symptoms", "An update has failed")
+FAILED_OPERATION: Final = Recipe("symptoms", "An operation is refused or stuck")
+
+POWER_ON: Final = PowerOrder(PowerAction.ON)
+BOOT_DISK: Final = BootOrder(disk=True)
+RECOVER: Final = RecoverOrder()
+UNDRAIN: Final = UndrainOrder()
+
+
+class Repair(StrEnum):
+    """What `recover` can do, from the smallest action to the largest."""
+
+    POWER_ON = "power-on"
+    UNLOCK = "unlock"
+    RESTART = "restart-units"
+    REBOOT = "reboot"
+    """A node that accepts no login is waited for first, unless its console shows that it is dead."""
+
+    ROLLBACK = "rollback"
+    LAST_GOOD = "last-good"
+    """Its system does not boot, so another generation is selected from the installer."""
+
+
+@dataclass(frozen=True)
+class Treatment:
+    """What helps against one cause. In the texts, NODE stands for the node.
+
+    Attributes:
+        fact: the cause in one sentence.
+        by_hand: what a person does, at once or after the command has not helped.
+        recipe: its steps. None: the node's finding has the recipe, and the words too.
+        command: the operation that brings the node back.
+        is_clear: the command is the next step. Otherwise it follows the work by hand.
+        repairs: what `recover` tries, each once and in this order.
+    """
+
+    fact: str
+    by_hand: str = ""
+    recipe: Recipe | None = None
+    command: Order | None = None
+    is_clear: bool = False
+    repairs: tuple[Repair, ...] = ()
+
+
+_ASK: Final = "Ask whether somebody works on it."
+_IF_DEAD: Final = "Run `plasmatui power cycle NODE` only if its console shows that it hangs."
+
+TREATMENTS: Final = {
+    Cause.RESCUE: Treatment("NODE was booted for a rescue.", "Finish the rescue.", RESCUE, BOOT_DISK),
+    Cause.SHUT_DOWN: Treatment("NODE was shut down cleanly.", _ASK, DOWN, POWER_ON, repairs=(Repair.POWER_ON,)),
+    Cause.FIRMWARE_SETUP: Treatment("NODE shows its firmware's set-up.", _ASK, DOWN, BOOT_DISK),
+    Cause.CONSOLE_IN_USE: Treatment("Somebody types on the console of NODE.", "Let them finish.", CONSOLE, RECOVER),
+    Cause.INSTALLER: Treatment(
+        "NODE runs an installer instead of the system on its disk.",
+        f"{_ASK} If not, check that its disk is there.",
+        INSTALLER,
+        RECOVER,
+        repairs=(Repair.REBOOT,),  # from its disk, since a person may have repaired that
+    ),
+    Cause.POSSIBLE_RESCUE: Treatment("NODE has booted an installer.", _ASK, INSTALLER, BOOT_DISK),
+    Cause.HOSTERS_RESCUE: Treatment(
+        "NODE shows another host key, as its hoster's rescue system does.",
+        "Check in the hoster's panel that it is that system.",
+        AT_HOSTER,
+        RECOVER,
+        repairs=(Repair.LAST_GOOD,),
+    ),
+    Cause.SHARED_OUTAGE: Treatment(
+        "NODE fell silent together with other nodes.", f"Check the switch and the power feed. {_IF_DEAD}", TOGETHER
+    ),
+    Cause.DOWN_AT_HOSTER: Treatment(
+        "SSH does not let us in on NODE.",
+        "If it is down, reset it at its hoster. If that does not help, start its rescue system.",
+        AT_HOSTER,
+        RECOVER,
+    ),
+    Cause.BOOT_WITHOUT_BMC: Treatment(
+        "NODE does not boot, and no BMC can restart it.", "Restart it at the machine.", OLDER_GENERATION
+    ),
+    Cause.OUT_OF_REACH: Treatment(
+        "Neither NODE nor a BMC answers.", "Check its power cords and its switch, and look at the machine.", DOWN
+    ),
+    Cause.POWER: Treatment(
+        "NODE is off.", "Check its power supplies and its event log.", DOWN, POWER_ON, True, (Repair.POWER_ON,)
+    ),
+    Cause.CRASHES: Treatment("NODE restarts again and again."),
+    Cause.PASSPHRASE: Treatment(
+        "NODE waits for the passphrase of its disk.", "Enter it on its console.", DOWN, RECOVER, True, (Repair.UNLOCK,)
+    ),
+    Cause.BOOTING: Treatment("NODE is booting.", "Look at its console.", DOWN, repairs=(Repair.REBOOT,)),
+    Cause.BUSY: Treatment(
+        "The console of NODE still prints, as during a file system check.", f"Let it finish. {_IF_DEAD}", DOWN
+    ),
+    Cause.BOOT: Treatment(
+        "The boot of NODE has stopped.",
+        "Look at its console and its disks.",
+        RESCUE,
+        RECOVER,
+        True,
+        (Repair.REBOOT, Repair.LAST_GOOD),  # the cause may have passed, and then it keeps its newest system
+    ),
+    Cause.NEVER_SEEN: Treatment("Nothing of NODE has ever answered.", "Look at its console.", DOWN),
+    Cause.SILENT: Treatment(
+        "NODE does not answer.", "Look at its console and its network cable.", DOWN, RECOVER, True, (Repair.REBOOT,)
+    ),
+    Cause.BROKEN_DEFAULT: Treatment(
+        "The default generation of NODE does not boot.", "Roll it back.", RESCUE, RECOVER, True, (Repair.LAST_GOOD,)
+    ),
+    Cause.LOST_STORAGE: Treatment("NODE has lost a file system, array or pool.", "Start nothing until that is back."),
+    Cause.FULL_DISK: Treatment("A file system of NODE is full.", "Free some space.", repairs=(Repair.RESTART,)),
+    Cause.LOGIN: Treatment(
+        "NODE runs, but SSH does not let us in.", "Check its network, and log in on its console.", CONSOLE
+    ),
+    Cause.REMOVED_FROM_RAFT: Treatment(
+        "The raft group of NODE has removed it.",
+        "It can only join again without its data.",
+        REPLACE,
+        repairs=(Repair.RESTART,),
+    ),
+    Cause.OTHER_VOTERS: Treatment(
+        "NODE runs, and its raft group has no majority.",
+        "Bring the other voters back.",
+        DOWN,
+        repairs=(Repair.RESTART,),
+    ),
+    Cause.CORDON: Treatment(
+        "An operation has left NODE out of service.", "Remove the cause.", FAILED_OPERATION, UNDRAIN, True
+    ),
+    Cause.SERVICE: Treatment(
+        "A service of NODE does not work.",
+        "Read the journal of its units.",
+        FAILED_UNIT,
+        RECOVER,
+        True,
+        (Repair.RESTART, Repair.REBOOT, Repair.ROLLBACK),
+    ),
+    Cause.WORKLOAD: Treatment(
+        "NODE runs, but its cluster says that it does not work.",
+        "Ask the cluster why, and read the journal of its daemon.",
+        FAILED_UNIT,
+        repairs=(Repair.RESTART,),
+    ),
+    Cause.UNIT: Treatment(
+        "A unit of NODE has failed.", "Its services work, so it is not rebooted for that.", repairs=(Repair.RESTART,)
+    ),
+}

@@ -1,0 +1,99 @@
+"""The next step for what operations leave behind: a hold, a question, a failure."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Mapping
+from functools import lru_cache
+
+from plasmatui.model.expected import Expected
+from plasmatui.model.failed import FailedOperation
+from plasmatui.model.findingkind import Recipe
+from plasmatui.model.health import fails_again
+from plasmatui.model.judgement import is_up
+from plasmatui.model.next_step import ByHand, NextStep, Run, Wait
+from plasmatui.model.node import NodeState
+from plasmatui.model.operation import OperationRecord, Order, ProvisionOrder
+from plasmatui.model.order import command_line
+from plasmatui.model.repairs import FAILED_OPERATION
+from plasmatui.model.retries import can_start_anew
+from plasmatui.model.words import Power
+from plasmatui.report.operation import asks
+
+
+def run(order: Order, node: str, why: str = "") -> Run:
+    """Return the command that starts an operation on a node."""
+    name, options = _words_of(order)
+    return Run(name, (node,), options, why, order=order)
+
+
+@lru_cache(maxsize=64)
+def _words_of(order: Order) -> tuple[str, tuple[str, ...]]:
+    name, _, options = command_line(order, "NODE").partition(" NODE")
+    return name, tuple(shlex.split(options))
+
+
+def error_on(node: str, failure: FailedOperation) -> str:
+    return next((row.error for row in failure.nodes if row.node == node), "")
+
+
+def while_running(record: OperationRecord) -> NextStep:
+    """A hold is a person's decision, also if the engine has made it for them."""
+    number = str(record.number)
+    asking = next(filter(asks, record.nodes), None)
+    if asking is not None:
+        what = f"Operation {number} waits for an answer about {asking.node}. `plasmatui ops show {number}` has it."
+        return ByHand(what, FAILED_OPERATION, (asking.node,))
+    if record.held:
+        nodes = tuple(row.node for row in record.nodes if not row.state.ended)
+        what = f"Operation {number} is held. `plasmatui ops show {number}` says by whom, so ask them first."
+        return ByHand(what, FAILED_OPERATION, nodes, then=Run("ops release", options=(number,)))
+    return Wait(f"Operation {number} is running.", operation=record.number)
+
+
+def after_early_failure(state: NodeState, record: OperationRecord) -> NextStep:
+    """Return the step for a node that has failed in an operation that still runs, and so cannot be retried yet."""
+    why = f"Operation {record.number} has failed on {state.name}, and still runs on other nodes."
+    if isinstance(record.order, ProvisionOrder) and can_start_anew(record) and not state.holds_system:
+        return run(record.order, state.name, why)
+    return Wait(why, operation=record.number)
+
+
+def retry_of(failure: FailedOperation) -> Run:
+    nodes = failure.retried or (*(row.node for row in failure.nodes), *failure.not_begun)
+    why = f"Operation {failure.number} ({failure.words}) has failed."
+    return Run("ops retry", nodes, (str(failure.number),), why, retry_of=failure.number)
+
+
+def after_failure(
+    state: NodeState, failure: FailedOperation, recipe: Recipe, states: Mapping[str, NodeState]
+) -> NextStep:
+    """Return the retry of a failed operation, unless that has failed too, or would undo something."""
+    number, retry = failure.number, retry_of(failure)
+    what = f"Remove the cause that `plasmatui ops show {number}` names."
+    if failure.wipes and state.holds_system:
+        way_on = f"Retry operation {number} ({failure.words}) only if you still want to overwrite its data."
+        return ByHand(f"{state.name} still holds its system. {what} {way_on}", recipe, (state.name,))
+    if failure.kind in ("boot", "power") and state.holds_system and is_up(state):
+        what = f"{state.name} runs its system. Retry operation {number} ({failure.words}) only if you still need it."
+        return ByHand(what, recipe, (state.name,))
+    if changed := _changed_since(failure, states):
+        what = f"{retry.why} A retry also takes {changed}, which has changed since. Run the command for the others."
+        return ByHand(what, recipe, (state.name,))
+    if failure.is_retry:
+        return ByHand(f"Operation {number} has failed again. {what}", recipe, (state.name,), then=retry)
+    if fails_again(error_on(state.name, failure)):
+        return ByHand(f"{retry.why} {what}", recipe, (state.name,), then=retry)
+    return retry
+
+
+def _changed_since(failure: FailedOperation, states: Mapping[str, NodeState]) -> str:
+    """Return a node of the retry that a person has switched off, booted for a rescue or given a system, or ""."""
+    for node in retry_of(failure).nodes:
+        state = states.get(node)
+        if state is None or not state.holds_system:
+            continue
+        is_off = state.expected in (Expected.OFF, Expected.DRAINED) and state.power.value is Power.OFF
+        if is_off or state.expected is Expected.RESCUE or state.is_staged:
+            return node
+    return ""

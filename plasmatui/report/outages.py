@@ -1,0 +1,40 @@
+"""What the nodes of a shared outage have in common."""
+
+from __future__ import annotations
+
+import ipaddress
+from collections.abc import Mapping, Sequence
+
+from plasmatui.model.node import Node, NodeState
+from plasmatui.model.words import BmcStatus, Power
+
+
+def what_they_share(silent: Sequence[NodeState], states: Mapping[str, NodeState], nodes: Mapping[str, Node]) -> str:
+    """Return sentences that say where to look."""
+    entries = [nodes[state.name] for state in silent if state.name in nodes]
+    shared = [*_rack(entries), *_network(entries)]
+    sentences = [f"They share {' and '.join(shared)}."] if shared else []
+    with_bmc = [state for state in silent if state.bmc.status is not BmcStatus.NONE]
+    if with_bmc and all(state.bmc.finding for state in with_bmc):
+        sentences.append("Their BMCs are silent too.")
+    elif with_bmc and not any(state.bmc.finding for state in with_bmc):
+        sentences.append("Their BMCs answer.")
+    running = [state for state in states.values() if state.holds_system and state.power.value is not Power.OFF]
+    if len(running) == len(silent):
+        sentences.append("No other node answers, so the fault may be this host's own link.")
+    return " ".join(sentences)
+
+
+def _rack(entries: Sequence[Node]) -> list[str]:
+    racks = {node.rack for node in entries}
+    return [f"the rack {rack}" for rack in racks if rack and len(racks) == 1]
+
+
+def _network(entries: Sequence[Node]) -> list[str]:
+    """Clients do not know the inventory's networks, so this names the /24 or /64 that all addresses are in."""
+    try:
+        addresses = [ipaddress.ip_address(node.production_ip or node.provisioning_ip) for node in entries]
+    except ValueError:
+        return []
+    networks = {ipaddress.ip_network((each, 24 if each.version == 4 else 64), strict=False) for each in addresses}
+    return [f"the address range {network}" for network in networks if len(networks) == 1]

@@ -1,0 +1,135 @@
+"""Stand-ins for kubectl and ceph that answer from the simulated machines. `tests/lab` has the real servers."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import re
+
+from plasmatui.model.command import Completed
+from plasmatui.workloads.programs import Programs
+
+
+class _Cluster:
+    """`sick`: the nodes that run, but whose kubelet or OSD does no work."""
+
+    def __init__(self, site, patch):
+        self._site = site
+        self.sick = set()
+        patch.setattr(Programs, "run", lambda _, *argv, stdin=b"": self._run(argv))
+
+    def _is_reached(self, node):
+        return self._site.runs(node) and not self._site.machines[node].host.isolated
+
+    def _is_ready(self, node):
+        return self._is_reached(node) and node not in self.sick
+
+    def _answers_us(self, node):
+        return self._is_reached(node) and "network-down" not in self._site.machines[node].faults
+
+    def _boots(self, node):
+        return self._site.machines[node].counters.boots
+
+
+class Kubernetes(_Cluster):
+    """The API server runs on the first node. Each node has one pod, and their budget allows one disruption."""
+
+    def __init__(self, site, patch):
+        super().__init__(site, patch)
+        self._cordoned, self._evicted = set(), set()
+
+    async def _run(self, argv):
+        await asyncio.sleep(0.05)
+        nodes, line = self._site.shape.nodes, " ".join(argv)
+        if not self._answers_us(nodes[0]):
+            return Completed(1, b"", b"Unable to connect to the server: dial tcp: i/o timeout\n")
+        answer = {}
+        if patched := re.search(r"patch node/(\S+)", line):
+            (self._cordoned.add if '"unschedulable":true' in line else self._cordoned.discard)(patched[1])
+            self._evicted.discard(patched[1])
+        elif evicted := re.search(r"pods/on-(\w+)/eviction", line):
+            self._evicted.add(evicted[1])
+        elif "/api/v1/nodes" in line:
+            answer = {"kind": "NodeList", "items": [self._node(node) for node in nodes]}
+        elif "/api/v1/pods" in line:
+            asked = re.findall(r"nodeName%3D(\w+)", line) or nodes
+            answer = {"kind": "PodList", "items": [self._pod(node) for node in asked if node not in self._evicted]}
+        elif "poddisruptionbudgets" in line:
+            answer = {"kind": "PodDisruptionBudgetList", "items": [self._budget(nodes)]}
+        return Completed(0, json.dumps(answer).encode())
+
+    def _status(self, node):
+        return {"conditions": [{"type": "Ready", "status": str(self._is_ready(node))}]}
+
+    def _node(self, node):
+        is_cordoned = node in self._cordoned
+        return {
+            "metadata": {"name": node, "annotations": {"plasmatui/cordoned-by": "plasmatui" if is_cordoned else ""}},
+            "spec": {"unschedulable": is_cordoned},
+            "status": self._status(node) | {"nodeInfo": {"bootID": str(self._boots(node))}},
+        }
+
+    def _pod(self, node):
+        owners = [{"kind": "StatefulSet", "controller": True}]
+        about = {"name": f"on-{node}", "namespace": "apps", "uid": node, "ownerReferences": owners}
+        return {"metadata": about, "spec": {"nodeName": node}, "status": self._status(node)}
+
+    def _budget(self, nodes):
+        healthy, needed = sum(map(self._is_ready, nodes)), len(nodes) - 1
+        status = {"disruptionsAllowed": max(0, healthy - needed), "currentHealthy": healthy, "desiredHealthy": needed}
+        return {"metadata": {"name": "apps", "namespace": "apps"}, "spec": {"selector": {}}, "status": status}
+
+
+class Ceph(_Cluster):
+    """Each node has one OSD, and the first three have a monitor. Without their quorum, ceph times out."""
+
+    def __init__(self, site, patch):
+        super().__init__(site, patch)
+        self._noout, self._keys = set(), {}
+        self._maps = []
+
+    async def _run(self, argv):
+        await asyncio.sleep(0.3)
+        nodes, words = self._site.shape.nodes, list(argv[2:])
+        quorum = [node for node in nodes[:3] if self._is_reached(node)]
+        if len(quorum) < 2 or not any(map(self._answers_us, quorum)):
+            await asyncio.sleep(10)
+            return Completed(1, b"", b"[errno 110] RADOS timed out (error connecting to the cluster)\n")
+        up = [node for node in nodes if self._is_ready(node)]
+        if self._maps[-1:] != [(up, quorum, sorted(self._noout))]:
+            self._maps.append((up, quorum, sorted(self._noout)))
+        if "ok-to-stop" in words:
+            running, needed = (quorum, 2) if words[0] == "mon" else (up, len(nodes) - 1)
+            stopped = {name if words[0] == "mon" else nodes[int(name)] for name in words[2:]}
+            if len(set(running) - stopped) < needed:
+                return Completed(16, b"", b"Error EBUSY: unsafe to stop at this time\n")
+        self._change(words)
+        return Completed(0, json.dumps(self._answer(" ".join(words[:2]), nodes, up, quorum)).encode())
+
+    def _change(self, words):
+        if "set-group" in words:
+            self._noout.add(words[-1])
+        elif "unset-group" in words:
+            self._noout.discard(words[-1])
+        elif words[:2] == ["config-key", "set"]:
+            self._keys[words[2]] = words[3]
+        elif words[:2] == ["config-key", "rm"]:
+            self._keys.pop(words[2], None)
+
+    def _answer(self, question, nodes, up, quorum):
+        epoch = len(self._maps)
+        numbered = list(enumerate(nodes))
+        osds = [{"osd": n, "up": int(node in up), "in": 1, "up_from": 5 + self._boots(node)} for n, node in numbered]
+        flags = {node: ["noout"] for node in self._noout}
+        hosts = [{"id": -2 - n, "name": node, "type": "host", "children": [n]} for n, node in numbered]
+        return {
+            "config-key dump": self._keys,
+            "status": {"fsid": "f", "quorum_names": quorum, "osdmap": {"epoch": epoch}, "monmap": {"epoch": 1}},
+            "osd dump": {"fsid": "f", "epoch": epoch, "crush_version": 1, "osds": osds, "crush_node_flags": flags},
+            "osd tree": {"nodes": hosts},
+            "mon dump": {"fsid": "f", "epoch": 1, "mons": [{"name": node} for node in nodes[:3]]},
+            "node ls": {"mon": {node: [node] for node in nodes[:3]}, "osd": {node: [n] for n, node in numbered}},
+        }.get(question, {})
+
+
+CLUSTERS = {"kubernetes": Kubernetes, "ceph": Ceph}

@@ -1,0 +1,67 @@
+"""What happens when a person follows a recipe. A repair works only if the step has named the right part."""
+
+from __future__ import annotations
+
+import time
+
+from tests.support.days.truth import Harm, boots, harms_of, why_busy
+
+_DISKS = {"mirror-degraded": "", "disk-failing": ""}
+REPAIRS = {
+    "replace-a-mirrors-disk": _DISKS,
+    "replace-a-disk-that-still-works": _DISKS,
+    "replace-a-power-supply-or-a-fan": {"supply-failed": "PSU2"},
+    "bring-back-a-missing-file-system": {"data-disk-gone": "/srv/data"},
+    "fix-a-failed-unit": {"unit-failed": "backup.service", "unit-crash-loop": "backup.service"},
+    "find-out-why-a-node-restarts": {"kernel-crashes": None},
+    "bring-back-a-node-that-is-in-the-installer": {"system-disk-gone": None},
+}
+"""By recipe, the faults that it removes, each with the start of the part's name. None: the fault has no part."""
+
+AT_THE_CONSOLE = (
+    "bring-back-a-node-that-is-down",
+    "bring-back-nodes-that-fell-silent-together",
+    "choose-an-older-generation-by-hand",
+    "log-in-on-the-console",
+    "when-a-server-does-not-come-back",
+)
+"""Recipes in which a person looks at the machine's screen, and restarts it if that shows it to be dead."""
+
+
+class Hands:
+    def __init__(self, site, story):
+        self._site, self._story = site, story
+
+    def follow(self, recipe, nodes, parts):
+        site = self._site
+        for node in nodes:
+            self._story.ask_about(node)
+            for fault, part in REPAIRS.get(recipe, {}).items():
+                if part is None or any(each.startswith(part) for each in parts):
+                    site.quick.do(site.rack.clear_faults(node, fault))
+            if site.cluster is not None and site.shape.cluster in parts:
+                site.cluster.sick.discard(node)
+            if recipe in AT_THE_CONSOLE and self._looks_dead(node):
+                self._restart(node)
+        for record in site.operations():
+            for row in record.nodes:
+                if row.answers and row.node in nodes:
+                    site.type(f"ops release {record.number} {row.node} {row.answers[-1]}")
+
+    def _looks_dead(self, node):
+        site = self._site
+        is_left_to_command = not site.machines[node].powered and node not in site.shape.without_bmc
+        return Harm.OUTAGE in harms_of(site, node) and not why_busy(site, node) and not is_left_to_command
+
+    def _restart(self, node):
+        """In the boot menu, a person tries one older generation after the other."""
+        site = self._site
+        machine, system = site.machines[node], site.system(node)
+        if node in site.shape.without_bmc:  # its screen shows that the disk is missing
+            site.quick.do(site.rack.clear_faults(node, "system-disk-gone"))
+            if not boots(site, node, system.chosen):
+                system.oneshot = max(number for number in system.bootable if boots(site, node, number))
+        site.note(f"The owner restarts {node} at the machine, with generation {system.chosen}.")
+        site.outside(lambda: machine._run(machine._reset() if machine.powered else machine._power_on()))
+        time.sleep(5)
+        site.until(lambda: site.runs(node), 300)
