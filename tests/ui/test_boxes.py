@@ -34,6 +34,16 @@ def test_boxes_fill_the_view_and_their_contents_never_overlap():
             assert not one.shrink((1, 1, 1, 1)).overlaps(other)
 
 
+def test_every_box_has_room_inside_however_little_the_terminal_leaves():
+    sizes = itertools.product((12, 60, 80, 110, 160), (3, 4, 15, 20, 30, 48))
+    wishes = itertools.product((False, True), repeat=4)
+    for (width, height), flags, taken in itertools.product(sizes, wishes, (0, 8, 40)):
+        room = divide(width, height, Wishes(*flags), Size(999, 99), taken)
+        on_border = room.logs is not None and room.logs.y == room.console.bottom - 1 and room.logs.height == 1
+        boxes = astuple(replace(room, logs=None) if on_border else room)
+        assert all(box.height >= 3 for box in boxes if box is not None), (width, height, flags, taken)
+
+
 @pytest.mark.parametrize(
     ("size", "nodes", "console"),
     [((160, 48), 12, (80, 23)), ((160, 48), 200, (80, 18)), ((200, 60), 1000, (80, 24)), ((80, 24), 12, (78, 5))],

@@ -39,6 +39,8 @@ _SUMMARY_WIDTH: Final = 56
 _LOGS_WIDTH: Final = 36
 _NODES_LEAST, _NODE_LEAST, _CONSOLE_LEAST, _LOGS_LEAST = 5, 3, 5, 3
 """Fewest lines inside the boxes of the compact layout."""
+_BOX_LEAST: Final = 3
+"""Lines of a box with its borders. If other lines of the screen leave less, its end is out of sight."""
 _NODE_USUAL: Final = 9
 """Lines in which a stopped boot is explained. The compact layout gives its logs a box only beyond them."""
 _UPPER_LEAST: Final = 14
@@ -97,7 +99,7 @@ def divide(width: int, height: int, wishes: Wishes, needed: Size, taken: int = 0
     lines = height - BARS - taken
     has_panes, wide = _has_panes(height, wishes), is_wide(width, height)
     if not has_panes:
-        inside = lines - 2
+        inside = max(1, lines - 2)
     elif wide and not wishes.table:
         inside = min(most, max(needed.height, lines_beside_console(width, height)))
     else:
@@ -105,7 +107,9 @@ def divide(width: int, height: int, wishes: Wishes, needed: Size, taken: int = 0
     if not wide and columns + 2 < width:  # the problems get what the nodes leave
         columns = min(columns, max(needed.width, width - 1 - _SUMMARY_WIDTH))
     nodes = Region(0, 0, columns + 2, inside + 2)
-    return _wide(nodes, width, lines, wishes) if wide else _compact(nodes, width, lines, wishes, has_panes=has_panes)
+    if wide:
+        return _wide(nodes, width, max(lines, nodes.bottom + 2 * _BOX_LEAST), wishes)
+    return _compact(nodes, width, max(lines, nodes.bottom + _BOX_LEAST - 1), wishes, has_panes=has_panes)
 
 
 def _has_panes(height: int, wishes: Wishes) -> bool:
@@ -134,9 +138,9 @@ def _wide(nodes: Region, width: int, lines: int, wishes: Wishes) -> Room:
         return Room(nodes, *_summaries(upper, wishes), lower)
     node, console = lower.split_vertical(left)
     if console.width >= _CONSOLE.width:
-        node, logs = node.split_horizontal(node.height - max(3, node.height * 3 // 10))
+        node, logs = node.split_horizontal(node.height - max(_BOX_LEAST, node.height * 3 // 10))
     else:
-        console, logs = console.split_horizontal(console.height - max(3, console.height // 3))
+        console, logs = console.split_horizontal(console.height - max(_BOX_LEAST, console.height // 3))
     return Room(nodes, *_summaries(upper, wishes), node, console, logs)
 
 
