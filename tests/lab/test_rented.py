@@ -147,7 +147,7 @@ def fail_trial(lab, number, fault, *, kills_engine=False):
     def log():
         return lab.run(*PLASMATUI, "ops", "show", number, "--json").stdout
 
-    assert lab.plasmatui(*INSTALL, "--detach") == 0
+    lab.wait_for(lambda: lab.plasmatui(*INSTALL, "--detach") == 0, "a plan")  # an emulator may miss its login timeout
     if kills_engine:
         lab.wait_for(lambda: "waiting for a login" in log() or '"state": "failed"' in log(), "the trial")
         lab.wait_for(lambda: not lab.answers(), "the broken network")
