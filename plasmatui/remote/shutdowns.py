@@ -20,7 +20,7 @@ _INFORMATIONAL: Final = ("_PID=1", "PRIORITY=6")
 """A journal that lacks systemd's messages of this level has also dropped the one that ends a shutdown."""
 
 _PERSISTENT: Final = "/var/log/journal"
-FILE_SYSTEM_ARGV: Final = ("findmnt", "--noheadings", "--output=FSTYPE", "--target", _PERSISTENT)
+FILE_SYSTEM_ARGV: Final = ("findmnt", "--noheadings", "--output=FSTYPE,FSROOT", "--target", _PERSISTENT)
 
 
 class Shutdown(Enum):
@@ -59,6 +59,8 @@ async def why_shutdown_is_not_recorded(host: Host) -> str:
         return "journalctl does not answer"
     if not anywhere.out.strip():
         return "its journal keeps no informational messages, or the login may not read it"
-    if not persistent.out.strip() or output_of(file_system).strip() in ("tmpfs", "ramfs"):
+    # A container's root may be a folder in its host's memory, which outlasts the container's boots.
+    is_in_memory = output_of(file_system).split() == ["tmpfs", "/"]
+    if not persistent.out.strip() or is_in_memory:
         return "its journal does not outlast a boot"
     return ""

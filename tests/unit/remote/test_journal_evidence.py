@@ -73,7 +73,8 @@ async def test_only_a_complete_journal_proves_a_crash(monkeypatch, informational
     [
         (("Started", "Started", "ext4"), ""),
         (("Started", "", ""), "its journal does not outlast a boot"),
-        (("Started", "Started", "tmpfs\n"), "its journal does not outlast a boot"),
+        (("Started", "Started", "tmpfs /\n"), "its journal does not outlast a boot"),
+        (("Started", "Started", "tmpfs /machines/web\n"), ""),
         (("", "", "ext4"), "its journal keeps no informational messages, or the login may not read it"),
     ],
 )
