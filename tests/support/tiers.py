@@ -152,12 +152,16 @@ def _function(item: pytest.Item) -> str:
 
 
 def _is_listed(item: pytest.Item, section: str) -> bool:
-    return not _names(section, item.path).isdisjoint((WHOLE_FILE, _function(item), item.name))
+    names = _names(section, item.path)
+    beginnings = tuple(name.removesuffix("*") for name in names if name.endswith("*"))
+    return _function(item) in names or item.name in names or item.name.startswith(beginnings)
 
 
 def _tier_by_name(item: pytest.Item) -> str:
     if item.get_closest_marker("on_request") or _is_listed(item, "more"):
         return "more"
+    if _is_listed(item, "default"):
+        return "default"
     if _is_listed(item, "rest") or any(_belongs(item, group) for group in LEFT_OUT):
         return "rest"
     return "default"

@@ -41,6 +41,9 @@ def test_usual(): ...
 def test_story(): ...
 def test_long_story(): ...
 
+@pytest.mark.many
+def test_guard(): ...
+
 @pytest.mark.on_request("VARIABLE")
 def test_on_request(): ...
 
@@ -56,6 +59,7 @@ from tests.support import tiers
 
 tiers.TESTS = Path(__file__).parent
 tiers.LISTS = {
+    "default": {"test_it.py": ["test_guard"]},
     "rest": {"test_it.py": ["test_story"]},
     "sampled": {"test_it.py": ["test_table"]},
     "more": {"test_it.py": ["test_long_story"]},
@@ -90,6 +94,6 @@ def test_each_test_is_in_one_tier(tmp_path):
         )
         return {line.partition("::test_")[2] for line in done.stdout.splitlines() if line.startswith("test_it.py::")}
 
-    assert tests_of("default") == {"usual"}
+    assert tests_of("default") == {"usual", "guard"}
     assert tests_of("rest") == {"story", "table[x-a]", "table[y-b]"}
     assert tests_of("more") == {"long_story", "on_request", "table[x-b]", "table[y-a]"}
