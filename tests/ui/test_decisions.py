@@ -1,0 +1,35 @@
+"""Single decisions of views and dialogs, without a screen."""
+
+from collections import defaultdict
+from types import SimpleNamespace
+from unittest.mock import AsyncMock, Mock
+
+from plasmatui.model import wire
+from plasmatui.model.node import NodeState
+from plasmatui.model.operation import UpdateOrder
+from plasmatui.ui.dialogs.order import OrderDialog
+from plasmatui.ui.health import lines
+
+
+async def test_changed_option_gets_a_new_plan_instead_of_the_prepared_one():
+    dialog = Mock(targets=("n1",), pace=lambda: None, retries=0)
+    dialog._pending.request = wire.PlanOrder(UpdateOrder(batch=1), ("n1",), choice=None, retry=0)
+    dialog.context.link = AsyncMock()
+    await OrderDialog.ask_plan(dialog, UpdateOrder(batch=2))
+    assert dialog.context.link.plan.await_args.args[0].order.batch == 2
+    assert dialog._pending is None
+
+
+def test_pane_of_a_node_shows_only_its_own_raft_role(monkeypatch):
+    monkeypatch.setattr(lines, "service_of", lambda *_: "ok")
+    monkeypatch.setattr(lines.report, "look", lambda *_: ("ok", "ok"))
+    monkeypatch.setattr(lines, "_checked", lambda *_: [])
+    monkeypatch.setattr(lines, "_role", lambda member: member.role)
+    members = [
+        SimpleNamespace(node=node, role=role, voter=True, healthy=True)
+        for node, role in (("n1", "follower"), ("n2", "leader"))
+    ]
+    store = Mock(groups=[SimpleNamespace(name="etcd", members=members)], state=NodeState)
+    store.services = {"n1": SimpleNamespace(services=[Mock()])}
+    rows = dict(lines.fact_rows(SimpleNamespace(store=store, glyphs=defaultdict(str)), "n1"))
+    assert [text.strip() for text, _ in rows["raft groups"]] == ["etcd follower"]
