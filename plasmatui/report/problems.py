@@ -136,10 +136,8 @@ def urgency(finding: Finding, verdict: Verdict) -> tuple[bool, int, int]:
 
 
 def is_only_definition(step: ByHand, finding: Finding) -> bool:
-    """Whether a step by hand says no more than this finding's fact: it names its parts, or ends with its cause."""
-    if step.parts:
-        return any(part.name in step.parts for part in finding.subjects)
-    return step.what.endswith(finding.cause)
+    """Whether a step by hand says no more than this finding's definition, and the names of its parts."""
+    return finding.cause in step.what if step.parts else step.what.endswith(finding.cause)
 
 
 def _of_node(state: NodeState) -> Iterator[Problem]:

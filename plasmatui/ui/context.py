@@ -50,6 +50,8 @@ class Context(Struct, eq=False):
     """The nodes that the last confirmed plan left out."""
     meant: frozenset[str] = frozenset()
     """The selection for which the key of the next step has opened a dialog. The step may take other nodes."""
+    doubt: str = ""
+    """What a person must check before confirming the command of that dialog."""
     started: int = 0
     """Number of the last operation that this screen began."""
     order: tuple[str, ...] = ()

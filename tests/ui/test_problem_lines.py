@@ -7,6 +7,7 @@ from plasmatui.cli.show.next_steps import print_problems
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.health import GroupState, MemberState
 from plasmatui.model.judgement import judge
+from plasmatui.model.life_signs import LastScreen, LifeSigns
 from plasmatui.model.node import BmcState, NodeState, PowerState
 from plasmatui.model.operation import BootOrder, NodeRecord, StepRecord
 from plasmatui.model.parts import PartKind
@@ -106,3 +107,14 @@ async def test_a_stopped_boot_has_no_time_left(cockpit):
         world.change("node01", stage=STOPPED)
         await ui.settle(lambda: "node01: its boot has stopped" in ui.text())
         assert " left" not in ui.text().splitlines()[-2]
+
+
+@pytest.mark.parametrize("read_only", [False, True])
+async def test_a_clean_shutdown_is_named_before_the_node_is_switched_on(cockpit, read_only):
+    world = three_faults()
+    world.states["node08"] = replace(world.states["node08"], signs=LifeSigns(last_screen=LastScreen.SHUTDOWN))
+    async with cockpit(world, (160, 48), grid=True, read_only=read_only) as ui:
+        await ui.settle(lambda: "F check, then power on" in ui.main.view.problems.text)
+        await ui.press("n", "F")
+        assert ui.act == ("" if read_only else "power")
+        assert "node08 was shut down cleanly." in (ui.dialog.pane if read_only else ui.dialog.body).text

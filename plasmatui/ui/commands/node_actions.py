@@ -14,6 +14,7 @@ from plasmatui.model.operation import BootOrder
 from plasmatui.model.orders.own import OwnOrder
 from plasmatui.model.words import Role
 from plasmatui.report.operation import asks
+from plasmatui.report.problems import is_only_definition
 from plasmatui.text import shown
 from plasmatui.ui.commands.actions import BY_ID
 from plasmatui.ui.nodes import remedies
@@ -67,8 +68,18 @@ class NodeActions:
     def apply(self, step: NextStep, selection: tuple[str, ...] = ()) -> None:
         """Open the dialog or the recipe of a step, or say what it waits for. `selection`: the nodes for which it was
         asked. The dialog begins by naming any others."""
-        if isinstance(step, ByHand):
-            self._open_recipe(step.recipe, step.nodes[0], remedies.task_of(step))
+        context = self._main.context
+        if (
+            isinstance(step, ByHand)
+            and (offer := remedies.offered(step))
+            and not context.disabled(BY_ID["nodes.retry"])
+        ):
+            context.doubt = step.what
+            self.apply(offer, selection)
+        elif isinstance(step, ByHand):
+            findings = context.store.state(step.nodes[0]).findings
+            says_more = step.then is not None or not any(is_only_definition(step, each) for each in findings)
+            self._open_recipe(step.recipe, step.nodes[0], remedies.task_of(step), says_more=says_more)
         elif isinstance(step, Wait):
             self._main.refused = monotonic()
             self._main.tell(f"{step.why} Wait for that.")
@@ -81,11 +92,11 @@ class NodeActions:
             self._main.context.meant = frozenset(selection)
             self._main.do(step.line)
 
-    def _open_recipe(self, recipe: Recipe, node: str, task: str = "") -> None:
+    def _open_recipe(self, recipe: Recipe, node: str, task: str = "", *, says_more: bool = False) -> None:
         from plasmatui.ui.commands.recipes import place_of
         from plasmatui.ui.screens.docs import DocsScreen
 
-        self._main.app.push_screen(DocsScreen(place_of(self._main.context, recipe, node, task)))
+        self._main.app.push_screen(DocsScreen(place_of(self._main.context, recipe, node, task, says_more=says_more)))
 
     def action_silence(self) -> None:
         from plasmatui.ui.commands.silencing import Silencer

@@ -15,8 +15,9 @@ from plasmatui.ui.screens.docs import Place
 EXAMPLE_NODE: Final = "node07"
 
 
-def place_of(context: Context, recipe: Recipe, node: str, task: str = "") -> Place:
-    """Return the recipe with the node's name in it, below the faults that it is for, or else below the `task`."""
+def place_of(context: Context, recipe: Recipe, node: str, task: str = "", *, says_more: bool = False) -> Place:
+    """Return the recipe with the node's name in it, below the faults that it is for, or else below the `task`.
+    A task that `says_more` than these faults is shown with them."""
     page = find_page(recipe.page)
     is_in_manual = page is not None and page.section(recipe.heading) is not None  # a site's own findings are not
     facts: list[TextLine] = []
@@ -30,7 +31,7 @@ def place_of(context: Context, recipe: Recipe, node: str, task: str = "") -> Pla
         has_own_remedy = kind.recipe is None and fault.finding.remedy != kind.remedy
         if has_own_remedy or not is_in_manual:
             facts.append(text_line((fault.finding.remedy.replace("NODE", node), "")))
-    if task and not facts:
+    if task and (says_more or not facts):
         facts.append(text_line((task, "bold")))
     if facts:
         facts.append(text_line())

@@ -404,15 +404,13 @@ class OrderDialog(Confirm[Outcome]):
         return f"{verb} {len(self.targets)}"
 
     def _targets(self) -> list[TextLine]:
-        return [*self._unselected_lines(), *target_lines(self.targets, self._now)]
+        return [*self._step_warnings(), *target_lines(self.targets, self._now)]
 
-    def _unselected_lines(self) -> list[TextLine]:
+    def _step_warnings(self) -> list[TextLine]:
         meant = self.context.meant
         others = [name for name in self.targets if name not in meant]
-        if not meant or not others:
-            return []
-        text = f"This step acts on {fold(others)}, which you have not selected."
-        return [text_line((text, "bold role-warning"), hang=2)]
+        unselected = f"This step acts on {fold(others)}, which you have not selected." if meant and others else ""
+        return [text_line((text, "bold role-warning"), hang=2) for text in (unselected, self.context.doubt) if text]
 
     def _now(self, name: str) -> list[Part]:
         hidden: Part = ("  (hidden by the filter)" if name in self.hidden_marks else "", "role-warning")
@@ -442,7 +440,7 @@ class OrderDialog(Confirm[Outcome]):
         if self._page == DETAILS:
             refusal = labelled({"Refused": [[(report.refusal(plan), "role-error")]] if plan.refused else []})
             return [*refusal, *decision_lines(glyph, plan, self._now), *detail_lines(plan)]
-        return [*self._unselected_lines(), *self.reason_lines(), *summary_page(self.context, plan, STEPS)]
+        return [*self._step_warnings(), *self.reason_lines(), *summary_page(self.context, plan, STEPS)]
 
     def reason_lines(self) -> list[TextLine]:
         """Return why the question is asked, if the user has not just chosen the order."""

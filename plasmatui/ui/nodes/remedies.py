@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from plasmatui import units
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.next_step import ByHand, NextStep, Run, Wait
+from plasmatui.model.repairs import POWER_ON
 from plasmatui.model.retries import can_start_anew
 from plasmatui.report.lines import TextLine, text_line
 from plasmatui.report.majority import QUORUM_LOST
@@ -63,10 +64,16 @@ def step_of_problem(context: Context, problem: Problem) -> NextStep | None:
     return _first_to_do(merged(situation.next_step(name, problem.finding.id) for name in problem.nodes))
 
 
+def offered(step: ByHand) -> Run | None:
+    """Return the command for afterwards if it interrupts nothing. Its dialog can then ask what the step wants checked.
+    Any other command is typed by a person who has read the recipe."""
+    return step.then if step.then is not None and step.then.order == POWER_ON else None
+
+
 def label_of(step: NextStep | None, obvious: Collection[str] = ()) -> str:
     """Return what `F` would do in a few words, "" if nothing. `obvious`: nodes that need not be named."""
     if isinstance(step, ByHand):
-        return "how to fix it"
+        return "how to fix it" if (offer := offered(step)) is None else f"check, then {label_of(offer, obvious)}"
     if not isinstance(step, Run):
         return ""
     if step.name == RETRY:
