@@ -44,6 +44,7 @@ from plasmatui.model.node import Node, NodeState, PlanCheck
 from plasmatui.model.operation import BootOrder, CertsRotateOrder, DrainOrder, OperationRecord, Order, RollbackOrder
 from plasmatui.model.parts import Part, Verdict
 from plasmatui.model.repairs import (
+    BOOT_DISK,
     DOWN,
     FAILED_OPERATION,
     FAILED_UPDATE,
@@ -110,7 +111,7 @@ class Situation:
         if state is None:
             return None
         step = self._for_finding(state, finding) if finding else self._for_node(state)
-        return self._checked(step) if isinstance(step, Run) else step
+        return self._checked(step)
 
     def step_after(self, operation: int) -> NextStep | None:
         """Return what follows an operation that has failed or waits for a person, from where its nodes are now."""
@@ -130,14 +131,16 @@ class Situation:
         return merged(steps)
 
     def commands(self) -> list[Run]:
-        """Return every command that a node's step or one of its findings would show if the planner accepted it."""
+        """Return every command that a node's step or one of its findings would show if the planner accepted it, and
+        the restarts that follow work by hand."""
         unchecked = Situation(self.states, self.groups, self.running, self.failed, self.now, self.nodes, "", True)
         steps: list[NextStep | None] = []
         for node, state in self.states.items():
             warnings = (each.id for each in state.findings if each.severity is Severity.WARNING)
             steps += (unchecked.next_step(node, id_) for id_ in ("", *warnings))  # errors share the node's command
         steps += map(unchecked._for_missing_voter, unchecked._missing_voters)
-        return [step for step in merged(step for step in steps if isinstance(step, Run)) if isinstance(step, Run)]
+        commands = (step if isinstance(step, Run) else _restart_afterwards(step) for step in steps)
+        return [step for step in merged(commands) if isinstance(step, Run)]
 
     def awaits_planner(self) -> bool:
         """Whether a step is held back, because the planner has yet to check its command."""
@@ -258,16 +261,25 @@ class Situation:
 
     # The planner
 
-    def _checked(self, step: Run) -> NextStep:
-        """Return a command only if the planner accepts it for all its nodes, and nobody has locked one."""
+    def _checked(self, step: NextStep | None) -> NextStep | None:
         if self.is_unchecked:
             return step
+        if isinstance(step, Run):
+            return self._if_accepted(step)
+        then = _restart_afterwards(step)
+        checks = () if then is None else (self._check_of(node, then) for node in self._known(then))
+        refusing = next((each for each in checks if each is not None and each.override), None)
+        if isinstance(step, ByHand) and then is not None and refusing is not None:
+            return _with_refusal(step, then, refusing)
+        return step
+
+    def _if_accepted(self, step: Run) -> NextStep:
+        """Return a command only if the planner accepts it for all its nodes, and nobody has locked one."""
         nodes = self._known(step)
-        bare = replace(step, why="")
         for node in nodes:
             if (lock := self.states[node].lock) is not None:
                 what = f"{step.why} {lock.who} has locked {node}, so ask them first."
-                return ByHand(what.lstrip(), FAILED_OPERATION, (node,), then=bare)
+                return ByHand(what.lstrip(), FAILED_OPERATION, (node,), then=replace(step, why=""))
         for node in nodes:
             check = self._check_of(node, step)
             if check is None:
@@ -275,10 +287,7 @@ class Situation:
             if check.protects_quorum and (voters := self._for_other_voters(node)) is not None:
                 return voters  # with the majority back, no override is needed
             if check.refusal:
-                risk = " Override the guard only if you accept that." if check.override else ""
-                what = f"{step.why} `{step.name}` would be refused: {check.refusal.removesuffix('.')}.{risk}"
-                then = replace(bare, options=(*step.options, *check.override))
-                return ByHand(what.lstrip(), FAILED_OPERATION, nodes, then=then)
+                return _with_refusal(ByHand(step.why, FAILED_OPERATION, nodes), step, check)
         return step
 
     def _known(self, step: Run) -> tuple[str, ...]:
@@ -306,9 +315,8 @@ class Situation:
         """The step that is likeliest to bring a missing voter back soon."""
         if not any(state.expected.runs_system for state in self._endangered_voters):
             return None  # the whole cluster was shut down
-        steps = map(self._for_missing_voter, self._missing_voters)
-        checked = (self._checked(step) if isinstance(step, Run) else step for step in steps)
-        return min(merged(checked), key=_effort, default=None)
+        steps = (self._checked(self._for_missing_voter(node)) for node in self._missing_voters)
+        return min(merged(steps), key=_effort, default=None)
 
     def _for_other_voters(self, node: str) -> NextStep | None:
         """Return a command that the planner accepts for another voter, or the wait for one. A node that still votes
@@ -405,6 +413,21 @@ class Situation:
     @cached_property
     def _last_failures(self) -> dict[str, FailedOperation]:
         return {row.node: failure for failure in self.failed for row in failure.nodes}
+
+
+def _restart_afterwards(step: NextStep | None) -> Run | None:
+    """Return the command that follows work by hand, if it restarts a node that is down and has no override yet."""
+    then = step.then if isinstance(step, ByHand) else None
+    if then is None or then.order is None or then.order not in (RECOVER, BOOT_DISK):
+        return None
+    return then if then.options == run(then.order, "").options else None
+
+
+def _with_refusal(step: ByHand, command: Run, check: PlanCheck) -> ByHand:
+    risk = " Override the guard only if you accept that." if check.override else ""
+    what = f"{step.what} `{command.name}` would be refused: {check.refusal.removesuffix('.')}.{risk}"
+    then = replace(command, options=(*command.options, *check.override), why="")
+    return replace(step, what=what.lstrip(), then=then)
 
 
 def _first_untried(state: NodeState, cause: Cause, treatment: Treatment) -> NextStep:

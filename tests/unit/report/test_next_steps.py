@@ -221,6 +221,15 @@ def test_voters_that_the_guard_protects_have_one_step_whose_override_is_a_person
     assert "etcd would be left with 1 of 3 voters" in step.what
 
 
+def test_restart_after_work_by_hand_has_the_override_that_it_needs():
+    checks = (PlanCheck("boot --disk", "the API server does not answer", ("--override", "kubernetes")),)
+    state = node("n1", "login-lost", signs=LifeSigns(last_screen=LastScreen.SETUP), plan_checks=checks)
+    assert [step.line for step in site(state).commands()] == ["boot n1 --disk"]
+    step = site(state).next_step("n1")
+    assert step.then.line == "boot n1 --disk --override kubernetes"
+    assert "the API server does not answer" in step.what
+
+
 def test_voter_needs_no_override_if_another_one_is_only_off():
     hung = node("n1", "quorum-lost", "node-down", plan_checks=GUARDED)
     off = node("n2", "quorum-lost", "power-lost", power=Power.OFF)
