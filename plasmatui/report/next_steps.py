@@ -28,7 +28,6 @@ from plasmatui.model.evidence import (
 )
 from plasmatui.model.expected import Expected
 from plasmatui.model.failed import FailedOperation
-from plasmatui.model.findingkind import Recipe
 from plasmatui.model.health import (
     DISK_FULL,
     KEEPS_RESTARTING,
@@ -41,8 +40,8 @@ from plasmatui.model.health import (
 from plasmatui.model.judgement import Fault, boot_fault, is_up, judge
 from plasmatui.model.next_step import ByHand, NextStep, Run, Wait
 from plasmatui.model.node import Node, NodeState, PlanCheck
-from plasmatui.model.operation import BootOrder, CertsRotateOrder, DrainOrder, OperationRecord, Order, RollbackOrder
-from plasmatui.model.parts import Part, Verdict
+from plasmatui.model.operation import BootOrder, CertsRotateOrder, DrainOrder, OperationRecord, RollbackOrder
+from plasmatui.model.parts import Verdict
 from plasmatui.model.repairs import (
     BOOT_DISK,
     DOWN,
@@ -52,7 +51,6 @@ from plasmatui.model.repairs import (
     RECOVER,
     TREATMENTS,
     UNDRAIN,
-    Treatment,
 )
 from plasmatui.model.repairs import RESCUE as RESCUE  # released under this module
 from plasmatui.model.words import OperationState, Power, Severity
@@ -60,6 +58,7 @@ from plasmatui.report.merged_steps import merged as merged  # released under thi
 from plasmatui.report.operation import is_queued
 from plasmatui.report.operation_steps import after_early_failure, after_failure, error_on, retry_of, run, while_running
 from plasmatui.report.outages import what_they_share
+from plasmatui.report.treatments import by_finding, first_untried, once, recipe_of, work_by_hand
 
 ELECTION: Final = 20.0
 """Seconds after a change of a raft group within which monitoring has read its members again."""
@@ -69,9 +68,6 @@ NEXT_READING: Final = 45.0
 
 PLANNING: Final = 30.0
 """Seconds within which the guards have answered, also if they must wait for a silent cluster."""
-
-MOST_RETURNS: Final = 3
-"""A fault that was repaired so often within a day goes to a person when it returns."""
 
 _VERDICTS: Final = tuple(Verdict)
 _DRIFT: Final = "generation-drift"
@@ -181,14 +177,14 @@ class Situation:
             return waiting
         treatment = TREATMENTS[cause]
         if cause in _FINDINGS:
-            return _by_hand(state, [each for each in judge(state).faults if each.finding.id in _FINDINGS[cause]])
+            return by_finding(state, [each for each in judge(state).faults if each.finding.id in _FINDINGS[cause]])
         if cause is Cause.SHARED_OUTAGE:
             return self._for_outages[state.signs.outage]
         if cause is Cause.OTHER_VOTERS and self._for_voters is not None:
             return self._for_voters
         if (by_hand := self._special_work(state, cause)) is not None:
             return by_hand
-        return _first_untried(state, cause, treatment)
+        return first_untried(state, cause, treatment)
 
     def _needs_help_while_drained(self, state: NodeState, cause: Cause) -> bool:
         """A drained node may be off, or in pieces. But an operation that has failed on it was meant to use it."""
@@ -207,17 +203,17 @@ class Situation:
         if cause is Cause.CORDON and failure is not None and error_on(node, failure) == STORAGE_MISSING:
             # Monitoring may not have read the node yet, and its services would write to the root disk.
             what = f"{node} has lost a file system, array or pool in operation {failure.number}. Bring that back."
-            return ByHand(what, _recipe_of(STORAGE_MISSING), (node,), then=run(UNDRAIN, node))
+            return ByHand(what, recipe_of(STORAGE_MISSING), (node,), then=run(UNDRAIN, node))
         if cause is Cause.SERVICE and state.finding(_DRIFT):
             doubt = "Somebody may be testing its system, which a reboot would end."
-            return _work_by_hand(state, TREATMENTS[cause], doubt)
+            return work_by_hand(state, TREATMENTS[cause], doubt)
         if cause is Cause.SERVICE and state.finding(STORAGE_NOT_MOUNTED):
             doubt = "One of its file systems is not mounted, so check first that the service does not need it."
-            return _work_by_hand(state, TREATMENTS[cause], doubt)
+            return work_by_hand(state, TREATMENTS[cause], doubt)
         if cause is Cause.WORKLOAD:
-            return replace(_work_by_hand(state, TREATMENTS[cause]), parts=tuple(sorted(failed_workloads(state))))
+            return replace(work_by_hand(state, TREATMENTS[cause]), parts=tuple(sorted(failed_workloads(state))))
         if cause is Cause.OUT_OF_REACH and failure is not None and not failure.wipes:
-            return replace(_work_by_hand(state, TREATMENTS[cause]), then=retry_of(failure))
+            return replace(work_by_hand(state, TREATMENTS[cause]), then=retry_of(failure))
         return None
 
     def _waiting(self, state: NodeState, cause: Cause | None = None) -> NextStep | None:
@@ -348,14 +344,14 @@ class Situation:
         if not own:
             if not faults or (self._for_voters is None and not state.expected.runs_system):
                 return None
-            return self._for_voters or _by_hand(state, faults)
+            return self._for_voters or by_finding(state, faults)
         node, id_ = state.name, own[0].finding.id
-        by_hand = _by_hand(state, own)
+        by_hand = by_finding(state, own)
         failure = self._last_failures.get(node)
         if id_ == _DRIFT and failure is not None and node in failure.went_back:  # our own rollback has not finished
-            return _once(state, RollbackOrder(), own[0].finding.cause, by_hand)
+            return once(state, RollbackOrder(), own[0].finding.cause, by_hand)
         if id_ == "certificate-ends-soon":
-            return _once(state, CertsRotateOrder(), own[0].finding.cause, by_hand)
+            return once(state, CertsRotateOrder(), own[0].finding.cause, by_hand)
         afterwards = {_DRIFT: RollbackOrder(), "drain-ended": DrainOrder()}.get(id_)  # a person may have meant these
         return by_hand if afterwards is None else replace(by_hand, then=run(afterwards, node))
 
@@ -367,10 +363,10 @@ class Situation:
             return None
         if (waiting := self._waiting(state, None if stopped is None else Cause.BOOT)) is not None:
             return waiting
-        by_hand = _by_hand(state, faults)
+        by_hand = by_finding(state, faults)
         if (failure := self._last_failures.get(state.name)) is not None:
             return after_failure(state, failure, by_hand.recipe, self.states)
-        return by_hand if stopped is None else _once(state, BootOrder(), stopped.finding.cause, by_hand)
+        return by_hand if stopped is None else once(state, BootOrder(), stopped.finding.cause, by_hand)
 
     def _for_operations(self, state: NodeState) -> NextStep | None:
         """Return the step for a node without a fault, where an operation has failed or is held."""
@@ -428,54 +424,6 @@ def _with_refusal(step: ByHand, command: Run, check: PlanCheck) -> ByHand:
     what = f"{step.what} `{command.name}` would be refused: {check.refusal.removesuffix('.')}.{risk}"
     then = replace(command, options=(*command.options, *check.override), why="")
     return replace(step, what=what.lstrip(), then=then)
-
-
-def _first_untried(state: NodeState, cause: Cause, treatment: Treatment) -> NextStep:
-    """Return the cause's command, unless it was tried, or the cause keeps returning. Then a person must look."""
-    if treatment.command is None or not treatment.is_clear:
-        return _work_by_hand(state, treatment)
-    step = run(treatment.command, state.name, treatment.fact.replace("NODE", state.name))
-    own = [each for each in state.attempts if each.cause in (cause, None)]
-    tried = next((each for each in own if not each.over and each.words == treatment.command.brief()), None)
-    if tried is not None and not tried.could_run:
-        what = f"{step.why} `{step.name}` could not run. `plasmatui ops show {tried.operation}` says what it lacks."
-        return ByHand(what, FAILED_OPERATION, (state.name,), then=replace(step, why=""))
-    if tried is not None:
-        why = f", and `plasmatui ops show {tried.operation}` says why" if tried.message else ""
-        return _work_by_hand(state, treatment, f"`{step.name}` has not helped{why}.")
-    repaired = len({each.over for each in own if each.over and each.cause is cause})
-    if repaired >= MOST_RETURNS:
-        return _work_by_hand(state, treatment, f"This was repaired {repaired} times within a day.")
-    return step
-
-
-def _work_by_hand(state: NodeState, treatment: Treatment, doubt: str = "") -> ByHand:
-    what = " ".join(filter(None, (treatment.fact, doubt, treatment.by_hand))).replace("NODE", state.name)
-    then = None if treatment.command is None else run(treatment.command, state.name)
-    return ByHand(what, treatment.recipe or DOWN, (state.name,), then=then)
-
-
-def _once(state: NodeState, order: Order, why: str, by_hand: ByHand) -> NextStep:
-    """Return a command for a fault without a diagnosis. After one try, a person must look."""
-    if any(each.words == order.brief() and not each.succeeded for each in state.attempts):
-        return replace(by_hand, then=run(order, state.name))
-    return run(order, state.name, why)
-
-
-def _by_hand(state: NodeState, faults: Sequence[Fault]) -> ByHand:
-    """Return the work for the first of these faults, with all parts that have the same."""
-    fault = faults[0]
-    named = (each.part.name for each in faults if each.finding.id == fault.finding.id and each.part)
-    parts = tuple(filter(None, named))
-    what = f"{state.name}: {fault.finding.cause}"
-    if parts:
-        what += f" Look at {', '.join(parts[:3])}."
-    return ByHand(what, _recipe_of(fault.finding.id, fault.part), (state.name,), parts)
-
-
-def _recipe_of(finding: str, part: Part | None = None) -> Recipe:
-    kind = kind_of(finding)
-    return FAILED_OPERATION if kind is None else kind.recipe_for(part)
 
 
 def _effort(step: NextStep) -> int:
