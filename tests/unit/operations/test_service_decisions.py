@@ -59,7 +59,7 @@ async def test_only_etcd_is_asked_to_move_its_leader_before_it_stops(monkeypatch
 async def test_drain_of_work_that_never_ends_fails_at_its_time_limit():
     clock = asyncio.get_running_loop().time
     facts = SimpleNamespace(count=1, load="1 job", work=("job 7",))
-    loop = Mock(_now=clock, _change=AsyncMock(return_value=facts), _pause=lambda seconds, _: asyncio.sleep(seconds + 1))
+    loop = Mock(_now=clock, _change=AsyncMock(return_value=facts), _pause=lambda *_: asyncio.sleep(10))
     step = Step("cordon", "", "", workloads.MARGIN + 60)
     with pytest.raises(NodeFailedError, match=r"timed out after 1m.* with 1 job left: job 7"):
         await asyncio.wait_for(workloads._Loop.empty(loop, Mock(), step, Mock()), step.limit + 60)
