@@ -1,4 +1,4 @@
-"""The plan may not know the size of a disk. The installer does, and the layout is checked against it."""
+"""What only the machine can tell just before its wipe: whether it runs an installer, and the sizes of its disks."""
 
 import json
 from types import SimpleNamespace
@@ -25,3 +25,9 @@ async def test_disk_that_is_too_small_for_the_layout_is_not_wiped(monkeypatch):
     work.site.inventory.return_value = SimpleNamespace(nodes={"n1": Node("n1", disks=("/dev/sda",))})
     with pytest.raises(NodeFailedError, match="its disk layout does not fit"):
         await disks.check_disks(work, layout, (Disk("/dev/sda"),), wiped=False)
+
+
+async def test_installed_system_is_not_wiped_as_if_it_were_the_installer():
+    host = Mock(run=AsyncMock(return_value=Completed(0, b'ID=nixos\nPRETTY_NAME="NixOS 25.11"\n')))
+    with pytest.raises(NodeFailedError, match="runs no NixOS installer"):
+        await disks._check_installer("n1", host, Mock())
