@@ -81,3 +81,14 @@ def test_slow_shutdown_is_logged_once_with_its_remedy():
         assert "still shutting down" in boot_wait._Wait._before_boot(wait)
     work.log.assert_called_once()
     assert "A stop job is running for etcd. " in work.log.call_args.args[0]
+
+
+def test_request_from_before_the_power_command_is_not_of_this_boot():
+    before, after = SimpleNamespace(at=99.0), SimpleNamespace(at=101.0)
+    assert learning.Learner._of_this_boot(SimpleNamespace(_since=100.0), [before, after]) == [after]
+
+
+@pytest.mark.parametrize(("mac", "is_open"), [("52:54:00:00:00:01", False), ("52:54:00:00:00:02", True)])
+def test_mac_of_another_node_is_never_learnt(mac, is_open):
+    inventory = SimpleNamespace(nodes={"n1": SimpleNamespace(macs=("52:54:00:00:00:01",))})
+    assert learning._is_open(SimpleNamespace(mac=mac, waits=True), inventory) == is_open

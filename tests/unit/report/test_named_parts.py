@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.node import NodeState
-from plasmatui.report import next_steps
+from plasmatui.report import treatments
 
 
 def fault(finding, part):
@@ -12,6 +12,6 @@ def fault(finding, part):
 
 
 def test_parts_of_another_fault_are_not_named(monkeypatch):
-    monkeypatch.setattr(next_steps, "_recipe_of", lambda *_: None)
+    monkeypatch.setattr(treatments, "recipe_of", lambda *_: None)
     faults = [fault("storage-missing", "/srv"), fault("disk-failing", "sdb"), fault("storage-missing", "/data")]
-    assert next_steps._by_hand(NodeState("n1"), faults).what.endswith(" Look at /srv, /data.")
+    assert treatments.by_finding(NodeState("n1"), faults).what.endswith(" Look at /srv, /data.")
