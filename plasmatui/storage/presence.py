@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import importlib
 import re
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -142,9 +143,7 @@ async def read_presence(host: Host, units: Units, came_up: Collection[str] = ())
 if not TYPE_CHECKING:
 
     def __getattr__(name: str) -> object:
-        """These names were released under this module."""
+        """These names were released under this module. It does not depend on the one that has them now."""
         if name not in ("Holdings", "lost"):
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-        from plasmatui.storage import expected
-
-        return getattr(expected, name)
+        return getattr(importlib.import_module("plasmatui.storage.expected"), name)
