@@ -48,3 +48,8 @@ async def test_openssh_checks_host_keys_that_are_given_inline(tmp_path: Path, kn
         assert await process.wait() == (0 if known else 255)
     finally:
         await server.close()
+
+
+@pytest.mark.parametrize("known", [{"keys": Path("/state/known_hosts")}, {"inline": ["ssh-ed25519 AAAA"]}])
+def test_known_host_key_is_checked_strictly(known) -> None:
+    assert "StrictHostKeyChecking=yes" in ssh_command(SYSTEM, **known)
