@@ -187,8 +187,8 @@ async def test_background_sensors_give_way_and_count_only_refused_logins():
 
 @pytest.mark.parametrize(("free", "found"), [(50, []), (5, ["resources-low"]), (1, [])])
 def test_a_disk_is_low_until_it_is_full(free, found):
-    usage = NodeUsage(0.0, 1, 100, 100, (DiskUsage("/", 100, free),), None)
-    assert [id_ for id_, lines in _evidence(NodeSystem("n", 0.0, usage=usage)).items() if lines] == found
+    system = NodeSystem("n", 0.0, usage=NodeUsage(0.0, 1, 100, 100, (DiskUsage("/", 100, free),), None))
+    assert [id_ for id_, lines in _evidence(system, is_staged=False).items() if lines] == found
 
 
 async def test_an_operation_that_failed_before_there_was_a_hook_is_no_news(watch):

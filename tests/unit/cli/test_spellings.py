@@ -80,7 +80,7 @@ def test_help_shows_a_command_that_no_group_lists(monkeypatch):
 @pytest.mark.parametrize("word", spellings.MEANT)
 def test_word_of_another_tool_is_suggested_and_not_run(word, capsys):
     assert run([word]) == 2
-    assert f"Did you mean {spellings.MEANT[word]!r}?" in capsys.readouterr().err
+    assert f"Did you mean {spellings.MEANT[word]!r}" in capsys.readouterr().err
     assert run([*spellings.MEANT[word].split(), "--help"]) == 0
 
 
