@@ -200,6 +200,12 @@ class Situation:
         kind = None if stopped is None else kind_of(stopped.finding.id)
         if stopped is not None and kind is not None and kind.recipe is not None:  # no other generation would help
             return ByHand(f"{node}: {stopped.finding.cause}", kind.recipe, (node,), then=run(RECOVER, node))
+        if cause is Cause.INSTALLER and failure is not None and failure.wipes:
+            what = (
+                f"Operation {failure.number} ({failure.words}) has failed, and {node} is in the installer. "
+                f"Remove the cause that `plasmatui ops show {failure.number}` names. It still holds its system."
+            )
+            return ByHand(what, FAILED_OPERATION, (node,), then=run(RECOVER, node))
         if cause is Cause.CORDON and failure is not None and error_on(node, failure) == STORAGE_MISSING:
             # Monitoring may not have read the node yet, and its services would write to the root disk.
             what = f"{node} has lost a file system, array or pool in operation {failure.number}. Bring that back."

@@ -157,15 +157,15 @@ def fail_trial(lab, number, fault, *, kills_engine=False):
     assert lab.plasmatui("ops", "follow", number) != 0
     assert ("No login got through" in log(), difference in log()) == (True, True), log()
     assert lab.run(*written).stdout == before != ""
+    for name in ("rescue", "reset"):
+        (lab.directory / name).touch()
+    lab.wait_for(lab.runs_old_system, "the old system")
 
 
 def test_server_with_a_lease_is_wiped_only_for_a_network_that_passes_its_trial(leased):
     fail_trial(leased, "1", "gateway", kills_engine=True)
     fail_trial(leased, "2", "lease")
     fail_trial(leased, "3", "vlan")
-    for name in ("rescue", "reset"):
-        (leased.directory / name).touch()
-    leased.wait_for(leased.runs_old_system, "the old system")
     (leased.directory / "flake/nodes/web1/local.nix").unlink()
     assert leased.plasmatui(*INSTALL) == 0
     assert "-nixos-system-web1-" in leased.run(*PLASMATUI, "ssh", "web1", "readlink", "/run/current-system").stdout

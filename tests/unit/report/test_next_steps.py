@@ -245,6 +245,12 @@ def test_wipe_is_never_retried_on_a_node_that_still_holds_its_system(kind):
     assert site(blank, failed=(failure(kind),)).next_step("n1").line == "ops retry 7"
 
 
+def test_installer_that_a_failed_installation_has_left_is_not_taken_for_a_persons():
+    state = node("n1", "in-installer", stage=StageState(Stage.INSTALLER_UP, 1.0, outcome="installer-up"))
+    step = site(state, failed=(failure("install", "install-unreachable"),)).step_after(7)
+    assert (step.what.startswith("Operation 7 (install) has failed"), step.then.line) == (True, "recover n1")
+
+
 def test_cause_that_a_retry_would_meet_again_is_removed_by_hand_first():
     busy = node("n1", "disko-device-busy", holds_system=False, stage=STOPPED)
     for state, kind, error in (
