@@ -58,7 +58,7 @@ def build_rescue(network_unit: str, user_key: Path) -> None:
 def build_installer(nixos_images: Path) -> None:
     sources, image = nixos_images / "nix/kexec-installer", Path("/lab/image/kexec")
     image.mkdir(parents=True)
-    tree = _tree("installer", "[Match]\nName=none", _INSTALLER)
+    tree = _tree("nixos-installer", "[Match]\nName=none", _INSTALLER)
     shutil.copy(sources / "restore_routes.py", tree / "nix")
     python = Path("/usr/bin/python3").resolve()
     large = shutil.ignore_patterns("test", "config-*", "idlelib", "lib2to3", "pydoc_data", "dist-packages", "ensurepip")
@@ -84,7 +84,7 @@ def build_installer(nixos_images: Path) -> None:
 
 
 def _tree(name: str, network_unit: str, first_commands: str) -> Path:
-    """Return the files that are added to the lab's initrd."""
+    """Return the files that are added to the lab's initrd. `name` becomes the host name."""
     settings = f"{{ installer = true; networkUnit = {json.dumps(network_unit)}; }}"
     expression = f'(builtins.getFlake "/lab/flake").lib.toplevel "{name}" {settings}'
     run("nix", "build", "--impure", "--out-link", f"/lab/{name}-system", "--expr", expression)
