@@ -7,6 +7,7 @@ networkd gets the evaluated network file. On request: see docs/develop/testing.m
 import json
 import os
 import re
+import shlex
 import shutil
 import subprocess
 from pathlib import Path
@@ -45,9 +46,19 @@ class RentedLab(Lab):
         options = ("-F", "none", "-o", "BatchMode=yes", "-o", "ConnectTimeout=30", "-i", key, *options)
         return self.run("ssh", *options, f"root@{address}", command)
 
+    def ssh_as_owner(self, address, command):
+        return self.ssh(address, "home/.ssh/id_ed25519", command, "-o", "UserKnownHostsFile=home/.ssh/known_hosts")
+
     def runs_old_system(self, address=IPV4):
-        known_hosts = ("-o", "UserKnownHostsFile=home/.ssh/known_hosts")
-        return "ID=debian" in self.ssh(address, "home/.ssh/id_ed25519", "cat /etc/os-release", *known_hosts).stdout
+        return "ID=debian" in self.ssh_as_owner(address, "cat /etc/os-release").stdout
+
+    def reset(self):
+        """The old system lives in memory, so it must get the key again that a disk would have kept."""
+        for name in ("rescue", "reset"):
+            (self.directory / name).touch()
+        self.wait_for(self.runs_old_system, "the old system")
+        key = Path(f"{load(self.inventory).ssh.key}.pub").read_text().strip()
+        assert self.ssh_as_owner(IPV4, f"echo {shlex.quote(key)} >>.ssh/authorized_keys").returncode == 0
 
     def answers(self):
         return self.run("timeout", "5", "bash", "-c", f": </dev/tcp/{IPV4}/22").returncode == 0
@@ -157,9 +168,7 @@ def fail_trial(lab, number, fault, *, kills_engine=False):
     assert lab.plasmatui("ops", "follow", number) != 0
     assert ("No login got through" in log(), difference in log()) == (True, True), log()
     assert lab.run(*written).stdout == before != ""
-    for name in ("rescue", "reset"):
-        (lab.directory / name).touch()
-    lab.wait_for(lab.runs_old_system, "the old system")
+    lab.reset()
 
 
 def test_server_with_a_lease_is_wiped_only_for_a_network_that_passes_its_trial(leased):
