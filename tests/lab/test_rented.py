@@ -43,7 +43,8 @@ class RentedLab(Lab):
             return subprocess.call(argv, env=self.environment(), stdin=subprocess.DEVNULL, stdout=log, stderr=log)
 
     def ssh(self, address, key, command, *options):
-        options = ("-F", "none", "-o", "BatchMode=yes", "-o", "ConnectTimeout=30", "-i", key, *options)
+        limits = ("-o", "ConnectTimeout=30", "-o", "ServerAliveInterval=15")  # a reset may cut the connection
+        options = ("-F", "none", "-o", "BatchMode=yes", *limits, "-i", key, *options)
         return self.run("ssh", *options, f"root@{address}", command)
 
     def ssh_as_owner(self, address, command):
