@@ -287,7 +287,7 @@ def test_recover_names_a_failed_unit_outside_the_profile_and_disturbs_nothing(ra
     in_rack(rack, break_smartd)
     record = operator.run(RecoverOrder(), node)
     in_rack(rack, lambda: units.remove("smartd"))
-    assert "it is not restarted for smartd.service" in record.nodes[0].message
+    assert "smartd.service. Its services work, so it is not rebooted" in record.nodes[0].message
     assert (system.current, counters(rack, node).boots) == before
 
 

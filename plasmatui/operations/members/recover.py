@@ -273,7 +273,10 @@ def _by_hand(node: str, now: Condition) -> str:
     """Return the cause for which no repair is left, and what a person can do."""
     assert now.cause is not None
     treatment = TREATMENTS[now.cause]
-    return f"{treatment.fact} {treatment.by_hand}".replace("NODE", node).rstrip(". ")
+    fact = treatment.fact
+    if now.cause is Cause.UNIT and now.units:
+        fact = f"Units that do not run: {', '.join(now.units)}."
+    return f"{fact} {treatment.by_hand}".replace("NODE", node).rstrip(". ")
 
 
 @does(RecoverOrder, steps, bmc=False, look=look, revives=True)
