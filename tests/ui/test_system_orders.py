@@ -203,6 +203,7 @@ async def test_a_retry_wants_the_phrase_until_the_disks_are_wiped(rack_cockpit) 
         await ui.settle(lambda: number in ui.context.store.operations, 60)
         await ui.settle(lambda: ui.context.store.operations[number].state is OperationState.FAILED, 300)
         await rack.clear_faults("node01")
+        await ui.settle(lambda: not ui.context.situation.awaits_planner())
         await ui.plan(*keys)
         assert isinstance(ui.dialog, RetryDialog)
 

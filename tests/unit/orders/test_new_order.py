@@ -44,7 +44,7 @@ def test_three_files_make_an_order(tmp_path: Path) -> None:
     shutil.copytree(ROOT / "plasmatui", tmp_path / "plasmatui")
     for name in (".blink.py.swp", "blink.py~", ".#blink.py", "notes.txt"):  # what an editor leaves
         (tmp_path / "plasmatui" / "model" / "orders" / name).write_text("x")
-    for name in ("__init__.py", "conftest.py", "engine", "support", "unit/orders"):
+    for name in ("__init__.py", "conftest.py", "tiers.toml", "engine", "support", "unit/orders"):
         there = tmp_path / "tests" / name
         there.parent.mkdir(parents=True, exist_ok=True)
         (shutil.copytree if (ROOT / "tests" / name).is_dir() else shutil.copy)(ROOT / "tests" / name, there)
