@@ -147,8 +147,8 @@ class Hosting(ABC):
         host, self.host = self.host, None
         if host is not None:
             host.down()
-            for listener in tuple(self._host_listeners):
-                listener(None)
+        for listener in tuple(self._host_listeners):  # a machine that was off may begin a long self-test
+            listener(None)
 
     @abstractmethod
     def leave(self, how: str) -> None:
