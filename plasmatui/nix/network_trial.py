@@ -25,12 +25,14 @@ class TrialState(StrEnum):
     """Nothing is left of the installer's network, and networkd runs with the new files."""
     RESTORING = "restoring"
     RESTORED = "restored"
+    ABORTED = "aborted"
+    """The trial has begun, and networkd did not start with the new files. The installer has its own network again."""
     UNSUPPORTED = "unsupported"
-    """The installer could not start networkd with the new files. It has its own network."""
+    """The installer can begin no trial."""
 
     @property
     def is_over(self) -> bool:
-        return self in (TrialState.NONE, TrialState.RESTORED, TrialState.UNSUPPORTED)
+        return self in (TrialState.NONE, TrialState.RESTORED, TrialState.ABORTED, TrialState.UNSUPPORTED)
 
 
 def script() -> bytes:

@@ -2,7 +2,7 @@
 # and systemd.
 #
 #   network-trial start SECONDS [NAME TEXT]...   begins a trial; prints "unsupported" if the installer cannot run one
-#   network-trial state                          prints none, applying, trying, restoring, restored or unsupported
+#   network-trial state                          prints none, applying, trying, restoring, restored, aborted or unsupported
 #   network-trial resolvers [ADDRESS]...         prints those of the name servers, and of networkd's, that do not answer
 #   network-trial stop                           ends the trial before its time
 #   network-trial report                         prints addresses and routes, from before the trial and from its end
@@ -126,7 +126,7 @@ apply() {
 
 restore() {
     local name mac mtu outcome=restored
-    [ "$(state)" = trying ] || outcome=unsupported
+    [ "$(state)" = trying ] || outcome=aborted
     set_state restoring
     snapshot >$here/after
     rm -f $override

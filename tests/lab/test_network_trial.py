@@ -48,7 +48,7 @@ async def test_only_a_network_that_lets_a_login_through_passes_and_the_old_one_r
     before = container.ssh(show)
 
     good = network(f"Address={ADDRESS}/24", "Address=10.9.0.2/24", "DNS=10.9.0.53", "[Link]", "MTUBytes=1400")
-    assert await network_trial.Trial(host, print).run(good) == ["10.9.0.53"]
+    assert await network_trial.Trial(host, print).run(good) == network_trial.Outcome(silent_resolvers=("10.9.0.53",))
     assert container.ssh(show) == before
 
     # The address is right, so only a trial that has removed the old routes can fail.

@@ -153,8 +153,8 @@ def fail_trial(lab, number, fault, *, kills_engine=False):
     settings, difference = BROKEN[fault]
     module = f"{{ lib, ... }}: {{ systemd.network = {{ {settings} }}; }}"
     (lab.directory / "flake/nodes/web1/local.nix").write_text(module)
-    written = ("stat", "--format=%y %b", DISK)
-    before = lab.run(*written).stdout
+    checksum = ("cksum", DISK)
+    before = lab.run(*checksum).stdout
 
     def log():
         return lab.run(*PLASMATUI, "ops", "show", number, "--json").stdout
@@ -168,7 +168,7 @@ def fail_trial(lab, number, fault, *, kills_engine=False):
         lab.wait_for(lambda: lab.plasmatui("engine", "start") == 0, "the next engine")
     assert lab.plasmatui("ops", "follow", number) != 0
     assert ("No login got through" in log(), difference in log()) == (True, True), log()
-    assert lab.run(*written).stdout == before != ""
+    assert lab.run(*checksum).stdout == before != ""
     lab.reset()
 
 

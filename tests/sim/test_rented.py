@@ -119,6 +119,18 @@ def test_network_that_fails_its_trial_leaves_the_disks_intact_also_if_the_engine
     assert record.state is DONE, told(record)
 
 
+def test_trial_that_breaks_off_wipes_nothing_without_a_person(site):
+    operator, wipes = Operator(site), machine(site, "node04").disks[0].wipes
+    evaluate(site, "node04")
+    site.rack.fault("node04", "networkd-fails")
+    number = operator.start(KEXEC, "node04")
+    asking = operator.wait(number, "the question", lambda record: bool(record.nodes[0].question), 4000).nodes[0]
+    assert ("could not be tried" in asking.question, asking.destroying) == (True, ("install",))
+    site.cli("ops", "release", str(number), "node04", "stop")
+    assert (operator.ended(number).state, machine(site, "node04").disks[0].wipes) == (OperationState.CANCELLED, wipes)
+    site.rack.clear("node04")
+
+
 def test_array_that_reaches_onto_a_kept_disk_is_refused_before_kexec(site):
     for disk in machine(site, "node04").disks[:2]:
         disk.partitions.append(Partition(9, "tank", "zfs_member", 10**10))

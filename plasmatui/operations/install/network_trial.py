@@ -20,7 +20,13 @@ from plasmatui.nix import network_trial
 from plasmatui.nix.configuration import Configuration
 from plasmatui.nix.network_trial import DURATION, TrialState, trial_argv
 from plasmatui.nix.reachability import Access
-from plasmatui.operations.install.same_address import UNREACHABLE, check_untried, read_connection, why_not_tried
+from plasmatui.operations.install.same_address import (
+    UNREACHABLE,
+    check_untried,
+    confirm_wipe,
+    read_connection,
+    why_not_tried,
+)
 from plasmatui.operations.runner.endings import NodeFailedError, NodeLeftError
 from plasmatui.operations.runner.polling import Polls
 from plasmatui.operations.runner.ssh import installer
@@ -51,9 +57,10 @@ _INTACT: Final = "Nothing was wiped. To start the old system, run `reboot` in th
 
 
 class Outcome(msgspec.Struct, frozen=True):
-    """What `STEP` has found. `untried`: why there was no trial."""
+    """What `STEP` has found. `untried`: why there was no trial. `is_aborted`: one has begun, and proved nothing."""
 
     untried: str = ""
+    is_aborted: bool = False
     silent_resolvers: tuple[str, ...] = ()
 
     @property
@@ -63,6 +70,9 @@ class Outcome(msgspec.Struct, frozen=True):
         if self.silent_resolvers:
             return f"These name servers did not answer through its new network: {', '.join(self.silent_resolvers)}."
         return ""
+
+
+_UNSUPPORTED: Final = Outcome(untried="the installer does not use systemd-networkd")
 
 
 @dataclass
@@ -77,8 +87,8 @@ class Trial:
     def cancel(self) -> None:
         self.cancelled = True
 
-    async def run(self, access: Access) -> list[str] | None:
-        """Return the name servers that did not answer, or None if the installer cannot run a trial.
+    async def run(self, access: Access) -> Outcome:
+        """Return what the trial has proven.
 
         Raises:
             NodeFailedError: "install-unreachable". NodeLeftError: it was cancelled.
@@ -91,12 +101,14 @@ class Trial:
                 raise
         else:
             if network_trial.parse_state(started) is TrialState.UNSUPPORTED:
-                return None
+                return _UNSUPPORTED
         is_proven = await self._logs_in()
         silent = await self._silent_resolvers(access.name_servers) if is_proven else []
         state = await self.end()
         if state is TrialState.UNSUPPORTED:
-            return None
+            return _UNSUPPORTED
+        if state is TrialState.ABORTED:
+            return Outcome(untried="systemd-networkd did not start with its files", is_aborted=True)
         if state is TrialState.NONE:  # the old system has the installer's host key, so it may be what answers now
             text = "The trial of the new network has not begun, or the machine has restarted during it."
             raise NodeFailedError(
@@ -106,7 +118,7 @@ class Trial:
             difference = network_trial.describe_difference(await self._call(trial_argv("report")))
             text = f"{self.host.node}: No login got through the new system's network in {self.duration} s."
             raise NodeFailedError(UNREACHABLE, f"{text} {difference} {_INTACT}")
-        return silent
+        return Outcome(silent_resolvers=tuple(silent))
 
     async def end(self) -> TrialState:
         """End a trial if one runs, and wait until the installer answers through its own network.
@@ -177,16 +189,15 @@ async def try_network(work: NodeWork, configuration: Configuration) -> None:
     async def run() -> None:
         connection = await read_connection(work.node, trial.host, work.site)
         reason = why_not_tried(configuration, connection)
-        silent = await trial.run(configuration.access) if configuration.access and not reason else None
-        if silent is None:
+        outcome = await trial.run(configuration.access) if configuration.access and not reason else Outcome(reason)
+        if outcome.untried:
             check_untried(work.node, configuration, connection)
-            outcome = Outcome(untried=reason or "the installer cannot run networkd with it")
-        else:
-            outcome = Outcome(silent_resolvers=tuple(silent))
         work.log(outcome.warning or "A new login has succeeded through the new system's network.")
         work.keep(STEP.id, outcome)
 
     await work.act(STEP.id, run, stop=trial.cancel)
+    if (outcome := work.recall(STEP.id, Outcome)) and outcome.is_aborted:  # the plan has promised a trial
+        await confirm_wipe(work, f"its new network could not be tried, because {outcome.untried}")
 
 
 def add_warning(work: NodeWork) -> None:

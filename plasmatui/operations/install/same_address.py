@@ -82,7 +82,7 @@ def plan_notes(node: str, configuration: Configuration, connection: Connection) 
     if reason := why_not_tried(configuration, connection):
         notes = [f"its new network is not tried before the wipe, because {reason}"]
     else:
-        notes = ["its new network is tried in the installer, and the disks are wiped only after a login through it"]
+        notes = ["its new network is tried in the installer before the wipe, unless that lacks systemd-networkd"]
     for obstacle in _checked_obstacles(node, configuration, connection, has_trial=True):
         verb = "would" if obstacle.is_certain else "may"
         notes.append(f"the new system {verb} be unreachable: {obstacle.text}")
@@ -138,10 +138,14 @@ async def check_reachable(work: NodeWork, host: Host, configuration: Configurati
     connection = await read_connection(work.node, host, work.site)
     obstacles = _checked_obstacles(work.node, configuration, connection, has_trial=has_trial)
     certain = [each.text for each in obstacles if each.is_certain]
-    if not certain:
-        return
+    if certain:
+        await confirm_wipe(work, f"the new system would be unreachable: {'; '.join(certain)}")
+
+
+async def confirm_wipe(work: NodeWork, risk: str) -> None:
+    """Ask a person whether to install in spite of a risk. Raises `NodeLeftError` if they decline."""
     answer = await work.ask(
-        f"{work.node}: the new system would be unreachable: {'; '.join(certain)}. Nothing was wiped",
+        f"{work.node}: {risk}. Nothing was wiped",
         {GO_ON: "wipe the disks and install it all the same", **LEAVE},
         destroying=(GO_ON,),
     )

@@ -82,6 +82,7 @@ CATALOGUE: dict[str, FaultKind] = {
         FaultKind("network-down", "the system runs, but SSH and its services get no packet from this host"),
         FaultKind("long-fsck", "the next boot from disk checks its file system; seconds", 2400.0),
         FaultKind("other-system", "the firmware prefers another disk, which has an old system"),
+        FaultKind("networkd-fails", "in the installer, networkd does not start with the new system's files"),
         FaultKind("ssh-refused", "sshd does not listen"),
         FaultKind("ssh-denied", "sshd does not accept the rack's key"),
         FaultKind("ssh-hostkey-changed", "sshd shows another host key than the one it should have"),

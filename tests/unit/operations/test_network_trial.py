@@ -4,7 +4,7 @@ import pytest
 
 from plasmatui.model.command import CommandError, Completed
 from plasmatui.nix.reachability import Access
-from plasmatui.operations.install.network_trial import Trial
+from plasmatui.operations.install.network_trial import Outcome, Trial
 from plasmatui.operations.runner.endings import NodeFailedError, NodeLeftError
 
 pytestmark = pytest.mark.simulated_time
@@ -33,10 +33,10 @@ class Installer:
 @pytest.mark.parametrize(
     ("states", "result"),
     [
-        ("none applying trying trying trying - restored", []),
-        (f"none {'- ' * 120} trying trying restored", []),
-        ("trying - restored - trying trying restored", []),
-        ("none applying - unsupported", None),
+        ("none applying trying trying trying - restored", Outcome()),
+        (f"none {'- ' * 120} trying trying restored", Outcome()),
+        ("trying - restored - trying trying restored", Outcome()),
+        ("none applying - aborted", Outcome("systemd-networkd did not start with its files", is_aborted=True)),
     ],
     ids=["proven", "slow-lease", "after-an-earlier-trial", "networkd-does-not-start"],
 )

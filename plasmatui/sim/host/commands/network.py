@@ -60,7 +60,9 @@ async def run_trial(call: Call, words: list[str]) -> int:
         await host.clock.sleep(seconds)
         files.write(_TRIAL, b"restored")
 
-    if words[0] == "start":
+    if words[0] == "start" and "networkd-fails" in host.faults:
+        files.write(_TRIAL, b"aborted")
+    elif words[0] == "start":
         needed = {f"Address={host.identity.production}/32", f"Gateway={GATEWAY}"}
         works = needed <= {line for text in words[3::2] for line in text.splitlines()}
         files.write(_TRIAL, b"trying" if works else b"cut off")
