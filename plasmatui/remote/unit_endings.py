@@ -29,6 +29,7 @@ STABLE: Final = 600.0
 MAX_UNITS: Final = 64
 _MAX_RUNS: Final = 10
 _ONLY_AFTER_FAILURE: Final = ("on-failure", "on-abnormal", "on-abort", "on-watchdog")
+_NO_PORT: Final = re.compile(rb"Input/output error|No such (?:device|file)|Inappropriate ioctl")
 _SERIAL_GETTY: Final = re.compile(r"serial-getty@(\w+)\.service", re.ASCII)
 
 
@@ -120,8 +121,9 @@ async def without_idle_gettys(host: Host, units: Units) -> Units:
     if not gettys:
         return units
     # The device file exists also without a UART. stty then gets the same error as agetty.
-    answers = await ask_apart(host, [("stty", "-F", f"/dev/{getty[1]}") for getty in gettys])
-    idle = {getty[0] for getty, answer in zip(gettys, answers, strict=True) if answer is not None and answer.status}
+    answers = await ask_apart(host, [("env", "LC_ALL=C", "stty", "-F", f"/dev/{getty[1]}") for getty in gettys])
+    errors = (b"" if answer is None else answer.err for answer in answers)
+    idle = {getty[0] for getty, error in zip(gettys, errors, strict=True) if _NO_PORT.search(error)}
     return replace(
         units,
         failed=tuple(name for name in units.failed if name not in idle),

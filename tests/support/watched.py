@@ -86,8 +86,8 @@ class Machine:
         if self.hanging.intersection(argv):
             await asyncio.sleep(limit)
             raise CommandError("ssh-timeout", "it did not end")
-        if argv[0] == "stty":
-            return Completed(int(argv[-1] not in self.serial_ports), b"")
+        if "stty" in argv:
+            return Completed(0) if argv[-1] in self.serial_ports else Completed(1, b"", b"stty: Input/output error\n")
         return Completed(0, self._output(tuple(argv)).encode())
 
     def _output(self, argv):
