@@ -152,5 +152,14 @@ def _secret(_ctx: click.Context, _param: click.Parameter, text: str | None) -> s
     return text
 
 
-_FORMS = {"path": _path, "image": _image, "secret": _secret}
+def _command(_ctx: click.Context, _param: click.Parameter, text: str | None) -> str | None:
+    """An empty command mostly comes from a variable that is not set. It must not become a plain reboot."""
+    if text is not None and not text.strip():
+        raise click.BadParameter("the command is empty")
+    if text is not None and any("\ud800" <= each <= "\udfff" for each in text):
+        raise click.BadParameter("the command is not valid UTF-8")
+    return text
+
+
+_FORMS = {"path": _path, "image": _image, "secret": _secret, "command": _command}
 """Parameter types by `Option.form`."""

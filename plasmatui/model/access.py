@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from plasmatui.model import past, pxe, requests
 from plasmatui.model.checks import AskCertificates, AskChecks
-from plasmatui.model.operation import Order, UnknownOrder
+from plasmatui.model.operation import Order, RebootOrder, UnknownOrder
 from plasmatui.model.orders import ORDERS
 from plasmatui.model.requests import RequestBody
 from plasmatui.model.words import Role
@@ -82,6 +82,8 @@ REQUEST_ROLES: dict[type, Role] = {
 
 def role_of_order(order: Order | UnknownOrder) -> Role:
     """Return the role that an order needs. Orders that are not in the table need an admin."""
+    if isinstance(order, RebootOrder) and order.run:
+        return REQUEST_ROLES[requests.RunCommand]
     return ORDER_ROLES.get(type(order), Role.ADMIN)
 
 

@@ -12,6 +12,7 @@ class Cause(StrEnum):
 
     # A person has asked for this state, or may have.
     RESCUE = auto()
+    FIRMWARE_UPDATE = auto()
     SHUT_DOWN = auto()
     FIRMWARE_SETUP = auto()
     CONSOLE_IN_USE = auto()
@@ -93,6 +94,7 @@ class Evidence:
     boot: Boot = Boot.DONE
     installer: Installer = Installer.NONE
     console_is_in_use: bool = False
+    may_write_firmware: bool = False
     keeps_restarting: bool = False
     waits_for_passphrase: bool = False
     accepts_login: bool = True
@@ -129,6 +131,7 @@ def diagnose(seen: Evidence) -> Cause | None:
     is_booting = seen.boot is Boot.RUNNING
     applies = {
         Cause.RESCUE: runs_installer and seen.expected is Expected.RESCUE,
+        Cause.FIRMWARE_UPDATE: seen.may_write_firmware and not seen.accepts_login and not seen.waits_for_passphrase,
         Cause.SHUT_DOWN: seen.is_off and seen.signs.last_screen is LastScreen.SHUTDOWN,
         Cause.FIRMWARE_SETUP: lacks_login and seen.signs.last_screen is LastScreen.SETUP,
         Cause.CONSOLE_IN_USE: lacks_login and seen.console_is_in_use,

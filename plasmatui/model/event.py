@@ -104,10 +104,11 @@ class AttemptsChanged(msgspec.Struct, frozen=True, tag="attempts"):
 
 
 class ExpectedChanged(msgspec.Struct, frozen=True, tag="expected"):
-    """See `NodeState.expected` and `NodeState.is_staged`."""
+    """See the fields of `NodeState` with these names."""
 
     expected: Expected
     is_staged: bool = False
+    may_write_firmware: bool = False
 
 
 class LifeSignsSeen(msgspec.Struct, frozen=True, tag="life-signs"):

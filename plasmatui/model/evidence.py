@@ -99,6 +99,7 @@ def evidence_of(state: NodeState, groups: Sequence[GroupState], now: float, *, i
         boot=_boot(state, now),
         installer=_installer(state, now),
         console_is_in_use=state.console.pen is not None,
+        may_write_firmware=state.may_write_firmware,
         keeps_restarting=state.finding(KEEPS_RESTARTING) is not None,
         accepts_login=_accepts_login(state),
         is_vouched_for=votes or any(each.ready and each.kind != "plasmavmc" for each in state.facts.workloads),

@@ -6,6 +6,11 @@ import msgspec
 
 from plasmatui.model.operation import NodeRecord
 
+RUN_FAILED: Final = "run-failed"
+RUN_UNFINISHED: Final = "run-unfinished"
+OF_COMMAND: Final = (RUN_FAILED, RUN_UNFINISHED)
+"""The errors of a node whose command of `reboot --run` has not ended well."""
+
 _INSTALLS: Final = frozenset(("install", "provision", "add", "replace", "reprovision", "decommission"))
 _RELATED: Final = (
     frozenset(("update", "rollback", "recover")),
@@ -26,6 +31,7 @@ class FailedOperation(msgspec.Struct, frozen=True):
         is_retry: it was itself a retry.
         retried: all nodes that a retry would take, also those that another operation has dealt with since. Empty in
             records of version 0.9.0.
+        runs_command: it is a `reboot --run`, so a retry runs the command again.
     """
 
     number: int
@@ -37,6 +43,7 @@ class FailedOperation(msgspec.Struct, frozen=True):
     not_begun: tuple[str, ...] = ()
     is_retry: bool = False
     retried: tuple[str, ...] = ()
+    runs_command: bool = False
 
     @property
     def wipes(self) -> bool:

@@ -233,6 +233,7 @@ class NodeState(msgspec.Struct, frozen=True):
     attempts: tuple[Attempt, ...] = ()  # those whose cause lasts, and the repairs of the last day
     expected: Expected = Expected.SERVING
     is_staged: bool = False  # a person has chosen the system of its next boot
+    may_write_firmware: bool = False  # it has run a command of `reboot --run`, and was not seen to be well since
     signs: LifeSigns = LifeSigns()
     plan_checks: tuple[PlanCheck, ...] | None = None  # None: there is no planner, as in a view of the past
 

@@ -299,7 +299,7 @@ NOWHERE = Origin()
 SHOWN_OUTPUT = 4_000_000
 """Bytes of one node's output in an operation that are kept whole. Of more, this beginning and the end are kept."""
 
-RECORD_FORMAT = 3
+RECORD_FORMAT = 4
 """Increase this if an older program would misread changed records. That program then holds the operations that it
 cannot continue."""
 

@@ -44,7 +44,7 @@ class Option(msgspec.Struct, frozen=True):
         value: placeholder after the flag, for help: "N", "DIR"; "a|b" allows only these words.
         sets: value that a flag without an argument sets, if not True.
         least, most: bounds of a number; most 0: none.
-        form: "path" on this host, "image" for a URL, "secret" for env:NAME or file:PATH.
+        form: "path" on this host, "image" for a URL, "secret" for env:NAME or file:PATH, "command" for a shell.
         keys: letters that change it in the dialog. A single letter steps through `choices`. With several, each selects
             one of the choices, and the user must press one of them. "" if the dialog does not offer it. An upper-case
             letter is offered on the first page, and also works in the field for the phrase.

@@ -18,6 +18,7 @@ RESCUE: Final = Recipe("repair", "Rescue a system")
 AT_HOSTER: Final = Recipe("rented", "When a server does not come back")
 INSTALLER: Final = Recipe("repair", "Bring back a node that is in the installer")
 REPLACE: Final = Recipe("tasks/nodes", "Replace a dead node")  # `help nodes` is the command's help
+AFTER_COMMAND: Final = Recipe("drain", "When a command fails, or a node does not come back")
 FAILED_UPDATE: Final = Recipe("symptoms", "An update has failed")
 FAILED_OPERATION: Final = Recipe("symptoms", "An operation is refused or stuck")
 
@@ -67,6 +68,11 @@ _IF_DEAD: Final = "Run `plasmatui power cycle NODE` only if its console shows th
 
 TREATMENTS: Final = {
     Cause.RESCUE: Treatment("NODE was booted for a rescue.", "Finish the rescue.", RESCUE, BOOT_DISK),
+    Cause.FIRMWARE_UPDATE: Treatment(
+        "NODE has not come back since the command of `reboot --run`, and may be writing firmware.",
+        "A power cut can then destroy its board. Look at its console and its BMC before you switch its power.",
+        AFTER_COMMAND,
+    ),
     Cause.SHUT_DOWN: Treatment("NODE was shut down cleanly.", _ASK, DOWN, POWER_ON, repairs=(Repair.POWER_ON,)),
     Cause.FIRMWARE_SETUP: Treatment("NODE shows its firmware's set-up.", _ASK, DOWN, BOOT_DISK),
     Cause.CONSOLE_IN_USE: Treatment("Somebody types on the console of NODE.", "Let them finish.", CONSOLE, RECOVER),

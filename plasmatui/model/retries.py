@@ -18,6 +18,7 @@ from plasmatui.model.operation import (
     Plan,
     PowerOrder,
     ProvisionOrder,
+    RebootOrder,
     ServiceHistory,
     UnknownOrder,
 )
@@ -79,6 +80,8 @@ def plan_of_retry(plan: Plan, failed: Mapping[str, NodeRecord], number: int) -> 
         number: of the operation.
     """
     nodes = tuple(_node_of_retry(node, failed[node.node]) for node in plan.nodes)
+    if isinstance(plan.order, RebootOrder) and plan.order.run:
+        nodes = tuple(_with_repeated_command(node, failed[node.node]) for node in nodes)
     wiped = [
         new.node
         for old, new in zip(plan.nodes, nodes, strict=True)
@@ -87,6 +90,11 @@ def plan_of_retry(plan: Plan, failed: Mapping[str, NodeRecord], number: int) -> 
     phrase = wiped[0] if len(wiped) == 1 else f"wipe {len(wiped)}" if wiped else ""
     level = plan.confirm if plan.confirm < 3 or wiped else 2
     return replace(plan, nodes=nodes, confirm=level, phrase=phrase, cli=f"plasmatui ops retry {number}")
+
+
+def _with_repeated_command(plan: NodePlan, row: NodeRecord) -> NodePlan:
+    has_run = any(step.effect is Effect.INTERRUPTS for step in row.steps)
+    return replace(plan, notes=(*plan.notes, "the retry runs the command again")) if has_run else plan
 
 
 def _destroys(steps: Sequence[Step]) -> bool:

@@ -24,12 +24,12 @@ MAX_BYTES: Final = 1024 * 1024
 _PROFILES: Final = "/nix/var/nix/profiles"
 _PROFILE: Final = f"{_PROFILES}/system"
 _BOOTED, _RUNNING = "/run/booted-system", "/run/current-system"
-_BOOT_ID, _HOSTNAME = "/proc/sys/kernel/random/boot_id", "/proc/sys/kernel/hostname"
+BOOT_ID, _HOSTNAME = "/proc/sys/kernel/random/boot_id", "/proc/sys/kernel/hostname"
 _RELEASE: Final = "/etc/os-release"
 _DMI: Final = "/sys/class/dmi/id"  # only root can read UUID and serial number
 _PARAMETERS: Final = (f"{_BOOTED}/kernel-params", f"{_PROFILE}/kernel-params")
 _FILES: Final = (
-    *(_BOOT_ID, _HOSTNAME, _RELEASE, f"{_RUNNING}/nixos-version", *_PARAMETERS),
+    *(BOOT_ID, _HOSTNAME, _RELEASE, f"{_RUNNING}/nixos-version", *_PARAMETERS),
     *(f"{_DMI}/product_uuid", f"{_DMI}/product_serial", f"{_DMI}/product_name"),
     # A bond gives all its ports one address; each port's own is the second file.
     *("/sys/class/net/*/address", "/sys/class/net/*/bonding_slave/perm_hwaddr"),
@@ -76,7 +76,7 @@ async def read_facts(host: Host, *, quiet: bool = False) -> tuple[Identity, Syst
             raise
         _REFUSING.add(host)
         return await read_facts(host, quiet=quiet)
-    if quiet and ran.out and not ran.out.startswith(_BOOT_ID.encode()):
+    if quiet and ran.out and not ran.out.startswith(BOOT_ID.encode()):
         await until_answered(host.boot_id)  # its error names that cause
     return facts_of(host.node, ran)
 
@@ -109,10 +109,10 @@ def parse_facts(output: str, at: float) -> tuple[Identity, SystemFacts] | None:
         macs=tuple(sorted(macs - {"00:00:00:00:00:00"})),
         hostname=first.get(_HOSTNAME, ""),
         model=first.get(f"{_DMI}/product_name", ""),
-        own_host=first.get(_BOOT_ID) == lock.boot_id(),
+        own_host=first.get(BOOT_ID) == lock.boot_id(),
     )
     release = {key: value.strip("\"'") for key, _, value in (line.partition("=") for line in files.get(_RELEASE, ()))}
-    name, boot_id = release.get("PRETTY_NAME") or release.get("ID", ""), first.get(_BOOT_ID, "")
+    name, boot_id = release.get("PRETTY_NAME") or release.get("ID", ""), first.get(BOOT_ID, "")
     if release.get("VARIANT_ID") == "installer":
         return identity, SystemFacts(at, SystemKind.INSTALLER, name, boot_id)
     # Systems derived from NixOS have other names in os-release, so the layout decides.

@@ -7,7 +7,7 @@ from typing import Final
 
 from plasmatui.inventory.ranges import fold
 from plasmatui.model.consequences import LossKind
-from plasmatui.model.operation import BootDeviceOrder, BootOrder, NodePlan, Plan, RollbackOrder
+from plasmatui.model.operation import BootDeviceOrder, BootOrder, NodePlan, Order, Plan, RebootOrder, RollbackOrder
 from plasmatui.model.orders.own import OwnOrder
 from plasmatui.model.progress import estimate_of_plan
 from plasmatui.model.system import flake_of
@@ -114,11 +114,17 @@ def _what(plan: Plan, taking: list[NodePlan], names: str) -> str:
         return f"Roll back {names}{_generations(order, taking)}{' at the next boot' * order.next_boot}"
     if isinstance(order, BootDeviceOrder):
         return f"Set the boot device to {order.boot.device} on {names}"
+    if _is_only_if_needed(order):
+        return f"Reboot {names} if needed"
     if isinstance(order, OwnOrder):
         return f"Run {order.name} on {names}"
     words = order_words(order)
     tag = str(order.__struct_config__.tag)
     return _SENTENCES[tag].format(names) if tag in _SENTENCES else f"{words[0].upper()}{words[1:]} {names}"
+
+
+def _is_only_if_needed(order: Order) -> bool:
+    return isinstance(order, RebootOrder) and order.if_needed
 
 
 def _generations(order: RollbackOrder, taking: list[NodePlan]) -> str:
@@ -133,7 +139,7 @@ def _generations(order: RollbackOrder, taking: list[NodePlan]) -> str:
 def _effects(glyph: Glyphs, plan: Plan, taking: list[NodePlan], *, whole: bool) -> list[Row]:
     """Return whether the nodes reboot and what moves, in one line if all nodes are alike."""
     obvious = plan.order.__struct_config__.tag in _BOOTS and not any(node.consequences.boot_changes for node in taking)
-    rows = [] if obvious else decision.reboot_rows(glyph, taking, whole=whole)
+    rows = [] if obvious and not _is_only_if_needed(plan.order) else decision.reboot_rows(glyph, taking, whole=whole)
     if text := decision.moves(taking, whole=whole):
         return [[*rows[0], (f" {text}", "")]] if len(rows) == 1 else [*rows, [(text, "")]]
     return rows

@@ -27,7 +27,7 @@ from plasmatui.model.evidence import (
     may_vote,
 )
 from plasmatui.model.expected import Expected
-from plasmatui.model.failed import FailedOperation
+from plasmatui.model.failed import OF_COMMAND, FailedOperation
 from plasmatui.model.health import (
     DISK_FULL,
     KEEPS_RESTARTING,
@@ -172,6 +172,9 @@ class Situation:
         cause = diagnose(evidence_of(state, self.groups, self.now, is_rented=self._is_rented(state.name)))
         if cause is None or (state.expected is Expected.DRAINED and not self._needs_help_while_drained(state, cause)):
             return None
+        failure = None if state.operation else self._last_failures.get(state.name)
+        if cause in (Cause.CORDON, Cause.SERVICE) and failure and error_on(state.name, failure) in OF_COMMAND:
+            return after_failure(state, failure, FAILED_OPERATION, self.states)  # its work may be half done
         is_of_parts = cause in _FINDINGS and cause is not Cause.UNIT
         if not is_of_parts and (waiting := self._waiting(state, cause)) is not None:
             return waiting

@@ -15,10 +15,12 @@ from plasmatui.model.next_step import ByHand, NextStep, Run, Wait
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import OperationRecord, Order, ProvisionOrder
 from plasmatui.model.order import command_line
-from plasmatui.model.repairs import FAILED_OPERATION
+from plasmatui.model.repairs import AFTER_COMMAND, FAILED_OPERATION
 from plasmatui.model.retries import can_start_anew
 from plasmatui.model.words import Power
 from plasmatui.report.operation import asks
+
+LAST_LINES = 3
 
 
 def run(order: Order, node: str, why: str = "") -> Run:
@@ -80,11 +82,23 @@ def after_failure(
     if changed := _changed_since(failure, states):
         what = f"{retry.why} A retry also takes {changed}, which has changed since. Run the command for the others."
         return ByHand(what, recipe, (state.name,))
+    if failure.runs_command:
+        return _after_command(state.name, failure)
     if failure.is_retry:
         return ByHand(f"Operation {number} has failed again. {what}", recipe, (state.name,), then=retry)
     if fails_again(error_on(state.name, failure)):
         return ByHand(f"{retry.why} {what}", recipe, (state.name,), then=retry)
     return retry
+
+
+def _after_command(node: str, failure: FailedOperation) -> ByHand:
+    """Only a person decides that a command runs a second time."""
+    row = next(each for each in failure.nodes if each.node == node)
+    sentences = [f"Operation {failure.number} has failed. {row.message.removesuffix('.')}."]
+    if row.evidence:
+        sentences.append(f"Its last lines: {' | '.join(row.evidence[-LAST_LINES:])}.")
+    sentences.append("Remove the cause. A retry runs the command again.")
+    return ByHand(" ".join(sentences), AFTER_COMMAND, (node,), then=retry_of(failure))
 
 
 def _changed_since(failure: FailedOperation, states: Mapping[str, NodeState]) -> str:

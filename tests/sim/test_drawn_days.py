@@ -3,7 +3,7 @@
 quiet: without a fault, no operation fails, no alert is sent, and no BMC restarts a machine.
 complete: each fault that lasts is reported in time, whatever else runs, and `RESOLVED` is true.
 harmless: no step restarts a working or busy machine, loses a majority, starts a service without its storage, or undoes
-    what a person has asked for.
+    what a person has asked for. After `reboot --run`, only a person switches the node's power.
 progress: when the faults stop, following the next steps brings every node back, without a wipe.
 
 PLASMATUI_DAYS=100-199 draws the days with these seeds. A failure prints its seed and its story.
@@ -155,6 +155,19 @@ def test_recover_that_was_held_restarts_no_node_that_is_back():
         site.type("ops release 1")
         assert site.type("ops follow 1").code == 0
         assert restarts_of(day) == 0
+
+
+@pytest.mark.many
+def test_firmware_that_takes_an_hour_in_the_next_boot_keeps_its_power():
+    with new_day(1, Shape()) as day:
+        day.story.mishap(lambda node: day.story.fault(node, "slow-post=3600"), "node01")
+        day.story.order("reboot node01 --run 'sleep 30'")
+        day.story.is_on_duty = True
+        day.story.wait(1900)
+        assert steps_of(day) == ["plasmatui help drain when-a-command-fails-or-a-node-does-not-come-back"]
+        day.story.order("recover node01")
+        day.finish()
+        assert restarts_of(day) == 1
 
 
 @pytest.mark.many

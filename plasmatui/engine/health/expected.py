@@ -2,15 +2,26 @@
 
 from __future__ import annotations
 
+import time
 from typing import Final
 
 from plasmatui.engine.state.store import Store
 from plasmatui.journal.memory import Memory
+from plasmatui.model.diagnosis import Cause, diagnose
 from plasmatui.model.event import ExpectedChanged
+from plasmatui.model.evidence import evidence_of, is_cordoned
 from plasmatui.model.expected import Expected as Expected  # released under this module
 from plasmatui.model.health import ANSWERED
 from plasmatui.model.node import NodeState
-from plasmatui.model.operation import BootOrder, NodeRecord, OperationRecord, PowerOrder, RollbackOrder, UpdateOrder
+from plasmatui.model.operation import (
+    BootOrder,
+    NodeRecord,
+    OperationRecord,
+    PowerOrder,
+    RebootOrder,
+    RollbackOrder,
+    UpdateOrder,
+)
 from plasmatui.model.orders.bmc import RestartBmcOrder, SetBmcPasswordOrder
 from plasmatui.model.step import Effect
 from plasmatui.model.words import INSTALLED, Lifecycle, OperationState, Power, PowerAction, StepResult
@@ -23,6 +34,9 @@ off; a person has booted its installer. They are stored because each may outlast
 
 STAGED: Final = "staged:"
 """The same for the id of the boot during which a person has chosen the system of the next one."""
+
+COMMAND: Final = "command:"
+"""The same for a node that has run a command of `reboot --run`. The value is the time of its last login by then."""
 
 _ORDERED: Final = b"ordered"
 _NOT_ORDERED: Final = b"0"
@@ -80,12 +94,22 @@ class Expectations:
                 self._forget(OFF, state.name)
             if state.stage is not None and state.stage.outcome == "healthy":
                 self.system_seen(state.name)
+        if self._memory.get(COMMAND + state.name) and self._is_well_after_command(state):
+            self._memory.put(COMMAND + state.name, b"")
         self.publish(state)
 
     def publish(self, state: NodeState) -> None:
-        expected, is_staged = self.of(state), self.is_staged(state.name)
-        if (expected, is_staged) != (state.expected, state.is_staged):
-            self._store.tell(state.name, "health", ExpectedChanged(expected, is_staged))
+        may_write_firmware = bool(self._memory.get(COMMAND + state.name))
+        now = (self.of(state), self.is_staged(state.name), may_write_firmware)
+        if now != (state.expected, state.is_staged, state.may_write_firmware):
+            self._store.tell(state.name, "health", ExpectedChanged(*now))
+
+    def _is_well_after_command(self, state: NodeState) -> bool:
+        """Monitoring has excused the node during the operation, so only a later login counts."""
+        has_logged_in = self._memory.get(COMMAND + state.name) != _last_login(state)
+        if state.operation or is_cordoned(state) or not has_logged_in:
+            return False
+        return diagnose(evidence_of(state, self._store.groups, time.time())) in (None, Cause.UNIT)
 
     def is_staged(self, node: str) -> bool:
         """Whether a person has chosen the system of the node's next boot, and it has not booted since."""
@@ -120,7 +144,7 @@ class Expectations:
         order = record.order
         has_failed = row.state.ended and row.state is not OperationState.DONE
         if isinstance(order, PowerOrder) and (row.steps or row.state is OperationState.DONE):
-            switches_off = order.action in (PowerAction.OFF, PowerAction.SOFT) and not has_failed
+            switches_off = order.action in (PowerAction.OFF, PowerAction.SOFT) and not _was_refused(row)
             self._memory.put(OFF + row.node, _ORDERED if switches_off else _NOT_ORDERED)
         elif disrupts_machine(row):
             self._forget(OFF, row.node)
@@ -133,8 +157,20 @@ class Expectations:
                 self._memory.put(STAGED + row.node, _boot_id(state))
             elif disrupts_machine(row) and self._memory.get(STAGED + row.node):
                 self._memory.put(STAGED + row.node, b"")
+        if state is not None and isinstance(order, RebootOrder) and order.run and disrupts_machine(row):
+            self._memory.put(COMMAND + row.node, b"" if row.state is OperationState.DONE else _last_login(state))
         if state is not None:
             self.publish(state)
+
+
+def _was_refused(row: NodeRecord) -> bool:
+    """Whether a power operation has ended without its command. One that missed only the result may take effect."""
+    was_sent = any(step.effect.changes and step.result is not StepResult.FAILED for step in row.steps)
+    return row.state.ended and row.state is not OperationState.DONE and not was_sent
+
+
+def _last_login(state: NodeState) -> bytes:
+    return str(state.facts.system.at if state.facts.system is not None else 0).encode()
 
 
 def _boot_id(state: NodeState) -> bytes:

@@ -16,7 +16,7 @@ import msgspec
 
 from plasmatui.engine.health.attempts import ATTEMPTS
 from plasmatui.engine.health.effects import OUT
-from plasmatui.engine.health.expected import LOGGED_IN, OFF, RESCUE, STAGED
+from plasmatui.engine.health.expected import COMMAND, LOGGED_IN, OFF, RESCUE, STAGED
 from plasmatui.engine.health.life_signs import LAST_SCREEN
 from plasmatui.engine.health.machines import FOUND, PARTS
 from plasmatui.engine.health.restarts import RESTARTS
@@ -65,6 +65,7 @@ _FOLLOWING: Final = (
     OFF,
     RESCUE,
     STAGED,
+    COMMAND,
     LAST_SCREEN,
     RESTARTS,
     ATTEMPTS,

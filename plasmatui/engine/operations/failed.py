@@ -11,7 +11,7 @@ from plasmatui.engine.state.store import Store
 from plasmatui.journal.memory import Memory
 from plasmatui.model import wire
 from plasmatui.model.failed import FailedOperation
-from plasmatui.model.operation import NodeRecord, OperationRecord, order_words
+from plasmatui.model.operation import NodeRecord, OperationRecord, RebootOrder, order_words
 from plasmatui.model.retries import failed_nodes
 from plasmatui.model.step import Phase, PhaseState
 from plasmatui.model.words import OperationState
@@ -74,6 +74,7 @@ def _failure_of(record: OperationRecord) -> FailedOperation:
         tuple(row.node for row in record.nodes if row.state is OperationState.CANCELLED and not row.disturbed),
         is_retry=bool(record.retry_of),
         retried=tuple(row.node for row in failed_nodes(record)),
+        runs_command=isinstance(record.order, RebootOrder) and bool(record.order.run),
     )
 
 

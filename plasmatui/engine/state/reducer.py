@@ -41,6 +41,9 @@ ROUTINE = ("BMC answers", "console open", "power is on", "power is off", "health
 LOCKED = "locked"
 """Flag of a locked node, stored beside the flags of its lifecycle."""
 
+SET_BACK = 5.0
+"""Seconds by which a new reading must seem older than the last before the clock counts as set back."""
+
 _PASSING = ("bmc", "console", "health")
 """Kinds of events that a routine one outdates."""
 
@@ -127,7 +130,7 @@ def _apply(state: NodeState, event: Event) -> NodeState:
         case AttemptsChanged():
             return _different(state, attempts=payload.attempts)
         case ExpectedChanged():
-            return _different(state, expected=payload.expected, is_staged=payload.is_staged)
+            return _different(state, **msgspec.structs.asdict(payload))
         case LifeSignsSeen():
             return _different(state, signs=payload.signs)
         case PlansChecked():
@@ -165,6 +168,9 @@ def _lifecycle(state: NodeState, payload: LifecycleChanged) -> NodeState:
 
 def _facts(facts: NodeFacts, payload: FactsSeen) -> NodeFacts:
     identities = {each.source: each for each in (*facts.identities, payload.identity) if each is not None}
+    login, system = identities.get("installer"), payload.system
+    if login is not None and system is not None and login.at > system.at + SET_BACK:
+        identities["installer"] = msgspec.structs.replace(login, at=system.at)  # it has come before this reading
     return msgspec.structs.replace(
         facts,
         identities=tuple(identities[source] for source in sorted(identities)),

@@ -41,6 +41,36 @@ findings:
     example:
       - 'node04: no way back from its reboot: its /boot is on RAID, where GRUB cannot clear a choice for one boot'
 
+  - id: run-failed
+    severity: error
+    fails_again: true
+    cause: The command of `reboot --run` has failed. The node was not rebooted, and stays out of service.
+    remedy: >-
+      Read its output with `plasmatui ops log NUMBER NODE`. After you have removed the cause, `plasmatui ops retry
+      NUMBER` runs the command again. To go on without it, run `plasmatui undrain NODE`.
+    seen: The command ends with an exit status other than 0.
+    example:
+      - 'node04: the command ended with status 100, so the node was not rebooted'
+
+  - id: run-unfinished
+    severity: error
+    fails_again: true
+    cause: The command of `reboot --run` was not seen to end, and may still run. The node stays out of service.
+    remedy: >-
+      Run `plasmatui ssh NODE -- systemctl status plasmatui-run`. Do not cut the power while firmware may be written.
+    seen: A person answers `stop` after the time limit, after a cancel, or when the command has left no exit status.
+    example:
+      - 'node04: the command was left to itself, and may still run, so the node was not rebooted'
+
+  - id: reboot-need-unknown
+    severity: error
+    fails_again: true
+    cause: The node cannot tell whether it needs a reboot, so `reboot --if-needed` has not rebooted it.
+    remedy: If it needs one, run `plasmatui reboot NODE`. The message says what the node lacks.
+    seen: The node is not NixOS, nothing on it writes /run/reboot-required, and `needs-restarting` is missing or fails.
+    example:
+      - 'node04 is not rebooted, because it cannot tell whether it needs a reboot'
+
   - id: disk-locked
     severity: error
     cause: >-

@@ -8,6 +8,8 @@ from plasmatui.model.order import BaseOrder, Option, order
 from plasmatui.model.system import Flake, NixPath
 from plasmatui.model.words import RebootRule
 
+MAX_COMMAND = 8000
+
 _BATCH = "How many non-voting nodes go at once. Voters and each profile's first node go alone."
 Batch = Annotated[
     int, Option("--batch", _BATCH, "N", least=1, title="workers at once", keys="b", choices=(1, 2, 4, 8, 16))
@@ -121,7 +123,7 @@ class RebootOrder(BaseOrder, frozen=True, tag="reboot"):
     """Reboot SET, one node after the other.
 
     Each node is drained of VMs, pods and jobs, then reboots through its operating system. If it does not come back
-    healthy, no further node is rebooted.
+    healthy, no further node is rebooted. --run updates firmware or packages between the drain and the reboot.
     """
 
     batch: Batch = 1
@@ -134,10 +136,44 @@ class RebootOrder(BaseOrder, frozen=True, tag="reboot"):
     busy: tuple[str, ...] = ()
     """Nodes with pods or jobs, which come after the empty ones, filled in by the plan."""
     ignore_units: IgnoreUnits = ()
+    run: Annotated[
+        str,
+        Option(
+            "--run", "Run this shell command as root on each node, after its drain and before its reboot.", "COMMAND",
+            form="command",
+        ),
+    ] = ""  # fmt: skip
+    run_timeout: Annotated[
+        int,
+        Option(
+            "--run-timeout", "Time after which a node whose command still runs is held. The command is never ended.",
+            "SECONDS", least=1, most=7 * 86400,
+        ),
+    ] = 3600  # fmt: skip
+    if_needed: Annotated[
+        bool,
+        Option(
+            "--if-needed", "Reboot only the nodes that say that they need it. With --run, ask after the command.",
+            title="reboot", keys="n", choices={False: "always", True: "only if needed"},
+        ),
+    ] = False  # fmt: skip
+
+    def wrong(self) -> str:
+        if len(self.run) > MAX_COMMAND:
+            return f"--run takes up to {MAX_COMMAND} characters. Copy a longer script to the nodes, and run that"
+        return ""
+
+    def danger(self) -> str:
+        return f"The command cannot be rolled back. It runs as root: {shown_command(self.run)}" if self.run else ""
 
     def turns(self, copies: int) -> str:
         """See `BaseOrder.turns`."""
         return _turns(self.batch)
+
+
+def shown_command(command: str) -> str:
+    """Return a command as one line in which no character is hidden."""
+    return "".join(each if each.isprintable() else ascii(each)[1:-1] for each in command)
 
 
 def _turns(batch: int) -> str:

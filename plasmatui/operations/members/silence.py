@@ -12,6 +12,7 @@ from typing import Final
 
 from plasmatui.bmc.controller import BmcError
 from plasmatui.model.command import CommandError
+from plasmatui.model.node import NodeState
 from plasmatui.model.words import Health, Power, PowerAction
 from plasmatui.operations.members.passphrase import wait_for_system
 from plasmatui.operations.members.unlock import is_in_initrd
@@ -114,6 +115,8 @@ async def wait_for_life(work: NodeWork, patience: float, silence: float) -> Sign
     begin = loop.time()
     async for poll in Polls(INTERVAL):
         signs = await signs_of(work.node, work.site)
+        if signs.life is Life.SILENT:
+            work.site.monitoring.login_failed(work.node, refuses_connections=signs.refuses_connections, is_denied=False)
         if signs.life is Life.PASSPHRASE:
             with work.unlimited():
                 await wait_for_system(work, SILENCE)
@@ -133,6 +136,9 @@ def require_restartable(work: NodeWork, signs: Signs) -> None:
     if signs.life is Life.LOCKED:
         text = f"it may still be running, so its power is left alone: {signs.text}"
         raise NodeFailedError("ssh-refused", text, (signs.text,))
+    if work.site.state(work.node).may_write_firmware:
+        text = "it may be writing firmware after a command of `reboot --run`, so its power is left alone"
+        raise NodeFailedError("ssh-lost", text, (signs.text,))
     if (problem := work.site.machines.unusable(work.node)) is not None:
         raise NodeFailedError(problem.id, f"it does not answer, and has no BMC to switch its power: {problem.message}")
 
@@ -162,11 +168,17 @@ async def restart_for_rollback(
             text = "other nodes fell silent with it, so it may be running, and its power is left alone"
             raise NodeFailedError("ssh-lost", text, (signs.text,))
         state = work.site.state(work.node)
-        if state.signs.console_moves and state.stage is not None and state.stage.outcome != "healthy":
+        if state.signs.console_moves and _may_be_booting(state):
             text = "its console still prints, as during a file system check, so its power is left alone"
             raise NodeFailedError("ssh-lost", text, (signs.text,))
     with work.provided(why_not):
         await work.act(id_, lambda: restart_by_bmc(work, signs), seen=seen, restores=True)
+
+
+def _may_be_booting(state: NodeState) -> bool:
+    """A boot may also have begun unseen, if the console was opened only after the last login."""
+    last_login = state.facts.system.at if state.facts.system is not None else 0.0
+    return state.console.since > last_login or (state.stage is not None and state.stage.outcome != "healthy")
 
 
 async def restart_by_bmc(work: NodeWork, signs: Signs) -> None:

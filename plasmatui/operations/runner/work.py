@@ -669,6 +669,11 @@ class NodeWork:
         return "" if self._committed else self._leave
 
     @property
+    def is_cancelled(self) -> bool:
+        """Whether the operation was cancelled, also if the node's part is finished anyway."""
+        return bool(self._leave)
+
+    @property
     def committed(self) -> bool:
         """Whether `commit` was called."""
         return self._for_good

@@ -197,3 +197,6 @@ class Host:
         for task in tuple(self.tasks):
             task.cancel()
         self.units.stop_all()
+        if self.files.find("/run") is not None:  # it is a tmpfs
+            self.files.remove("/run", recursive=True)
+            self.files.mkdir("/run")

@@ -111,6 +111,7 @@ def _everything(host: Host) -> Iterator[tuple[str, File]]:
         yield "/etc/fstab", _text(fstab(host))
         yield DATA.target, File(DIRECTORY)
     if host.system is not None and "other-linux" in host.faults:
+        yield "/etc/debian_version", _text("13.1\n")
         return
     if host.system is not None:
         yield from _system(host.system)

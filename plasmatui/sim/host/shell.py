@@ -95,6 +95,7 @@ class Shell:
         self._find = find
         self._user = user
         self._at_exit = ""
+        self._parameters: list[str] = []
         self._left: int | None = None
         self._variables = {
             "HOME": "/root" if user == "root" else f"/home/{user}",
@@ -107,6 +108,7 @@ class Shell:
         """Set `$0`, `$1` and so on."""
         self._variables |= {"0": name, "#": str(len(values)), "@": " ".join(values), "*": " ".join(values)}
         self._variables |= {str(place): value for place, value in enumerate(values, 1)}
+        self._parameters = values
 
     async def run(self, line: str, read: Read, write: Write, complain: Write) -> int:
         """Run a command line. Unsupported syntax gives an error and exit code 2."""
@@ -249,6 +251,8 @@ class Shell:
 
     async def _expand(self, word: Word, complain: Write) -> list[str]:
         """Expand a word into one or more words."""
+        if [(part.kind, part.text, part.quoted) for part in word.parts if part.text] == [("variable", "@", True)]:
+            return list(self._parameters)
         fields: list[str] = [""]
         something = any(part.quoted or part.kind == "text" for part in word.parts)
         for part in word.parts:

@@ -231,11 +231,14 @@ class Units:
         for unit in self.all():
             self.stop(unit.name)
 
-    def log(self, name: str, message: str | Mapping[str, object], *, priority: int = 6) -> None:
+    def log(
+        self, name: str, message: str | Mapping[str, object], *, priority: int = 6, identifier: str | None = None
+    ) -> None:
         """Write output of a unit's process to the journal. A mapping becomes one JSON line."""
         name = full_name(name)
         unit = self._units.get(name)
-        self._journal.write(name, message, priority=priority, pid=unit.pid if unit is not None and unit.pid else 1)
+        pid = unit.pid if unit is not None and unit.pid else 1
+        self._journal.write(name, message, priority=priority, identifier=identifier, pid=pid)
 
     def _say(self, unit: Unit, was: UnitState) -> None:
         text, priority = f"Stopped {unit.description}.", 6

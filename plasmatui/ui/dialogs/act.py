@@ -173,7 +173,8 @@ class ActDialog(OrderDialog):
 
     def _typed_options(self) -> list[str]:
         """Return the flags of the chosen order whose values have to be typed."""
-        options = (setting.options[0] for setting in (settings(self._kind) if self._kind is not None else ()))
+        declared = (setting.options[0] for setting in (settings(self._kind) if self._kind is not None else ()))
+        options = sorted(declared, key=lambda option: option.form != "command")
         return [option.flags.split(",")[-1] for option in options if option.flags and option.value and not option.keys]
 
     def more_options(self) -> list[Unit]:

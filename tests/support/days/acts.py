@@ -8,9 +8,10 @@ from __future__ import annotations
 
 from enum import Enum
 
-from plasmatui.model.operation import RebootOrder, RecoverOrder, RollbackOrder, UpdateOrder
+from plasmatui.model.operation import BootOrder, PowerOrder, RebootOrder, RecoverOrder, RollbackOrder, UpdateOrder
 from plasmatui.model.words import PowerAction
-from plasmatui.sim.host.units import Units
+from plasmatui.remote.node_command import UNIT
+from plasmatui.sim.host.units import Units, UnitState
 from plasmatui.sim.machine.machine import Phase
 from tests.support.days.truth import faults_of, spare_voters, votes, why_busy, works
 
@@ -32,6 +33,7 @@ class Acts:
     """Attributes:
     asked: by node, what a person has asked for and not yet ended.
     proposed: the numbers of the operations that were typed as a next step. is_proposing: one is being typed.
+    flashing: the nodes that have begun a command of `reboot --run`, and have not worked since its operation ended.
     """
 
     def __init__(self, site, judge):
@@ -39,6 +41,7 @@ class Acts:
         self.asked = {}
         self.proposed = set()
         self.is_proposing = False
+        self.flashing = set()
         self._systems = {}
         self._had_spare_voter = None
         self._disks_seen = {}
@@ -60,8 +63,16 @@ class Acts:
         for node, machine in site.machines.items():
             if "data-disk-gone" not in machine.faults:
                 self._disks_seen[node] = site.now
+            if self._runs_command(node):
+                self.flashing.add(node)
+            elif node in self.flashing and works(site, node) and self._operation(node) is None:
+                self.flashing.remove(node)
             if self.asked.get(node) is Asked.SYSTEM:
                 self._check_system(node)
+
+    def _runs_command(self, node):
+        host = self._site.machines[node].host
+        return host is not None and UNIT in host.units and host.units[UNIT].state is UnitState.ACTIVATING
 
     def _check_system(self, node):
         """A boot starts the staged system, and ends the tested one."""
@@ -103,6 +114,9 @@ class Acts:
         self._judge.fail("harmless", f"in operation {self._operation(node).number}, {node} {text}")
 
     def _at_bmc(self, node, action):
+        is_by_hand = isinstance(self._operation(node).order, PowerOrder | BootOrder) and not self._is_proposed(node)
+        if node in self.flashing and not is_by_hand:
+            self._fail(node, f"gets `power {action}`, although it may be writing firmware")
         if action is not PowerAction.ON:
             self._restarted(node, is_by_bmc=True)
         elif self._is_proposed(node) and self.asked.get(node) in (Asked.OFF, Asked.LOCKED):
@@ -110,6 +124,8 @@ class Acts:
 
     def _restarted(self, node, *, is_by_bmc=False):
         site, record = self._site, self._operation(node)
+        if self._runs_command(node) and not isinstance(record.order, PowerOrder | BootOrder):
+            self._fail(node, "is restarted while a command of `reboot --run` runs")
         if votes(site, node) and spare_voters(site) == 0 and not record.override and not self._was_spare():
             self._fail(node, "is restarted, and the majority is lost")
         if self._is_proposed(node) and self.asked.get(node) in (Asked.LOCKED, Asked.AT_WORK):

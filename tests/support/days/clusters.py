@@ -90,7 +90,7 @@ class Ceph(_Cluster):
 
     async def _run(self, argv):
         await asyncio.sleep(0.3)
-        nodes, words = self._site.shape.nodes, list(argv[2:])
+        nodes, words = self._site.shape.nodes, [word for word in argv[1:] if not word.startswith("--")]
         quorum = [node for node in nodes[:3] if self._is_reached(node)]
         if len(quorum) < 2 or not any(map(self._answers_us, quorum)):
             await asyncio.sleep(10)

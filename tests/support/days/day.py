@@ -35,7 +35,7 @@ class Day:
         self.seed = seed
         self.site = site
         self.judge = Judge(site)
-        self.story = Story(site, self.judge, chance)
+        self.story = Story(site, self.judge, chance, seed)
         self.owner = Owner(site, self.judge, Hands(site, self.story))
         self.story.on_duty = self.owner.run_commands
         self._systems = {node: site.system(node) for node in site.machines}

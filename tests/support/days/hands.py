@@ -18,12 +18,14 @@ REPAIRS = {
 }
 """By recipe, the faults that it removes, each with the start of the part's name. None: the fault has no part."""
 
+AFTER_COMMAND = "when-a-command-fails-or-a-node-does-not-come-back"
 AT_THE_CONSOLE = (
     "bring-back-a-node-that-is-down",
     "bring-back-nodes-that-fell-silent-together",
     "choose-an-older-generation-by-hand",
     "log-in-on-the-console",
     "when-a-server-does-not-come-back",
+    AFTER_COMMAND,
 )
 """Recipes in which a person looks at the machine's screen, and restarts it if that shows it to be dead."""
 
@@ -41,16 +43,17 @@ class Hands:
                     site.quick.do(site.rack.clear_faults(node, fault))
             if site.cluster is not None and site.shape.cluster in parts:
                 site.cluster.sick.discard(node)
-            if recipe in AT_THE_CONSOLE and self._looks_dead(node):
+            if recipe in AT_THE_CONSOLE and self._looks_dead(node, recipe):
                 self._restart(node)
         for record in site.operations():
             for row in record.nodes:
                 if row.answers and row.node in nodes:
                     site.type(f"ops release {record.number} {row.node} {row.answers[-1]}")
 
-    def _looks_dead(self, node):
+    def _looks_dead(self, node, recipe):
         site = self._site
         is_left_to_command = not site.machines[node].powered and node not in site.shape.without_bmc
+        is_left_to_command &= recipe != AFTER_COMMAND
         return Harm.OUTAGE in harms_of(site, node) and not why_busy(site, node) and not is_left_to_command
 
     def _restart(self, node):

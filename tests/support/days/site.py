@@ -156,9 +156,10 @@ class Site:
             node = self.shape.nodes[-1]
             assert self.type(f"provision {node} --confirm {node}").code == 0, self.story
         for node in self.shape.without_bmc:  # only a first login shows that such a machine has a system
-            assert self._run(f"reboot {node} --plan").code == 0
+            assert (ran := self._run(f"reboot {node} --plan")).code == 0, ran
         self._run("health --systems")
         time.sleep(20)
+        assert "workload-unreadable" not in self._run("nodes --json").out
 
     def _crashed(self, where, error):
         self.crashes.append(f"{where}\n{''.join(traceback.format_exception(error))[-1500:] if error else ''}")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import random
 import time
 
 from plasmatui.model.bmc import Device
@@ -24,6 +25,9 @@ CHANGES_THE_MACHINE = {"data-lost", "new-board", "other-linux", "lanzaboote", "g
 """Faults of the simulator that make another machine of a node. They have no end, so no day draws them."""
 
 WRONG_MOUNTS = {"generation-unbootable", "unbootable-since"}
+
+NOT_DRAWN = {"long-fsck", "networkd-fails"}
+"""The first has a mishap of its own, and the second concerns only `install --kexec`."""
 
 LASTING = (
     *("mirror-degraded", "supply-failed", "system-disk-gone", "data-disk-gone", "disk-failing"),
@@ -55,8 +59,9 @@ class Story:
     is_on_duty: the owner calls `on_duty` all day, and not only when the faults have stopped.
     """
 
-    def __init__(self, site, judge, chance):
+    def __init__(self, site, judge, chance, seed):
         self._site, self._judge, self._chance = site, judge, chance
+        self._variants = random.Random(seed)  # a further variant of a command changes nothing else of a day
         self._nodes = site.shape.nodes
         self.closing = []
         self.ordered_at_bmcs = set(self._nodes[-1:] if site.shape.is_installed_by_us else ())
@@ -144,6 +149,8 @@ class Story:
         if node not in site.shape.without_bmc:
             lines += [(f"boot {node}", f"boot {node} --disk"), (f"power soft {node}", f"power on {node}")]
         line, closing = chance.choice(lines)
+        if line.startswith("reboot"):
+            line += self._variants.choice(("", " --run 'sleep 30'", " --run 'sleep 30' --if-needed"))
         number = self.order(line, closing, node)
         if not number:
             return node
@@ -415,7 +422,7 @@ class Story:
     def has_any_fault(self, node):
         faults = self._site.machines[node].faults
         traits = {trait.partition("=")[0] for trait in TRAITS}
-        others = CATALOGUE.keys() - CHANGES_THE_MACHINE - traits - WRONG_MOUNTS - {"long-fsck"} - set(faults.names())
+        others = CATALOGUE.keys() - CHANGES_THE_MACHINE - traits - WRONG_MOUNTS - NOT_DRAWN - set(faults.names())
         with contextlib.suppress(FaultError):  # some are only for UEFI
             self._for_a_while(node, self._chance.choice(sorted(others)))
         if self._chance.random() < 0.3:

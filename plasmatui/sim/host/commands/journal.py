@@ -14,9 +14,11 @@ from plasmatui.sim.host.units import full_name
 
 async def _journalctl(call: Call) -> int:
     aliases = {"unit": "u", "follow": "f", "lines": "n", "output": "o", "since": "S", "boot": "b", "priority": "p",
-               "reverse": "r", "dmesg": "k", "until": "U", "quiet": "q"}  # fmt: skip
+               "reverse": "r", "dmesg": "k", "until": "U", "quiet": "q", "identifier": "t"}  # fmt: skip
     values = ("u", "n", "o", "S", "U", "p", "t", "output-fields", "after-cursor", "cursor", "g", "grep")
     options = Options(call.arguments, values, aliases=aliases)
+    if "sync" in options:
+        return 0
     units = {full_name(name) for name in options.each("u")}
     priority = int(options.get("p", "7")) if options.get("p", "7").isdigit() else 7
     since = _moment(options["S"], call.host.clock.wall()) if "S" in options else 0.0
@@ -26,6 +28,8 @@ async def _journalctl(call: Call) -> int:
 
     def wanted(entry: JournalEntry) -> bool:
         if (units and entry.unit not in units) or entry.priority > priority or entry.wall < since:
+            return False
+        if "t" in options and entry.identifier != options["t"]:
             return False
         if not _matches(entry.fields(call.host.hostname), options.rest):
             return False

@@ -1,0 +1,167 @@
+"""The steps of `reboot --run`. The command may be writing firmware, so it runs at most once, and nothing ends it."""
+
+from __future__ import annotations
+
+import time
+from collections import deque
+from typing import Final
+
+from plasmatui import units
+from plasmatui.model.command import CommandError
+from plasmatui.model.failed import RUN_FAILED, RUN_UNFINISHED
+from plasmatui.model.operation import RebootOrder, Step
+from plasmatui.model.step import Effect, Phase
+from plasmatui.operations.runner.endings import DONE, EVIDENCE, STOP, NodeFailedError
+from plasmatui.operations.runner.polling import Polls
+from plasmatui.operations.runner.ssh import system
+from plasmatui.operations.runner.work import NodeWork
+from plasmatui.operations.update.generations import LIMIT
+from plasmatui.operations.update.reboots import read_boot_id, require_no_command
+from plasmatui.remote.answers import until_answered
+from plasmatui.remote.node_command import UNIT, NodeCommand, Reading, State
+from plasmatui.text import clean_line
+
+START: Final = "start-command"
+WAIT: Final = "wait"
+INTERVAL: Final = 1.0
+MAX_INTERVAL: Final = 5.0
+
+_LEAVE: Final = {STOP: "leave the node out of service, without a reboot"}
+
+
+def command_steps(order: RebootOrder, node: str) -> tuple[Step, ...]:
+    if not order.run:
+        return ()
+    ssh = f"ssh {node} "
+    return (
+        Step(
+            "read-command-boot",
+            "Check that no earlier command still runs",
+            f"{ssh}systemctl is-active {UNIT}",
+            2 * LIMIT,
+            phase=Phase.RUN,
+        ),
+        Step(
+            START,
+            "Start the command as root",
+            f"{ssh}systemd-run --unit={UNIT} /bin/sh FILE",
+            4 * LIMIT,
+            proof="its directory in /run exists",
+            effect=Effect.INTERRUPTS,
+        ),
+        Step(
+            "wait-command",
+            f"Wait for the command. After {units.duration(order.run_timeout)}, a person is asked",
+            f"{ssh}journalctl --identifier=plasmatui-run-MARK",
+            order.run_timeout + LIMIT,
+        ),
+    )
+
+
+async def run_command(work: NodeWork, order: RebootOrder) -> None:
+    """Run `command_steps`.
+
+    Raises:
+        NodeFailedError: `RUN_FAILED`, with the command's last lines; `RUN_UNFINISHED`: a person has left the node.
+    """
+    command = NodeCommand(work.mark, await work.remember("read-command-boot", lambda: _read_boot(work), str))
+
+    async def start() -> None:
+        work.commit()
+        try:
+            await until_answered(lambda: command.start(system(work), order.run))
+        except CommandError as error:
+            if error.id not in ("ssh-lost", "ssh-timeout", "ssh-refused"):
+                raise
+            work.log(f"{error.message}. The command may have started.")
+
+    async def was_started() -> bool:
+        try:
+            return (await command.read(system(work))).state is not State.NOT_STARTED
+        except CommandError:
+            return True  # the next step finds out
+
+    await work.act(START, start, seen=was_started)
+    await work.remember("wait-command", _Follower(work, command, order.run_timeout).follow, str)
+
+
+async def _read_boot(work: NodeWork) -> str:
+    await require_no_command(work)
+    return await read_boot_id(work)
+
+
+class _Follower:
+    """Logs a command's output until it has ended, and holds the node whenever a person must decide."""
+
+    def __init__(self, work: NodeWork, command: NodeCommand, timeout: int) -> None:
+        self._work = work
+        self._command = command
+        self._timeout = timeout
+        self._last_lines: deque[str] = deque(maxlen=EVIDENCE)
+        self._cursor = ""
+        self._has_asked_after_cancel = False
+        has_run = min(max(0.0, time.time() - work.history.begun(START)), timeout)  # before the engine restarted
+        self._deadline = time.monotonic() + timeout - has_run
+
+    async def follow(self) -> str:
+        work = self._work
+        if work.history.was_begun("wait-command"):
+            work.log("The engine has restarted. The command is not repeated; its output follows from the beginning.")
+        with work.unlimited():
+            if work.recall(START, bool):
+                await self._hold("The node was held when the engine stopped.")
+            async for poll in Polls(INTERVAL):
+                reading = await self._read()
+                if reading.state is State.LOST:
+                    return await self._ask_about_outcome()
+                if reading.state is State.NOT_STARTED:
+                    raise NodeFailedError(RUN_FAILED, f"{work.node}: the command could not be started, and has not run")
+                if reading.status != 0:
+                    text = f"{work.node}: the command ended with status {reading.status}, so the node was not rebooted"
+                    raise NodeFailedError(RUN_FAILED, text, tuple(self._last_lines))
+                if work.is_cancelled and not self._has_asked_after_cancel:
+                    await self._hold("The operation was cancelled, and a command is never interrupted.")
+                elif reading.state is State.ENDED:
+                    break
+                elif time.monotonic() >= self._deadline:
+                    await self._hold(f"The command was not seen to end within {units.duration(self._timeout)}.")
+                poll.interval = INTERVAL if reading.lines else min(MAX_INTERVAL, INTERVAL + poll.elapsed / 10)
+        return "it ended with status 0"
+
+    async def _read(self) -> Reading:
+        """A command may restart sshd or the network. While the node does not answer, it is taken to run on."""
+        work = self._work
+        try:
+            reading = await self._command.read(system(work), self._cursor)
+        except CommandError as error:
+            work.progress(f"{error.message}; the command is left to run")
+            return Reading(State.RUNS)
+        self._cursor = reading.cursor
+        lines = [clean_line(line.rstrip("\r").rpartition("\r")[2]) for line in reading.lines]
+        if lines:
+            work.log("\n".join(lines))
+        self._last_lines.extend(filter(None, lines))
+        work.progress(self._last_lines[-1] if self._last_lines else "it has printed nothing yet")
+        return reading
+
+    async def _hold(self, why: str) -> None:
+        work = self._work
+        work.keep(START, True)  # a restarted engine must not go on without the answer
+        answers = {WAIT: "wait for the command's end, and then finish this node", **_LEAVE}
+        answer = await work.ask(f"{work.node}: {why} It may be writing firmware", answers)
+        work.keep(START, False)
+        if answer == STOP:
+            raise self._left("the command was left to itself, and may still run")
+        self._has_asked_after_cancel = work.is_cancelled
+        self._deadline = time.monotonic() + self._timeout
+
+    async def _ask_about_outcome(self) -> str:
+        work = self._work
+        question = f"{work.node}: the command has left no exit status, because it was killed or the node restarted"
+        if await work.ask(question, {DONE: "treat it as successful, and go on", **_LEAVE}) == STOP:
+            raise self._left("it is not known whether the command has finished")
+        return "a person answered that it has succeeded"
+
+    def _left(self, why: str) -> NodeFailedError:
+        text = f"{self._work.node}: {why}, so the node was not rebooted"
+        return NodeFailedError(RUN_UNFINISHED, text, tuple(self._last_lines))

@@ -1,0 +1,199 @@
+"""`reboot --run` and `--if-needed` on the simulated rack. The lab has the same with real systemd and apt."""
+
+import signal
+import time
+
+import pytest
+
+from plasmatui.model.operation import RebootOrder, RecoverOrder, UndrainOrder
+from plasmatui.model.words import OperationState
+from tests.support.operator import Operator, node_of, step_of, told
+from tests.support.quicksite import quick_site
+from tests.support.site import Done
+from tests.support.updates import quorum_kept, system_of
+from tests.support.walk.terminal import Terminal
+
+pytestmark = pytest.mark.usefixtures("services_without_tls")
+
+DONE, FAILED, HELD = OperationState.DONE, OperationState.FAILED, OperationState.HELD
+COUNT = "echo once >>/root/runs"
+
+
+@pytest.fixture
+def rack():
+    with quick_site(nodes=5, on=5, speed=10.0) as made, pytest.MonkeyPatch.context() as patch:
+        terminal = Terminal(made, patch, lambda _: None)
+        made.cli = lambda *words: Done(*terminal.type(list(words), 600.0))
+        made.engine()
+        Operator(made).healthy(5)
+        yield made
+
+
+def order(command="", **options):
+    return RebootOrder(run=command, soak=1, **options)
+
+
+def machine(rack, node):
+    return rack.rack.rack.machines[node]
+
+
+def rebooted(rack):
+    return [name for name, each in rack.rack.rack.machines.items() if each.counters.boots]
+
+
+def runs(rack, node):
+    files = system_of(rack, node).files
+    return files.read("/root/runs").count(b"once") if files.find("/root/runs") else 0
+
+
+def started(rack, command, *nodes, **options):
+    """Return the number of an operation whose command runs on its first node."""
+    operator = Operator(rack)
+    number = operator.start(order(command, **options), *nodes)
+    operator.wait(number, "the command", lambda record: step_of(node_of(record, nodes[0]), "wait-command"))
+    return number
+
+
+def held(rack, number):
+    record = Operator(rack).wait(number, "a question", lambda each: each.nodes[0].state is HELD)
+    return record.nodes[0]
+
+
+def next_step(rack, node):
+    return rack.cli("nodes", node, "--json").json()["nodes"][node]["next_step"]
+
+
+def test_only_nodes_that_ask_for_it_after_the_command_reboot(rack):
+    system_of(rack, "node02").files.put("/root/old", b"")
+    command = f"""{COUNT}; echo '$HOME "it" %n'; test ! -e /root/old || touch /run/reboot-required"""
+    words = ("reboot", "node01,node02,node04", "--soak=1", "--if-needed", "--run", command)
+    plan = rack.cli(*words, "--plan").out
+    assert "cannot be rolled back. It runs as root: echo once" in plan
+    ran = rack.cli(*words, "-y")
+    assert ran.code == 0, ran.out + ran.err
+    assert (rebooted(rack), quorum_kept(rack)) == (["node02"], True)
+    assert [runs(rack, node) for node in ("node01", "node02", "node03", "node04")] == [1, 1, 0, 1]
+    assert rack.cli("ops", "log", "1", "node01").out.count('$HOME "it" %n') == 1
+    assert "/root/runs" in rack.cli("audit").out
+    assert not any(state.may_write_firmware for state in Operator(rack).states().values())
+
+
+def test_node_that_needs_no_reboot_is_not_drained_and_one_that_cannot_tell_is_named(rack):
+    for node in ("node04", "node05"):
+        rack.rack.fault(node, "other-linux")
+    system_of(rack, "node05").files.put("/boot/vmlinuz-99.1.0-1-amd64", b"")
+    system_of(rack, "node02").files.put("/run/reboot-required", b"")
+    ran = rack.cli("reboot", "@all", "-y", "--soak=1", "--if-needed")
+    assert ran.code != 0
+    assert "node05 is not rebooted, because it cannot tell" in " ".join((ran.out + ran.err).split())
+    assert rebooted(rack) == ["node02"]
+    assert [row.node for row in Operator(rack).record(1).nodes if row.disturbed] == ["node02"]
+
+
+def test_node_is_asked_again_at_its_turn(rack):
+    operator = Operator(rack)
+    for node in ("node04", "node05"):
+        system_of(rack, node).files.put("/run/reboot-required", b"")
+    number = operator.start(order(if_needed=True), "node04", "node05")
+    operator.wait(number, "the first reboot", lambda record: step_of(node_of(record, "node04"), "reboot"))
+    system_of(rack, "node05").files.remove("/run/reboot-required")
+    assert (operator.ended(number).state, rebooted(rack)) == (DONE, ["node04"])
+
+
+def test_node_that_cannot_tell_after_the_command_stops_no_other(rack):
+    rack.rack.fault("node04", "other-linux")
+    system_of(rack, "node04").files.put("/boot/vmlinuz-99.1.0-1-amd64", b"")
+    record = Operator(rack).run(order(COUNT, if_needed=True), "node04", "node05")
+    assert [(row.state, row.error) for row in record.nodes] == [(FAILED, "reboot-need-unknown"), (DONE, "")]
+    assert "cordoned" not in Operator(rack).states()["node04"].flags
+
+
+def test_command_that_fails_on_the_canary_touches_no_second_node_and_only_a_person_repeats_it(rack):
+    record = Operator(rack).run(order(f"{COUNT}; echo no space left >&2; test -e /root/ok"), "node04", "node05")
+    assert (record.nodes[0].error, record.nodes[1].disturbed) == ("run-failed", False), told(record)
+    assert (rebooted(rack), runs(rack, "node04"), runs(rack, "node05")) == ([], 1, 0)
+    step = next_step(rack, "node04")
+    assert (step["kind"], step["then"]) == ("by-hand", "plasmatui ops retry 1")
+    assert "no space left" in step["text"]
+    assert "runs the command again" in " ".join(rack.cli("ops", "retry", "1", "--plan").out.split())
+    for node in ("node04", "node05"):
+        system_of(rack, node).files.put("/root/ok", b"")
+    assert rack.cli("ops", "retry", "1", "-y").code == 0
+    assert (rebooted(rack), runs(rack, "node04"), runs(rack, "node05")) == (["node04", "node05"], 2, 1)
+
+
+@pytest.mark.parametrize("step", ["start-command", "wait-command"])
+def test_command_runs_once_although_the_engine_is_killed(rack, step):
+    operator = Operator(rack)
+    number = operator.start(order(f"{COUNT}; sleep 300"), "node04", "node05")
+    while not runs(rack, "node04") or not step_of(node_of(operator.record(number), "node04"), step):
+        time.sleep(0.001)
+    rack.stop_engine(signal.SIGKILL)
+    rack.engine()
+    record = operator.ended(number)
+    assert record.state is DONE, told(record)
+    assert (rebooted(rack), runs(rack, "node04"), runs(rack, "node05")) == (["node04", "node05"], 1, 1)
+
+
+def test_command_outlasts_a_lost_connection(rack):
+    number = started(rack, f"sleep 100; {COUNT}", "node04")
+    rack.rack.fault("node04", "network-down")
+    time.sleep(60)
+    rack.rack.clear("node04")
+    assert (Operator(rack).ended(number).state, runs(rack, "node04")) == (DONE, 1)
+
+
+def test_time_limit_holds_the_node_until_a_person_answers_also_for_a_new_engine(rack):
+    number = started(rack, f"sleep 300; {COUNT}", "node04", "node05", run_timeout=10)
+    assert held(rack, number).answers == ("wait", "stop")
+    time.sleep(40)
+    rack.stop_engine(signal.SIGKILL)
+    rack.engine()
+    time.sleep(40)
+    assert (held(rack, number).node, rebooted(rack), runs(rack, "node04")) == ("node04", [], 1)
+    assert rack.cli("ops", "release", str(number), "node04", "wait").code == 0
+    Operator(rack).wait(number, "the first node's end", lambda record: record.nodes[0].state is DONE)
+    assert (rebooted(rack), runs(rack, "node04")) == (["node04"], 1)
+
+
+def test_cancel_interrupts_no_command_and_no_later_operation_does(rack):
+    operator = Operator(rack)
+    number = started(rack, f"sleep 3000; {COUNT}", "node04", "node05")
+    rack.cli("ops", "cancel", str(number))
+    assert "never interrupted" in held(rack, number).question
+    rack.cli("ops", "release", str(number), "node04", "stop")
+    assert operator.ended(number).nodes[0].error == "run-unfinished"
+    for later in (order(), order("true")):
+        assert "still runs" in operator.run(later, "node04").nodes[0].message
+    time.sleep(300)
+    assert (rebooted(rack), runs(rack, "node04"), runs(rack, "node05")) == ([], 1, 0)
+
+
+def test_command_whose_node_restarts_is_not_repeated(rack):
+    number = started(rack, f"{COUNT}; sleep 20; reboot; sleep 100", "node04")
+    assert held(rack, number).answers == ("done", "stop")
+    rack.cli("ops", "release", str(number), "node04", "done")
+    assert (Operator(rack).ended(number).state, runs(rack, "node04")) == (DONE, 1)
+
+
+def test_power_is_left_alone_until_the_node_is_well_again(rack):
+    operator = Operator(rack)
+    operator.run(order("false"), "node04")
+    rack.stop_engine(signal.SIGKILL)
+    rack.engine()
+    rack.rack.fault("node04", "kernel-hangs")
+    record = operator.ended(operator.start(RecoverOrder(), "node04"), 2000)
+    assert "may be writing firmware" in record.nodes[0].message
+    assert machine(rack, "node04").counters.orders == 0
+    assert rack.cli("power", "cycle", "node04", "-y").code == 0
+    operator.healthy(5)
+    assert operator.states()["node04"].may_write_firmware
+    assert operator.run(UndrainOrder(), "node04").state is DONE
+    time.sleep(90)
+    assert not operator.states()["node04"].may_write_firmware
+
+
+@pytest.mark.parametrize(("command", "says"), [(" ", "is empty"), ("x" * 8001, "up to 8000")], ids=("empty", "long"))
+def test_unusable_command_is_refused(rack, command, says):
+    ran = rack.cli("reboot", "node04", "-y", "--run", command)
+    assert (ran.code, says in ran.err, rebooted(rack)) == (2, True, [])
