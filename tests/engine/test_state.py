@@ -20,6 +20,7 @@ from plasmatui.model.event import (
     ConsoleChanged,
     Event,
     EventLine,
+    FactsSeen,
     FindingCleared,
     FindingRaised,
     IdentifySeen,
@@ -28,6 +29,7 @@ from plasmatui.model.event import (
     Payload,
     PowerSeen,
 )
+from plasmatui.model.facts import Identity, SystemFacts, SystemKind
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.node import BmcState, ConsoleState, Finding, Node, NodeState
 from plasmatui.model.operation import NodeRecord
@@ -108,6 +110,12 @@ def test_power_keeps_since_source_and_by() -> None:
     state = run(PowerSeen(Power.ON, "anna"), PowerSeen(Power.ON), IdentifySeen(True))
     assert (state.power.value, state.power.since, state.power.by) == (Power.ON, 1.0, "anna")
     assert (state.last_event, state.last_event_at) == ("identify light on", 3.0)
+
+
+def test_login_to_the_system_ends_the_installer_also_after_the_clock_was_set_back() -> None:
+    installer = FactsSeen(Identity("installer", 1000.0))
+    assert run(installer).runs_installer
+    assert not run(installer, FactsSeen(system=SystemFacts(400.0, SystemKind.NIXOS, "NixOS", "b"))).runs_installer
 
 
 def test_silence_is_neither_on_nor_off() -> None:

@@ -10,11 +10,13 @@ PLASMATUI_DAYS=100-199 draws the days with these seeds. A failure prints its see
 """
 
 import os
+import time
 
 import pytest
 
 from tests.support.days.day import new_day
 from tests.support.days.site import Shape
+from tests.support.operator import step_of
 
 FIRST, _, LAST = os.environ.get("PLASMATUI_DAYS", "").partition("-")
 SEEDS = (
@@ -263,3 +265,37 @@ def test_one_recover_follows_several_updates_since_the_last_boot():
         day.story.mishap(day.story.breaks_some_updates_ago, "node01")
         day.finish()
         assert sum("$ plasmatui recover" in line for line in day.site.story) == 1
+
+
+@pytest.mark.many
+def test_rescue_of_a_kubernetes_node_raises_no_alert():
+    with new_day(1, Shape(workers=1, cluster="kubernetes")) as day:
+        day.story.order("boot node03", "boot node03 --disk", "node03")
+        day.story.wait(300)
+        assert day.site.alerts == []
+
+
+@pytest.mark.many
+def test_shutdown_whose_engine_is_killed_is_not_undone():
+    with new_day(1, Shape()) as day:
+        day.story.order("power soft node02", "power on node02", "node02")
+        time.sleep(1)
+        day.site.terminal.kill_engine()
+        time.sleep(60)
+        day.site.quick.engine()
+        day.story.wait(60)
+        assert (day.site.machines["node02"].powered, steps_of(day)) == (False, [])
+
+
+@pytest.mark.many
+def test_rollback_spares_a_file_system_check_that_began_while_no_engine_ran():
+    with new_day(1, Shape()) as day:
+        site = day.site
+        day.story.order("update node02")
+        site.until(lambda: step_of(site.operations()[0].nodes[0], "see-health"), 300, pause=0.5)
+        site.terminal.kill_engine()
+        day.story.mishap(day.story.checks_its_file_system, "node02")
+        time.sleep(100)
+        site.quick.engine()
+        site.until(lambda: not site.operations(), 2400)
+        assert site.machines["node02"].counters.orders == 0

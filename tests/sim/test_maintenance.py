@@ -90,6 +90,7 @@ def test_node_that_needs_no_reboot_is_not_drained_and_one_that_cannot_tell_is_na
     assert [row.node for row in Operator(rack).record(1).nodes if row.disturbed] == ["node02"]
 
 
+@pytest.mark.many
 def test_node_is_asked_again_at_its_turn(rack):
     operator = Operator(rack)
     for node in ("node04", "node05"):
@@ -100,6 +101,7 @@ def test_node_is_asked_again_at_its_turn(rack):
     assert (operator.ended(number).state, rebooted(rack)) == (DONE, ["node04"])
 
 
+@pytest.mark.many
 def test_node_that_cannot_tell_after_the_command_stops_no_other(rack):
     rack.rack.fault("node04", "other-linux")
     system_of(rack, "node04").files.put("/boot/vmlinuz-99.1.0-1-amd64", b"")
@@ -135,6 +137,7 @@ def test_command_runs_once_although_the_engine_is_killed(rack, step):
     assert (rebooted(rack), runs(rack, "node04"), runs(rack, "node05")) == (["node04", "node05"], 1, 1)
 
 
+@pytest.mark.many
 def test_command_outlasts_a_lost_connection(rack):
     number = started(rack, f"sleep 100; {COUNT}", "node04")
     rack.rack.fault("node04", "network-down")
@@ -143,6 +146,7 @@ def test_command_outlasts_a_lost_connection(rack):
     assert (Operator(rack).ended(number).state, runs(rack, "node04")) == (DONE, 1)
 
 
+@pytest.mark.many
 def test_time_limit_holds_the_node_until_a_person_answers_also_for_a_new_engine(rack):
     number = started(rack, f"sleep 300; {COUNT}", "node04", "node05", run_timeout=10)
     assert held(rack, number).answers == ("wait", "stop")
@@ -169,6 +173,7 @@ def test_cancel_interrupts_no_command_and_no_later_operation_does(rack):
     assert (rebooted(rack), runs(rack, "node04"), runs(rack, "node05")) == ([], 1, 0)
 
 
+@pytest.mark.many
 def test_command_whose_node_restarts_is_not_repeated(rack):
     number = started(rack, f"{COUNT}; sleep 20; reboot; sleep 100", "node04")
     assert held(rack, number).answers == ("done", "stop")
@@ -176,6 +181,7 @@ def test_command_whose_node_restarts_is_not_repeated(rack):
     assert (Operator(rack).ended(number).state, runs(rack, "node04")) == (DONE, 1)
 
 
+@pytest.mark.many
 def test_power_is_left_alone_until_the_node_is_well_again(rack):
     operator = Operator(rack)
     operator.run(order("false"), "node04")

@@ -59,8 +59,10 @@ def steps(order: RebootOrder, node: str, site: Site) -> tuple[Step, ...]:
         Step("reboot", "Reboot", f"{ssh}systemctl reboot", LIMIT, proof="another boot id", effect=Effect.STOPS_MACHINE),
         Step("wait-system", "Watch the boot until it answers on SSH", boot_id, BACK_LIMIT),
     )
+    check = Step("check-system", "Check that it booted the expected system", f"{ssh}realpath /run/booted-system", LIMIT)
     if order.if_needed and order.run:
         rebooting = (ask, *(replace(each, case=Case.REBOOT, precondition=Case.REBOOT.value) for each in rebooting))
+        check = replace(check, phase=Phase.CHECK)  # it runs without a reboot, too
     return (
         Step(
             "read-system",
@@ -76,7 +78,7 @@ def steps(order: RebootOrder, node: str, site: Site) -> tuple[Step, ...]:
         *out_steps(order, node, site),
         *command_steps(order, node),
         *rebooting,
-        Step("check-system", "Check that it booted the expected system", f"{ssh}realpath /run/booted-system", LIMIT),
+        check,
         gate_step("see-health-again", site, order.settle, soak_of(order.soak, order.settle)),
         *back_step(order, node, site),
     )

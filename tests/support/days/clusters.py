@@ -96,8 +96,9 @@ class Ceph(_Cluster):
             await asyncio.sleep(10)
             return Completed(1, b"", b"[errno 110] RADOS timed out (error connecting to the cluster)\n")
         up = [node for node in nodes if self._is_ready(node)]
-        if self._maps[-1:] != [(up, quorum, sorted(self._noout))]:
-            self._maps.append((up, quorum, sorted(self._noout)))
+        osdmap = (up, quorum, sorted(self._noout), [*map(self._boots, nodes)])
+        if self._maps[-1:] != [osdmap]:
+            self._maps.append(osdmap)
         if "ok-to-stop" in words:
             running, needed = (quorum, 2) if words[0] == "mon" else (up, len(nodes) - 1)
             stopped = {name if words[0] == "mon" else nodes[int(name)] for name in words[2:]}

@@ -7,12 +7,13 @@ import random
 import time
 
 from plasmatui.report.operation import is_queued
+from plasmatui.sim.machine.machine import Phase
 from tests.support.days.hands import Hands
 from tests.support.days.judge import Judge
 from tests.support.days.owner import Owner
 from tests.support.days.site import open_site
 from tests.support.days.story import Story, draw_shape
-from tests.support.days.truth import harms_of, why_next_boot_fails
+from tests.support.days.truth import harms_of, why_busy, why_next_boot_fails
 
 AFTERMATH = 240.0
 """Seconds in which a false alert would be sent after the last operation."""
@@ -69,9 +70,10 @@ class Day:
         while site.now < end:
             kind = self.owner.take_step()
             is_at_work = any(map(_is_working, site.operations()))
-            if kind or is_at_work or self._cancel_queued() or self.story.end_one_intention():
+            is_busy = any(why_busy(site, node) for node, each in site.machines.items() if each.phase is Phase.BOOTING)
+            if kind or is_at_work or is_busy or self._cancel_queued() or self.story.end_one_intention():
                 last_step = site.now
-            elif not self._unwell() or site.now - last_step > NOTICED:
+            elif not (self._unwell() or self._has_cordon()) or site.now - last_step > NOTICED:
                 return
             if is_at_work:
                 site.until(lambda: not any(map(_is_working, site.operations())), 120)
@@ -85,6 +87,9 @@ class Day:
         for record in queued:
             self.site.type(f"ops cancel {record.number}")
         return bool(queued)
+
+    def _has_cordon(self):
+        return any("cordoned" in state.flags for state in self.site.terminal.engine._store.states.values())
 
     def _unwell(self):
         site = self.site

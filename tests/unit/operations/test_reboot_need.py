@@ -1,5 +1,7 @@
 """Whether a node needs a reboot, from what its programs print, and who may run a command before one."""
 
+import subprocess
+
 import pytest
 
 from plasmatui.model.access import role_of_order
@@ -7,6 +9,7 @@ from plasmatui.model.command import Completed
 from plasmatui.model.consequences import Reboot
 from plasmatui.model.facts import SystemFacts, SystemKind
 from plasmatui.model.operation import RebootOrder
+from plasmatui.model.order import command_line
 from plasmatui.model.words import Role
 from plasmatui.operations.update.reboot_need import reboot_need
 
@@ -50,3 +53,11 @@ def test_a_command_needs_an_admin():
 
 def test_the_plan_hides_no_part_of_a_command():
     assert RebootOrder(run="true\nrm x\x1b[2K\u202e").danger().endswith(r"true\nrm x\x1b[2K\u202e")
+
+
+@pytest.mark.needs("bash")
+@pytest.mark.parametrize("command", ["echo '$HOME' `id`", "a \\n 'b'\n\t$c\u202e1"])
+def test_the_command_line_of_a_plan_is_one_line_that_gives_the_same_command(command):
+    line = command_line(RebootOrder(run=command), "node01")
+    printed = subprocess.check_output(["bash", "-c", f'reboot() {{ printf %s "$3"; }}; {line}'])
+    assert (line.isprintable(), printed.decode()) == (True, command)
