@@ -18,7 +18,7 @@ RESCUE: Final = Recipe("repair", "Rescue a system")
 AT_HOSTER: Final = Recipe("rented", "When a server does not come back")
 INSTALLER: Final = Recipe("repair", "Bring back a node that is in the installer")
 REPLACE: Final = Recipe("tasks/nodes", "Replace a dead node")  # `help nodes` is the command's help
-AFTER_COMMAND: Final = Recipe("drain", "When a command fails, or a node does not come back")
+AFTER_COMMAND: Final = Recipe("tasks/drain", "When a command fails, or a node does not come back")
 FAILED_UPDATE: Final = Recipe("symptoms", "An update has failed")
 FAILED_OPERATION: Final = Recipe("symptoms", "An operation is refused or stuck")
 

@@ -166,7 +166,7 @@ def test_firmware_that_takes_an_hour_in_the_next_boot_keeps_its_power():
         day.story.order("reboot node01 --run 'sleep 30'")
         day.story.is_on_duty = True
         day.story.wait(1900)
-        assert steps_of(day) == ["plasmatui help drain when-a-command-fails-or-a-node-does-not-come-back"]
+        assert steps_of(day) == ["plasmatui help tasks/drain when-a-command-fails-or-a-node-does-not-come-back"]
         day.story.order("recover node01")
         day.finish()
         assert restarts_of(day) == 1

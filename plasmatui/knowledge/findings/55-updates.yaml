@@ -46,8 +46,7 @@ findings:
     fails_again: true
     cause: The command of `reboot --run` has failed. The node was not rebooted, and stays out of service.
     remedy: >-
-      Read its output with `plasmatui ops log NUMBER NODE`. After you have removed the cause, `plasmatui ops retry
-      NUMBER` runs the command again. To go on without it, run `plasmatui undrain NODE`.
+      Read its output with `plasmatui ops log NUMBER NODE`, and remove the cause. A retry runs the command again.
     seen: The command ends with an exit status other than 0.
     example:
       - 'node04: the command ended with status 100, so the node was not rebooted'
@@ -66,7 +65,7 @@ findings:
     severity: error
     fails_again: true
     cause: The node cannot tell whether it needs a reboot, so `reboot --if-needed` has not rebooted it.
-    remedy: If it needs one, run `plasmatui reboot NODE`. The message says what the node lacks.
+    remedy: The message says what the node lacks. If it needs a reboot, leave `--if-needed` out.
     seen: The node is not NixOS, nothing on it writes /run/reboot-required, and `needs-restarting` is missing or fails.
     example:
       - 'node04 is not rebooted, because it cannot tell whether it needs a reboot'

@@ -154,7 +154,7 @@ class RebootOrder(BaseOrder, frozen=True, tag="reboot"):
         bool,
         Option(
             "--if-needed", "Reboot only the nodes that say that they need it. With --run, ask after the command.",
-            title="reboot", keys="n", choices={False: "always", True: "only if needed"},
+            title="reboot", keys="i", choices={False: "always", True: "only if needed"},
         ),
     ] = False  # fmt: skip
 

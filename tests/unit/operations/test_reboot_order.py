@@ -6,6 +6,7 @@ from unittest.mock import Mock
 import pytest
 
 from plasmatui.model.command import CommandError
+from plasmatui.model.node import NodeState
 from plasmatui.operations.update import reboots
 
 pytestmark = pytest.mark.simulated_time
@@ -49,5 +50,5 @@ async def test_wait_begins_when_the_node_is_gone_and_an_unheard_order_is_repeate
     monkeypatch.setattr(reboots, "run_batch", run_batch)
     monkeypatch.setattr(reboots, "remember_boot", Mock())
     begin = time.monotonic()
-    await reboots.reboot(Mock(), "old")
+    await reboots.reboot(Mock(**{"site.state.return_value": NodeState("node01")}), "old")
     assert (len(sent), time.monotonic() - begin) == (orders, pytest.approx(seconds, abs=0.1 + 0.5 * bool(orders)))
