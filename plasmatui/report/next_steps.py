@@ -208,6 +208,8 @@ class Situation:
                 f"Operation {failure.number} ({failure.words}) has failed, and {node} is in the installer. "
                 f"Remove the cause that `plasmatui ops show {failure.number}` names. It still holds its system."
             )
+            if self._is_rented(node):  # `recover` leaves an installer through the BMC
+                return ByHand(f"{what} To start that, reset it at its hoster.", FAILED_OPERATION, (node,))
             return ByHand(what, FAILED_OPERATION, (node,), then=run(RECOVER, node))
         if cause is Cause.CORDON and failure is not None and error_on(node, failure) == STORAGE_MISSING:
             # Monitoring may not have read the node yet, and its services would write to the root disk.

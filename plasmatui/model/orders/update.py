@@ -9,6 +9,8 @@ from plasmatui.model.system import Flake, NixPath
 from plasmatui.model.words import RebootRule
 
 MAX_COMMAND = 8000
+RUN_TIMEOUT = 3600
+"""Seconds. A release's upgrade, or the firmware of a BMC, can take most of an hour."""
 
 _BATCH = "How many non-voting nodes go at once. Voters and each profile's first node go alone."
 Batch = Annotated[
@@ -149,7 +151,7 @@ class RebootOrder(BaseOrder, frozen=True, tag="reboot"):
             "--run-timeout", "Time after which a node whose command still runs is held. The command is never ended.",
             "SECONDS", least=1, most=7 * 86400,
         ),
-    ] = 3600  # fmt: skip
+    ] = RUN_TIMEOUT  # fmt: skip
     if_needed: Annotated[
         bool,
         Option(
@@ -161,6 +163,8 @@ class RebootOrder(BaseOrder, frozen=True, tag="reboot"):
     def wrong(self) -> str:
         if len(self.run) > MAX_COMMAND:
             return f"--run takes up to {MAX_COMMAND} characters. Copy a longer script to the nodes, and run that"
+        if self.run_timeout != RUN_TIMEOUT and not self.run:
+            return "--run-timeout needs --run"
         return ""
 
     def danger(self) -> str:
