@@ -111,7 +111,7 @@ def unread(screen: Screen) -> int:
 
 def test_killed_screen_and_stopped_screen(lab: Site) -> None:
     screen, second = begin(lab), lab.screen()
-    second.see("operation 1 power on")
+    second.see(r"operation 1 power on .*[0-7]/8 done")  # the first frame has no count yet
     os.kill(second.pid, signal.SIGSTOP)
     os.kill(screen.pid, signal.SIGKILL)
     assert wait_for_end(screen.pid)

@@ -268,10 +268,13 @@ def test_one_recover_follows_several_updates_since_the_last_boot():
 
 
 @pytest.mark.many
-def test_rescue_of_a_kubernetes_node_raises_no_alert():
+@pytest.mark.parametrize(("begin", "end"), [("boot node03", ""), ("power soft node03", "power on node03")])
+def test_kubernetes_node_that_is_away_on_purpose_raises_no_alert(begin, end):
     with new_day(1, Shape(workers=1, cluster="kubernetes")) as day:
-        day.story.order("boot node03", "boot node03 --disk", "node03")
-        day.story.wait(300)
+        day.story.fault("node03", "slow-post=200")
+        for line in filter(None, (begin, end)):
+            day.story.order(line)
+            day.story.wait(400)
         assert day.site.alerts == []
 
 

@@ -1,7 +1,6 @@
 """The recipes of the second day's page, and a key that leaves the site."""
 
 import asyncio
-import re
 import shlex
 import subprocess
 from pathlib import Path
@@ -49,19 +48,18 @@ def test_rack_is_shut_down_and_started(monkeypatch):
         assert headlines(alerts) == [["PROBLEM node[01-03]: quorum-lost"], ["RESOLVED node[01-03]: quorum-lost"]]
 
 
-@pytest.mark.needs("jq")
-def test_only_the_node_whose_kernel_waits_is_selected_for_a_reboot():
-    command, health, select = re.fullmatch(
-        r"(.*) \$\(plasmatui (.*) \| (jq .*)\)", " ".join(manual.blocks("drain.md", "Rolling reboot")[-1])
-    ).groups()
+def test_only_the_node_whose_kernel_waits_is_rebooted():
+    (line,) = manual.commands("drain.md", "Reboot only the nodes that need it")
     with quick_site(nodes=4, on=4) as site:
         site.engine()
         operator = Operator(site)
         operator.healthy(4)
         release(site, 1, "6.12.92")
         operator.run(UpdateOrder(reboot=RebootRule.NEVER, soak=1), "node04")
-        selected = subprocess.check_output(shlex.split(select), input=site.cli(*health.split()).out, text=True)
-    assert (command, selected) == ("plasmatui reboot", "node04\n")
+        done = site.cli(*shlex.split(line)[1:], "--yes", "--detach", "--json")
+        record = operator.ended(done.json()["operation"])
+        assert record.state == "done", told(record)
+        assert [name for name, each in site.rack.rack.machines.items() if each.counters.boots] == ["node04"]
 
 
 def test_nightly_updates_of_a_new_site_delete_old_generations(site):

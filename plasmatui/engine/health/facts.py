@@ -11,6 +11,7 @@ from plasmatui import units
 from plasmatui.cluster.raft import NOT_LISTED, RaftGroup
 from plasmatui.cluster.result import ServiceHealth
 from plasmatui.engine.health.expected import Expected
+from plasmatui.model.evidence import end_of_boot
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.health import GroupState, MemberState, NodeServices, ServiceState
 from plasmatui.model.node import Finding, NodeState
@@ -74,6 +75,15 @@ def silence_is_wrong(state: NodeState, expected: Expected, answered: float | Non
     if stage is not None and stage.outcome != "healthy" and (answered or 0.0) <= stage.since:
         return False
     return expected is Expected.SERVING and (answered is not None or state.lifecycle is Lifecycle.ACTIVE)
+
+
+def is_missed_on_purpose(state: NodeState, expected: Expected, now: float) -> bool:
+    """Whether it is no news that Kubernetes, Slurm or Ceph misses a node: it is off or in a rescue on purpose, or it
+    still boots. A boot ends no fault that the node had before."""
+    if not any(each.ready is False for each in state.facts.workloads):
+        return False
+    is_booting = bool(end_of_boot(state, now)) and state.finding("service-unhealthy") is None
+    return is_booting or expected in (Expected.OFF, Expected.RESCUE)
 
 
 def services_of(node: str, found: Collection[ServiceHealth], before: NodeServices | None, off: bool) -> NodeServices:

@@ -27,7 +27,6 @@ from plasmatui.inventory.inventory import Inventory
 from plasmatui.journal.memory import Memory
 from plasmatui.model import wire
 from plasmatui.model.event import HealthSeen, LifecycleChanged
-from plasmatui.model.expected import Expected
 from plasmatui.model.health import ANSWERED, GroupState, HealthLook, NodeServices
 from plasmatui.model.node import NodeState
 from plasmatui.model.words import Health, Lifecycle, Power
@@ -342,6 +341,7 @@ class HealthWatch:
             SERVICE_FINDINGS,
             drain_findings,
             has_come_up,
+            is_missed_on_purpose,
             reason,
             service_findings,
             services_of,
@@ -371,8 +371,9 @@ class HealthWatch:
             if each.askable and each.status is not Health.UNKNOWN and each.service not in down
         )
         running = [step.service for step in stop_steps(answering, self._inventory())] if out else []
-        is_excused = out or expected is Expected.RESCUE  # its cluster misses it then
-        findings = service_findings(found, now, silence_wrong=wrong, out=is_excused)
+        findings = service_findings(
+            found, now, silence_wrong=wrong, out=out or is_missed_on_purpose(state, expected, now)
+        )
         findings |= drain_findings(expected, running, now)
         if self._answered and self._last_answer(node) is None:
             findings |= unseen_findings(state, found, now)
