@@ -10,6 +10,7 @@ import asyncio
 import os
 import re
 import sys
+import threading
 import time
 from collections import deque
 from pathlib import Path
@@ -67,6 +68,7 @@ class AccessLog:
         self._path = path
         self._lines: deque[str] = deque(maxlen=_KEPT)
         self._written = asyncio.Event()
+        self._writing = threading.RLock()  # a cancelled `run` leaves its thread at work, with the lines that it took
         self._descriptor = self._open() if path is not None else sys.stdout.fileno()
 
     def write(self, line: str) -> None:
@@ -83,16 +85,21 @@ class AccessLog:
 
     def close(self) -> None:
         """Write the remaining lines."""
-        self._flush()
-        if self._path is not None and self._descriptor >= 0:
-            os.close(self._descriptor)
-            self._descriptor = -1
+        with self._writing:
+            self._flush()
+            if self._path is not None and self._descriptor >= 0:
+                os.close(self._descriptor)
+                self._descriptor = -1
 
     def _open(self) -> int:
         assert self._path is not None
         return os.open(self._path, os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC, 0o640)
 
     def _flush(self) -> None:
+        with self._writing:
+            self._write_lines()
+
+    def _write_lines(self) -> None:
         lines = []
         while self._lines:
             lines.append(self._lines.popleft())
