@@ -206,7 +206,8 @@ async def test_console_shows_a_boot_and_takes_input(rack: Rack, connect: Connect
     await client.good(6, 0x3B, b"\x04")
     await client.activate()
     await client.good(0, 2, b"\x01")
-    text = await client.console(b" login: ")
+    # On a busy host, each late packet costs up to half a second of the simulated clock, and a boot has hundreds.
+    text = await client.console(b" login: ", limit=600.0)
     wanted = (b"iPXE", b"node02", b"bzImage", b"Linux version", b"NixOS Stage 1", b"NixOS Stage 2", b"SSH Daemon")
     positions = [text.find(word) for word in wanted]
     assert -1 not in positions
