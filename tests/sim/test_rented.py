@@ -113,8 +113,6 @@ def test_network_that_fails_its_trial_leaves_the_disks_intact_also_if_the_engine
     row = node_of(Operator(site).ended(number, 4000), "node03")
     assert (row.error, machine(site, "node03").disks[0].wipes) == ("install-unreachable", 0), row.message
     assert "To start the old system, run `reboot`" in row.message
-    step = site.cli("nodes", "node03", "--json").json()["nodes"]["node03"]["next_step"]
-    assert ("reset it at its hoster" in step["text"], step["then"]) == (True, None), step
 
     evaluate(site, "node03")
     record = Operator(site).run(KEXEC, "node03")

@@ -245,6 +245,13 @@ def test_wipe_is_never_retried_on_a_node_that_still_holds_its_system(kind):
     assert site(blank, failed=(failure(kind),)).next_step("n1").line == "ops retry 7"
 
 
+def test_rented_server_that_a_failed_installation_has_left_in_the_installer_is_reset_at_its_hoster():
+    state = node("n1", "in-installer", stage=StageState(Stage.INSTALLER_UP, 1.0, outcome="installer-up"))
+    entries = {"n1": Node("n1", outside_address="203.0.113.7")}
+    step = Situation({"n1": state}, (), {}, (failure("install"),), NOW, entries).next_step("n1")
+    assert (step.what.endswith("reset it at its hoster."), step.then) == (True, None)
+
+
 def test_installer_that_a_failed_installation_has_left_is_not_taken_for_a_persons():
     state = node("n1", "in-installer", stage=StageState(Stage.INSTALLER_UP, 1.0, outcome="installer-up"))
     step = site(state, failed=(failure("install", "install-unreachable"),)).step_after(7)
