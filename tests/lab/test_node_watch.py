@@ -43,8 +43,10 @@ unit() { name=$1.service; shift; printf '%s\n' '[Service]' "$@" >$name; ln -s ..
 unit runner 'ExecStart=/usr/bin/sleep 4' Restart=on-success
 # As on NixOS, whose unit lacks the "-" that makes agetty's exit code a success.
 unit serial-getty@ttyS7 'ExecStart=/usr/sbin/agetty ttyS7' Restart=always
+# A busy systemd notices such a mount late, and would date it after the boot.
+noticed='until systemctl --quiet is-active srv-data.mount; do sleep 0.1; done'
 unit data Type=oneshot RemainAfterExit=yes \
-    "ExecStart=/bin/sh -c 'test -e /unplugged || mount -t tmpfs /dev/sdx /srv/data'"
+    "ExecStart=/bin/sh -c 'test ! -e /unplugged || exit 0; mount -t tmpfs /dev/sdx /srv/data && $noticed'"
 fstab=$(cat /etc/fstab); rm /etc/fstab
 printf '%s\n' "$fstab" '/dev/mapper/vault /srv/vault ext4 nofail' '/dev/sdx /srv/data ext4 nofail' >/etc/fstab
 systemctl reboot

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import logging
 import shlex
+import time
 from pathlib import Path
 
 from tests.lab.clusters.rack import Operator, until
@@ -11,6 +12,7 @@ from tests.lab.clusters.rack import Operator, until
 log = logging.getLogger(__name__)  # pytest shows it after a failure
 
 _ASKS = "[ y: "
+_REPAINT = 15.0
 
 
 class Screen:
@@ -43,7 +45,15 @@ class Screen:
         """Type a command into the `:` line, and confirm its dialog."""
         self.press(":", words, "Enter")
         self.sees(_ASKS)
-        until(lambda: _ASKS not in self.text or self.press("y"), "the dialog to close")  # it waits for its plan
+        until(self._confirm, "the dialog to close")  # it takes no `y` before it has its plan
+
+    def _confirm(self) -> bool:
+        """Press `y`, and give a busy screen time to close the dialog. A second `y` would open the dialog to copy."""
+        self.press("y")
+        end = time.monotonic() + _REPAINT
+        while _ASKS in self.text and time.monotonic() < end:
+            time.sleep(0.2)
+        return _ASKS not in self.text
 
     def reboot(self, nodes: str) -> None:
         """Order a rolling reboot, and watch the operations."""
