@@ -2,11 +2,17 @@
 
 import signal
 import time
+from unittest.mock import Mock
 
 import pytest
 
+from plasmatui.model.command import CommandError
+from plasmatui.model.node import NodeState
 from plasmatui.model.operation import RebootOrder, RecoverOrder, UndrainOrder
 from plasmatui.model.words import OperationState
+from plasmatui.operations.members.silence import Life, Signs, require_restartable
+from plasmatui.operations.runner.endings import NodeFailedError
+from plasmatui.remote.node_command import NodeCommand
 from tests.support.operator import Operator, node_of, step_of, told
 from tests.support.quicksite import quick_site
 from tests.support.site import Done
@@ -135,6 +141,27 @@ def test_command_runs_once_although_the_engine_is_killed(rack, step):
     record = operator.ended(number)
     assert record.state is DONE, told(record)
     assert (rebooted(rack), runs(rack, "node04"), runs(rack, "node05")) == (["node04", "node05"], 1, 1)
+
+
+def test_start_whose_answer_is_lost_is_repeated_and_the_command_is_not(rack, monkeypatch):
+    start, calls = NodeCommand.start, []
+
+    async def lose_first_answer(command, host, text):
+        await start(command, host, text)
+        calls.append(text)
+        if len(calls) == 1:
+            raise CommandError("ssh-lost", "the connection broke")
+
+    monkeypatch.setattr(NodeCommand, "start", lose_first_answer)
+    record = Operator(rack).run(order(COUNT), "node04")
+    assert (record.state, len(calls), runs(rack, "node04")) == (DONE, 2, 1), told(record)
+
+
+def test_no_rollback_turns_to_the_bmc_of_a_node_that_may_write_firmware():
+    work = Mock(**{"site.state.return_value": NodeState("node04", may_write_firmware=True)})
+    work.site.machines.unusable.return_value = None
+    with pytest.raises(NodeFailedError, match="may be writing firmware"):
+        require_restartable(work, Signs(Life.DEAD))
 
 
 @pytest.mark.many
