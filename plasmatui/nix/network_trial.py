@@ -26,9 +26,9 @@ class TrialState(StrEnum):
     RESTORING = "restoring"
     RESTORED = "restored"
     ABORTED = "aborted"
-    """The trial has begun, and networkd did not start with the new files. The installer has its own network again."""
+    """networkd did not start with the new files. The installer has its own network."""
     UNSUPPORTED = "unsupported"
-    """The installer can begin no trial."""
+    """The installer does not use networkd. Only `start` answers this."""
 
     @property
     def is_over(self) -> bool:

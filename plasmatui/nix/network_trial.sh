@@ -2,7 +2,7 @@
 # and systemd.
 #
 #   network-trial start SECONDS [NAME TEXT]...   begins a trial; prints "unsupported" if the installer cannot run one
-#   network-trial state                          prints none, applying, trying, restoring, restored, aborted or unsupported
+#   network-trial state                          prints none, applying, trying, restoring, restored or aborted
 #   network-trial resolvers [ADDRESS]...         prints those of the name servers, and of networkd's, that do not answer
 #   network-trial stop                           ends the trial before its time
 #   network-trial report                         prints addresses and routes, from before the trial and from its end
@@ -38,7 +38,7 @@ start() {
     set_state applying
     systemd-run --quiet --collect --unit=$unit --setenv=PATH="$PATH" --property=RuntimeMaxSec="$seconds" \
         --property=TimeoutStopSec=300 --property=ExecStopPost="$BASH $here/script restore" "$BASH" $here/script apply ||
-        set_state unsupported
+        set_state aborted
 }
 
 state() {

@@ -105,8 +105,6 @@ class Trial:
         is_proven = await self._logs_in()
         silent = await self._silent_resolvers(access.name_servers) if is_proven else []
         state = await self.end()
-        if state is TrialState.UNSUPPORTED:
-            return _UNSUPPORTED
         if state is TrialState.ABORTED:
             return Outcome(untried="systemd-networkd did not start with its files", is_aborted=True)
         if state is TrialState.NONE:  # the old system has the installer's host key, so it may be what answers now
