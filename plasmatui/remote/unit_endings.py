@@ -29,6 +29,7 @@ STABLE: Final = 600.0
 MAX_UNITS: Final = 64
 _MAX_RUNS: Final = 10
 _ONLY_AFTER_FAILURE: Final = ("on-failure", "on-abnormal", "on-abort", "on-watchdog")
+_NOT_FOUND: Final = 127  # env says "No such file" also if stty is missing
 _NO_PORT: Final = re.compile(rb"Input/output error|No such (?:device|file)|Inappropriate ioctl")
 _SERIAL_GETTY: Final = re.compile(r"serial-getty@(\w+)\.service", re.ASCII)
 
@@ -122,7 +123,7 @@ async def without_idle_gettys(host: Host, units: Units) -> Units:
         return units
     # The device file exists also without a UART. stty then gets the same error as agetty.
     answers = await ask_apart(host, [("env", "LC_ALL=C", "stty", "-F", f"/dev/{getty[1]}") for getty in gettys])
-    errors = (b"" if answer is None else answer.err for answer in answers)
+    errors = (b"" if answer is None or answer.status == _NOT_FOUND else answer.err for answer in answers)
     idle = {getty[0] for getty, error in zip(gettys, errors, strict=True) if _NO_PORT.search(error)}
     return replace(
         units,
