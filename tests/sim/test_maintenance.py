@@ -1,4 +1,4 @@
-"""`reboot --run` and `--if-needed` on the simulated rack. The lab has the same with real systemd and apt."""
+"""`reboot --run` and `--if-needed` on the simulated rack. The lab has the same with real systemd."""
 
 import signal
 import time
