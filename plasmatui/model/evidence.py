@@ -42,6 +42,11 @@ def end_of_wait(since: float, seconds: float, now: float) -> float:
     return min(since, now) + seconds if abs(now - since) < seconds else 0.0
 
 
+def unless_future(stamp: float, now: float) -> float:
+    """Return a time in Unix seconds, or 0 if it was stamped before the clock was set back."""
+    return stamp if stamp <= now else 0.0
+
+
 def end_of_boot(state: NodeState, now: float) -> float:
     """Return until when a node's boot may still go on by itself, or 0."""
     stage = state.stage

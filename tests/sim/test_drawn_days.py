@@ -302,3 +302,16 @@ def test_rollback_spares_a_file_system_check_that_began_while_no_engine_ran():
         site.quick.engine()
         site.until(lambda: not site.operations(), 2400)
         assert site.machines["node02"].counters.orders == 0
+
+
+def test_clock_that_is_set_back_after_a_boot_causes_no_flood_of_logins():
+    with new_day(1, Shape()) as day:
+        site = day.site
+        assert site.type("reboot node01 -y --soak 1").code == 0
+        day.story.set_clock(-7200)
+        site.json("health --systems")
+        readings = set()
+        site.every(1.0, lambda: readings.add(site.terminal.engine._store.systems["node01"].at))
+        day.story.wait(120)
+        assert len(readings) <= 3
+        assert site.json("nodes node01")["nodes"]["node01"]["health"] == "ok"

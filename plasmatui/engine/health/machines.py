@@ -23,6 +23,7 @@ from plasmatui.engine.state.store import Store
 from plasmatui.inventory.inventory import Inventory
 from plasmatui.journal.memory import Memory
 from plasmatui.model.event import FindingCleared, FindingRaised, HealthSeen
+from plasmatui.model.evidence import unless_future
 from plasmatui.model.facts import SystemKind
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.health import (
@@ -243,7 +244,8 @@ class Machines:
         if not self.expects_login(state):
             return Health.UNKNOWN
         system = self._store.systems.get(state.name)
-        oldest = max(time.time() - OUTDATED, state.stage.begin if state.stage else 0.0)
+        now = time.time()
+        oldest = max(now - OUTDATED, unless_future(state.stage.begin, now) if state.stage else 0.0)
         is_read = system is not None and not system.problem and system.at >= oldest
         is_lost = state.finding(LOGIN_LOST) or state.finding(NODE_DOWN)
         return health_of(machine_findings(state)) if is_read or is_lost else Health.UNKNOWN

@@ -37,6 +37,7 @@ from plasmatui.inventory.inventory import Inventory
 from plasmatui.model import wire
 from plasmatui.model.command import CommandError, Completed
 from plasmatui.model.event import FactsSeen
+from plasmatui.model.evidence import unless_future
 from plasmatui.model.facts import SystemFacts, SystemKind
 from plasmatui.model.health import MIRROR_DEGRADED, SOURCE_UNREADABLE, UNIT_FAILED, JoinSeen, NodeSystem
 from plasmatui.model.words import Health, Lifecycle, Power
@@ -202,8 +203,11 @@ class SystemLooks:
     def _has_booted(self, name: str, since: float) -> bool:
         """Return whether a node may run another system than the one that was read last, as after an installation."""
         state, looked = self._store.states[name], self._store.systems.get(name)
-        read = max(since, looked.at if looked else 0.0, state.facts.system.at if state.facts.system else 0.0)
-        return state.stage is not None and state.stage.outcome != "running" and state.stage.since > read
+        if state.stage is None or state.stage.outcome == "running":
+            return False
+        now = time.time()
+        readings = (since, looked.at if looked else 0.0, state.facts.system.at if state.facts.system else 0.0)
+        return unless_future(state.stage.since, now) > max(unless_future(at, now) for at in readings)
 
     def _runs(self, name: str) -> bool:
         state = self._store.states.get(name)
