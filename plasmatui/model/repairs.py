@@ -1,12 +1,24 @@
 """The repairs of each cause. `recover` runs them, and the next step shows the command or the work by hand."""
 
-from dataclasses import dataclass
+from collections.abc import Mapping
+from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Final
 
 from plasmatui.model.diagnosis import Cause
+from plasmatui.model.evidence import OF_LOST_STORAGE
 from plasmatui.model.findingkind import Recipe
-from plasmatui.model.operation import BootOrder, Order, PowerOrder, RecoverOrder, UndrainOrder
+from plasmatui.model.health import DISK_FULL, GENERATION_DRIFT, KEEPS_RESTARTING, STORAGE_NOT_MOUNTED, UNIT_FAILED
+from plasmatui.model.operation import (
+    BootOrder,
+    CertsRotateOrder,
+    DrainOrder,
+    Order,
+    PowerOrder,
+    RecoverOrder,
+    RollbackOrder,
+    UndrainOrder,
+)
 from plasmatui.model.words import PowerAction
 
 DOWN: Final = Recipe("repair", "Bring back a node that is down")
@@ -49,10 +61,12 @@ class Treatment:
     Attributes:
         fact: the cause in one sentence.
         by_hand: what a person does, at once or after the command has not helped.
-        recipe: its steps. None: the node's finding has the recipe, and the words too.
+        recipe: its steps.
         command: the operation that brings the node back.
         is_clear: the command is the next step. Otherwise it follows the work by hand.
         repairs: what `recover` tries, each once and in this order.
+        findings: those that have the recipe instead, and name the parts.
+        doubts: by the id of a finding, why a person must decide about the command if the node has that, too.
     """
 
     fact: str
@@ -61,6 +75,16 @@ class Treatment:
     command: Order | None = None
     is_clear: bool = False
     repairs: tuple[Repair, ...] = ()
+    findings: tuple[str, ...] = ()
+    doubts: Mapping[str, str] = field(default_factory=dict)
+
+
+@dataclass(frozen=True)
+class Remedy:
+    """The command against a warning of a node that does its work. `is_clear`: see `Treatment`."""
+
+    command: Order
+    is_clear: bool = False
 
 
 _ASK: Final = "Ask whether somebody works on it."
@@ -109,7 +133,7 @@ TREATMENTS: Final = {
     Cause.POWER: Treatment(
         "NODE is off.", "Check its power supplies and its event log.", DOWN, POWER_ON, True, (Repair.POWER_ON,)
     ),
-    Cause.CRASHES: Treatment("NODE restarts again and again."),
+    Cause.CRASHES: Treatment("NODE restarts again and again.", findings=(KEEPS_RESTARTING,)),
     Cause.PASSPHRASE: Treatment(
         "NODE waits for the passphrase of its disk.", "Enter it on its console.", DOWN, RECOVER, True, (Repair.UNLOCK,)
     ),
@@ -132,8 +156,12 @@ TREATMENTS: Final = {
     Cause.BROKEN_DEFAULT: Treatment(
         "The default generation of NODE does not boot.", "Roll it back.", RESCUE, RECOVER, True, (Repair.LAST_GOOD,)
     ),
-    Cause.LOST_STORAGE: Treatment("NODE has lost a file system, array or pool.", "Start nothing until that is back."),
-    Cause.FULL_DISK: Treatment("A file system of NODE is full.", "Free some space.", repairs=(Repair.RESTART,)),
+    Cause.LOST_STORAGE: Treatment(
+        "NODE has lost a file system, array or pool.", "Start nothing until that is back.", findings=OF_LOST_STORAGE
+    ),
+    Cause.FULL_DISK: Treatment(
+        "A file system of NODE is full.", "Free some space.", repairs=(Repair.RESTART,), findings=(DISK_FULL,)
+    ),
     Cause.LOGIN: Treatment(
         "NODE runs, but SSH does not let us in.", "Check its network, and log in on its console.", CONSOLE
     ),
@@ -159,6 +187,12 @@ TREATMENTS: Final = {
         RECOVER,
         True,
         (Repair.RESTART, Repair.REBOOT, Repair.ROLLBACK),
+        doubts={
+            GENERATION_DRIFT: "Somebody may be testing its system, which a reboot would end.",
+            STORAGE_NOT_MOUNTED: (
+                "One of its file systems is not mounted, so check first that the service does not need it."
+            ),
+        },
     ),
     Cause.WORKLOAD: Treatment(
         "NODE runs, but its cluster says that it does not work.",
@@ -167,6 +201,16 @@ TREATMENTS: Final = {
         repairs=(Repair.RESTART,),
     ),
     Cause.UNIT: Treatment(
-        "A unit of NODE has failed.", "Its services work, so it is not rebooted for that.", repairs=(Repair.RESTART,)
+        "A unit of NODE has failed.",
+        "Its services work, so it is not rebooted for that.",
+        repairs=(Repair.RESTART,),
+        findings=(UNIT_FAILED,),
     ),
 }
+
+REMEDIES: Final = {
+    "certificate-ends-soon": Remedy(CertsRotateOrder(), is_clear=True),
+    GENERATION_DRIFT: Remedy(RollbackOrder()),
+    "drain-ended": Remedy(DrainOrder()),
+}
+"""By the id of the finding. A person may have meant those that are not clear."""

@@ -17,30 +17,23 @@ from plasmatui.model.diagnosis import Cause, diagnose
 from plasmatui.model.evidence import BOOT as BOOT  # released under this module
 from plasmatui.model.evidence import NETWORK_ATTEMPT as NETWORK_ATTEMPT  # released under this module
 from plasmatui.model.evidence import (
-    OF_LOST_STORAGE,
     OF_QUORUM,
     end_of_boot,
     end_of_wait,
     evidence_of,
-    failed_workloads,
     is_cordoned,
     may_vote,
 )
 from plasmatui.model.expected import Expected
 from plasmatui.model.failed import OF_COMMAND, FailedOperation
 from plasmatui.model.health import (
-    DISK_FULL,
-    KEEPS_RESTARTING,
-    STORAGE_MISSING,
-    STORAGE_NOT_MOUNTED,
-    UNIT_FAILED,
+    GENERATION_DRIFT,
     GroupState,
-    kind_of,
 )
 from plasmatui.model.judgement import Fault, boot_fault, is_up, judge
 from plasmatui.model.next_step import ByHand, NextStep, Run, Wait
 from plasmatui.model.node import Node, NodeState, PlanCheck
-from plasmatui.model.operation import BootOrder, CertsRotateOrder, DrainOrder, OperationRecord, RollbackOrder
+from plasmatui.model.operation import BootOrder, OperationRecord
 from plasmatui.model.parts import Verdict
 from plasmatui.model.repairs import (
     BOOT_DISK,
@@ -56,9 +49,9 @@ from plasmatui.model.repairs import RESCUE as RESCUE  # released under this modu
 from plasmatui.model.words import OperationState, Power, Severity
 from plasmatui.report.merged_steps import merged as merged  # released under this module
 from plasmatui.report.operation import is_queued
-from plasmatui.report.operation_steps import after_early_failure, after_failure, error_on, retry_of, run, while_running
+from plasmatui.report.operation_steps import after_early_failure, after_failure, error_on, run, while_running
 from plasmatui.report.outages import what_they_share
-from plasmatui.report.treatments import by_finding, first_untried, once, recipe_of, work_by_hand
+from plasmatui.report.treatments import by_finding, once, remedy_of, treatment_of
 
 ELECTION: Final = 20.0
 """Seconds after a change of a raft group within which monitoring has read its members again."""
@@ -70,14 +63,6 @@ PLANNING: Final = 30.0
 """Seconds within which the guards have answered, also if they must wait for a silent cluster."""
 
 _VERDICTS: Final = tuple(Verdict)
-_DRIFT: Final = "generation-drift"
-_FINDINGS: Final = {
-    Cause.CRASHES: (KEEPS_RESTARTING,),
-    Cause.LOST_STORAGE: OF_LOST_STORAGE,
-    Cause.FULL_DISK: (DISK_FULL,),
-    Cause.UNIT: (UNIT_FAILED,),
-}
-"""The findings that have the words and the recipes of these causes."""
 
 
 @dataclass(frozen=True)
@@ -175,57 +160,21 @@ class Situation:
         failure = None if state.operation else self._last_failures.get(state.name)
         if cause in (Cause.CORDON, Cause.SERVICE) and failure and error_on(state.name, failure) in OF_COMMAND:
             return after_failure(state, failure, FAILED_OPERATION, self.states)  # its work may be half done
-        is_of_parts = cause in _FINDINGS and cause is not Cause.UNIT
+        is_of_parts = TREATMENTS[cause].findings and cause is not Cause.UNIT
         if not is_of_parts and (waiting := self._waiting(state, cause)) is not None:
             return waiting
-        treatment = TREATMENTS[cause]
-        if cause in _FINDINGS:
-            return by_finding(state, [each for each in judge(state).faults if each.finding.id in _FINDINGS[cause]])
         if cause is Cause.SHARED_OUTAGE:
             return self._for_outages[state.signs.outage]
         if cause is Cause.OTHER_VOTERS and self._for_voters is not None:
             return self._for_voters
-        if (by_hand := self._special_work(state, cause)) is not None:
-            return by_hand
-        return first_untried(state, cause, treatment)
+        return treatment_of(state, cause, self._last_failures.get(state.name), is_rented=self._is_rented(state.name))
 
     def _needs_help_while_drained(self, state: NodeState, cause: Cause) -> bool:
         """A drained node may be off, or in pieces. But an operation that has failed on it was meant to use it."""
-        if cause is Cause.POSSIBLE_RESCUE or cause in _FINDINGS:
+        if cause is Cause.POSSIBLE_RESCUE or TREATMENTS[cause].findings:
             return True
         is_down = cause.precedes(Cause.LOST_STORAGE) or cause is Cause.LOGIN
         return is_down and state.name in self._last_failures and state.power.value is not Power.OFF
-
-    def _special_work(self, state: NodeState, cause: Cause) -> ByHand | None:
-        """Return the work by hand that the evidence asks for, where it says more than the cause."""
-        node, failure = state.name, self._last_failures.get(state.name)
-        stopped = boot_fault(state) if cause is Cause.BOOT else None
-        kind = None if stopped is None else kind_of(stopped.finding.id)
-        if stopped is not None and kind is not None and kind.recipe is not None:  # no other generation would help
-            return ByHand(f"{node}: {stopped.finding.cause}", kind.recipe, (node,), then=run(RECOVER, node))
-        if cause is Cause.INSTALLER and failure is not None and failure.wipes:
-            what = (
-                f"Operation {failure.number} ({failure.words}) has failed, and {node} is in the installer. "
-                f"Remove the cause that `plasmatui ops show {failure.number}` names. It still holds its system."
-            )
-            if self._is_rented(node):  # `recover` leaves an installer through the BMC
-                return ByHand(f"{what} To start that, reset it at its hoster.", FAILED_OPERATION, (node,))
-            return ByHand(what, FAILED_OPERATION, (node,), then=run(RECOVER, node))
-        if cause is Cause.CORDON and failure is not None and error_on(node, failure) == STORAGE_MISSING:
-            # Monitoring may not have read the node yet, and its services would write to the root disk.
-            what = f"{node} has lost a file system, array or pool in operation {failure.number}. Bring that back."
-            return ByHand(what, recipe_of(STORAGE_MISSING), (node,), then=run(UNDRAIN, node))
-        if cause is Cause.SERVICE and state.finding(_DRIFT):
-            doubt = "Somebody may be testing its system, which a reboot would end."
-            return work_by_hand(state, TREATMENTS[cause], doubt)
-        if cause is Cause.SERVICE and state.finding(STORAGE_NOT_MOUNTED):
-            doubt = "One of its file systems is not mounted, so check first that the service does not need it."
-            return work_by_hand(state, TREATMENTS[cause], doubt)
-        if cause is Cause.WORKLOAD:
-            return replace(work_by_hand(state, TREATMENTS[cause]), parts=tuple(sorted(failed_workloads(state))))
-        if cause is Cause.OUT_OF_REACH and failure is not None and not failure.wipes:
-            return replace(work_by_hand(state, TREATMENTS[cause]), then=retry_of(failure))
-        return None
 
     def _waiting(self, state: NodeState, cause: Cause | None = None) -> NextStep | None:
         """Return the step for a node on which something is under way, or None."""
@@ -356,15 +305,8 @@ class Situation:
             if not faults or (self._for_voters is None and not state.expected.runs_system):
                 return None
             return self._for_voters or by_finding(state, faults)
-        node, id_ = state.name, own[0].finding.id
-        by_hand = by_finding(state, own)
-        failure = self._last_failures.get(node)
-        if id_ == _DRIFT and failure is not None and node in failure.went_back:  # our own rollback has not finished
-            return once(state, RollbackOrder(), own[0].finding.cause, by_hand)
-        if id_ == "certificate-ends-soon":
-            return once(state, CertsRotateOrder(), own[0].finding.cause, by_hand)
-        afterwards = {_DRIFT: RollbackOrder(), "drain-ended": DrainOrder()}.get(id_)  # a person may have meant these
-        return by_hand if afterwards is None else replace(by_hand, then=run(afterwards, node))
+        failure = self._last_failures.get(state.name)
+        return remedy_of(state, own, was_rolled_back=failure is not None and state.name in failure.went_back)
 
     def _for_blank(self, state: NodeState) -> NextStep | None:
         """Return the step for a machine without a system, where a retry can lose nothing."""
@@ -392,7 +334,7 @@ class Situation:
             return ByHand(what, FAILED_OPERATION, (node,), then=run(UNDRAIN, node))
         if failure is None or state.expected is Expected.OFF:
             return None
-        if (node in failure.went_back or failure.kind == "reboot") and state.finding(_DRIFT):
+        if (node in failure.went_back or failure.kind == "reboot") and state.finding(GENERATION_DRIFT):
             return None  # its next boot would start another system, and that warning has the step
         if node in failure.went_back:
             what = f"{node} runs its previous system again. Correct the configuration before the next update."

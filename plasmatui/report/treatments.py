@@ -8,24 +8,73 @@ from typing import Final
 from msgspec.structs import replace
 
 from plasmatui.model.diagnosis import Cause
+from plasmatui.model.evidence import failed_workloads
+from plasmatui.model.failed import FailedOperation
 from plasmatui.model.findingkind import Recipe
-from plasmatui.model.health import kind_of
-from plasmatui.model.judgement import Fault
+from plasmatui.model.health import GENERATION_DRIFT, STORAGE_MISSING, kind_of
+from plasmatui.model.judgement import Fault, boot_fault, judge
 from plasmatui.model.next_step import ByHand, NextStep
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import Order
 from plasmatui.model.parts import Part
-from plasmatui.model.repairs import DOWN, FAILED_OPERATION, Treatment
-from plasmatui.report.operation_steps import run
+from plasmatui.model.repairs import DOWN, FAILED_OPERATION, REMEDIES, TREATMENTS, Treatment
+from plasmatui.report.operation_steps import error_on, retry_of, run
 
 MOST_RETURNS: Final = 3
 """A fault that was repaired so often within a day goes to a person when it returns."""
 
 
-def first_untried(state: NodeState, cause: Cause, treatment: Treatment) -> NextStep:
+def treatment_of(state: NodeState, cause: Cause, failure: FailedOperation | None, *, is_rented: bool) -> NextStep:
+    """Return the step for a cause, from its row in `TREATMENTS`. `failure`: the node's last failed operation."""
+    treatment = TREATMENTS[cause]
+    if treatment.findings:
+        return by_finding(state, [each for each in judge(state).faults if each.finding.id in treatment.findings])
+    for finding, doubt in treatment.doubts.items():
+        if state.finding(finding):
+            return _work_by_hand(state, treatment, doubt)
+    by_hand = _work_by_hand(state, treatment)
+    explained = _explained_by_finding(state, cause, by_hand)
+    if explained is None and failure is not None:
+        explained = _explained_by_failure(cause, failure, by_hand, is_rented=is_rented)
+    return explained or _first_untried(state, cause, treatment)
+
+
+def _explained_by_finding(state: NodeState, cause: Cause, by_hand: ByHand) -> ByHand | None:
+    """Return a cause's work by hand with the part that a finding names, or None."""
+    if cause is Cause.WORKLOAD:
+        return replace(by_hand, parts=tuple(sorted(failed_workloads(state))))
+    if cause is not Cause.BOOT or (stopped := boot_fault(state)) is None:
+        return None
+    kind = kind_of(stopped.finding.id)
+    if kind is None or kind.recipe is None:  # another generation may help
+        return None
+    return replace(by_hand, what=f"{state.name}: {stopped.finding.cause}", recipe=kind.recipe)
+
+
+def _explained_by_failure(cause: Cause, failure: FailedOperation, by_hand: ByHand, *, is_rented: bool) -> ByHand | None:
+    """Return a cause's work by hand with what a failed operation knows of it, or None."""
+    (node,) = by_hand.nodes
+    if cause is Cause.INSTALLER and failure.wipes:
+        what = (
+            f"Operation {failure.number} ({failure.words}) has failed, and {node} is in the installer. "
+            f"Remove the cause that `plasmatui ops show {failure.number}` names. It still holds its system."
+        )
+        if is_rented:  # `recover` leaves an installer through the BMC
+            return ByHand(f"{what} To start that, reset it at its hoster.", FAILED_OPERATION, (node,))
+        return replace(by_hand, what=what, recipe=FAILED_OPERATION)
+    if cause is Cause.CORDON and error_on(node, failure) == STORAGE_MISSING:
+        # Monitoring may not have read the node yet, and its services would write to the root disk.
+        what = f"{node} has lost a file system, array or pool in operation {failure.number}. Bring that back."
+        return replace(by_hand, what=what, recipe=_recipe_of(STORAGE_MISSING))
+    if cause is Cause.OUT_OF_REACH and not failure.wipes:
+        return replace(by_hand, then=retry_of(failure))
+    return None
+
+
+def _first_untried(state: NodeState, cause: Cause, treatment: Treatment) -> NextStep:
     """Return the cause's command, unless it was tried, or the cause keeps returning. Then a person must look."""
     if treatment.command is None or not treatment.is_clear:
-        return work_by_hand(state, treatment)
+        return _work_by_hand(state, treatment)
     step = run(treatment.command, state.name, treatment.fact.replace("NODE", state.name))
     own = [each for each in state.attempts if each.cause in (cause, None)]
     tried = next((each for each in own if not each.over and each.words == treatment.command.brief()), None)
@@ -34,17 +83,30 @@ def first_untried(state: NodeState, cause: Cause, treatment: Treatment) -> NextS
         return ByHand(what, FAILED_OPERATION, (state.name,), then=replace(step, why=""))
     if tried is not None:
         why = f", and `plasmatui ops show {tried.operation}` says why" if tried.message else ""
-        return work_by_hand(state, treatment, f"`{step.name}` has not helped{why}.")
+        return _work_by_hand(state, treatment, f"`{step.name}` has not helped{why}.")
     repaired = len({each.over for each in own if each.over and each.cause is cause})
     if repaired >= MOST_RETURNS:
-        return work_by_hand(state, treatment, f"This was repaired {repaired} times within a day.")
+        return _work_by_hand(state, treatment, f"This was repaired {repaired} times within a day.")
     return step
 
 
-def work_by_hand(state: NodeState, treatment: Treatment, doubt: str = "") -> ByHand:
+def _work_by_hand(state: NodeState, treatment: Treatment, doubt: str = "") -> ByHand:
     what = " ".join(filter(None, (treatment.fact, doubt, treatment.by_hand))).replace("NODE", state.name)
     then = None if treatment.command is None else run(treatment.command, state.name)
     return ByHand(what, treatment.recipe or DOWN, (state.name,), then=then)
+
+
+def remedy_of(state: NodeState, faults: Sequence[Fault], *, was_rolled_back: bool) -> NextStep:
+    """Return the step for the first of these faults, which have no diagnosis, from its row in `REMEDIES`."""
+    finding = faults[0].finding
+    by_hand = by_finding(state, faults)
+    remedy = REMEDIES.get(finding.id)
+    if remedy is None:
+        return by_hand
+    is_our_unfinished_rollback = was_rolled_back and finding.id == GENERATION_DRIFT
+    if remedy.is_clear or is_our_unfinished_rollback:
+        return once(state, remedy.command, finding.cause, by_hand)
+    return replace(by_hand, then=run(remedy.command, state.name))
 
 
 def once(state: NodeState, order: Order, why: str, by_hand: ByHand) -> NextStep:
@@ -62,9 +124,9 @@ def by_finding(state: NodeState, faults: Sequence[Fault]) -> ByHand:
     what = f"{state.name}: {fault.finding.cause}"
     if parts:
         what += f" Look at {', '.join(parts[:3])}."
-    return ByHand(what, recipe_of(fault.finding.id, fault.part), (state.name,), parts)
+    return ByHand(what, _recipe_of(fault.finding.id, fault.part), (state.name,), parts)
 
 
-def recipe_of(finding: str, part: Part | None = None) -> Recipe:
+def _recipe_of(finding: str, part: Part | None = None) -> Recipe:
     kind = kind_of(finding)
     return FAILED_OPERATION if kind is None else kind.recipe_for(part)
