@@ -68,10 +68,14 @@ class ProgramTimeoutError(CommandError):
         self.ending = ending
 
 
+def escaped(command: str) -> str:
+    """Return a command as one line in which no character is hidden."""
+    return command if command.isprintable() else ascii(command)[1:-1]
+
+
 def shown(argv: Sequence[str]) -> str:
     """Format a program and its arguments as one line for users. Long ones are cut."""
-    line = shlex.join(argv)
-    line = line if line.isprintable() else ascii(line)[1:-1]
+    line = escaped(shlex.join(argv))
     return line if len(line) <= _SHOWN else f"{line[: _SHOWN - 1]}…"
 
 

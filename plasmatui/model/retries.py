@@ -133,7 +133,9 @@ def _node_of_retry(plan: NodePlan, row: NodeRecord) -> NodePlan:
 
 def order_of_retry(order: Order, planned: Order | None, bases: Mapping[str, Basis]) -> Order:
     """Return the order of the earlier try, with the disks that the retry's plan has shown. What only the earlier plan
-    could read of a disk still counts."""
+    could read of a disk still counts. A reboot spares the nodes that the retry's plan has spared."""
+    if isinstance(order, RebootOrder) and isinstance(planned, RebootOrder):
+        return replace(order, unneeded=planned.unneeded)
     if not isinstance(order, DecommissionOrder | InstallOrder) or not isinstance(planned, type(order)):
         return order
     disks = {each.node: each for each in order.disks}

@@ -21,10 +21,13 @@ if TYPE_CHECKING:
 TIMEOUT: Final = 60.0
 MAX_BYTES: Final = 1024 * 1024
 
+BOOT_ID: Final = "/proc/sys/kernel/random/boot_id"
+"""A UUID that the kernel generates at each boot (Linux, Documentation/admin-guide/sysctl/kernel.rst)."""
+
 _PROFILES: Final = "/nix/var/nix/profiles"
 _PROFILE: Final = f"{_PROFILES}/system"
 _BOOTED, _RUNNING = "/run/booted-system", "/run/current-system"
-BOOT_ID, _HOSTNAME = "/proc/sys/kernel/random/boot_id", "/proc/sys/kernel/hostname"
+_HOSTNAME: Final = "/proc/sys/kernel/hostname"
 _RELEASE: Final = "/etc/os-release"
 _DMI: Final = "/sys/class/dmi/id"  # only root can read UUID and serial number
 _PARAMETERS: Final = (f"{_BOOTED}/kernel-params", f"{_PROFILE}/kernel-params")

@@ -20,6 +20,7 @@ from plasmatui.model.command import CommandError, CommandFailedError, Completed,
 from plasmatui.remote import files
 from plasmatui.remote.answers import until_answered
 from plasmatui.remote.channel import Collected, Feed, Output, Running
+from plasmatui.remote.facts import BOOT_ID as BOOT_ID  # released under this module
 from plasmatui.remote.failures import ConnectError, Why
 from plasmatui.remote.fence import OLD, SAID, guarded
 from plasmatui.remote.link import Link
@@ -34,9 +35,6 @@ from plasmatui.text import clean_line, decode, last_lines
 
 MOST_OUTPUT: Final = 16 * 1024 * 1024
 """Maximum bytes of standard output that `Host.run` keeps."""
-
-BOOT_ID: Final = "/proc/sys/kernel/random/boot_id"
-"""A UUID that the kernel generates at each boot (Linux, Documentation/admin-guide/sysctl/kernel.rst)."""
 
 _UUID: Final = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 _DENIED: Final = re.compile(rb"denied|authentication required|not permitted")

@@ -14,8 +14,10 @@ from typing import TYPE_CHECKING, Final
 
 import msgspec
 
+from plasmatui.model.command import CommandError
 from plasmatui.remote.batch import Guard, Question, Required, ask_batch, run_batch
 from plasmatui.remote.facts import BOOT_ID
+from plasmatui.remote.units import Units
 
 if TYPE_CHECKING:
     from plasmatui.remote.host import Host
@@ -68,6 +70,20 @@ def _entries(output: bytes) -> list[_Entry]:
         with contextlib.suppress(msgspec.DecodeError):  # the last line may be cut
             found.append(msgspec.json.decode(line, type=_Entry))
     return found
+
+
+async def require_root(host: Host) -> None:
+    """Raise `CommandError` unless programs run as root on the node."""
+    (uid,) = await ask_batch(host, (Required(("id", "-u")),), limit=TIMEOUT)
+    if uid.out.strip() != b"0":
+        text = f"{host.node}: --run needs root. Log in as root, or set `ssh.sudo` in the inventory"
+        raise CommandError("sudo-refused", text)
+
+
+def shows_command(units: Units | None) -> bool:
+    """Whether a reading of a node's units has a command that runs. None: the node has no systemd."""
+    unit = None if units is None else units.get(UNIT)
+    return unit is not None and unit.active.encode() not in _ENDED
 
 
 async def is_any_running(host: Host) -> bool:

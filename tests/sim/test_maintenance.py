@@ -1,5 +1,6 @@
 """`reboot --run` and `--if-needed` on the simulated rack. The lab has the same with real systemd."""
 
+import asyncio
 import signal
 import time
 from unittest.mock import Mock
@@ -8,15 +9,17 @@ import pytest
 
 from plasmatui.model.command import CommandError
 from plasmatui.model.node import NodeState
-from plasmatui.model.operation import RebootOrder, RecoverOrder, UndrainOrder
+from plasmatui.model.operation import RebootOrder, RecoverOrder, UndrainOrder, UpdateOrder
 from plasmatui.model.words import OperationState
 from plasmatui.operations.members.silence import Life, Signs, require_restartable
+from plasmatui.operations.runner import rolling
 from plasmatui.operations.runner.endings import NodeFailedError
+from plasmatui.operations.update import restart
 from plasmatui.remote.node_command import NodeCommand
 from tests.support.operator import Operator, node_of, step_of, told
 from tests.support.quicksite import quick_site
 from tests.support.site import Done
-from tests.support.updates import quorum_kept, system_of
+from tests.support.updates import quorum_kept, release, system_of
 from tests.support.walk.terminal import Terminal
 
 pytestmark = pytest.mark.usefixtures("services_without_tls")
@@ -107,6 +110,43 @@ def test_node_is_asked_again_at_its_turn(rack):
     assert (operator.ended(number).state, rebooted(rack)) == (DONE, ["node04"])
 
 
+def test_node_is_asked_again_after_a_long_drain(rack, monkeypatch):
+    files, drain = system_of(rack, "node04").files, rolling.out_of_service
+    files.put("/run/reboot-required", b"")
+
+    async def drain_slowly(*arguments):
+        await drain(*arguments)
+        await asyncio.sleep(10)
+        files.remove("/run/reboot-required")
+
+    monkeypatch.setattr(rolling, "out_of_service", drain_slowly)
+    record = Operator(rack).run(order(if_needed=True), "node04")
+    assert (record.state, record.nodes[0].after, rebooted(rack)) == (DONE, "not rebooted", [])
+    assert "cordoned" not in Operator(rack).states()["node04"].flags
+
+
+def test_node_that_the_plan_has_spared_is_rebooted_only_by_a_retry(rack, monkeypatch):
+    system_of(rack, "node05").files.put("/run/reboot-required", b"")
+    read = restart._read
+
+    async def read_after_an_upgrade(work):
+        system_of(rack, "node04").files.put("/run/reboot-required", b"")
+        return await read(work)
+
+    monkeypatch.setattr(restart, "_read", read_after_an_upgrade)
+    assert rack.cli("reboot", "node04,node05", "-y", "--soak=1", "--if-needed").code != 0
+    assert rebooted(rack) == ["node05"]
+    assert (rack.cli("ops", "retry", "1", "-y").code, rebooted(rack)) == (0, ["node04", "node05"])
+
+
+def test_plan_refuses_a_command_for_a_login_without_root(rack):
+    text = rack.inventory.read_text()
+    rack.inventory.write_text(text.replace("ssh: {", "ssh: {user: nixos, sudo: false, "))
+    assert rack.cli("engine", "reload").code == 0
+    ran = rack.cli("reboot", "node04", "--run", "true", "--plan")
+    assert "--run needs root" in ran.out + ran.err
+
+
 @pytest.mark.many
 def test_node_that_cannot_tell_after_the_command_stops_no_other(rack):
     rack.rack.fault("node04", "other-linux")
@@ -194,10 +234,17 @@ def test_cancel_interrupts_no_command_and_no_later_operation_does(rack):
     assert "never interrupted" in held(rack, number).question
     rack.cli("ops", "release", str(number), "node04", "stop")
     assert operator.ended(number).nodes[0].error == "run-unfinished"
-    for later in (order(), order("true")):
-        assert "still runs" in operator.run(later, "node04").nodes[0].message
+    assert operator.run(UndrainOrder(), "node04").state is DONE
+    assert rack.cli("health", "node04", "--systems").code == 0
+    release(rack, 1)
+    for later in (order(), order("true"), UpdateOrder()):
+        row = operator.run(later, "node04").nodes[0]
+        assert ("still runs" in row.message, row.disturbed) == (True, False)
     time.sleep(300)
     assert (rebooted(rack), runs(rack, "node04"), runs(rack, "node05")) == ([], 1, 0)
+    assert operator.states()["node04"].may_write_firmware
+    rack.cli("health", "node04", "--systems")
+    assert not operator.states()["node04"].may_write_firmware
 
 
 @pytest.mark.many

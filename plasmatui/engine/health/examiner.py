@@ -20,6 +20,7 @@ from plasmatui.model.health import STORAGE_MISSING
 from plasmatui.model.parts import PartKind, Reading
 from plasmatui.model.words import Lifecycle
 from plasmatui.remote.apart import why_failed
+from plasmatui.remote.node_command import shows_command
 from plasmatui.remote.unit_endings import Endings, ask_endings, without_idle_gettys
 from plasmatui.remote.units import Units, is_ignored, units_argv, units_of
 from plasmatui.storage.expected import Holdings
@@ -116,6 +117,8 @@ class Examiner:
                 found.units, found.endings, known, time.monotonic(), ignored=ignored, explained=explained
             )
         self._machines.take(node, known, (*storage.readings, of_units), UNREADABLE_FOR)
+        if not found.units_problem and not shows_command(found.units):
+            self._machines.expectations.command_ended(node)
         if found.units is None:
             return None
         if history.recheck is None and not found.is_settled:

@@ -11,6 +11,7 @@ from plasmatui.model.diagnosis import Cause, diagnose
 from plasmatui.model.event import ExpectedChanged
 from plasmatui.model.evidence import evidence_of, is_cordoned
 from plasmatui.model.expected import Expected as Expected  # released under this module
+from plasmatui.model.failed import RUN_FAILED
 from plasmatui.model.health import ANSWERED
 from plasmatui.model.node import NodeState
 from plasmatui.model.operation import (
@@ -23,7 +24,7 @@ from plasmatui.model.operation import (
     UpdateOrder,
 )
 from plasmatui.model.orders.bmc import RestartBmcOrder, SetBmcPasswordOrder
-from plasmatui.model.step import Effect
+from plasmatui.model.step import Effect, Phase, PhaseState
 from plasmatui.model.words import INSTALLED, Lifecycle, OperationState, Power, PowerAction, StepResult
 
 LOGGED_IN: Final = "logged-in:"
@@ -36,7 +37,10 @@ STAGED: Final = "staged:"
 """The same for the id of the boot during which a person has chosen the system of the next one."""
 
 COMMAND: Final = "command:"
-"""The same for a node that has run a command of `reboot --run`. The value is the time of its last login by then."""
+"""The same for a node that has run a command of `reboot --run`. The value is `_MAY_RUN` until the command was seen
+to end, and then the time of the node's last login."""
+
+_MAY_RUN: Final = b"may run"
 
 _ORDERED: Final = b"ordered"
 _NOT_ORDERED: Final = b"0"
@@ -104,9 +108,14 @@ class Expectations:
         if now != (state.expected, state.is_staged, state.may_write_firmware):
             self._store.tell(state.name, "health", ExpectedChanged(*now))
 
+    def command_ended(self, node: str) -> None:
+        """Note a reading in which a node's systemd runs no command of `reboot --run`."""
+        if self._memory.get(COMMAND + node) == _MAY_RUN and not self._store.states[node].operation:
+            self._memory.put(COMMAND + node, b"0")  # the login of this reading counts
+
     def _is_well_after_command(self, state: NodeState) -> bool:
         """Monitoring has excused the node during the operation, so only a later login counts."""
-        has_logged_in = self._memory.get(COMMAND + state.name) != _last_login(state)
+        has_logged_in = self._memory.get(COMMAND + state.name) not in (_MAY_RUN, _last_login(state))
         if state.operation or is_cordoned(state) or not has_logged_in:
             return False
         return diagnose(evidence_of(state, self._store.groups, time.time())) in (None, Cause.UNIT)
@@ -158,7 +167,7 @@ class Expectations:
             elif disrupts_machine(row) and self._memory.get(STAGED + row.node):
                 self._memory.put(STAGED + row.node, b"")
         if state is not None and isinstance(order, RebootOrder) and order.run and disrupts_machine(row):
-            self._memory.put(COMMAND + row.node, b"" if row.state is OperationState.DONE else _last_login(state))
+            self._memory.put(COMMAND + row.node, _mark_of_command(row, state))
         if state is not None:
             self.publish(state)
 
@@ -167,6 +176,13 @@ def _was_refused(row: NodeRecord) -> bool:
     """Whether a power operation has ended without its command. One that missed only the result may take effect."""
     was_sent = any(step.effect.changes and step.result is not StepResult.FAILED for step in row.steps)
     return row.state.ended and row.state is not OperationState.DONE and not was_sent
+
+
+def _mark_of_command(row: NodeRecord, state: NodeState) -> bytes:
+    if row.state is OperationState.DONE:
+        return b""
+    has_succeeded = any(each.phase is Phase.RUN and each.state is PhaseState.DONE for each in row.phases)
+    return _last_login(state) if has_succeeded or row.error == RUN_FAILED else _MAY_RUN
 
 
 def _last_login(state: NodeState) -> bytes:

@@ -4,6 +4,7 @@ from typing import Annotated
 
 import msgspec
 
+from plasmatui.model.command import escaped
 from plasmatui.model.order import BaseOrder, Option, order
 from plasmatui.model.system import Flake, NixPath
 from plasmatui.model.words import RebootRule
@@ -159,6 +160,8 @@ class RebootOrder(BaseOrder, frozen=True, tag="reboot"):
             title="reboot", keys="i", choices={False: "always", True: "only if needed"},
         ),
     ] = False  # fmt: skip
+    unneeded: tuple[str, ...] = ()
+    """Nodes that need no reboot, filled in by the plan. Nobody has confirmed one for them."""
 
     def wrong(self) -> str:
         if len(self.run) > MAX_COMMAND:
@@ -168,16 +171,11 @@ class RebootOrder(BaseOrder, frozen=True, tag="reboot"):
         return ""
 
     def danger(self) -> str:
-        return f"The command cannot be rolled back. It runs as root: {shown_command(self.run)}" if self.run else ""
+        return f"The command cannot be rolled back. It runs as root: {escaped(self.run)}" if self.run else ""
 
     def turns(self, copies: int) -> str:
         """See `BaseOrder.turns`."""
         return _turns(self.batch)
-
-
-def shown_command(command: str) -> str:
-    """Return a command as one line in which no character is hidden."""
-    return "".join(each if each.isprintable() else ascii(each)[1:-1] for each in command)
 
 
 def _turns(batch: int) -> str:

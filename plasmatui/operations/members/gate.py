@@ -31,6 +31,7 @@ from plasmatui.operations.members.verdict import (
     runs_after_restart,
 )
 from plasmatui.operations.runner.endings import NodeFailedError
+from plasmatui.operations.runner.running_command import require_command_ended
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
@@ -128,6 +129,7 @@ async def remember_health(work: NodeWork, ignored: tuple[str, ...] = ()) -> Node
     patterns of units, besides the inventory's."""
 
     async def read() -> NodeHealth | str:
+        await require_command_ended(work)
         samples = [await sample_of(work.node, work.site)]
         while len(samples) < BASELINE_SAMPLES and ailments(samples[-1]):
             await asyncio.sleep(INTERVAL)

@@ -72,10 +72,11 @@ def reboot_need(facts: SystemFacts, results: Sequence[Completed]) -> RebootNeed:
 
 
 def _from_needs_restarting(ran: Completed) -> RebootNeed:
-    """Status 1 means yes (dnf-needs-restarting(8)). But dnf also ends with 1 after an error of its own."""
+    """Status 1 means yes (dnf-needs-restarting(8)). But those of dnf and zypper also end with 1 after an error, so
+    their verdict must be in the output, too."""
     if ran.status == 0:
         return RebootNeed(Reboot.NO, "needs-restarting says so")
-    if ran.status == 1 and (b"Reboot is" in ran.out or not ran.err.strip()):
+    if ran.status == 1 and re.search(rb"Reboot is (required|suggested)", ran.out):
         return RebootNeed(Reboot.YES, "needs-restarting says so")
     failure = ": ".join((f"needs-restarting ended with status {ran.status}", *last_lines(ran.err or ran.out)[-1:]))
     return RebootNeed(Reboot.UNKNOWN, clean_line(failure, 300))

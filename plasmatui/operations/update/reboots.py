@@ -18,6 +18,7 @@ from plasmatui.nix import trials
 from plasmatui.operations.members.subject import Subject, lines_before_boot, reset_error
 from plasmatui.operations.power.boot_after import remember_boot
 from plasmatui.operations.runner.endings import NodeFailedError
+from plasmatui.operations.runner.running_command import require_command_ended
 from plasmatui.operations.runner.site import Site
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
@@ -31,7 +32,6 @@ from plasmatui.operations.update.trial import not_live
 from plasmatui.operations.update.trial_boot import force_steps, wait_for_trial
 from plasmatui.remote.answers import is_unanswered, until_answered
 from plasmatui.remote.batch import Guard, run_batch
-from plasmatui.remote.node_command import UNIT, is_any_running
 
 BACK_LIMIT = 1800.0
 """Seconds from the reboot to SSH. Servers test their memory for minutes."""
@@ -182,17 +182,9 @@ async def read_boot_id(work: NodeWork) -> str:
     return await until_answered(system(work).boot_id)
 
 
-async def require_no_command(work: NodeWork) -> None:
-    """Raise `NodeFailedError` while a command of `reboot --run` runs on the node."""
-    if await is_any_running(system(work)):
-        text = f"{work.node}: the command of an earlier `reboot --run` still runs, and is never interrupted"
-        raise NodeFailedError("refused", f"{text}. See `plasmatui ssh {work.node} -- systemctl status {UNIT}`.")
-
-
 async def reboot(work: NodeWork, boot: str = "") -> None:
     """Order the end of the boot with the id `boot`. A new id shows later that it happened."""
-    if work.site.state(work.node).may_write_firmware:
-        await require_no_command(work)
+    await require_command_ended(work)
     work.commit()
     remember_boot(work)
     work.site.boots.stage(work.node, Stage.REBOOT, "running", "systemctl reboot")

@@ -4,6 +4,7 @@ the boot, and checks its health."""
 from __future__ import annotations
 
 import asyncio
+import contextlib
 
 import msgspec
 from msgspec.structs import replace
@@ -22,7 +23,7 @@ from plasmatui.operations.members.subject import Subject, require_subject
 from plasmatui.operations.members.verdict import NodeHealth, ailments
 from plasmatui.operations.power.boot_goals import System
 from plasmatui.operations.power.boot_wait import wait_for_boot
-from plasmatui.operations.runner.endings import NodeFailedError
+from plasmatui.operations.runner.endings import NodeFailedError, NotNeededError
 from plasmatui.operations.runner.facts import observe_system
 from plasmatui.operations.runner.rolling import (
     LeftOutError,
@@ -42,6 +43,7 @@ from plasmatui.operations.update.generations import LIMIT, mark
 from plasmatui.operations.update.reboot_need import SENTINEL, RebootNeed, ask_reboot_need
 from plasmatui.operations.update.reboots import BACK_LIMIT, read_boot_id, reboot, rebooted
 from plasmatui.operations.update.run_command import START, command_steps, run_command
+from plasmatui.remote.node_command import require_root
 
 CANNOT_TELL = "reboot-need-unknown"
 
@@ -86,7 +88,9 @@ def steps(order: RebootOrder, node: str, site: Site) -> tuple[Step, ...]:
 
 async def look(order: RebootOrder, plans: tuple[NodePlan, ...], site: Site) -> tuple[Order, tuple[NodePlan, ...]]:
     """Add to each plan what the node boots, when its turn is, the raft leaders, and where VMs would move."""
-    return await with_turns(order, tuple(await asyncio.gather(*(_look(order, plan, site) for plan in plans))), site)
+    plans = tuple(await asyncio.gather(*(_look(order, plan, site) for plan in plans)))
+    unneeded = tuple(plan.node for plan in plans if plan.consequences.unchanged)
+    return await with_turns(replace(order, unneeded=unneeded), plans, site)
 
 
 async def _look(order: RebootOrder, plan: NodePlan, site: Site) -> NodePlan:
@@ -100,6 +104,8 @@ async def _look(order: RebootOrder, plan: NodePlan, site: Site) -> NodePlan:
             if error.id != "sudo-refused" or not host.target.sudo_optional or order.run:
                 raise
             plan = msgspec.structs.replace(plan, notes=(*plan.notes, error.message))  # polkit may allow the reboot
+        if order.run:
+            await require_root(host)
         facts = await observe_system(plan.node, site)
         is_known = facts.kind is SystemKind.NIXOS and facts.next
         changes = await read_changes(host, facts.next) if is_known else ()
@@ -134,6 +140,10 @@ async def restart(work: NodeWork, order: RebootOrder) -> None:
     had_turn = work.history.drained() or has_begun
     if asks_first and not await _is_needed(work, "check-reboot"):
         return
+    if work.node in order.unneeded:
+        work.update(wave=0)
+        work.turns.spare(work.node)
+        raise NodeFailedError("refused", f"{work.node} is not rebooted, because it needs that only since the plan")
     await wait_turn(work, order, "nothing was changed on it", had_turn=had_turn)
     if asks_first and not await _is_needed(work, "check-reboot-again"):
         return
@@ -142,9 +152,19 @@ async def restart(work: NodeWork, order: RebootOrder) -> None:
     before = await remember_health(work, order.ignore_units)
     # Only nodes that others follow are watched for long: this system has run before.
     soak = order.soak or (0 if work.turns.is_last(work.node) else soak_of(0, order.settle))
+    need: RebootNeed | None = None
+
+    async def why_not() -> str:
+        nonlocal need
+        need = await _ask_after_wait(work)
+        return "" if need.answer is Reboot.YES else str(need)
+
     try:
-        async with in_maintenance(work, order):
-            need = await _maintain(work, order, before, soak if is_canary(work) else 0)
+        with work.provided(why_not) if asks_first and not has_begun else contextlib.nullcontext():
+            async with in_maintenance(work, order):
+                need = await _maintain(work, order, before, soak if is_canary(work) else 0)
+    except NotNeededError:
+        work.update(wave=0)
     except NodeFailedError as error:
         if work.committed:
             raise
@@ -166,6 +186,14 @@ async def _is_needed(work: NodeWork, step: str) -> bool:
 
 async def _ask(work: NodeWork, step: str) -> RebootNeed:
     return await work.remember(step, lambda: ask_reboot_need(work.node, work.site), RebootNeed)
+
+
+async def _ask_after_wait(work: NodeWork) -> RebootNeed:
+    """A drain can take hours, in which somebody may have rebooted the node."""
+    try:
+        return await ask_reboot_need(work.node, work.site)
+    except CommandError as error:
+        raise NodeFailedError(error.id, error.message) from None
 
 
 def _end_without_reboot(work: NodeWork, need: RebootNeed) -> None:

@@ -13,10 +13,11 @@ from plasmatui.model.operation import RebootOrder, Step
 from plasmatui.model.step import Effect, Phase
 from plasmatui.operations.runner.endings import DONE, EVIDENCE, STOP, NodeFailedError
 from plasmatui.operations.runner.polling import Polls
+from plasmatui.operations.runner.running_command import require_no_command
 from plasmatui.operations.runner.ssh import system
 from plasmatui.operations.runner.work import NodeWork
 from plasmatui.operations.update.generations import LIMIT
-from plasmatui.operations.update.reboots import read_boot_id, require_no_command
+from plasmatui.operations.update.reboots import read_boot_id
 from plasmatui.remote.answers import until_answered
 from plasmatui.remote.node_command import UNIT, NodeCommand, Reading, State
 from plasmatui.text import clean_line

@@ -11,7 +11,7 @@ from enum import Enum
 from plasmatui.model.operation import BootOrder, PowerOrder, RebootOrder, RecoverOrder, RollbackOrder, UpdateOrder
 from plasmatui.model.words import PowerAction
 from plasmatui.remote.node_command import UNIT
-from plasmatui.sim.host.units import Units, UnitState
+from plasmatui.sim.host.units import Units
 from plasmatui.sim.machine.machine import Phase
 from tests.support.days.truth import faults_of, spare_voters, votes, why_busy, works
 
@@ -72,7 +72,7 @@ class Acts:
 
     def _runs_command(self, node):
         host = self._site.machines[node].host
-        return host is not None and UNIT in host.units and host.units[UNIT].state is UnitState.ACTIVATING
+        return host is not None and host.units.is_active(UNIT)
 
     def _check_system(self, node):
         """A boot starts the staged system, and ends the tested one."""

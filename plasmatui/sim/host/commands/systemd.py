@@ -274,6 +274,9 @@ async def systemd_run(call: Call, run: Callable[[Call], Awaitable[int]]) -> int:
         units.start(timer.name)
     else:
         _begin(call, name, argv)
+        if not oneshot:  # a simple service is active as soon as it is forked (systemd.service(5))
+            units[name].oneshot = False
+            units.set_state(name, UnitState.ACTIVE)
     piped = "P" in options
 
     async def work() -> int:

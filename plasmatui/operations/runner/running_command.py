@@ -1,0 +1,21 @@
+"""No operation disrupts a node on which a command of `reboot --run` still runs."""
+
+from __future__ import annotations
+
+from plasmatui.operations.runner.endings import NodeFailedError
+from plasmatui.operations.runner.ssh import system
+from plasmatui.operations.runner.work import NodeWork
+from plasmatui.remote.node_command import UNIT, is_any_running
+
+
+async def require_no_command(work: NodeWork) -> None:
+    """Ask the node, and raise `NodeFailedError` while a command runs."""
+    if await is_any_running(system(work)):
+        text = f"{work.node}: the command of an earlier `reboot --run` still runs, and is never interrupted"
+        raise NodeFailedError("refused", f"{text}. See `plasmatui ssh {work.node} -- systemctl status {UNIT}`.")
+
+
+async def require_command_ended(work: NodeWork) -> None:
+    """The same, but a node is asked only if it has had a command, and was not seen to be well since."""
+    if work.site.state(work.node).may_write_firmware:
+        await require_no_command(work)
