@@ -7,7 +7,7 @@ import pytest
 from plasmatui.model import wire
 from plasmatui.model.operation import InstallOrder, ProvisionOrder
 from plasmatui.model.words import OperationState
-from plasmatui.operations.install import anywhere
+from plasmatui.operations.install import anywhere, network_trial
 from plasmatui.remote.fence import fenced
 from plasmatui.sim import toyflake
 from plasmatui.sim.host.commands import erase
@@ -53,6 +53,21 @@ def test_nothing_is_wiped_and_the_next_plan_leaves_the_node_out(make_awkward, fi
         assert sum(disk.wipes for disk in site.rack.rack.nodes["node01"].machine.disks) == 0
         (plan,) = operator.plan(InstallOrder(), "node01").nodes
         assert (plan.error, "Nothing was wiped" in plan.skipped) == (finding, True)
+
+
+def test_disk_that_is_swapped_after_its_check_is_not_wiped(monkeypatch):
+    with quick_site(nodes=1, on=0) as site:
+        disks = site.rack.rack.nodes["node01"].machine.disks
+
+        async def swap(*_):
+            disks[0].serial = "ANOTHER"
+
+        monkeypatch.setattr(network_trial, "try_network", swap)
+        site.engine()
+        site.consoles_open(1)
+        record = Operator(site).run(ProvisionOrder(), "node01")
+        assert "have changed since they were checked" in record.nodes[0].message, told(record)
+        assert sum(disk.wipes for disk in disks) == 0
 
 
 def test_installer_builds_the_system_of_a_profile_that_builds_on_its_nodes(monkeypatch) -> None:

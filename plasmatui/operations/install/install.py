@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import dataclasses
 import shlex
 from collections.abc import Awaitable, Callable, Iterable
@@ -39,6 +40,7 @@ from plasmatui.operations.install.needs import Running, check_login, read_secret
 from plasmatui.operations.install.nix_calls import Nix, PlanProgress
 from plasmatui.operations.install.reachable import check_card
 from plasmatui.operations.install.same_address import check_reachable, plan_notes
+from plasmatui.operations.install.same_disks import LayoutDisks, read_layout_disks, why_disks_differ
 from plasmatui.operations.install.source import add_hardware, installed_system, record_layout
 from plasmatui.operations.install.system import system_steps, wait_system
 from plasmatui.operations.kind import does
@@ -262,6 +264,7 @@ async def install_prepared(work: NodeWork, prepared: Prepared, confirmed: tuple[
         confirmed: the disks that a person confirmed. If only names are known, a name that may change needs an
             answer.
     """
+    unchanged_disks: contextlib.AbstractContextManager[None] = contextlib.nullcontext()
     if work.history.was_begun("reboot"):
         for id_ in ("check-installer", "check-disks", "check-hardware"):
             work.done_before(id_)
@@ -271,14 +274,20 @@ async def install_prepared(work: NodeWork, prepared: Prepared, confirmed: tuple[
         if wiped or not work.site.state(work.node).holds_system:  # a system counts until its wipe begins
             work.tell(LifecycleChanged(Lifecycle.DEPLOYING))
         await work.look("check-installer", lambda: _check_installer(work))
-        disks = await work.look(
-            "check-disks", lambda: check_disks(work, prepared.configuration.layout, confirmed, wiped=wiped)
-        )
+        layout = prepared.configuration.layout
+
+        async def check() -> tuple[LayoutDisks, tuple[nix_disks.Disk, ...]]:
+            return await read_layout_disks(work, layout), await check_disks(work, layout, confirmed, wiped=wiped)
+
+        checked, disks = await work.look("check-disks", check)
+        if not work.history.was_begun("disko"):  # a wipe that is under way changes them itself
+            unchanged_disks = work.provided(lambda: why_disks_differ(work, layout, checked), has_waited=True)
         work.log("disks: " + "; ".join(disk.title for disk in disks))
         prepared = await _fit(work, prepared, _kernel_names(disks))
     await network_trial.try_network(work, prepared.configuration)
     calls = Calls(work, prepared.tools, prepared.built, prepared.source)
-    await calls.wipe(prepared.configuration.layout, disks)
+    with unchanged_disks:
+        await calls.wipe(prepared.configuration.layout, disks)
     await record_layout(work)
     await calls.mount()
     await calls.install()

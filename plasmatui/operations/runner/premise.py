@@ -15,10 +15,10 @@ class Premise:
 
     Args:
         why_not: observes the node again, and returns why the steps are no longer needed, or "".
-        waits: how often the node has waited so far.
+        waits: how often the node has waited so far. None: it has waited since the evidence was seen.
     """
 
-    def __init__(self, why_not: Callable[[], Awaitable[str]], waits: int) -> None:
+    def __init__(self, why_not: Callable[[], Awaitable[str]], waits: int | None) -> None:
         self._why_not = why_not
         self._waits = waits
         self._seen = time.monotonic()

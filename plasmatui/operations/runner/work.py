@@ -271,14 +271,15 @@ class NodeWork:
         self._audit(step, "done")
 
     @contextlib.contextmanager
-    def provided(self, why_not: Callable[[], Awaitable[str]]) -> Iterator[None]:
+    def provided(self, why_not: Callable[[], Awaitable[str]], *, has_waited: bool = False) -> Iterator[None]:
         """Let the enclosed steps disrupt the node only while the evidence holds that was just seen.
 
         Args:
             why_not: observes the node again, and returns why the steps are no longer needed, or "". `act` then raises
                 `NotNeededError`.
+            has_waited: the evidence is from an earlier step, so it has expired already.
         """
-        self._premise = Premise(why_not, self._waits)
+        self._premise = Premise(why_not, None if has_waited else self._waits)
         try:
             yield
         finally:
@@ -288,7 +289,7 @@ class NodeWork:
         """Observe the node again if the evidence has expired. Return whether that was done, since it takes time in
         which the guard's answer may expire, too."""
         premise = self._premise
-        is_concerned = step.disruptive or step.effect in _ENDS_PREMISE
+        is_concerned = step.disruptive or step.destroys or step.effect in _ENDS_PREMISE
         if premise is None or not is_concerned or premise.holds_for(step.id, self._waits):
             return False
         with self._cancellable():

@@ -13,7 +13,7 @@ from plasmatui.model.operation import NodePlan
 from plasmatui.model.system import Disk as Confirmed
 from plasmatui.nix.disks.disks import LSBLK_ARGV
 from plasmatui.nix.disks.layout import Layout
-from plasmatui.operations.install import disks, needs
+from plasmatui.operations.install import disks, needs, same_disks
 from plasmatui.operations.runner.endings import NodeLeftError
 
 SIZE = 10**10
@@ -86,6 +86,18 @@ async def test_data_without_a_signature_stops_the_installation(machine, offset):
         await machine.check()
     machine.answer = "format"
     await machine.check()
+
+
+async def test_data_that_arrives_on_a_disk_after_its_check_stops_the_wipe(machine, monkeypatch):
+    monkeypatch.setattr(same_disks, "installer", lambda _: machine)
+    work = SimpleNamespace(node="n1")
+    blank = await same_disks.read_layout_disks(work, machine.layout)
+    machine.write("sdb", 4096)
+    assert (await same_disks.why_disks_differ(work, machine.layout, blank)).endswith("/sdb")
+    confirmed = await same_disks.read_layout_disks(work, machine.layout)
+    assert await same_disks.why_disks_differ(work, machine.layout, confirmed) == ""
+    machine.sda |= {"uuid": "restored", "fstype": "xfs"}
+    assert (await same_disks.why_disks_differ(work, machine.layout, confirmed)).endswith("/sda")
 
 
 async def test_unreadable_data_disk_is_not_blank(machine):

@@ -1,0 +1,58 @@
+"""Finds out whether the disks of a layout have changed between their check and the wipe.
+
+A question or a hold can last for hours, in which a person may swap a disk, or copy data to one that was blank.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import NamedTuple
+
+from plasmatui.model.command import CommandError
+from plasmatui.nix.disks.disks import find_disk
+from plasmatui.nix.disks.layout import Layout
+from plasmatui.operations.install.data_disks import read_formatted
+from plasmatui.operations.install.disks import read_disks
+from plasmatui.operations.runner.endings import NodeFailedError
+from plasmatui.operations.runner.ssh import installer
+from plasmatui.operations.runner.work import NodeWork
+
+
+class _Fingerprint(NamedTuple):
+    path: str
+    serial: str
+    size: int
+    uuids: tuple[str, ...]
+
+
+@dataclass(frozen=True)
+class LayoutDisks:
+    """One reading. `by_name`: the disks behind each device of the layout. `not_blank`: see `read_formatted`."""
+
+    by_name: dict[str, list[_Fingerprint]]
+    not_blank: frozenset[str]
+
+
+async def read_layout_disks(work: NodeWork, layout: Layout) -> LayoutDisks:
+    """Raises `CommandError` or `NodeFailedError`."""
+    host = installer(work)
+    there = await read_disks(work.node, host)
+    by_name = {}
+    for device in layout.devices:
+        found = find_disk(device.device, there)
+        by_name[device.device] = [_Fingerprint(disk.path, disk.serial, disk.size, disk.uuids) for disk in found]
+    formatted = await read_formatted(host, layout, there)
+    return LayoutDisks(by_name, frozenset(each.name for each in formatted if not each.is_blank))
+
+
+async def why_disks_differ(work: NodeWork, layout: Layout, checked: LayoutDisks) -> str:
+    """Read the disks again, and return what has changed, or "". Raises `NodeFailedError`."""
+    try:
+        now = await read_layout_disks(work, layout)
+    except CommandError as error:
+        raise NodeFailedError(error.id, f"{error.message}. Nothing was wiped.") from None
+    changed = {name for name, disks in now.by_name.items() if disks != checked.by_name[name]}
+    changed |= now.not_blank - checked.not_blank
+    if not changed:
+        return ""
+    return f"nothing was wiped, because these disks have changed since they were checked: {', '.join(sorted(changed))}"
