@@ -71,7 +71,8 @@ def endings_of(unit: Unit, runs: int, journal: str) -> Endings:
     if endings.is_known:
         return endings
     # The journal may be switched off or closed to this login. Most values of `Restart=` allow only one answer.
-    if unit.crashed or unit.restart_policy in _ONLY_AFTER_FAILURE:
+    restarts_only_after_failure = unit.restart_policy in _ONLY_AFTER_FAILURE and not unit.may_request_restart
+    if unit.crashed or restarts_only_after_failure:
         return Endings(crashes=runs)
     return Endings(has_good_run=unit.waits_to_restart or unit.restart_policy == "on-success")
 

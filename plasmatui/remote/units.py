@@ -19,7 +19,10 @@ if TYPE_CHECKING:
 
 FAILED_ARGV: Final = ("systemctl", "list-units", "--state=failed", "--output=json", "--no-pager")
 
-_PROPERTIES: Final = "Id,Names,LoadState,ActiveState,SubState,Result,NRestarts,InvocationID,Restart,RuntimeMaxUSec"
+_PROPERTIES: Final = (
+    "Id,Names,LoadState,ActiveState,SubState,Result,NRestarts,InvocationID,Restart,RuntimeMaxUSec,"
+    "RestartForceExitStatus"
+)
 _MULTI_USER: Final = "multi-user.target"
 _SUFFIX: Final = re.compile(r"\.(service|socket|target|mount|timer|path|slice|scope)$")
 _OF_SESSIONS: Final = re.compile(
@@ -39,7 +42,8 @@ _OF_SESSIONS: Final = re.compile(
 class Unit:
     """A unit that systemd has loaded. `restarts`: how often systemd has restarted it by itself. `run`: an id
     that changes at each start. `id`: its main name. `restart_policy`: its `Restart=`.
-    `has_runtime_limit`: `RuntimeMaxSec=` ends each of its runs after a while."""
+    `has_runtime_limit`: `RuntimeMaxSec=` ends each of its runs after a while.
+    `may_request_restart`: `RestartForceExitStatus=` lets it ask for a restart, whatever `Restart=` says."""
 
     active: str
     sub: str = ""
@@ -49,6 +53,7 @@ class Unit:
     id: str = ""
     restart_policy: str = ""
     has_runtime_limit: bool = False
+    may_request_restart: bool = False
 
     @property
     def waits_to_restart(self) -> bool:
@@ -157,6 +162,7 @@ def parse_units(output: bytes) -> Units:
             clean_line(values.get("Id", ""), 120),
             clean_line(values.get("Restart", ""), 40),
             values.get("RuntimeMaxUSec", "infinity") != "infinity",
+            bool(values.get("RestartForceExitStatus")),
         )
         loaded |= {clean_line(name, 120): unit for name in f"{values.get('Id', '')} {values.get('Names', '')}".split()}
     booting = state.strip() in (b"initializing", b"starting")

@@ -8,7 +8,7 @@ from plasmatui.model.command import Completed
 from plasmatui.remote import shutdowns, unit_endings
 from plasmatui.remote.shutdowns import Shutdown, ask_shutdown, why_shutdown_is_not_recorded
 from plasmatui.remote.unit_endings import ENDED_BADLY, ENDED_WELL, Endings, ask_crash_loops, endings_of
-from plasmatui.remote.units import Unit, Units
+from plasmatui.remote.units import Unit, Units, parse_units
 
 
 def journal(runs):
@@ -81,3 +81,9 @@ async def test_only_a_complete_journal_proves_a_crash(monkeypatch, informational
 async def test_a_journal_that_will_not_show_a_crash_is_named(monkeypatch, outputs, why):
     answer(monkeypatch, shutdowns, *outputs)
     assert await why_shutdown_is_not_recorded(None) == why
+
+
+@pytest.mark.parametrize(("statuses", "expected"), [("", Endings(crashes=3)), ("3 4", Endings())])
+def test_restart_on_failure_proves_no_crash_of_a_service_that_may_ask_for_its_restart(statuses, expected):
+    shown = f"running\n--\n[]\n--\nId=syncthing.service\nRestart=on-failure\nRestartForceExitStatus={statuses}\n"
+    assert endings_of(parse_units(shown.encode()).get("syncthing"), 3, "") == expected
