@@ -40,6 +40,7 @@ class Cause(StrEnum):
     LOGIN = auto()
     REMOVED_FROM_RAFT = auto()
     OTHER_VOTERS = auto()
+    UNFINISHED_DRAIN = auto()
     CORDON = auto()
     SERVICE = auto()
     WORKLOAD = auto()
@@ -104,6 +105,7 @@ class Evidence:
     has_full_disk: bool = False
     was_removed_from_raft: bool = False
     lacks_voters: bool = False
+    is_draining: bool = False
     is_left_cordoned: bool = False
     has_failed_service: bool = False
     has_failed_workload: bool = False
@@ -156,6 +158,7 @@ def diagnose(seen: Evidence) -> Cause | None:
         Cause.LOGIN: lacks_login,
         Cause.REMOVED_FROM_RAFT: seen.was_removed_from_raft,
         Cause.OTHER_VOTERS: seen.lacks_voters,
+        Cause.UNFINISHED_DRAIN: seen.is_draining and seen.has_failed_service,
         Cause.CORDON: seen.is_left_cordoned,
         Cause.SERVICE: seen.has_failed_service,
         Cause.WORKLOAD: seen.has_failed_workload,

@@ -112,6 +112,7 @@ def evidence_of(state: NodeState, groups: Sequence[GroupState], now: float, *, i
         has_full_disk=state.finding(DISK_FULL) is not None,
         was_removed_from_raft=state.removed_from_raft,
         lacks_voters=state.finding("quorum-lost") is not None and may_vote(state, groups),
+        is_draining=state.is_draining,
         is_left_cordoned=is_cordoned(state) and not (state.is_drained or state.is_draining),
         has_failed_service=bool(failed_services(state) - workloads),
         has_failed_workload=bool(workloads),

@@ -125,6 +125,7 @@ class StageState(msgspec.Struct, frozen=True):
         whole: usual duration in seconds of whole boots of such machines, None if none is known.
         bytes, total: of the current transfer, None if not known.
         nothing_boots: as in `BootTimeline`.
+        has_passed_error: its error is that of a network attempt, after which the disk's boot loader has started.
     """
 
     stage: Stage
@@ -138,6 +139,7 @@ class StageState(msgspec.Struct, frozen=True):
     bytes: int | None = None
     total: int | None = None
     nothing_boots: bool = False
+    has_passed_error: bool = False
 
 
 class NodeLock(msgspec.Struct, frozen=True):
@@ -283,7 +285,8 @@ class NodeState(msgspec.Struct, frozen=True):
     @property
     def may_go_on_to_disk(self) -> bool:
         """Whether it holds a system, and its firmware tries the network. Many do that before each boot of a disk."""
-        return self.holds_system and self.tries_network
+        is_going_on = self.stage is not None and self.stage.has_passed_error
+        return self.holds_system and (self.tries_network or is_going_on)
 
     @property
     def needs_reboot(self) -> bool:

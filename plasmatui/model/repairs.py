@@ -177,6 +177,12 @@ TREATMENTS: Final = {
         DOWN,
         repairs=(Repair.RESTART,),
     ),
+    Cause.UNFINISHED_DRAIN: Treatment(
+        "The drain of NODE has not finished, and may have stopped its services.",
+        "Ask whether it is still needed.",
+        FAILED_OPERATION,
+        UNDRAIN,
+    ),
     Cause.CORDON: Treatment(
         "An operation has left NODE out of service.", "Remove the cause.", FAILED_OPERATION, UNDRAIN, True
     ),

@@ -57,6 +57,8 @@ CASES = [
     (silent(is_vouched_for=True, has_failed_service=True), Cause.LOGIN),
     (Evidence(was_removed_from_raft=True, has_failed_service=True), Cause.REMOVED_FROM_RAFT),
     (Evidence(lacks_voters=True, has_failed_service=True), Cause.OTHER_VOTERS),
+    (Evidence(is_draining=True, has_failed_service=True), Cause.UNFINISHED_DRAIN),
+    (Evidence(is_draining=True), None),
     (Evidence(is_left_cordoned=True, has_failed_service=True), Cause.CORDON),
     (Evidence(has_failed_service=True, has_failed_unit=True, has_bmc=False), Cause.SERVICE),
     (Evidence(has_failed_workload=True), Cause.WORKLOAD),

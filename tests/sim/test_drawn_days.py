@@ -14,6 +14,7 @@ import time
 
 import pytest
 
+from plasmatui.engine.operations.plan_checks import situation_of
 from tests.support.days.day import new_day
 from tests.support.days.site import Shape
 from tests.support.operator import step_of
@@ -315,3 +316,39 @@ def test_clock_that_is_set_back_after_a_boot_causes_no_flood_of_logins():
         day.story.wait(120)
         assert len(readings) <= 3
         assert site.json("nodes node01")["nodes"]["node01"]["health"] == "ok"
+
+
+def test_no_step_is_proposed_between_a_failed_network_attempt_and_the_kernel():
+    with new_day(1, Shape()) as day:
+        site, commands = day.site, []
+        day.story.fault("node01", "network-first")
+        site.every(0.5, lambda: commands.extend(situation_of(site.terminal.engine._store, "").commands()))
+        site.outside(site.machines["node01"].leave, "reboot")
+        day.story.wait(90)
+        assert (site.runs("node01"), restarts_of(day), commands) == (True, 1, [])
+
+
+def test_services_that_a_broken_drain_has_stopped_are_started_only_by_a_person():
+    with new_day(1, Shape(has_voters=True)) as day:
+        site = day.site
+        day.story.order("drain node01")
+        site.until(lambda: not site.system("node01").units.is_active("iam"), 60, pause=0.001)
+        day.story.fault("node01", "network-down")
+        site.until(lambda: not site.operations(), 900)
+        site.quick.do(site.rack.clear_faults("node01", "network-down"))
+        day.story.wait(150)
+        assert [(step["kind"], step["then"]) for step in day.owner.steps()] == [("by-hand", "plasmatui undrain node01")]
+
+
+@pytest.mark.many
+def test_operation_that_a_new_engine_holds_hides_no_failed_part_of_its_node():
+    with new_day(1, Shape()) as day:
+        site = day.site
+        day.story.order("reboot node01")
+        site.until(lambda: step_of(site.operations()[0].nodes[0], "wait-system"), 60, pause=0.5)
+        site.terminal.kill_engine()
+        day.story.fault("node01", "supply-failed")
+        time.sleep(1200)
+        site.quick.engine()
+        day.story.wait(400)
+        assert (bool(site.operations()[0].held), alerts_of(day, "node01")) == (True, ["PROBLEM part-failed"])

@@ -439,7 +439,7 @@ class BootWatch:
         since = span.begin if span.begin is not None else boot.begin or 0.0
         stage = StageState(span.stage, since, span.percent, span.usual, span.state, boot.outcome, boot.begin or 0.0)
         if boot.outcome != "running":
-            return replace(stage, nothing_boots=boot.nothing_boots)
+            return replace(stage, nothing_boots=boot.nothing_boots, has_passed_error=_has_passed_error(boot))
         total = span.total or self.usual.size(boot.node, span.stage)
         seen = span.bytes or (int(total * span.percent / 100) if total and span.percent is not None else None)
         return replace(stage, whole=self.usual.whole(boot), bytes=seen, total=total if seen is not None else None)
@@ -463,6 +463,12 @@ class BootWatch:
             self._unwritten.forget(node)
             self._unwritten.boot(ended)
             self._store.timeline(ended)
+
+
+def _has_passed_error(boot: BootTimeline) -> bool:
+    if boot.dead_end or boot.error is None or boot.network_error is None:
+        return False
+    return boot.error.id == boot.network_error.id
 
 
 def _has_gone_on_to_disk(state: NodeState, system: SystemFacts) -> bool:

@@ -69,7 +69,7 @@ class Expectations:
     def of(self, state: NodeState) -> Expected:
         row = self._row_of(state)
         if row is not None and disrupts_machine(row):
-            return Expected.HELD if row.state is OperationState.HELD else Expected.DISRUPTED
+            return Expected.HELD if self._is_held(state, row) else Expected.DISRUPTED
         is_installing = state.lifecycle in (Lifecycle.DEPLOYING, Lifecycle.JOINING)
         is_with_other_engine = state.lifecycle.at_work and row is None
         if is_installing or is_with_other_engine:
@@ -131,6 +131,12 @@ class Expectations:
     def _row_of(self, state: NodeState) -> NodeRecord | None:
         row = self._store.operations.row(state.operation, state.name) if state.operation else None
         return None if row is None or row.state.ended else row
+
+    def _is_held(self, state: NodeState, row: NodeRecord) -> bool:
+        """An operation that a new engine holds has not taken up its nodes again."""
+        if row.state is OperationState.WAITING:
+            return bool(self._store.operations.header(state.operation).held)
+        return row.state is OperationState.HELD
 
     def _is_in_use(self, state: NodeState) -> bool:
         if state.lifecycle in _WITHOUT_SYSTEM:

@@ -11,7 +11,7 @@ from plasmatui import units
 from plasmatui.cluster.raft import NOT_LISTED, RaftGroup
 from plasmatui.cluster.result import ServiceHealth
 from plasmatui.engine.health.expected import Expected
-from plasmatui.model.evidence import end_of_boot
+from plasmatui.model.evidence import end_of_boot, end_of_wait
 from plasmatui.model.findings import FINDINGS
 from plasmatui.model.health import GroupState, MemberState, NodeServices, ServiceState
 from plasmatui.model.node import Finding, NodeState
@@ -48,6 +48,10 @@ SKEW: Final = 5.0
 NOTABLE_SKEW: Final = 1.0
 """Clock differences are published only if they change by this many seconds: a `Date` header has whole seconds."""
 
+REJOIN: Final = 150.0
+"""Seconds after a boot within which a cluster is seen to have its node back. systemd gives the daemon 90 s to start
+(DefaultTimeoutStartSec), and the cluster is asked once a minute."""
+
 FIRST_START: Final = 300.0
 """Seconds that the services of a newly installed node get to answer. An update gives them as long (`--settle`)."""
 
@@ -79,10 +83,12 @@ def silence_is_wrong(state: NodeState, expected: Expected, answered: float | Non
 
 def is_missed_on_purpose(state: NodeState, expected: Expected, now: float) -> bool:
     """Whether it is no news that Kubernetes, Slurm or Ceph misses a node: it is off or in a rescue on purpose, or it
-    still boots. A boot ends no fault that the node had before."""
+    boots, or has just done so. A boot ends no fault that the node had before."""
     if not any(each.ready is False for each in state.facts.workloads):
         return False
-    is_booting = bool(end_of_boot(state, now)) and state.finding("service-unhealthy") is None
+    stage = state.stage
+    is_joining = stage is not None and stage.outcome == "healthy" and end_of_wait(stage.since, REJOIN, now)
+    is_booting = bool(end_of_boot(state, now) or is_joining) and state.finding("service-unhealthy") is None
     return is_booting or expected in (Expected.OFF, Expected.RESCUE)
 
 

@@ -7,8 +7,10 @@ import contextlib
 from collections.abc import AsyncIterator, Iterable
 from typing import Final
 
+from plasmatui.model.event import LifecycleChanged
 from plasmatui.model.operation import Step
 from plasmatui.model.step import Effect
+from plasmatui.model.words import Lifecycle
 from plasmatui.operations.runner.endings import NodeFailedError, NodeLeftError
 from plasmatui.operations.runner.polling import Polls
 from plasmatui.operations.runner.ssh import system
@@ -69,6 +71,8 @@ async def _back(work: NodeWork) -> str:
                 text = f"{', '.join(stopped)} were started again"
             except NodeFailedError as error:
                 text = f"{', '.join(stopped)} may still be stopped ({error.message})"
+                if not work.site.state(work.node).is_drained:  # monitoring would take them for failed services
+                    work.tell(LifecycleChanged(Lifecycle.DRAINING, ("cordoned",)))
     facts = work.site.state(work.node).facts.workloads
     open_ = [each.service for each in facts if each.kind in ("kubernetes", "slurm") and not each.cordoned]
     gets = f"may still get new work from {' and '.join(open_)}" if open_ else "gets no new work"

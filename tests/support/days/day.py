@@ -49,13 +49,20 @@ class Day:
         self._wait_until(lambda: not judge.is_waiting() and not any(map(_is_working, site.operations())))
         self.story.reveal_hidden_flaws()
         self._wait_until(lambda: not judge.is_waiting())
+        generations = self._newest_generations()
         self._follow_steps()
+        if self._newest_generations() != generations and self.story.reveal_hidden_flaws():  # a retry has updated
+            self._wait_until(lambda: not judge.is_waiting())
+            self._follow_steps()
         self._check_machines()
         if not judge.hit:
             time.sleep(AFTERMATH)
             judge.check_day_without_faults(self.story.ordered_at_bmcs)
         found = [*(f"not {invariant}: {text}" for invariant, text in judge.failures), *site.crashes]
         assert not found, "\n".join((f"Day {self.seed}, {site.shape}", *site.story, "", *found))
+
+    def _newest_generations(self):
+        return [max(self.site.system(node).listed) for node in self.site.machines]
 
     def _wait_until(self, is_reached):
         end = self.site.now + 7200
@@ -73,13 +80,18 @@ class Day:
             is_busy = any(why_busy(site, node) for node, each in site.machines.items() if each.phase is Phase.BOOTING)
             if kind or is_at_work or is_busy or self._cancel_queued() or self.story.end_one_intention():
                 last_step = site.now
-            elif not (self._unwell() or self._has_cordon()) or site.now - last_step > NOTICED:
+            elif not (self._unwell() or self._has_cordon()) or site.now - last_step > self._patience():
                 return
             if is_at_work:
                 site.until(lambda: not any(map(_is_working, site.operations())), 120)
             elif kind in (None, "wait"):
                 time.sleep(20)
         self.judge.fail("progress", "the steps do not end")
+
+    def _patience(self):
+        """The recipe for a node that restarts says that its finding ends after an hour."""
+        keeps_restarting = any("keeps-restarting" in self.site.standing_alerts(node) for node in self.site.machines)
+        return NOTICED + 3600 * keeps_restarting
 
     def _cancel_queued(self):
         """Cancel the operations that wait for their maintenance window. Return whether there was one."""

@@ -44,7 +44,7 @@ class Hands:
             if site.cluster is not None and site.shape.cluster in parts:
                 site.cluster.sick.discard(node)
             if recipe in AT_THE_CONSOLE and self._looks_dead(node, recipe):
-                self._restart(node)
+                self._restart(node, uses_boot_menu=node in site.shape.without_bmc or recipe == AFTER_COMMAND)
         for record in site.operations():
             for row in record.nodes:
                 if row.answers and row.node in nodes:
@@ -56,11 +56,11 @@ class Hands:
         is_left_to_command &= recipe != AFTER_COMMAND
         return Harm.OUTAGE in harms_of(site, node) and not why_busy(site, node) and not is_left_to_command
 
-    def _restart(self, node):
+    def _restart(self, node, *, uses_boot_menu):
         """In the boot menu, a person tries one older generation after the other."""
         site = self._site
         machine, system = site.machines[node], site.system(node)
-        if node in site.shape.without_bmc:  # its screen shows that the disk is missing
+        if uses_boot_menu:  # its screen shows that the disk is missing
             site.quick.do(site.rack.clear_faults(node, "system-disk-gone"))
             if not boots(site, node, system.chosen):
                 system.oneshot = max(number for number in system.bootable if boots(site, node, number))

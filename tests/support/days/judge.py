@@ -52,7 +52,8 @@ class Judge:
     hit: the nodes to which the day has done something bad.
     away: the nodes that their owner has drained, switched off or booted for a rescue.
     last_change: when a machine last became better or worse.
-    has_held: the owner has held an operation, which is reported like any that waits for a person.
+    has_held: the owner has held an operation, or a new engine has, to which a changed clock showed a long absence. It
+        is reported like any that waits for a person.
     cut_off: the `power` operations whose engine was killed. No engine repeats them without a person.
     """
 
@@ -132,7 +133,10 @@ class Judge:
     def _is_disrupted(self, node):
         store = self._site.terminal.engine._store
         row = store.operations.row(store.states[node].operation, node)
-        return row is not None and row.state is OperationState.RUNNING and row.disturbed
+        if row is None or not row.disturbed:
+            return False
+        is_reported_as_held = f"operation {store.states[node].operation} held" in self._site.standing_alerts("cluster")
+        return row.state is OperationState.RUNNING or (row.state is OperationState.WAITING and is_reported_as_held)
 
     def _is_reported(self, node, harm):
         standing = self._site.standing_alerts(node)

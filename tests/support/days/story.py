@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import math
 import random
 import time
 
@@ -71,6 +72,7 @@ class Story:
         self._endings = []
         self._colleagues_work = {}
         self._releases = 0
+        self._clock_was_set = self._engine_was_killed = -math.inf
 
     def draw(self):
         """Let the day happen."""
@@ -121,6 +123,7 @@ class Story:
     def set_clock(self, seconds):
         clock = time.time
         self._site.note(f"The clock jumps by {seconds} s.")
+        self._clock_was_set = self._site.now
         self._site.patch.setattr(time, "time", lambda: clock() + seconds)
 
     def end_passing_faults(self):
@@ -128,14 +131,17 @@ class Story:
         self._site.note("The passing faults have stopped.")
 
     def reveal_hidden_flaws(self):
-        """A system that runs well may still fail at its first boot. Nobody can know that before the node restarts."""
-        site = self._site
+        """A system that runs well may still fail at its first boot. Nobody can know that before the node restarts.
+        Return whether there was one."""
+        site, has_found = self._site, False
         for node in filter(site.runs, self._nodes):
             system = site.system(node)
             runs_its_default = system.current == system.listed[system.default].build
             if runs_its_default and not boots(site, node, system.default):
                 self.mishap(self.resets, node)
+                has_found = True
                 time.sleep(10)
+        return has_found
 
     # Operations
 
@@ -205,10 +211,12 @@ class Story:
         unrepeatable = (each for each in site.operations() if isinstance(each.order, PowerOrder))
         self._judge.cut_off.update(each.number for each in unrepeatable)
         site.terminal.kill_engine()
+        self._engine_was_killed = site.now
         self._endings.append((site.now + self._chance.choice((5, 60, 400)), self._start_engine))
 
     def _start_engine(self):
         self._site.note("An engine starts.")
+        self._judge.has_held |= self._clock_was_set > self._engine_was_killed - 60
         self._site.quick.engine()
 
     # People
