@@ -62,9 +62,7 @@ def endings_of(unit: Unit, runs: int, journal: str) -> Endings:
     endings = Endings()
     for line in journal.splitlines():
         message, result = _parse_entry(line)
-        # systemd calls the planned end at `RuntimeMaxSec=` a timeout. A unit whose start times out is never active.
-        is_planned = result == "timeout" and unit.has_runtime_limit and unit.active == "active"
-        if message == ENDED_WELL or is_planned:
+        if message == ENDED_WELL or unit.is_planned_end(result):
             endings = Endings(has_good_run=True)
         elif message == ENDED_BADLY:
             endings = replace(endings, crashes=endings.crashes + 1)

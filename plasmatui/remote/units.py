@@ -21,7 +21,7 @@ FAILED_ARGV: Final = ("systemctl", "list-units", "--state=failed", "--output=jso
 
 _PROPERTIES: Final = (
     "Id,Names,LoadState,ActiveState,SubState,Result,NRestarts,InvocationID,Restart,RuntimeMaxUSec,"
-    "RestartForceExitStatus"
+    "RestartForceExitStatus,ExecMainStartTimestampMonotonic,ActiveEnterTimestampMonotonic"
 )
 _MULTI_USER: Final = "multi-user.target"
 _SUFFIX: Final = re.compile(r"\.(service|socket|target|mount|timer|path|slice|scope)$")
@@ -43,7 +43,8 @@ class Unit:
     """A unit that systemd has loaded. `restarts`: how often systemd has restarted it by itself. `run`: an id
     that changes at each start. `id`: its main name. `restart_policy`: its `Restart=`.
     `has_runtime_limit`: `RuntimeMaxSec=` ends each of its runs after a while.
-    `may_request_restart`: `RestartForceExitStatus=` lets it ask for a restart, whatever `Restart=` says."""
+    `may_request_restart`: `RestartForceExitStatus=` lets it ask for a restart, whatever `Restart=` says.
+    `has_started`: its last run has become active."""
 
     active: str
     sub: str = ""
@@ -54,6 +55,11 @@ class Unit:
     restart_policy: str = ""
     has_runtime_limit: bool = False
     may_request_restart: bool = False
+    has_started: bool = False
+
+    def is_planned_end(self, result: object) -> bool:
+        """systemd calls the end at `RuntimeMaxSec=` a timeout. A unit whose start times out is never active."""
+        return result == "timeout" and self.has_runtime_limit and (self.active == "active" or self.has_started)
 
     @property
     def waits_to_restart(self) -> bool:
@@ -63,7 +69,7 @@ class Unit:
     @property
     def crashed(self) -> bool:
         """It waits to restart after a failure, unlike a job that is meant to end and run again."""
-        return self.waits_to_restart and self.result != "success"
+        return self.waits_to_restart and self.result != "success" and not self.is_planned_end(self.result)
 
 
 @dataclass(frozen=True)
@@ -144,6 +150,11 @@ def _parts(output: bytes) -> list[bytes]:
     return [*re.split(rb"^--$", output, maxsplit=2, flags=re.MULTILINE), b"", b""][:3]
 
 
+def _has_started(values: Mapping[str, str]) -> bool:
+    forked, active = (values.get(f"{name}TimestampMonotonic", "")[:20] for name in ("ExecMainStart", "ActiveEnter"))
+    return forked.isdecimal() and active.isdecimal() and 0 < int(forked) <= int(active)
+
+
 def parse_units(output: bytes) -> Units:
     """Parse the output of `units_argv`. What is missing counts as unknown."""
     state, failed, shown = _parts(output)
@@ -163,6 +174,7 @@ def parse_units(output: bytes) -> Units:
             clean_line(values.get("Restart", ""), 40),
             values.get("RuntimeMaxUSec", "infinity") != "infinity",
             bool(values.get("RestartForceExitStatus")),
+            _has_started(values),
         )
         loaded |= {clean_line(name, 120): unit for name in f"{values.get('Id', '')} {values.get('Names', '')}".split()}
     booting = state.strip() in (b"initializing", b"starting")

@@ -87,3 +87,12 @@ async def test_a_journal_that_will_not_show_a_crash_is_named(monkeypatch, output
 def test_restart_on_failure_proves_no_crash_of_a_service_that_may_ask_for_its_restart(statuses, expected):
     shown = f"running\n--\n[]\n--\nId=syncthing.service\nRestart=on-failure\nRestartForceExitStatus={statuses}\n"
     assert endings_of(parse_units(shown.encode()).get("syncthing"), 3, "") == expected
+
+
+@pytest.mark.parametrize(
+    ("limit", "forked", "crashed"), [("1h", 100, False), ("1h", 900, True), ("1h", 0, True), ("infinity", 100, True)]
+)
+def test_pause_after_the_runtime_limit_is_no_crash_but_that_after_a_start_that_timed_out_is(limit, forked, crashed):
+    shown = f"""running -- [] -- Id=invidious.service ActiveState=activating SubState=auto-restart Result=timeout
+        RuntimeMaxUSec={limit} ExecMainStartTimestampMonotonic={forked} ActiveEnterTimestampMonotonic=105"""
+    assert parse_units("\n".join(shown.split()).encode()).get("invidious").crashed is crashed
