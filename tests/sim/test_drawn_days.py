@@ -352,3 +352,76 @@ def test_operation_that_a_new_engine_holds_hides_no_failed_part_of_its_node():
         site.quick.engine()
         day.story.wait(400)
         assert (bool(site.operations()[0].held), alerts_of(day, "node01")) == (True, ["PROBLEM part-failed"])
+
+
+def test_pause_of_our_own_power_cycle_is_no_power_loss_after_a_cancel():
+    with new_day(1, Shape()) as day:
+        site = day.site
+        day.story.order("boot node01")
+        site.until(lambda: site.terminal.engine._store.states["node01"].power.value == "off", 20, pause=0.05)
+        day.story.cancel()
+        day.story.fault("node01", "bmc-dead")
+        day.story.wait(150)
+        assert site.machines["node01"].powered
+        assert "PROBLEM power-lost" not in alerts_of(day, "node01")
+
+
+@pytest.mark.many
+def test_recover_waits_for_a_silent_self_test():
+    with new_day(1, Shape()) as day:
+        day.story.fault("node01", "slow-post=700")
+        day.story.mishap(day.story.resets, "node01")
+        day.story.wait(200)
+        assert day.story.order("recover node01")
+        day.finish()
+        assert restarts_of(day) == 1
+
+
+def test_second_voter_is_not_rebooted_while_one_is_off_on_purpose():
+    with new_day(1, Shape(has_voters=True)) as day:
+        day.story.is_on_duty = True
+        day.story.order("power soft node01", "power on node01", "node01")
+        day.story.wait(90)
+        day.story.order("reboot node02")
+        day.finish()
+        assert day.site.machines["node02"].counters.boots == 0
+
+
+def test_power_on_that_has_no_effect_is_proposed_once():
+    with new_day(1, Shape()) as day:
+        day.story.is_on_duty = True
+        day.story.mishap(day.story.loses_power, "node01")
+        day.story.wait(1)
+        day.story.fault("node01", "power-stuck")
+        day.story.wait(400)
+        assert (len(day.judge.acts.proposed), [step["kind"] for step in day.owner.steps()]) == (1, ["by-hand"])
+
+
+@pytest.mark.many
+@pytest.mark.parametrize(
+    ("shape", "mishap", "fact", "step"),
+    [
+        (Shape(has_voters=True), "freezes", "node01 does not answer", "recover node01"),
+        (Shape(has_voters=True), "loses_a_service", "A service of node01", "recover node01"),
+        (Shape(), "no_longer_boots", "The boot of node01", "recover node01"),
+        (Shape(without_bmc=("node01",)), "freezes", "Neither node01", "bring-back-a-node-that-is-down"),
+        (Shape(without_bmc=("node01",), is_rented=True), "freezes", "SSH", "when-a-server-does-not-come-back"),
+    ],
+)
+def test_clear_case_keeps_its_one_step(shape, mishap, fact, step):
+    """The invariants would also hold if every fault were left to a person."""
+    with new_day(1, shape) as day:
+        day.story.mishap(getattr(day.story, mishap), "node01")
+        day.story.wait(420)
+        assert day.owner.steps()[0]["text"].startswith(fact)
+        assert steps_of(day)[0].endswith(step)
+
+
+@pytest.mark.many
+def test_silent_voter_that_the_majority_needs_is_restarted_only_by_a_person():
+    with new_day(1, Shape(has_voters=True)) as day:
+        day.story.order("power soft node01", "power on node01", "node01")
+        day.story.wait(60)
+        day.story.mishap(day.story.freezes, "node02")
+        day.story.wait(300)
+        assert {step["kind"] for step in day.owner.steps()} == {"by-hand"}

@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from plasmatui.engine.health.attempts import Attempts
 from plasmatui.engine.health.expected import LOGGED_IN as LOGGED_IN  # released under this module
-from plasmatui.engine.health.expected import Expectations
+from plasmatui.engine.health.expected import Expectations, disrupts_machine
 from plasmatui.engine.health.life_signs import LifeSignWatch
 from plasmatui.engine.health.part_faults import NodeParts, findings_of, from_earlier_version, with_reading
 from plasmatui.engine.health.restarts import Restarts
@@ -38,7 +38,7 @@ from plasmatui.model.health import (
 from plasmatui.model.node import Finding, NodeState
 from plasmatui.model.operation import NodeRecord, OperationRecord
 from plasmatui.model.parts import Part, PartFault, PartKind, Reading
-from plasmatui.model.words import INSTALLED, Health, Power, Severity
+from plasmatui.model.words import INSTALLED, Health, OperationState, Power, Severity
 from plasmatui.operations.members.monitored import PARTS as PARTS  # released under this module
 from plasmatui.operations.runner.contract import WIPED
 from plasmatui.text import clean_line
@@ -51,6 +51,9 @@ FAILED_READINGS: Final = 3
 
 OUTDATED: Final = 3600.0
 """Seconds after which the reading of a system no longer shows that it is well."""
+
+POWER_CYCLE: Final = 60.0
+"""Seconds after a cancel for which a machine may be off only because the operation's power cycle has not ended."""
 
 SOURCE: Final = "health"
 _DECODER: Final = msgspec.msgpack.Decoder(tuple[Finding, ...])
@@ -82,6 +85,7 @@ class Machines:
         self.signs = LifeSignWatch(store, memory, self.services_answer)
         store.on_row.append(self._on_row)
         self._failures: dict[tuple[str, str], _Failures] = {}
+        self._cycling_until: dict[str, float] = {}  # monotonic seconds
 
     def recall(self) -> None:
         """Show the stored findings without announcing them again: at the start, and after a rename."""
@@ -197,6 +201,8 @@ class Machines:
         state = self._store.states.get(row.node)
         if state is None or not row.state.ended:
             return
+        if row.state is OperationState.CANCELLED and disrupts_machine(row):
+            self._cycling_until[row.node] = time.monotonic() + POWER_CYCLE
         system = state.facts.system
         if system is not None and system.kind is not SystemKind.INSTALLER:
             for finding in filter(None, map(state.finding, (LOGIN_LOST, NODE_DOWN))):
@@ -229,7 +235,7 @@ class Machines:
         is_serving = self.has_services(node) and state.health is not Health.UNKNOWN
         if power is Power.ON or is_serving or not should_run:
             self.report(node, POWER_LOST, ())
-        elif power is Power.OFF:
+        elif power is Power.OFF and time.monotonic() >= self._cycling_until.get(node, 0.0):
             self.report(node, POWER_LOST, ("it is off, and no operation of this engine switched it off",))
         if should_run and state.in_rescue and not self.services_answer(state):
             self.report(node, IN_INSTALLER, ("its last boot has ended in an installer",))

@@ -150,6 +150,8 @@ class Judge:
         return not standing.isdisjoint(ALERTS[harm]) or (harm is Harm.SERVICE and (is_held or is_down))
 
     def _check_reported(self, node, harm):
+        if harm is Harm.BMC and "node-down" in self._site.standing_alerts(node):
+            self._visible_since.pop((node, harm), None)  # a BMC may come back later than its machine
         since = self._visible_since.setdefault((node, harm), self._site.now)
         if self._site.now - since > DEADLINES[harm] and not self._is_reported(node, harm):
             self.fail("complete", f"{node} {harm.value}, and no alert says so")
