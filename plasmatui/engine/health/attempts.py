@@ -52,6 +52,8 @@ class Attempts:
         self._memory.put(ATTEMPTS + node, msgspec.msgpack.encode(attempts))
 
     def _cause_of(self, state: NodeState) -> Cause | None:
+        if not state.holds_system:
+            return None
         is_rented = bool(self._store.nodes[state.name].outside_address)
         return diagnose(evidence_of(state, self._store.groups, time.time(), is_rented=is_rented))
 
@@ -61,7 +63,7 @@ class Attempts:
         key = (record.number, row.node)
         if not row.state.ended:
             if state is not None and key not in self._causes:
-                self._causes[key] = self._cause_of(state) if state.holds_system else None
+                self._causes[key] = self._cause_of(state)
             return
         cause = self._causes.pop(key, None)
         if state is None or row.state is OperationState.CANCELLED or row.error in _REFUSALS:
